@@ -115,3 +115,26 @@ fn a_node_whose_addition_is_unknown_is_kept() {
     }
     assert_eq!(nodes(&cluster), "1 2 3 4");
 }
+
+#[test]
+fn another_node_is_asked_when_the_first_dies_before_it_answers() {
+    let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "1"]).unwrap();
+    let told = status(&cluster);
+    let signal = |node: usize, signal| {
+        let pid = told["nodes"][node - 1]["pid"].as_i64().unwrap();
+        kill_process(Pid::from_raw(pid as i32).unwrap(), signal).unwrap();
+    };
+    // Without the others node 1 cannot answer, once its lease is over.
+    signal(2, Signal::STOP);
+    signal(3, Signal::STOP);
+    std::thread::sleep(Duration::from_secs(1));
+    let mut command = cluster.command(&["cluster", "add"]);
+    let adding = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let adding = adding.spawn().unwrap();
+    std::thread::sleep(Duration::from_millis(500));
+    signal(1, Signal::KILL);
+    signal(2, Signal::CONT);
+    signal(3, Signal::CONT);
+    let ended = adding.wait_with_output().unwrap();
+    assert!(ended.status.success(), "{ended:?}");
+}

@@ -43,7 +43,7 @@ pub async fn add(mut spec: ClusterSpec, node: Option<u16>) -> Result<()> {
     }
     spec.check_new(node)?;
     let asked = any_running(&spec)?;
-    let progress = with(&spec, asked, async |a| a.progress().await).await?;
+    let progress = progress_of(&spec, asked).await?;
     if progress.nodes.contains(&node.into()) {
         // Its data may be here, and the cluster counts on it.
         return Err(Failure::new(format!(
@@ -84,7 +84,7 @@ fn is_there(spec: &ClusterSpec, node: u16) -> Failure {
 async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
     spec.check_data(node)?;
     let asked = running_beside(spec, node)?;
-    let progress = with(spec, asked, async |a| a.progress().await).await?;
+    let progress = progress_of(spec, asked).await?;
     let complete = progress.nodes.contains(&node.into()) && progress.moves_left == 0;
     if complete && !progress.leaving.contains(&node.into()) {
         return Err(is_there(spec, node));
@@ -105,7 +105,7 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
         && let Err(failure) = ask_to_add(spec, asked, node).await
     {
         // What was asked for before may have been done just now.
-        let progress = with(spec, asked, async |a| a.progress().await).await;
+        let progress = progress_of(spec, asked).await;
         if !progress.is_ok_and(|p| p.nodes.contains(&node.into())) {
             return Err(failure);
         }
@@ -142,7 +142,7 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
     if let Err(unknown) = spec.check_node(node) {
         // The cluster may have a node of which nothing is left here.
         let asked = any_running(&spec).map_err(|_| unknown)?;
-        let progress = with(&spec, asked, async |a| a.progress().await).await?;
+        let progress = progress_of(&spec, asked).await?;
         if !progress.nodes.contains(&node.into()) {
             return spec.check_node(node);
         }
@@ -258,7 +258,7 @@ async fn watch(
     let bar = spinner(what.to_string());
     let (mut last, mut moved) = (None, Instant::now());
     loop {
-        let progress = with(spec, asked, async |a| a.progress().await).await;
+        let progress = progress_of(spec, asked).await;
         if progress.as_ref().is_ok_and(&done) {
             bar.finish_and_clear();
             return Ok(());
@@ -315,25 +315,38 @@ async fn settle(
     }
 }
 
+/// How far the cluster is. The question changes nothing, so it is asked again if its node dies before it answers.
+async fn progress_of(spec: &ClusterSpec, asked: u16) -> Result<Progress> {
+    let until = Instant::now() + HAND_OVER;
+    loop {
+        match with(spec, asked, async |a| a.progress().await).await {
+            Err(failure) if failure.code == UNKNOWN && Instant::now() < until => {
+                tokio::time::sleep(LOOK).await;
+            }
+            result => return result,
+        }
+    }
+}
+
 /// Asks node `asked`, or another that runs if it is away.
 pub(super) async fn with<T>(
     spec: &ClusterSpec,
     asked: u16,
     ask: impl AsyncFn(Administration<'_>) -> kernel_db::error::Result<T>,
 ) -> Result<T> {
-    let node = match process::running(spec, asked) {
-        Some(_) => asked,
-        None => any_running(spec)?,
-    };
-    let config = spec.node_config(node);
-    let administration = Administration {
-        config: &config,
-        node: node.into(),
-        address: spec.node_address(node).peer,
-    };
     let until = Instant::now() + HAND_OVER;
     loop {
-        // A process that has just started does not listen yet.
+        let node = match process::running(spec, asked) {
+            Some(_) => asked,
+            None => any_running(spec)?,
+        };
+        let config = spec.node_config(node);
+        let administration = Administration {
+            config: &config,
+            node: node.into(),
+            address: spec.node_address(node).peer,
+        };
+        // A process that has just started does not listen yet, one that is ending no more.
         match ask(administration).await {
             Err(error) if error.sqlstate() == "08006" && Instant::now() < until => {
                 tokio::time::sleep(LOOK).await;

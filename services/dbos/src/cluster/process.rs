@@ -1,6 +1,7 @@
 //! The processes of a local cluster: started detached, found again by their pid file, signalled.
 
 use std::fs;
+use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -15,6 +16,8 @@ use crate::output::spinner;
 
 /// How long a node may take to stop by itself before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// More than a node's command line has: two paths and two words.
+const COMMAND_BYTES_MAX: usize = 16 << 10;
 
 /// The pid of a node's process if it runs, paused or not. The pid file says where to look first; a process that was
 /// started and not written down is found by its command line.
@@ -30,7 +33,7 @@ pub fn running(spec: &ClusterSpec, node: u16) -> Option<u32> {
     let processes = fs::read_dir("/proc").ok()?.flatten();
     processes
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-        .find(|pid| has_command(*pid, &config))
+        .find(|pid| command_line(*pid).is_ok_and(|command| is_node(&command, &config)))
 }
 
 /// True if `pid`, which was this node's, still is and lives.
@@ -40,22 +43,30 @@ fn runs(pid: u32, config: &Path) -> bool {
     };
     // A child of this very process that ended stays a zombie until somebody asks.
     let _ = waitpid(Some(handle), WaitOptions::NOHANG);
-    match fs::read(format!("/proc/{pid}/cmdline")) {
+    // Read once: a process that is ending loses it between two looks, and would pass for somebody else's.
+    match command_line(pid) {
         // A process that is ending has no command line any more, but holds its ports and files until all its threads are gone; the
         // first one is a zombie before.
         Ok(command) if command.is_empty() => match state(pid) {
             Some('Z') => threads(pid) > 1,
             state => state.is_some(),
         },
-        Ok(_) => has_command(pid, config),
+        Ok(command) => is_node(&command, config),
         Err(_) if cfg!(target_os = "linux") => false,
         Err(_) => rustix::process::test_kill_process(handle).is_ok(),
     }
 }
 
+/// By one system call: read in pieces, that of a process which is ending may break off after any of them.
+fn command_line(pid: u32) -> std::io::Result<Vec<u8>> {
+    let mut command = vec![0; COMMAND_BYTES_MAX];
+    let length = fs::File::open(format!("/proc/{pid}/cmdline"))?.read(&mut command)?;
+    command.truncate(length);
+    Ok(command)
+}
+
 /// The pid may belong to somebody else by now: the command line tells.
-fn has_command(pid: u32, config: &Path) -> bool {
-    let command = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+fn is_node(command: &[u8], config: &Path) -> bool {
     let mut words = command.split(|byte| *byte == 0).skip(1);
     words.next() == Some(b"node")
         && words.next() == Some(b"--config")
@@ -173,4 +184,33 @@ fn wait_gone(spec: &ClusterSpec, node: u16, pid: u32, timeout: Duration) -> Resu
         std::thread::sleep(Duration::from_millis(10));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_killed_process_runs_until_it_has_ended() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = dir.path().join("node.toml");
+        fs::write(dir.path().join("node"), "echo; read line").unwrap();
+        for _ in 0..300 {
+            let mut child = Command::new("sh")
+                .args(["node", "--config"])
+                .arg(&config)
+                .current_dir(&dir)
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap();
+            child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+            assert!(runs(child.id(), &config));
+            child.kill().unwrap();
+            while runs(child.id(), &config) {}
+            assert!(matches!(state(child.id()), None | Some('Z')));
+            // `runs` may have done it.
+            let _ = child.wait();
+        }
+    }
 }
