@@ -100,7 +100,7 @@ settings! {
     /// Microseconds for which the only node of a cluster goes on looking for the next request after it had one, instead of
     /// sleeping: shorter latencies, for processor time that others may want. 0: it sleeps at once.
     busy_poll_us: u64 = 100;
-    /// Steps (rows visited or written, procedure statements) that one transaction may use on a partition's core: a few
+    /// Steps (rows visited or written, procedure statements, some hundred bytes of a large value) that one transaction may use on a partition's core: a few
     /// milliseconds, well below an election timeout.
     run_limit_steps: u64 = 50_000;
     /// Milliseconds after which a statement is given up, with *outcome unknown* if it may have been proposed.

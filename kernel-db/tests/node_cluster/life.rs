@@ -149,6 +149,10 @@ async fn what_never_ends_is_ended_and_the_leader_stays() {
             "INSERT INTO t VALUES (in_k); LOOP END LOOP;",
         ),
         ("nowhere()", "LOOP END LOOP;"),
+        (
+            "heavy(in_k int4)",
+            "INSERT INTO t VALUES (in_k); LOOP PERFORM md5(repeat('x', 100000)); END LOOP;",
+        ),
     ] {
         let body = format!("BEGIN {body} END");
         let create =
@@ -163,13 +167,15 @@ async fn what_never_ends_is_ended_and_the_leader_stays() {
         let forever = state(&client, "SELECT forever(1)").await;
         // The same of one that touches no table.
         let nowhere = state(&client, "SELECT nowhere()").await;
+        // And of one whose statements are few, and long.
+        let heavy = state(&client, "SELECT heavy(2)").await;
         query(&client, "RESET statement_timeout").await;
         // Its write set or its memory passes the bound, unless the machine is so slow that its time is over first.
         let endless = "INSERT INTO t SELECT g FROM generate_series(1, 10000000) g";
         let endless = state(&client, endless).await;
         assert_eq!(query(&client, "SELECT count(*) FROM t").await, "0");
         if query(&client, "SELECT term FROM dbos.partitions").await == term {
-            assert_eq!([&*forever, &*nowhere], ["57014", "57014"]);
+            assert_eq!([&*forever, &*nowhere, &*heavy], ["57014"; 3]);
             assert!(
                 ["54000", "57014", "53200"].contains(&&*endless),
                 "{endless}"

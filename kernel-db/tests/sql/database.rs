@@ -17,6 +17,13 @@ impl Database {
         Self::empty(STEPS, 1_700_000_000_000_000)
     }
 
+    /// Without a run limit, which large values would meet before any bound of bytes.
+    pub fn off_the_core() -> Self {
+        let mut database = Self::new();
+        database.steps_max = u64::MAX;
+        database
+    }
+
     pub fn with(sql: &str) -> Self {
         let mut database = Self::new();
         database.run(sql).expect("set-up runs");

@@ -21,6 +21,41 @@ fn a_statement_over_the_run_limit_is_undone_and_may_run_elsewhere() {
 }
 
 #[test]
+fn work_on_large_values_counts_towards_the_run_limit() {
+    let mut db = Database::with(
+        "CREATE TABLE t (a int PRIMARY KEY, b text); INSERT INTO t VALUES (1, repeat('x', 1000000))",
+    );
+    db.steps_max = 50_000;
+    let mut repeated = |work: &str| {
+        db.run(&format!(
+            "CREATE OR REPLACE FUNCTION f() RETURNS void LANGUAGE plpgsql AS $$
+             DECLARE s text := repeat('a', 400000); y bytea := decode(s, 'hex');
+                     l int[] := ARRAY(SELECT n FROM generate_series(1, 5000) n);
+             BEGIN FOR i IN 1 .. 1000 LOOP {work}; END LOOP; END $$"
+        ))
+        .unwrap();
+        db.run("SELECT f()").err().map(|e| e.sqlstate().to_owned())
+    };
+    for long in [
+        "PERFORM md5(y)",
+        "PERFORM repeat('x', 100000 + i)",
+        "s := s || 'x'",
+        "l := l || i",
+        "PERFORM s = s",
+        "PERFORM s LIKE '%b'",
+        "PERFORM l::text",
+        "PERFORM 0 > ANY (l)",
+        "PERFORM b FROM t WHERE a = 1",
+        "PERFORM b FROM t",
+        "PERFORM s FROM generate_series(1, 2) n ORDER BY 1",
+    ] {
+        assert_eq!(repeated(long).as_deref(), Some("DB003"), "{long}");
+    }
+    let short = "PERFORM octet_length(s), substring(y, i, 8), cardinality(l), l[i], s = 'b'";
+    assert_eq!(repeated(short), None);
+}
+
+#[test]
 fn a_subquery_that_is_the_same_for_all_rows_is_read_once() {
     let mut db = Database::with(
         "CREATE TABLE t (a int PRIMARY KEY, b int);
@@ -49,7 +84,7 @@ fn a_row_over_the_bound_is_refused_by_name() {
 
 #[test]
 fn texts_of_a_growing_frame_are_bounded_together() {
-    let mut db = Database::new();
+    let mut db = Database::off_the_core();
     let length = |frame: &str, rows: u32| {
         format!(
             "SELECT sum(length(s)) FROM (SELECT string_agg(repeat('x', 100000), ',') OVER (ORDER BY n {frame}) AS s \
@@ -245,7 +280,7 @@ fn an_error_in_a_body_has_its_position_in_the_statement_with_the_body() {
 
 #[test]
 fn results_are_bounded_in_bytes_and_what_is_not_shown_is_not_counted() {
-    let mut db = Database::new();
+    let mut db = Database::off_the_core();
     let text =
         |rows: u32| format!("SELECT repeat('x', 1000000) AS t FROM generate_series(1, {rows})");
     assert_eq!(db.fails(&text(300)), "54000");
@@ -283,7 +318,7 @@ fn an_endless_loop_of_notices_ends() {
 
 #[test]
 fn what_a_query_keeps_is_bounded_in_bytes() {
-    let mut db = Database::new();
+    let mut db = Database::off_the_core();
     let rows = "SELECT n, repeat('x', 1000000) || n AS t FROM generate_series(1, 300) n";
     for keeps in [
         format!("SELECT n FROM ({rows}) q ORDER BY t"),

@@ -2,13 +2,14 @@
 
 use super::kept::Kept;
 use super::truth::truth;
-use super::{ExecCtx, Frame, query};
+use super::{ExecCtx, Frame, cost, query};
 use crate::error::{Error, Result};
 use crate::partition::SLOTS;
 use crate::sql::bind::parse;
 use crate::sql::cast::{self, CastContext};
 use crate::sql::catalog::{Returned, Sequence};
 use crate::sql::compare::{compare, sql_compare};
+use crate::sql::functions::Function;
 use crate::sql::plan::{Expr, Query, RoutineCall, SubqueryKind};
 use crate::sql::{DataType, Value, array, codec};
 
@@ -55,15 +56,15 @@ pub fn eval(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Val
         Expr::Function { function, args } => match args.as_slice() {
             [only] => {
                 value!(a, only, frame, ctx);
-                function.call(std::slice::from_ref(a), &mut ctx.functions())
+                built_in(function, std::slice::from_ref(a), ctx)
             }
             [left, right] => {
                 let pair = [eval(left, frame, ctx)?, eval(right, frame, ctx)?];
-                function.call(&pair, &mut ctx.functions())
+                built_in(function, &pair, ctx)
             }
             args => {
                 let values = eval_all(args, frame, ctx)?;
-                function.call(&values, &mut ctx.functions())
+                built_in(function, &values, ctx)
             }
         },
         Expr::Compare { .. }
@@ -82,6 +83,14 @@ pub fn eval(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Val
         } => Ok(truth(expr, frame, ctx)?.map_or(Value::Null, Value::Bool)),
         other => eval_rare(other, frame, ctx),
     }
+}
+
+#[inline]
+fn built_in(function: &Function, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
+    ctx.steps(cost::of_call(function, args))?;
+    let made = function.call(args, &mut ctx.functions())?;
+    ctx.steps(cost::of_value(&made))?;
+    Ok(made)
 }
 
 fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
@@ -109,12 +118,7 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
             }
             Ok(Value::Null)
         }
-        Expr::NullIf(left, right) => {
-            let left = eval(left, frame, ctx)?;
-            let right = eval(right, frame, ctx)?;
-            let same = sql_compare(&left, &right).is_some_and(std::cmp::Ordering::is_eq);
-            Ok(if same { Value::Null } else { left })
-        }
+        Expr::NullIf(left, right) => null_if(left, right, frame, ctx),
         Expr::Extreme { greatest, args } => extreme(*greatest, args, frame, ctx),
         Expr::Cast {
             expr,
@@ -124,6 +128,7 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
             ..
         } => {
             value!(v, expr, frame, ctx);
+            ctx.steps(cost::of_value(v))?;
             cast_value(v, *to, *explicit, *max_len)
         }
         Expr::Array { .. }
@@ -152,6 +157,14 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
             "expression {other:?} has no value"
         ))),
     }
+}
+
+fn null_if(left: &Expr, right: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+    let left = eval(left, frame, ctx)?;
+    let right = eval(right, frame, ctx)?;
+    ctx.steps(cost::of_comparison(&left, &right))?;
+    let same = sql_compare(&left, &right).is_some_and(std::cmp::Ordering::is_eq);
+    Ok(if same { Value::Null } else { left })
 }
 
 fn record(fields: &[Expr], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
@@ -332,6 +345,7 @@ fn extreme(
         if value.is_null() {
             continue;
         }
+        ctx.steps(cost::of_comparison(&value, &best))?;
         let order = compare(&value, &best);
         if best.is_null() || (greatest && order.is_gt()) || (!greatest && order.is_lt()) {
             best = value;

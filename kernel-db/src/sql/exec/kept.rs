@@ -1,6 +1,6 @@
 //! Rows that a part of a query keeps in memory, within bounds.
 
-use super::{ExecCtx, row_bytes};
+use super::{ExecCtx, cost, row_bytes};
 use crate::error::{Error, Result};
 use crate::sql::Value;
 
@@ -24,9 +24,11 @@ impl Kept {
     }
 
     /// One more; 54000 past a bound.
-    pub fn add(&mut self, ctx: &ExecCtx<'_>, row: &[Value]) -> Result<()> {
+    pub fn add(&mut self, ctx: &mut ExecCtx<'_>, row: &[Value]) -> Result<()> {
         self.rows += 1;
-        self.bytes += row_bytes(row);
+        let bytes = row_bytes(row);
+        ctx.steps(cost::of_row(bytes as usize))?;
+        self.bytes += bytes;
         let bytes_max = ctx.env.budget.result_bytes_max();
         let most = match (self.rows > ROWS_MAX, self.bytes > bytes_max) {
             (true, _) => format!("{ROWS_MAX} rows"),

@@ -1,10 +1,11 @@
 //! The row executor: runs plans against a [`Store`], row by row, without hopping threads or planning anew.
 //!
 //! Rows are pushed: a source calls back for each row and is told whether to go on, so that LIMIT stops a scan early. Every
-//! row visited or written is a step of the budget. Nothing here reads a clock or a random source: the environment brings
+//! row visited or written is a step of the budget, and large values take more (`cost.rs`). Nothing here reads a clock or a random source: the environment brings
 //! both, so that the same transaction on the same state does the same.
 
 mod backfill;
+mod cost;
 mod counters;
 mod eval;
 mod insert;
@@ -143,7 +144,13 @@ impl<'a> ExecCtx<'a> {
     /// One step of the budget.
     #[inline]
     pub fn step(&mut self) -> Result<()> {
-        self.env.budget.step(1)
+        self.steps(1)
+    }
+
+    /// So many steps of the budget.
+    #[inline]
+    fn steps(&mut self, steps: u64) -> Result<()> {
+        self.env.budget.step(steps)
     }
 }
 

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use super::eval::{eval, eval_all};
 use super::kept::Kept;
 use super::truth::truth;
-use super::{ExecCtx, Frame, recursive, row_locks, steps, window};
+use super::{ExecCtx, Frame, cost, recursive, row_locks, steps, window};
 use crate::error::{Error, Result};
 use crate::sql::Value;
 use crate::sql::aggregate::State;
@@ -64,7 +64,7 @@ fn run_own(
         left -= 1;
         Ok(sink(ctx, row)? && left > 0)
     };
-    let mut distinct = |ctx: &ExecCtx<'_>, row: &[Value]| {
+    let mut distinct = |ctx: &mut ExecCtx<'_>, row: &[Value]| {
         let new = seen
             .as_mut()
             .is_none_or(|seen| seen.insert(GroupKey::new(row)));
@@ -270,7 +270,7 @@ fn windowed(
     };
     let mut rows: Vec<Vec<Value>> = Vec::new();
     let mut kept = Kept::new("a window function");
-    let mut keep = |ctx: &ExecCtx<'_>, row: Vec<Value>| {
+    let mut keep = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
         kept.add(ctx, &row)?;
         rows.push(row);
         Ok(true)
@@ -395,6 +395,7 @@ impl Group {
                 continue;
             }
             let args = eval_all(&call.args, frame, ctx)?;
+            ctx.steps(cost::of_values(&args))?;
             if call.distinct {
                 if !self.seen[i].insert(GroupKey::new(&args)) {
                     continue;

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::eval::eval;
-use super::{ExecCtx, Frame, keys};
+use super::{ExecCtx, Frame, cost, keys};
 use crate::error::{Error, Result};
 use crate::partition::{Scan, Slot};
 use crate::sql::catalog::Table;
@@ -55,7 +55,10 @@ fn point(
     }
     ctx.step()?;
     match ctx.store.get(&key, slot)? {
-        Some(row) => f(ctx, &row),
+        Some(row) => {
+            ctx.steps(cost::of_row(row.len()))?;
+            f(ctx, &row)
+        }
         None => Ok(ControlFlow::Continue(())),
     }
 }
@@ -201,7 +204,7 @@ fn range_rows(
             &mut found,
         )?;
         for (key, value) in &found {
-            ctx.step()?;
+            ctx.steps(1 + cost::of_row(value.len()))?;
             let flow = if range.index.is_none() {
                 f(ctx, value)?
             } else {
@@ -211,7 +214,10 @@ fn range_rows(
                     _ => keys::slot_of_key(table, &row_key),
                 };
                 match ctx.store.get(&row_key, slot)? {
-                    Some(row) if leads_to(table, range.index, key, &row, ctx)? => f(ctx, &row)?,
+                    Some(row) if leads_to(table, range.index, key, &row, ctx)? => {
+                        ctx.steps(cost::of_row(row.len()))?;
+                        f(ctx, &row)?
+                    }
                     // Changed meanwhile, or deleted by a function called for an earlier row of this chunk.
                     _ => continue,
                 }

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::eval::{eval, kept, kept_at, peek, value};
 use super::kept::Kept;
-use super::{ExecCtx, Frame, query};
+use super::{ExecCtx, Frame, cost, query};
 use crate::error::{Error, Result};
 use crate::sql::compare::{compare, not_distinct, sql_compare};
 use crate::sql::plan::{AnyOf, CompareOp, Expr, InList, Query, SubqueryKind};
@@ -19,6 +19,7 @@ pub fn truth(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
         Expr::Compare { op, left, right } => {
             value!(l, left, frame, ctx);
             value!(r, right, frame, ctx);
+            ctx.steps(cost::of_comparison(l, r))?;
             Ok(sql_compare(l, r).map(|o| holds(*op, o)))
         }
         Expr::And(list) => connective(list, false, frame, ctx),
@@ -40,6 +41,7 @@ pub fn truth(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
         } => {
             value!(l, left, frame, ctx);
             value!(r, right, frame, ctx);
+            ctx.steps(cost::of_comparison(l, r))?;
             Ok(Some(not_distinct(l, r) == *negated))
         }
         Expr::In(list) => in_list(list, frame, ctx),
@@ -56,9 +58,9 @@ pub fn truth(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
             let (Some(text), Some(pattern)) = (text.as_str(), pattern.as_str()) else {
                 return Ok(None);
             };
-            Ok(Some(
-                like::like(text, pattern, *escape, *insensitive)? != *negated,
-            ))
+            ctx.steps(cost::of_search(text, pattern))?;
+            let found = like::like(text, pattern, *escape, *insensitive)?;
+            Ok(Some(found != *negated))
         }
         Expr::Subquery {
             kind: SubqueryKind::Exists,
@@ -141,6 +143,7 @@ fn in_list(list: &InList, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
     let mut unknown = wanted.is_null() && !list.list.is_empty();
     for item in &list.list {
         value!(item, item, frame, ctx);
+        ctx.steps(cost::of_comparison(wanted, item))?;
         match sql_compare(wanted, item) {
             Some(order) if order.is_eq() => return Ok(Some(!list.negated)),
             Some(_) => {}
@@ -163,13 +166,15 @@ fn any_of(any: &AnyOf, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Optio
     );
     let same = matches!(any.array, Expr::Const(_) | Expr::Param(_));
     if items.len() > COMPARED_MAX && is_in && same {
-        let values = kept_at(std::ptr::from_ref(any).addr(), ctx, |_| {
+        let values = kept_at(std::ptr::from_ref(any).addr(), ctx, |ctx| {
+            ctx.steps(items.len() as u64 + cost::of_values(items))?;
             Ok(in_order(items.to_vec()))
         })?;
         if let Value::Record(values) = &values {
             return Ok(is_among(wanted, values).map(|found| found != any.all));
         }
     }
+    ctx.steps(cost::of_value(list))?;
     let mut unknown = false;
     for item in items.iter() {
         match sql_compare(wanted, item).map(|o| holds(any.op, o)) {
@@ -196,7 +201,10 @@ fn in_column(
             outer: Some(frame),
         };
         query::run(query, &inner, ctx, &mut |ctx, row| {
-            fits = bound.add(ctx, &row).is_ok();
+            fits = match bound.add(ctx, &row) {
+                Err(error) if error.sqlstate() != "54000" => return Err(error),
+                added => added.is_ok(),
+            };
             values.extend(row);
             Ok(fits)
         })?;

@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use super::eval::{eval, eval_all};
 use super::truth::truth;
-use super::{Done, ExecCtx, Frame, keys, steps};
+use super::{Done, ExecCtx, Frame, cost, keys, steps};
 use crate::error::{Error, Result, Subject};
 use crate::partition::{RowLock, Scan, Slot, Store};
 use crate::sql::catalog::{Index, Table};
@@ -310,6 +310,7 @@ pub(super) fn store_row(
     ctx.step()?;
     let slot = keys::slot_of(table, row);
     let (key, value) = row_record(table, key, row)?;
+    ctx.steps(cost::of_row(value.len()))?;
     ctx.store.put_new_at(key, value, slot)?;
     for index in &table.indexes {
         // An entry ends with its row's primary key: as the row was absent, so is the entry.
@@ -393,6 +394,7 @@ pub(super) fn replace_row(
             .delete_at(&keys::row_key(table, old), slot_before)?;
     }
     let (key, value) = row_record(table, key, new)?;
+    ctx.steps(cost::of_row(value.len()))?;
     ctx.store.put_at(key, value, slot)
 }
 
