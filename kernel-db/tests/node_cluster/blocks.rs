@@ -76,3 +76,35 @@ async fn what_is_run_again_is_written_once() {
     let added = if told == "1" { "11" } else { "10" };
     assert_eq!(last, added);
 }
+
+/// Many keys are locked page by page: who meets a lock in a late page holds the earlier ones.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_update_waits_for_its_last_row_and_loses_no_change() {
+    let cluster = Cluster::start(1, 2, 1, Durability::Memory);
+    let [large, small] = [cluster.connect(1).await, cluster.connect(1).await];
+    cluster.ready(&large).await;
+    query(
+        &large,
+        "CREATE TABLE t (p int4, k int4, n int8, PRIMARY KEY (p, k))",
+    )
+    .await;
+    query(
+        &large,
+        "INSERT INTO t SELECT 0, g, g FROM generate_series(1, 7000) g",
+    )
+    .await;
+    for sql in ["BEGIN", "UPDATE t SET n = n + 10 WHERE p = 0 AND k = 7000"] {
+        query(&small, sql).await;
+    }
+    let commits = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        query(&small, "COMMIT").await;
+    };
+    query(&large, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
+    tokio::join!(query(&large, "UPDATE t SET n = n + 1 WHERE p = 0"), commits);
+    query(&large, "COMMIT").await;
+    assert_eq!(
+        query(&large, "SELECT n FROM t WHERE n <> k + 1").await,
+        "7011"
+    );
+}

@@ -1,5 +1,8 @@
 //! Fetches what a transaction needs: locks and newest rows from the leaders, rows of a snapshot from where it was promised.
 
+use std::time::Duration;
+
+use bytes::Bytes;
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
@@ -11,8 +14,12 @@ use super::known::{Got, How, Need, Range, View};
 use super::store::Row;
 use crate::error::{Error, Result};
 use crate::node::peers::OnLoss;
+use crate::partition::too_many_locks;
 use crate::txn::messages::{Answer, Lock, LockedRow, Read, WaitPolicy, Work};
 use crate::wire::peer::{Page, SnapshotScan, answer, call};
+
+/// Keys of one request for locks. The leader reads their rows on its core, some 5 µs for each that is not in its memory.
+const LOCK_KEYS_MAX: usize = 2048;
 
 /// READ COMMITTED looks again, now that it has the lock.
 fn changed_since() -> Error {
@@ -73,27 +80,17 @@ impl Gateway {
                     View::Snapshot(at) if *checked => (Some(at.ts), at.first_updater_wins),
                     _ => (None, true),
                 };
-                let work = Work::Lock(Lock {
+                let ask = |keys: &[Bytes]| Lock {
                     txn: holds.id,
-                    keys: keys.clone(),
+                    keys: keys.to_vec(),
                     mode: lock.mode.into(),
-                    wait: patient(lock.wait, alone).into(),
+                    // Its own first page is locked when it asks for the next.
+                    wait: patient(lock.wait, alone && !holds.has_any()).into(),
                     since,
                     ranges: Vec::new(),
                     changed_too: !first_updater_wins,
-                });
-                match self.locking(holds, *group, work, deadline).await? {
-                    Answer::Locked(locked) if locked.rows.len() == keys.len() => {
-                        // Where everything was left out there is no lock to lose.
-                        if locked.rows.iter().any(|row| !row.skipped) {
-                            holds.given(*group, (locked.term, locked.stay))?;
-                        }
-                        let one = |row: LockedRow| (!row.skipped).then_some(row.value);
-                        let rows = locked.rows.into_iter().map(one).collect();
-                        Ok(Got::Locked(rows, locked.changed))
-                    }
-                    _ => Err(other(*group)),
-                }
+                };
+                self.lock_keys(holds, *group, keys, ask, deadline).await
             }
             Need::Range { range, limit } => {
                 let rows = match range.how {
@@ -119,6 +116,41 @@ impl Gateway {
                 Ok(Got::Numbers(numbers))
             }
         }
+    }
+
+    /// Locks `keys` page by page, each as `ask` says. 54000 before any is locked, if they are more than `locks_max`.
+    async fn lock_keys(
+        &self,
+        holds: &Holds,
+        group: u32,
+        keys: &[Bytes],
+        ask: impl Fn(&[Bytes]) -> Lock,
+        deadline: Instant,
+    ) -> Result<Got> {
+        let most = self.config.locks_max as usize;
+        if keys.len() > most {
+            return Err(too_many_locks(most));
+        }
+        let (mut rows, mut changed) = (Vec::with_capacity(keys.len()), false);
+        for page in keys.chunks(LOCK_KEYS_MAX) {
+            if !rows.is_empty() {
+                // A leader on this node answers at once: without this neither sockets nor ticks would have a turn.
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            let work = Work::Lock(ask(page));
+            let locked = match self.locking(holds, group, work, deadline).await? {
+                Answer::Locked(locked) if locked.rows.len() == page.len() => locked,
+                _ => return Err(other(group)),
+            };
+            // Where everything was left out there is no lock to lose.
+            if locked.rows.iter().any(|row| !row.skipped) {
+                holds.given(group, (locked.term, locked.stay))?;
+            }
+            let one = |row: LockedRow| (!row.skipped).then_some(row.value);
+            rows.extend(locked.rows.into_iter().map(one));
+            changed |= locked.changed;
+        }
+        Ok(Got::Locked(rows, changed))
     }
 
     /// Asks the leader until it answers. A refusal by wait-die is final: who holds locks must let go of them.
