@@ -4,7 +4,10 @@
 //! key that has no slot and is not in the filter is absent: inserting into a table that outgrew its memory need not ask
 //! the state store whether the key is new. A false positive costs that read.
 //!
-//! What holds: a key that was added is found. Bound: 5.6 million keys in 11 MiB; past it the filter says maybe to all.
+//! Most tables that grow without end count their rows up: tasks, messages, blocks of a file. So high-water marks stand before the Bloom
+//! filter: of all keys that differ in their last bytes only, the highest. They are never full, and those in use stay in the processor's cache.
+//!
+//! What holds: a key that was added is found. Bound: 5.6 million keys in 11 MiB; past it the filter says maybe to all below the marks.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -16,6 +19,8 @@ const BITS_PER_KEY: usize = 16;
 /// Bits set per key, all in one block: one cache line is looked at per layer.
 const PROBES: u32 = 6;
 const BLOCK_BITS: usize = 512;
+/// High-water marks. Keys whose beginnings have the same hash share one, which can only make it too high.
+const MARKS: usize = 1 << 14;
 
 type Block = [u64; BLOCK_BITS / 64];
 
@@ -25,10 +30,21 @@ struct Layer {
     room: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Filter {
+    marks: Vec<u32>,
     layers: Vec<Layer>,
     full: bool,
+}
+
+impl Default for Filter {
+    fn default() -> Self {
+        Self {
+            marks: vec![0; MARKS],
+            layers: Vec::new(),
+            full: false,
+        }
+    }
 }
 
 impl Layer {
@@ -54,17 +70,25 @@ fn probes(hash: u64) -> impl Iterator<Item = (usize, u64)> {
     })
 }
 
+/// Which mark is the key's, and its last four bytes: they count up in an int4 and in an int8.
+fn mark_of(key: &[u8]) -> (usize, u32) {
+    let (beginning, end) = key.split_last_chunk().unwrap_or((key, &[0; 4]));
+    (
+        xxh3_64(beginning) as usize % MARKS,
+        u32::from_be_bytes(*end),
+    )
+}
+
 impl Filter {
     pub(super) fn add(&mut self, key: &[u8]) {
+        let (mark, end) = mark_of(key);
+        self.marks[mark] = self.marks[mark].max(end);
         if self.full {
             return;
         }
         if self.layers.last().is_none_or(|layer| layer.room == 0) {
             if self.layers.len() == LAYERS_MAX {
-                *self = Self {
-                    layers: Vec::new(),
-                    full: true,
-                };
+                (self.layers, self.full) = (Vec::new(), true);
                 return;
             }
             let growth = GROWTH.pow(self.layers.len() as u32);
@@ -82,6 +106,10 @@ impl Filter {
 
     /// False: the key was never added.
     pub(super) fn may_have(&self, key: &[u8]) -> bool {
+        let (mark, end) = mark_of(key);
+        if end > self.marks[mark] {
+            return false;
+        }
         if self.full || self.layers.is_empty() {
             return self.full;
         }
@@ -95,33 +123,52 @@ impl Filter {
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+
     use super::*;
 
     #[test]
     fn what_was_added_is_found_and_little_else() {
         let mut filter = Filter::default();
         assert!(!filter.may_have(b"key"));
-        let keys = 200_000_u64;
-        for number in 0..keys {
+        // Every other one, so that the marks tell nothing.
+        let keys = || (0..400_000_u64).step_by(2);
+        for number in keys() {
             filter.add(&number.to_be_bytes());
         }
-        assert!((0..keys).all(|number| filter.may_have(&number.to_be_bytes())));
-        let others = keys..2 * keys;
-        let wrong = others.filter(|number| filter.may_have(&number.to_be_bytes()));
+        assert!(keys().all(|number| filter.may_have(&number.to_be_bytes())));
+        let wrong = keys().filter(|number| filter.may_have(&(number + 1).to_be_bytes()));
         let wrong = wrong.count();
-        assert!(wrong < keys as usize / 50, "{wrong} false positives");
+        assert!(wrong < keys().count() / 50, "{wrong} false positives");
+    }
+
+    /// The next key is one too many.
+    fn without_room() -> Filter {
+        Filter {
+            layers: (0..LAYERS_MAX).map(|_| Layer::new(0)).collect(),
+            ..Filter::default()
+        }
     }
 
     #[test]
-    fn a_full_filter_says_maybe() {
-        let mut filter = Filter {
-            layers: (0..LAYERS_MAX).map(|_| Layer::new(64)).collect(),
-            ..Filter::default()
-        };
-        for layer in &mut filter.layers {
-            layer.room = 0;
+    fn a_full_filter_knows_that_keys_which_count_on_are_new() {
+        let key = |queue: u32, id: u64| [&queue.to_be_bytes()[..], &id.to_be_bytes()].concat();
+        let mut filter = without_room();
+        for (queue, id) in [(1, 900), (2, 50), (1, 7)] {
+            filter.add(&key(queue, id));
         }
-        filter.add(b"one too many");
-        assert!(filter.may_have(b"anything"));
+        assert!(filter.full);
+        assert!((0..=900).all(|id| filter.may_have(&key(1, id))));
+        assert!(!filter.may_have(&key(1, 901)) && !filter.may_have(&key(2, 51)));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn keys_of_any_length_and_order_are_found(keys in vec(vec(0..3_u8, 0..8), 1..200)) {
+            for mut filter in [Filter::default(), without_room()] {
+                keys.iter().for_each(|key| filter.add(key));
+                assert!(keys.iter().all(|key| filter.may_have(key)));
+            }
+        }
     }
 }
