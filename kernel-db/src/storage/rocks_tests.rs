@@ -10,7 +10,7 @@ use super::memory::MemState;
 use super::rocks::{RocksShared, RocksState};
 use super::rocks_keys::{META, NEWEST, current_key, decode_meta, decode_row, newest_key};
 use super::twin_tests::{IDENTITY, copy_dir};
-use super::{AppliedEntry, Op, SessionRecord, StateSnapshot, StateStore, Versioned};
+use super::{AppliedEntry, Op, Section, SessionRecord, StateSnapshot, StateStore, Versioned};
 
 /// Entry `index` writes one key of its own and one that all entries write, and deletes the key of three entries ago.
 fn busy_entry(index: u64) -> AppliedEntry {
@@ -107,6 +107,26 @@ fn i8_no_moment_has_rows_of_one_entry_and_the_index_of_another() {
             }
         });
     }
+}
+
+#[test]
+fn i8_nothing_of_an_entry_that_failed_half_way_reaches_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let shared = RocksShared::new(1 << 20, 1 << 20);
+    let real = RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
+    real.apply(&[busy_entry(1)]).unwrap();
+    real.flush().unwrap();
+    // A section may drop no range: that is met when the entry's own rows are written.
+    let mut entry = busy_entry(2);
+    let (from, to) = (Bytes::from("0001"), Bytes::from("0002"));
+    let ops = vec![Op::DeleteRange { from, to }];
+    entry.sections.push(Section { ts: 2, ops });
+    assert!(real.apply(&[entry]).is_err());
+    assert!(real.flush().is_err());
+    drop(real);
+    let real = RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
+    assert_eq!(real.meta().applied_index, 1);
+    assert_eq!(real.get(b"0000row 00000002").unwrap(), None);
 }
 
 /// Rows at `ts`, or the code of the error.
