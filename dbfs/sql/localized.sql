@@ -16,7 +16,7 @@ DECLARE
     old   bytea;
 BEGIN
     UPDATE directory SET size = greatest(size, coalesce(in_offset, size) + total), version = version + 1,
-                         modified_at = now()
+                         modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind = 1 AND total > 0
         RETURNING file_id, size, block_size INTO f;
     IF NOT FOUND THEN
@@ -123,7 +123,7 @@ BEGIN
         UPDATE localized_file SET data = substring(data, 1, last)
             WHERE home = in_home AND file_id = f.file_id AND block_no = keep - 1;
     END IF;
-    UPDATE directory SET size = in_size, version = version + 1, modified_at = now()
+    UPDATE directory SET size = in_size, version = version + 1, modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
 END
 $$;

@@ -22,7 +22,7 @@ DECLARE
     edge    int8;              -- key of a block of which a part stays
 BEGIN
     UPDATE directory SET size = greatest(size, coalesce(in_offset, size) + octet_length(in_data)), version = version + 1,
-                         modified_at = now()
+                         modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind = 2
         RETURNING file_id, size, block_size INTO f;
     IF NOT FOUND THEN
@@ -108,7 +108,7 @@ BEGIN
                 WHERE block_key = from_key AND file_id = f.file_id AND block_no = keep - 1;
         END IF;
     END IF;
-    UPDATE directory SET size = in_size, version = version + 1, modified_at = now()
+    UPDATE directory SET size = in_size, version = version + 1, modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
 END
 $$;
@@ -134,8 +134,8 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such file: % in %', in_name, in_parent USING ERRCODE = '58P01';
     END IF;
-    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size)
-        VALUES (in_home, in_user, in_parent, in_old_name, f.kind, f.file_id, f.size, f.block_size);
+    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size)
+        VALUES (in_home, in_user, in_parent, in_old_name, f.kind, f.file_id, f.size, f.block_size, f.block_size);
     UPDATE directory SET file_id = in_file_id, size = 0, version = version + 1, modified_at = now()
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
 END
@@ -223,7 +223,7 @@ BEGIN
         END LOOP;
         DELETE FROM parallel_file WHERE block_key BETWEEN from_key AND to_key AND file_id = f.file_id;
     END IF;
-    UPDATE directory SET block_size = in_block_size, version = version + 1, modified_at = now()
+    UPDATE directory SET block_size = in_block_size, cut_size = in_block_size, version = version + 1, modified_at = now()
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
     IF octet_length(content) = 0 THEN
         RETURN;

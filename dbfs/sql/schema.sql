@@ -22,12 +22,15 @@ CREATE TABLE IF NOT EXISTS directory (
     kind        int4        NOT NULL,
     file_id     int8        NOT NULL,
     size        int8        NOT NULL DEFAULT 0,
-    -- Of the blocks that are there: dbfs_set_block_size changes both, an UPDATE of an empty file's row will do too.
+    -- An UPDATE changes that of an empty file. Content must be cut anew, which dbfs_set_block_size does.
     block_size  int4        NOT NULL DEFAULT 65536 CHECK (block_size BETWEEN 1 AND 4194304),
     version     int8        NOT NULL DEFAULT 0,
     created_at  timestamptz NOT NULL DEFAULT now(),
     modified_at timestamptz NOT NULL DEFAULT now(),
-    PRIMARY KEY (home, user_name, parent, name)
+    -- The block size with which content was written; NULL if none ever was.
+    cut_size    int4,
+    PRIMARY KEY (home, user_name, parent, name),
+    CONSTRAINT file_has_content_use_dbfs_set_block_size CHECK (size = 0 OR block_size = cut_size)
 );
 
 -- Blocks of localized files. A missing block, and what a short block lacks, reads as zeros up to the file's size.
@@ -47,3 +50,6 @@ CREATE TABLE IF NOT EXISTS parallel_file (
     data      bytea NOT NULL,
     PRIMARY KEY (block_key, file_id, block_no)
 );
+
+-- Stops the installation over a table of an older version (42703), whose procedures then stay as they are.
+SELECT cut_size FROM directory LIMIT 0;

@@ -7,7 +7,8 @@
 //! it under one and renames it at the end.
 //!
 //! * [`FileSystem`]: users. [`Tree`]: one user's directories and files.
-//! * Block size is data: an UPDATE of `fs_user.block_size` holds for files made by trees opened afterwards.
+//! * Block size is data: an UPDATE of `fs_user.block_size` holds for files made by trees opened afterwards, one of `directory.block_size` for
+//!   an empty file. For a file with content it is refused (23514): [`Tree::set_block_size`] cuts that anew.
 
 mod cached;
 mod content;
@@ -37,9 +38,15 @@ pub const FILES: [(&str, &str); 4] = [
 /// Block size of a user's new files in bytes, unless said otherwise.
 pub const BLOCK_SIZE_DEFAULT: i32 = 65_536;
 
-/// Creates the tables and procedures; harmless if they are there.
+/// Creates the tables and procedures; harmless if they are there. 42703 if the tables are of an older version.
 pub async fn install(client: &Client) -> Result<()> {
-    client.install_schema(&FILES).await
+    let installed = client.install_schema(&FILES).await;
+    installed.map_err(|error| match error.sqlstate() {
+        Some("42703") => error.hint(
+            "the table `directory` is of an older version: see \"New versions of the program\" in docs/operations.md",
+        ),
+        _ => error,
+    })
 }
 
 /// What a new user is given.

@@ -435,6 +435,34 @@ async fn an_update_changes_the_block_size_of_new_files() {
     }
 }
 
+#[tokio::test]
+async fn an_update_changes_the_block_size_of_an_empty_file_and_garbles_no_other() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let tree = tree(&engine, "ann").await;
+        let client = engine.connect().await.unwrap();
+        let sql = "UPDATE directory SET block_size = $1 WHERE name = $2";
+        for kind in KINDS {
+            let (name, path) = (kind.to_string(), format!("/{kind}"));
+            tree.create(&path, kind, Some(BLOCK)).await.unwrap();
+            let content = Random(5).bytes(100);
+            for (block_size, zeros) in [(7, 0), (9, 50), (11, 0)] {
+                client.execute(sql, &[&block_size, &name]).await.unwrap();
+                if zeros > 0 {
+                    tree.truncate(&path, zeros).await.unwrap();
+                }
+                tree.write(&path, 0, &content).await.unwrap();
+                let refused = client.execute(sql, &[&64, &name]).await.unwrap_err();
+                let message = refused.as_db_error().unwrap().message();
+                assert!(message.contains("dbfs_set_block_size"), "{message}");
+                assert_eq!(tree.stat(&path).await.unwrap().block_size, block_size);
+                assert_eq!(tree.read_all(&path).await.unwrap(), content);
+                tree.truncate(&path, 0).await.unwrap();
+            }
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_appends_lose_nothing() {
     const WRITERS: u8 = 4;
