@@ -109,7 +109,7 @@ impl Spec {
 }
 
 pub(crate) async fn prepare(client: Client, spec: &Spec) -> anyhow::Result<Prepared> {
-    scheduler::install(&client).await?;
+    scheduler::install_missing(&client).await?;
     let scheduler = Scheduler::new(client.clone());
     clear(&client, spec).await?;
     register(&client, spec).await?;

@@ -72,6 +72,26 @@ fn a_report_has_every_field_and_failed_operations_have_an_exit_code() {
 }
 
 #[test]
+fn the_procedure_that_is_loaded_is_measured_and_stays() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "2"]).unwrap();
+    let bench = || {
+        let args = "bench sched --rate 200 --duration 500ms --json";
+        let args: Vec<&str> = args.split(' ').collect();
+        cluster.command(&args).output().unwrap()
+    };
+    let stock = bench();
+    assert!(stock.status.success(), "{stock:?}");
+    let report: Value = serde_json::from_slice(&stock.stdout).unwrap();
+    assert_eq!(report["rate"], 200.0, "{report}");
+    let own = "CREATE OR REPLACE FUNCTION sched_fifo(in_key int4, in_task_id int8) RETURNS int4 \
+               LANGUAGE sql AS $$ SELECT -1 $$";
+    cluster.dbos(&["sql", "-c", own]).unwrap();
+    assert_eq!(bench().status.code(), Some(3));
+    cluster.dbos(&["task", "install"]).unwrap();
+    assert!(bench().status.success());
+}
+
+#[test]
 fn options_without_effect_are_refused() {
     for args in [
         "sched --target etcd --policy fifo",

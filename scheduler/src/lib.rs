@@ -53,6 +53,25 @@ pub async fn install(client: &Client) -> Result<()> {
     client.install_schema(&FILES).await
 }
 
+/// As [`install`], but leaves out files whose procedures are all there: a policy that somebody has changed stays as it is.
+pub async fn install_missing(client: &Client) -> Result<()> {
+    let sql = "SELECT proname::text FROM pg_proc WHERE proname LIKE 'sched%' AND pg_function_is_visible(oid)";
+    let rows = client.read_all(sql, &[]).await?;
+    let loaded: Vec<&str> = rows
+        .iter()
+        .map(|row| field(row, 0))
+        .collect::<Result<_>>()?;
+    let mut files = FILES.to_vec();
+    files.retain(|(_, sql)| {
+        let procedures = sql.split("CREATE OR REPLACE FUNCTION ").skip(1);
+        let mut names = procedures
+            .filter_map(|text| text.split('(').next())
+            .peekable();
+        names.peek().is_none() || names.any(|name| !loaded.contains(&name))
+    });
+    client.install_schema(&files).await
+}
+
 /// How a worker is chosen for a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {

@@ -168,7 +168,7 @@ impl Drop for Server {
 }
 
 /// The temporary directory. If that is in memory, where nothing would be durable, and nobody has named it, another.
-pub(crate) fn on_disk() -> PathBuf {
+pub fn on_disk() -> PathBuf {
     const TMPFS: i128 = 0x0102_1994;
     let usual = std::env::temp_dir();
     let in_memory = rustix::fs::statfs(&usual).is_ok_and(|about| i128::from(about.f_type) == TMPFS);

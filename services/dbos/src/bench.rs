@@ -1,5 +1,7 @@
 //! `dbos bench`: one benchmark on a cluster or on any PostgreSQL.
 
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::Duration;
 
 use bench::peers::NotInstalled;
@@ -7,9 +9,9 @@ use bench::{Kind, Options, Target, files, messages, sched};
 use dbos_client::Class;
 
 use crate::args::{BenchArgs, BenchKind, TargetArgs};
-use crate::cluster::ClusterSpec;
+use crate::cluster::{ClusterSpec, home};
 use crate::db;
-use crate::exit::{Failure, Result};
+use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
 use crate::output::spinner;
 
@@ -267,7 +269,10 @@ fn target(args: &BenchArgs) -> Result<Target> {
         None => Failure::new(format!("{e:#}")),
     };
     match args.target.as_deref() {
-        Some("local-postgres") => Target::local_postgres().map_err(failed),
+        Some("local-postgres") => {
+            warn_of_another_file_system();
+            Target::local_postgres().map_err(failed)
+        }
         Some(url) if is_database(url) => Ok(Target::url(url)),
         Some(other) => Target::peer(other).map_err(failed)?.ok_or_else(|| {
             Failure::usage(format!(
@@ -276,6 +281,24 @@ fn target(args: &BenchArgs) -> Result<Target> {
             ))
         }),
         None => Ok(of_cluster(&ClusterSpec::existing(&args.name)?)),
+    }
+}
+
+/// Durable rates on different disks say nothing about each other.
+fn warn_of_another_file_system() {
+    let device = |path: &Path| {
+        path.ancestors()
+            .find_map(|path| Some(path.metadata().ok()?.dev()))
+    };
+    let own = bench::peers::on_disk();
+    if let Ok(clusters) = home()
+        && device(&clusters) != device(&own)
+    {
+        tell(format!(
+            "PostgreSQL keeps its data in {}, clusters in {}, which is another file system: set TMPDIR to compare them",
+            own.display(),
+            clusters.display()
+        ));
     }
 }
 
