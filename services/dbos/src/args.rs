@@ -221,6 +221,9 @@ pub enum ClusterCommand {
     },
     /// Clusters of this user
     List {
+        /// Only the cluster of this name
+        #[arg(long)]
+        name: Option<String>,
         /// One JSON object per cluster
         #[arg(long)]
         json: bool,

@@ -71,6 +71,11 @@ fn a_cluster_lives_stops_and_starts_on_its_data() {
             .map(|of| status[of].as_array().map_or(0, Vec::len))
     };
     eventually(shown, |shown| *shown == [3, 2, 6]);
+    let log = || cluster.dbos(&["cluster", "logs", "1"]).unwrap();
+    eventually(log, |log| log.contains("INFO"));
+    let list = |name| cluster.dbos(&["cluster", "list", "--json", "--name", name]);
+    assert!(list("default").unwrap().contains(&cluster.url(1)));
+    assert!(list("other").is_err());
 
     sql(
         &cluster,

@@ -15,6 +15,7 @@ fn the_demo_finds_what_was_acknowledged_once() {
     let shown = String::from_utf8(demo.stdout).unwrap();
     let said = String::from_utf8_lossy(&demo.stderr);
     assert!(demo.status.success(), "{shown}\n{said}");
+    assert!(!shown.contains("not measured"), "{shown}");
     let told: Value = serde_json::from_str(shown.lines().last().unwrap()).unwrap();
     let number = |name: &str| told[name].as_u64().expect(name);
     assert!(number("acked") > 0, "{told}");

@@ -66,7 +66,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             );
             Ok(())
         }
-        ClusterCommand::List { json } => list(json),
+        ClusterCommand::List { name, json } => list(name.as_deref(), json),
         ClusterCommand::Destroy { name, yes, all } => match all {
             true => destroy_all(yes).await,
             false => destroy_asking(&name.name, yes).await,
@@ -198,7 +198,7 @@ async fn restart(spec: &ClusterSpec, node: Option<u16>) -> Result<()> {
     Ok(())
 }
 
-fn list(json: bool) -> Result<()> {
+fn list(name: Option<&str>, json: bool) -> Result<()> {
     let row = |spec: &ClusterSpec| {
         let running = spec
             .ids()
@@ -227,6 +227,9 @@ fn list(json: bool) -> Result<()> {
         ("url", ColumnType::Text),
         ("data", ColumnType::Text),
     ];
+    if let Some(name) = name {
+        return Rows::new(&columns, vec![row(&ClusterSpec::existing(name)?)]).print(json);
+    }
     let mut rows = Vec::new();
     for (_, spec) in ClusterSpec::all()? {
         match spec {
