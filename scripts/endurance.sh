@@ -21,19 +21,21 @@ stolen() {
   awk '/^cpu / { for (i = 2; i <= 9; i++) all += $i; print $9, all }' /proc/stat
 }
 
-# spent: milliseconds of processor time that the node has taken
+# spent PATTERN: milliseconds of processor time that the process with this command line has taken
 spent() {
-  awk -v hz="$(getconf CLK_TCK)" '{ printf "%.0f", ($14 + $15) * 1000 / hz }' "/proc/$(pgrep -f "dbos node.*$XDG_DATA_HOME")/stat"
+  awk -v hz="$(getconf CLK_TCK)" '{ printf "%.0f", ($14 + $15) * 1000 / hz }' "/proc/$(pgrep -n -f "$1")/stat"
 }
 
-# sample FILE: each minute a line: MiB of the node's memory, percentage of the processors that the hypervisor took, and the node's
-# milliseconds of processor time
+# sample FILE: each minute a line: MiB of the node's memory, percentage of the processors that the hypervisor took, and milliseconds of
+# processor time of the node and of the client
 sample() {
-  while before=$(stolen) && had=$(spent) && sleep 60; do
+  node="dbos node.*$XDG_DATA_HOME" client="dbos bench.*--name endurance"
+  sleep 1
+  while before=$(stolen) && had=$(spent "$node") && client_had=$(spent "$client") && sleep 60; do
     memory=$("$dbos" sql --name endurance --json -c 'SELECT memory_bytes FROM dbos.nodes' |
       awk -F'[^0-9]+' '{ for (i = 1; i <= NF; i++) if ($i > 1048576) printf "%.0f", $i / 1048576 }')
-    awk -v memory="$memory" -v spent=$(($(spent) - had)) '
-      { printf "%s %.0f %d\n", memory, 100 * ($3 - $1) / ($4 - $2), spent }' <<<"$before $(stolen)" >>"$1"
+    awk -v memory="$memory" -v spent="$(($(spent "$node") - had)) $(($(spent "$client") - client_had))" '
+      { printf "%s %.0f %s\n", memory, 100 * ($3 - $1) / ($4 - $2), spent }' <<<"$before $(stolen)" >>"$1"
   done
 }
 
@@ -54,7 +56,7 @@ run() {
   echo "$line"
   rates=$(sed -n 's/.*"per_minute_per_s":\[\([0-9.,]*\)\].*/\1/p' <<<"$line")
   awk -v what="$what" -v shares="$XDG_DATA_HOME/$what" -v rates="$rates" -v apart=5 '
-    { memory = memory " " $1; stolen = stolen " " $2; took[NR] = $2; spent[NR] = $3 }
+    { memory = memory " " $1; stolen = stolen " " $2; took[NR] = $2; spent[NR] = $3; client[NR] = $4 }
     END {
       minutes = split(rates, rate, ",")
       printf "%s: operations/s of each minute", what
@@ -67,6 +69,8 @@ run() {
       }
       printf "\n  µs of the node’s processor time for an operation:"
       for (i = 1; i <= minutes; i++) printf " %.1f", spent[i] * 1000 / (rate[i] * 60)
+      printf "\n  of the client’s, whose work stays the same, so that it shows the speed of the machine:"
+      for (i = 1; i <= minutes; i++) printf " %.1f", client[i] * 1000 / (rate[i] * 60)
       printf "\n  at the end of each, MiB of memory:%s; %% of the processors that the hypervisor took:%s\n", memory, stolen
     }' "$samples" >&2
 }
