@@ -53,9 +53,8 @@ fi
 sudo=
 [ "$(id -u)" = 0 ] || sudo=sudo
 echo "setup: installing ${missing[*]}" >&2
-export DEBIAN_FRONTEND=noninteractive
 $sudo apt-get update -q >&2
-$sudo apt-get install -q -y --no-install-recommends "${missing[@]}" >&2
+$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}" >&2
 if [ "$goal" = test ] && ! has_postgres; then
   echo "setup: the tests need PostgreSQL 15 or newer, and this system's package is older: apt.postgresql.org has newer ones" >&2
   exit 1
