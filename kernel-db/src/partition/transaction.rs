@@ -244,11 +244,14 @@ impl Budget {
                 self.left = next - n;
                 Ok(())
             }
-            None => Err(Error::retry(
-                TOO_LONG,
-                format!("more than {} steps on the partition's core", self.limit),
-            )
-            .hint("split the work into smaller transactions, or raise run_limit_steps in the node's configuration")),
+            None => {
+                // Work that is paid for afterwards is done by now: others have their turn next.
+                self.left = 0;
+                let message = format!("more than {} steps on the partition's core", self.limit);
+                Err(Error::retry(TOO_LONG, message).hint(
+                    "split the work into smaller transactions, or raise run_limit_steps in the node's configuration",
+                ))
+            }
         }
     }
 }

@@ -3,7 +3,7 @@
 use kernel_db::Class;
 use kernel_db::sql::Value;
 
-use crate::database::Database;
+use crate::database::{Database, STEPS};
 
 #[test]
 fn a_statement_over_the_run_limit_is_undone_and_may_run_elsewhere() {
@@ -302,7 +302,7 @@ fn results_are_bounded_in_bytes_and_what_is_not_shown_is_not_counted() {
 
 #[test]
 fn an_endless_loop_of_notices_ends() {
-    let mut db = Database::new();
+    let mut db = Database::off_the_core();
     db.run(
         "CREATE FUNCTION talk(bytes int) RETURNS int LANGUAGE plpgsql AS $$
          BEGIN
@@ -313,6 +313,7 @@ fn an_endless_loop_of_notices_ends() {
     )
     .unwrap();
     assert_eq!(db.fails("SELECT talk(1000000)"), "54000");
+    db.steps_max = STEPS;
     assert_eq!(db.fails("SELECT talk(1)"), "DB003");
 }
 
@@ -376,7 +377,7 @@ fn a_short_statement_with_a_huge_plan_is_refused() {
 
 #[test]
 fn values_that_grow_by_themselves_are_bounded() {
-    let mut db = Database::new();
+    let mut db = Database::off_the_core();
     db.run(
         "CREATE FUNCTION quotes(n int) RETURNS int LANGUAGE plpgsql AS $$
          DECLARE

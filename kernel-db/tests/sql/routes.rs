@@ -162,3 +162,11 @@ fn a_sequence_gives_each_partition_values_of_its_own() {
     all.sort_unstable();
     assert_eq!(all, (1..=12).collect::<Vec<i64>>());
 }
+
+#[test]
+fn a_key_that_takes_long_to_work_out_may_be_anywhere() {
+    let (db, sql) = (database(), "SELECT * FROM named WHERE name = md5($1::text)");
+    let of = |bytes| route(&db, sql, &[Value::from("x".repeat(bytes))]);
+    assert!(matches!(of(10), Route::Slot(_)));
+    assert_eq!(of(1 << 20), Route::AllRead);
+}

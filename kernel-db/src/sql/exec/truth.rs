@@ -74,15 +74,19 @@ pub fn truth(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
         } => Ok(in_query(expr, query, *once, frame, ctx)?.map(|t| t != *negated)),
         other => {
             value!(v, other, frame, ctx);
-            match v {
-                Value::Bool(b) => Ok(Some(*b)),
-                Value::Null => Ok(None),
-                other => Err(Error::internal(format!(
-                    "condition is {}",
-                    other.data_type().name()
-                ))),
-            }
+            as_truth(v)
         }
+    }
+}
+
+fn as_truth(value: &Value) -> Result<Option<bool>> {
+    match value {
+        Value::Bool(b) => Ok(Some(*b)),
+        Value::Null => Ok(None),
+        other => Err(Error::internal(format!(
+            "condition is {}",
+            other.data_type().name()
+        ))),
     }
 }
 

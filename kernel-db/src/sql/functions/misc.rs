@@ -92,9 +92,9 @@ pub(super) fn wait_for_change(args: &[Value], context: &mut FnCtx<'_>) -> Result
         Some(wait) => Ok(Value::Bool(wait.until(until_us)?)),
         None if until_us == 0 => Ok(Value::Bool(false)),
         None => Err(Error::unsupported(
-            "waiting for a change in a transaction block, or in more than one partition",
+            "waiting for a change in a transaction block, in more than one partition, or past the run limit",
         )
-        .hint("send the statement alone, with all partition keys equal")),
+        .hint("send the statement alone, with all partition keys equal, and large changes before it")),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::expr::Expr;
 use crate::error::{Error, Result};
-use crate::partition::Slot;
+use crate::partition::{Slot, TOO_LONG};
 use crate::sql::prepare::Route;
 use crate::sql::{Value, codec};
 
@@ -66,11 +66,16 @@ impl Routing {
         };
         let mut slots = Slots::default();
         for site in sites {
-            match site {
-                Site::Key(expr) => add(expr, params, &mut slots)?,
-                Site::Elements(array) => add(array, params, &mut slots)?,
-                Site::AnyOf(list) => list.iter().try_for_each(|e| add(e, params, &mut slots))?,
+            let added = match site {
+                Site::Key(expr) => add(expr, params, &mut slots),
+                Site::Elements(array) => add(array, params, &mut slots),
+                Site::AnyOf(list) => list.iter().try_for_each(|e| add(e, params, &mut slots)),
                 Site::Unknown => return Ok(everywhere),
+            };
+            match added {
+                // This is the core: a key that takes long to work out counts as unknown.
+                Err(error) if error.is_retry(TOO_LONG) => return Ok(everywhere),
+                added => added?,
             }
         }
         Ok(slots.route())
