@@ -12,6 +12,10 @@ fn catalog_of(texts: &[String]) -> Arc<Catalog> {
     let mut change = Change::new(Catalog::new());
     for text in texts {
         for (_, statement) in parse_many(text).unwrap() {
+            // A file may look whether tables that were there already fit.
+            if statement.starts_with("SELECT") {
+                continue;
+            }
             change
                 .apply(&statement)
                 .unwrap_or_else(|e| panic!("{e} in {statement}"));
