@@ -199,7 +199,12 @@ pub async fn restart_rolling(spec: &ClusterSpec) -> Result<()> {
 /// Until the node leads nothing that somebody else could lead.
 async fn hand_over(spec: &ClusterSpec, node: u16) -> Result<()> {
     let until = Instant::now() + HAND_OVER;
-    while with(spec, node, async |a| a.hand_over().await).await? > 0 {
+    let still_led = async |a: Administration<'_>| match a.node == u64::from(node) {
+        true => a.hand_over().await,
+        // It has died, and leads nothing.
+        false => Ok(0),
+    };
+    while with(spec, node, still_led).await? > 0 {
         if Instant::now() > until {
             return Err(Failure::new(format!(
                 "node {node} still leads partitions after {HAND_OVER:?}"

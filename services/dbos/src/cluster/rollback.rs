@@ -22,8 +22,9 @@ pub async fn run(spec: &ClusterSpec, to: &str, yes: bool, json: bool) -> Result<
         println!("nothing is changed");
         return Ok(());
     }
-    with(spec, node, async |a| {
-        let begun = a.roll_back(to).await;
+    // Another one by then, if that one has died.
+    let node = with(spec, node, async |a| {
+        let begun = a.roll_back(to).await.map(|()| a.node as u16);
         begun.map_err(|error| match error.sqlstate() {
             "22007" => error
                 .hint("--to is a time, an interval back from now such as -90s, or a commit stamp"),
