@@ -209,10 +209,12 @@ pub async fn run(
 
 /// Removes the files that a benchmark made in a database, when it was given up. Rows of other kinds go when the next one begins.
 pub async fn clean_up(target: &Target, options: &Options) -> anyhow::Result<()> {
-    match (&options.kind, connect(target, options).await?) {
-        (Kind::Fs { .. }, Some(client)) => files::remove_left_over(&client).await,
-        _ => Ok(()),
+    if let Kind::Fs { .. } = options.kind
+        && let Some(client) = connect(target, options).await?
+    {
+        files::remove_left_over(&client).await?;
     }
+    Ok(())
 }
 
 /// Runs a benchmark once, at one number of operations in flight.
