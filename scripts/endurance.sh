@@ -30,7 +30,7 @@ spent() {
 # processor time of the node and of the client
 sample() {
   node="dbos node.*$XDG_DATA_HOME" client="dbos bench.*--name endurance"
-  sleep 1
+  sleep 1 # the client starts after this sampler
   while before=$(stolen) && had=$(spent "$node") && client_had=$(spent "$client") && sleep 60; do
     memory=$("$dbos" sql --name endurance --json -c 'SELECT memory_bytes FROM dbos.nodes' |
       awk -F'[^0-9]+' '{ for (i = 1; i <= NF; i++) if ($i > 1048576) printf "%.0f", $i / 1048576 }')

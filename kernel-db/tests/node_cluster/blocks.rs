@@ -97,6 +97,7 @@ async fn a_large_update_waits_for_its_last_row_and_loses_no_change() {
         query(&small, sql).await;
     }
     let commits = async {
+        // For the large one to come to that row; if it is slower, the result must be the same.
         tokio::time::sleep(Duration::from_millis(500)).await;
         query(&small, "COMMIT").await;
     };

@@ -127,10 +127,12 @@ fn another_node_is_asked_when_the_first_dies_before_it_answers() {
     // Without the others node 1 cannot answer, once its lease is over.
     signal(2, Signal::STOP);
     signal(3, Signal::STOP);
+    // A lease ends by time alone, within an election timeout.
     std::thread::sleep(Duration::from_secs(1));
     let mut command = cluster.command(&["cluster", "add"]);
     let adding = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let adding = adding.spawn().unwrap();
+    // Nothing shows that the question has arrived. A command that is slower than this asks node 2 at once, and succeeds too.
     std::thread::sleep(Duration::from_millis(500));
     signal(1, Signal::KILL);
     signal(2, Signal::CONT);
