@@ -80,9 +80,18 @@ fn mark_of(key: &[u8]) -> (usize, u32) {
 }
 
 impl Filter {
-    pub(super) fn add(&mut self, key: &[u8]) {
-        let (mark, end) = mark_of(key);
-        self.marks[mark] = self.marks[mark].max(end);
+    /// First all hashes, then their bits: the blocks are in no cache, and a short loop fetches several of them side by side.
+    pub(super) fn add_all(&mut self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
+        let mut hashes = Vec::with_capacity(keys.size_hint().0);
+        for key in keys {
+            let (mark, end) = mark_of(key.as_ref());
+            self.marks[mark] = self.marks[mark].max(end);
+            hashes.push(xxh3_64(key.as_ref()));
+        }
+        hashes.into_iter().for_each(|hash| self.set_bits(hash));
+    }
+
+    fn set_bits(&mut self, hash: u64) {
         if self.full {
             return;
         }
@@ -96,7 +105,6 @@ impl Filter {
         }
         if let Some(layer) = self.layers.last_mut() {
             layer.room -= 1;
-            let hash = xxh3_64(key);
             let place = layer.place(hash);
             for (word, bit) in probes(hash) {
                 layer.blocks[place][word] |= bit;
@@ -133,9 +141,7 @@ mod tests {
         assert!(!filter.may_have(b"key"));
         // Every other one, so that the marks tell nothing.
         let keys = || (0..400_000_u64).step_by(2);
-        for number in keys() {
-            filter.add(&number.to_be_bytes());
-        }
+        filter.add_all(keys().map(u64::to_be_bytes));
         assert!(keys().all(|number| filter.may_have(&number.to_be_bytes())));
         let wrong = keys().filter(|number| filter.may_have(&(number + 1).to_be_bytes()));
         let wrong = wrong.count();
@@ -154,9 +160,7 @@ mod tests {
     fn a_full_filter_knows_that_keys_which_count_on_are_new() {
         let key = |queue: u32, id: u64| [&queue.to_be_bytes()[..], &id.to_be_bytes()].concat();
         let mut filter = without_room();
-        for (queue, id) in [(1, 900), (2, 50), (1, 7)] {
-            filter.add(&key(queue, id));
-        }
+        filter.add_all([key(1, 900), key(2, 50), key(1, 7)].iter());
         assert!(filter.full);
         assert!((0..=900).all(|id| filter.may_have(&key(1, id))));
         assert!(!filter.may_have(&key(1, 901)) && !filter.may_have(&key(2, 51)));
@@ -166,7 +170,7 @@ mod tests {
         #[test]
         fn keys_of_any_length_and_order_are_found(keys in vec(vec(0..3_u8, 0..8), 1..200)) {
             for mut filter in [Filter::default(), without_room()] {
-                keys.iter().for_each(|key| filter.add(key));
+                filter.add_all(keys.iter());
                 assert!(keys.iter().all(|key| filter.may_have(key)));
             }
         }

@@ -449,19 +449,20 @@ impl Table {
         let clean = map
             .rows
             .extract_if((start, end), |_, slot| slot.batch <= upto);
-        // First all of them, then the filter: what it looks at is in no cache, and is fetched side by side.
-        let clean: Vec<(RowKey, Slot)> = clean.collect();
-        let mut key = Vec::new();
-        for (row, slot) in &clean {
-            map.bytes -= slot_bytes(row.len(), slot);
+        let (mut keys, mut places, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        for (row, slot) in clean {
+            map.bytes -= slot_bytes(row.len(), &slot);
             // A tombstone that is applied: the state store has no such row either.
-            if slot.value.is_some()
-                && let Some(evicted) = &mut self.evicted
-            {
-                key.clear();
-                row.write_to(&mut key);
-                evicted.add(&key);
+            if let Some(value) = slot.value {
+                let begin = keys.len();
+                row.write_to(&mut keys);
+                places.push(begin..keys.len());
+                // Freed together: they are in no cache, and are fetched side by side.
+                values.push(value);
             }
+        }
+        if let Some(evicted) = &mut self.evicted {
+            evicted.add_all(places.into_iter().map(|place| &keys[place]));
         }
         next.or_else(|| {
             let mut maps = self.maps.range(index.checked_add(1)?..);
