@@ -40,8 +40,8 @@ pub struct Upkeep {
     core: Rc<Core>,
     peers: Rc<Peers>,
     placement: Placement,
-    /// When each group was flushed last.
-    flushed: RefCell<BTreeMap<u32, Instant>>,
+    /// When each group's state last went to the disk, by a flush or by itself, and up to which index.
+    flushed: RefCell<BTreeMap<u32, (Instant, u64)>>,
     /// Since when each group is led from here.
     leading: RefCell<BTreeMap<u32, Instant>>,
     /// Since when each group has offered a checkpoint that no member fetches.
@@ -189,9 +189,12 @@ impl Upkeep {
         let Some(group) = self.core.group(number) else {
             return;
         };
-        self.flushed.borrow_mut().insert(number, Instant::now());
         let (store, work) = (Arc::clone(&group.store), Arc::clone(&group.store));
-        if store.meta().applied_index <= store.durable_index() {
+        let durable = store.durable_index();
+        self.flushed
+            .borrow_mut()
+            .insert(number, (Instant::now(), durable));
+        if store.meta().applied_index <= durable {
             return;
         }
         group.unflushed_bytes.set(0);
@@ -211,11 +214,28 @@ impl Upkeep {
     /// Groups that pin much log, those with most of it first, and groups that were not flushed for long.
     fn due(&self) -> Vec<u32> {
         let mut flushed = self.flushed.borrow_mut();
+        let interval = Duration::from_secs(self.config.flush_interval_s);
         let mut due = Vec::new();
         for (&number, group) in self.core.groups().iter() {
-            let last = *flushed.entry(number).or_insert_with(Instant::now);
-            let pinned = group.unflushed_bytes.get();
-            let old = last.elapsed() >= Duration::from_secs(self.config.flush_interval_s);
+            let Some(ReplicaStatus {
+                durable, log_bytes, ..
+            }) = self.core.status(number)
+            else {
+                continue;
+            };
+            // The first time comes earlier, by chance: nodes that were started together would always flush together.
+            let first = || {
+                let now = Instant::now();
+                let earlier = now.checked_sub(interval.mul_f64(rand::random_range(0.0..0.5)));
+                (earlier.unwrap_or(now), durable)
+            };
+            let (last, known) = flushed.entry(number).or_insert_with(first);
+            if durable > *known {
+                (*last, *known) = (Instant::now(), durable);
+            }
+            // The log is cut behind spills too.
+            let pinned = group.unflushed_bytes.get().min(log_bytes);
+            let old = last.elapsed() >= interval;
             if pinned >= self.config.flush_log_bytes || old {
                 due.push((std::cmp::Reverse(pinned), number));
             }

@@ -79,6 +79,8 @@ struct Writer {
     broken: bool,
     /// What this store has added to `RocksShared::recent_bytes`.
     counted: usize,
+    /// The first spill comes so much earlier. Partitions, and replicas of one, grow alike, and would always spill at the same time.
+    head_start: usize,
 }
 
 impl RocksState {
@@ -107,7 +109,10 @@ impl RocksState {
             db,
             shared: shared.clone(),
             spill_path,
-            writer: Mutex::default(),
+            writer: Mutex::new(Writer {
+                head_start: rand::random_range(0..RECENT_BYTES_MAX * 3 / 4),
+                ..Writer::default()
+            }),
             recent: RwLock::default(),
             meta: Mutex::new(meta),
             spilled: AtomicU64::new(applied_index),
@@ -376,7 +381,9 @@ impl StateStore for RocksState {
         let own = self.read_recent().bytes();
         let all = self.count(&mut writer, own);
         let bound = self.shared.buffer_bytes;
-        if own > RECENT_BYTES_MAX.min(bound) || (all > bound && own > RECENT_BYTES_MIN) {
+        let own_max = (RECENT_BYTES_MAX - writer.head_start).min(bound);
+        if own > own_max || (all > bound && own > RECENT_BYTES_MIN) {
+            writer.head_start = 0;
             self.spill(&mut writer)?;
         }
         Ok(())
