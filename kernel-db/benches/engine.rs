@@ -14,8 +14,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
-use kernel_db::node::NodeConfig;
 use kernel_db::node::threads::{Report, Threads, WriteJob};
+use kernel_db::node::NodeConfig;
 use kernel_db::partition::{
     Input, Now, Output, Replica, ReplicaConfig, Request, Task, Transaction, Waited,
 };
@@ -90,7 +90,7 @@ impl Engine {
         let mut engine = Self {
             replica,
             store,
-            threads: Threads::start(log, sender).unwrap(),
+            threads: Threads::start(log, Duration::ZERO, sender).unwrap(),
             reports,
             started: Instant::now(),
             ticked: Instant::now(),
@@ -153,15 +153,19 @@ impl Engine {
     }
 
     fn report(&mut self, report: Option<Report>) {
-        if matches!(report, Some(Report::Persisted { .. })) {
-            self.threads.written();
+        if let Some(Report::Persisted(jobs)) = &report {
+            self.threads.written(jobs.len());
         }
         self.take(report);
     }
 
     fn take(&mut self, report: Option<Report>) {
         match report {
-            Some(Report::Persisted { token, .. }) => self.step(Input::Persisted { token }),
+            Some(Report::Persisted(jobs)) => {
+                for (_, token) in jobs {
+                    self.step(Input::Persisted { token });
+                }
+            }
             Some(Report::Applied { report, .. }) => self.step(Input::Applied(report)),
             Some(Report::Fatal(error)) => panic!("{error}"),
             None => panic!("the threads are gone"),

@@ -100,6 +100,9 @@ settings! {
     /// Microseconds for which the only node of a cluster goes on looking for the next request after it had one, instead of
     /// sleeping: shorter latencies, for processor time that others may want. 0: it sleeps at once.
     busy_poll_us: u64 = 100;
+    /// Microseconds from one fdatasync of the log to the next, at least, while several entries share them; only with `fsync` and more than
+    /// one replica. Fewer, larger rounds leave processors and disk time to spare, which shortens the longest latencies. 0: no pause.
+    group_commit_us: u64 = 1_000;
     /// Steps (rows visited or written, procedure statements, some hundred bytes of a large value) that one transaction may use on a partition's core: a few
     /// milliseconds, well below an election timeout.
     run_limit_steps: u64 = 50_000;
@@ -260,6 +263,14 @@ impl NodeConfig {
         }
     }
 
+    /// A round of group commit; zero where there are none.
+    pub(super) fn commit_round(&self) -> Duration {
+        match self.replicas > 1 && self.durability == Durability::Fsync {
+            true => Duration::from_micros(self.group_commit_us),
+            false => Duration::ZERO,
+        }
+    }
+
     /// The cluster's identity as a number.
     pub fn cluster_number(&self) -> u128 {
         u128::from_str_radix(&self.cluster_id, 16)
@@ -331,6 +342,14 @@ impl NodeConfig {
             self.heartbeat_ticks * 3,
             10_000,
         )?;
+        within("busy_poll_us", self.busy_poll_us, 0, 10_000)?;
+        // A tick at most: leases are renewed by commits.
+        within(
+            "group_commit_us",
+            self.group_commit_us,
+            0,
+            self.tick_ms * 1000,
+        )?;
         self.validate_memory_bounds()
     }
 
@@ -352,7 +371,6 @@ impl NodeConfig {
     }
 
     fn validate_memory_bounds(&self) -> Result<()> {
-        within("busy_poll_us", self.busy_poll_us, 0, 10_000)?;
         within("run_limit_steps", self.run_limit_steps, 1_000, 10_000_000)?;
         within(
             "statement_timeout_ms",

@@ -29,7 +29,7 @@ use super::chore::Chore;
 use super::clock::{NodeClock, wall_us};
 use super::metrics::Counters;
 use super::peers::Peers;
-use super::placement::Placement;
+use super::placement::{Placement, SYSTEM};
 use super::threads::{Report, Threads, WriteJob, panicked};
 use crate::error::{Error, Result};
 use crate::partition::{
@@ -340,25 +340,26 @@ impl Core {
 
     /// Takes what a thread has told.
     fn report(&self, report: Report) {
-        if matches!(report, Report::Persisted { .. }) {
-            self.threads.borrow().written();
+        if let Report::Persisted(jobs) = &report {
+            self.threads.borrow().written(jobs.len());
         }
         self.put(report);
     }
 
     fn put(&self, report: Report) {
-        if let Report::Persisted { group, token: 0 } = report
-            && let Some(leaving) = self.leaving.borrow_mut().get_mut(&group)
-        {
-            leaving.persisted = true;
-            return;
-        }
-        let (group, input) = match report {
-            Report::Persisted { group, token } => (group, Input::Persisted { token }),
-            Report::Applied { group, report } => (group, Input::Applied(report)),
+        let mut inbox = self.inbox.borrow_mut();
+        match report {
+            Report::Persisted(jobs) => {
+                for (group, token) in jobs {
+                    match self.leaving.borrow_mut().get_mut(&group) {
+                        Some(leaving) if token == 0 => leaving.persisted = true,
+                        _ => inbox.push((group, Input::Persisted { token })),
+                    }
+                }
+            }
+            Report::Applied { group, report } => inbox.push((group, Input::Applied(report))),
             Report::Fatal(error) => fatal(&error),
-        };
-        self.inbox.borrow_mut().push((group, input));
+        }
     }
 
     /// A turn that panics ends the process: left half-way, it would lead and never commit, and others would wait for its answers.
@@ -468,7 +469,7 @@ impl Core {
                 Output::Apply(job) => {
                     Counters::add(&self.counters.applies, 1);
                     self.threads.borrow().apply(&group.store, job);
-                    self.hurry_apply(group);
+                    self.hurry_apply(number, group);
                 }
                 Output::Reply { id, result, ts } => {
                     self.clock.learn(ts);
@@ -531,10 +532,10 @@ impl Core {
         }
     }
 
-    /// Snapshot reads wait for apply, and so does the opening of a new leader (I2).
-    fn hurry_apply(&self, group: &Group) {
+    /// Snapshot reads wait for apply, and so do the opening of a new leader (I2) and who reads the system group's state.
+    fn hurry_apply(&self, number: u32, group: &Group) {
         let role = group.role.get();
-        if self.snapshots.get() > 0 || (role.is_leader && !role.open) {
+        if self.snapshots.get() > 0 || number == SYSTEM || (role.is_leader && !role.open) {
             self.threads.borrow().hurry();
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! * [`run()`] starts a node: data directory, log, stores, replicas, listeners.
 //! * `core` is the loop on the one thread that holds connections and replicas; `threads` are the log writer and apply.
+//! * `group_commit` says when the log is synced.
 //! * `peers` and `server` are the two ends of the connections between nodes.
 //! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
 //! * `upkeep` does what is due by the clock.
@@ -21,6 +22,7 @@ mod core;
 mod datadir;
 mod disks;
 mod gateway;
+mod group_commit;
 mod logging;
 mod metrics;
 mod open;

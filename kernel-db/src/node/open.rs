@@ -58,7 +58,7 @@ pub fn open(
         }
     }
     let (sender, reports) = unbounded_channel();
-    let threads = Threads::start(Arc::clone(&log), sender)?;
+    let threads = Threads::start(Arc::clone(&log), config.commit_round(), sender)?;
     Ok((
         Core::new(replicas, opener, log, threads, Rc::clone(&peers), placement),
         peers,

@@ -17,10 +17,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crossbeam::channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::State;
+use super::group_commit::GroupCommit;
 use super::run::shorten_slices;
 use crate::error::{Error, Result, panic_text};
 use crate::partition::apply::{self, AppliedReport, ApplyJob};
@@ -32,16 +33,14 @@ const JOBS_MAX: usize = 65_536;
 /// How often the log is synced in the background while durability is `memory`.
 const BACKGROUND_SYNC: Duration = Duration::from_millis(200);
 
-/// Under load apply waits this long for more entries, unless somebody waits for it: rows that changed many times are
-/// written once, and neighbours together.
-const APPLY_PAUSE: Duration = Duration::from_millis(5);
+/// Apply begins a round once in so long, unless somebody waits for it: with more entries at a time, more of its rows are in the
+/// processor's caches.
+const APPLY_PAUSE: Duration = Duration::from_millis(20);
 
 /// What the threads tell the core.
 pub enum Report {
-    Persisted {
-        group: u32,
-        token: u64,
-    },
+    /// Group and token of each job of one append. Together, so that the core is woken once.
+    Persisted(Vec<(u32, u64)>),
     Applied {
         group: u32,
         report: AppliedReport,
@@ -56,13 +55,6 @@ pub struct WriteJob {
     pub token: u64,
     pub write: LogWrite,
     pub sync: bool,
-}
-
-/// What the log writer is asked for.
-enum LogJob {
-    Write(WriteJob),
-    /// Something was appended in place: it is to be synced in the background.
-    Appended,
 }
 
 /// What the core and the log writer tell each other beside the queue.
@@ -96,19 +88,28 @@ pub struct Threads {
     state: Arc<LogState>,
     /// Jobs of the log writer whose reports the core has not taken.
     queued: Cell<usize>,
-    writes: Option<Sender<LogJob>>,
+    /// Apply is not to wait for more entries. A flag: a wake-up alone may be taken for that of its queue.
+    hurried: Arc<AtomicBool>,
+    writes: Option<Sender<WriteJob>>,
     applies: Option<Sender<(Arc<State>, ApplyJob)>>,
     /// Log writer, apply.
     joins: Vec<JoinHandle<()>>,
 }
 
 impl Threads {
-    pub fn start(log: Arc<dyn LogStore>, reports: UnboundedSender<Report>) -> Result<Self> {
+    /// `round`: of group commit, or zero.
+    pub fn start(
+        log: Arc<dyn LogStore>,
+        round: Duration,
+        reports: UnboundedSender<Report>,
+    ) -> Result<Self> {
         let (writes, write_jobs) = bounded(JOBS_MAX);
         let (applies, apply_jobs) = bounded(JOBS_MAX);
         let (write_reports, fatal) = (reports.clone(), reports.clone());
         let state: Arc<LogState> = Arc::default();
         let (writer_log, writer_state) = (Arc::clone(&log), Arc::clone(&state));
+        let hurried: Arc<AtomicBool> = Arc::default();
+        let apply_hurried = Arc::clone(&hurried);
         let spawn = |name: &'static str, body: Box<dyn FnOnce() + Send>| {
             let fatal = fatal.clone();
             std::thread::Builder::new()
@@ -121,71 +122,73 @@ impl Threads {
                 "log-writer",
                 Box::new(move || {
                     shorten_slices("log-writer");
-                    write_loop(&*writer_log, &writer_state, &write_jobs, &write_reports);
+                    write_loop(
+                        &*writer_log,
+                        &writer_state,
+                        GroupCommit::new(round),
+                        &write_jobs,
+                        &write_reports,
+                    );
                 }),
             )?,
-            spawn("apply", Box::new(move || apply_loop(&apply_jobs, &reports)))?,
+            spawn(
+                "apply",
+                Box::new(move || apply_loop(&apply_jobs, &apply_hurried, &reports)),
+            )?,
         ];
         Ok(Self {
             log,
             state,
             queued: Cell::new(0),
+            hurried,
             writes: Some(writes),
             applies: Some(applies),
             joins,
         })
     }
 
-    /// Writes all of `jobs`, in place or by the log writer, whose reports come through the channel. Returns the reports of
+    /// Writes all of `jobs`, in place or by the log writer, whose reports come through the channel. Returns the report of
     /// what is done already.
-    pub fn write(&self, jobs: Vec<WriteJob>) -> Vec<Report> {
+    pub fn write(&self, jobs: Vec<WriteJob>) -> Option<Report> {
         // Behind what is queued, so that a group's writes keep their order.
         let in_place = self.queued.get() == 0
             && self.state.busy.load(Ordering::Acquire) == 0
             && jobs.iter().all(|job| !job.sync);
         if !in_place {
             self.queued.set(self.queued.get() + jobs.len());
+            let queue = self.writes.as_ref()?;
             for job in jobs {
-                self.tell_writer(LogJob::Write(job));
+                // The receiver goes away only after it has reported a fatal error, which ends the process.
+                let _ = queue.send(job);
             }
-            return Vec::new();
+            self.wake_writer();
+            return None;
         }
-        let mut writes = Vec::with_capacity(jobs.len());
-        let mut reports = Vec::with_capacity(jobs.len());
-        for WriteJob {
-            group,
-            token,
-            write,
-            ..
-        } in jobs
-        {
-            writes.push(write);
-            reports.push(Report::Persisted { group, token });
-        }
+        let (writes, report) = split(jobs);
         let append = || self.log.append(writes, false);
         let error = match std::panic::catch_unwind(AssertUnwindSafe(append)) {
             Ok(Ok(())) => {
                 if !self.state.unsynced.swap(true, Ordering::AcqRel) {
-                    self.tell_writer(LogJob::Appended);
+                    self.wake_writer();
                 }
-                return reports;
+                return Some(report);
             }
             Ok(Err(error)) => error,
             Err(panic) => panicked("core", &*panic),
         };
-        vec![Report::Fatal(error)]
+        Some(Report::Fatal(error))
     }
 
-    fn tell_writer(&self, job: LogJob) {
-        if let Some(queue) = &self.writes {
-            // The receiver goes away only after it has reported a fatal error, which ends the process.
-            let _ = queue.send(job);
+    /// It does not wait on its queue, where it would spin first, and be woken by the first job of several.
+    fn wake_writer(&self) {
+        if let Some(writer) = self.joins.first() {
+            writer.thread().unpark();
         }
     }
 
-    /// The report of one job of the log writer was taken.
-    pub fn written(&self) {
-        self.queued.set(self.queued.get().saturating_sub(1));
+    /// The log writer's report of so many jobs was taken.
+    pub fn written(&self, jobs: usize) {
+        self.queued.set(self.queued.get().saturating_sub(jobs));
     }
 
     /// For work at the log that may take long.
@@ -202,6 +205,7 @@ impl Threads {
 
     /// Somebody waits for what was given to apply: it is not to wait for more.
     pub fn hurry(&self) {
+        self.hurried.store(true, Ordering::Release);
         if let Some(apply) = self.joins.last() {
             apply.thread().unpark();
         }
@@ -211,6 +215,7 @@ impl Threads {
     pub fn stop(&mut self) {
         self.writes = None;
         self.applies = None;
+        self.wake_writer();
         for join in self.joins.drain(..) {
             if join.join().is_err() {
                 tracing::error!("a thread beside the core panicked");
@@ -237,59 +242,55 @@ pub fn panicked(name: &str, panic: &(dyn Any + Send)) -> Error {
     Error::new("58030", format!("thread {name}: {}", panic_text(panic)))
 }
 
+/// What is to be appended, and the report that it is.
+fn split(jobs: Vec<WriteJob>) -> (Vec<LogWrite>, Report) {
+    let parts = |job: WriteJob| (job.write, (job.group, job.token));
+    let (writes, done) = jobs.into_iter().map(parts).unzip();
+    (writes, Report::Persisted(done))
+}
+
 /// One append and one fdatasync for everything that waits, of all groups.
 fn write_loop(
     log: &dyn LogStore,
     state: &Arc<LogState>,
-    jobs: &Receiver<LogJob>,
+    mut commit: GroupCommit,
+    jobs: &Receiver<WriteJob>,
     reports: &UnboundedSender<Report>,
 ) {
     let mut synced = Instant::now();
     loop {
-        let first = if state.unsynced.load(Ordering::Acquire) {
-            match jobs.recv_timeout(BACKGROUND_SYNC.saturating_sub(synced.elapsed())) {
-                Ok(job) => Some(job),
-                Err(RecvTimeoutError::Timeout) => None,
-                Err(RecvTimeoutError::Disconnected) => break,
-            }
-        } else {
-            match jobs.recv() {
-                Ok(job) => Some(job),
-                Err(_) => break,
-            }
-        };
-        let mut sync = false;
-        let mut writes = Vec::new();
-        let mut done = Vec::new();
-        for job in first.into_iter().chain(jobs.try_iter()) {
-            if let LogJob::Write(job) = job {
-                sync |= job.sync;
-                writes.push(job.write);
-                done.push((job.group, job.token));
-            }
-        }
         let mut written = Ok(());
-        if !writes.is_empty() {
-            // Before the append: what is appended in place meanwhile may not be covered.
-            state.unsynced.store(!sync, Ordering::Release);
-            written = log.append(writes, sync);
+        match jobs.try_recv() {
+            Ok(first) => {
+                std::thread::sleep(commit.rest(Instant::now()));
+                let all: Vec<_> = std::iter::once(first).chain(jobs.try_iter()).collect();
+                let sync = all.iter().any(|job| job.sync);
+                commit.begins(Instant::now(), all.len());
+                let (writes, report) = split(all);
+                // Before the append: what is appended in place meanwhile may not be covered.
+                state.unsynced.store(!sync, Ordering::Release);
+                written = log
+                    .append(writes, sync)
+                    .map(|()| drop(reports.send(report)));
+                if sync {
+                    synced = Instant::now();
+                }
+            }
+            Err(TryRecvError::Empty) => match state.unsynced.load(Ordering::Acquire) {
+                true => std::thread::park_timeout(BACKGROUND_SYNC.saturating_sub(synced.elapsed())),
+                false => std::thread::park(),
+            },
+            Err(TryRecvError::Disconnected) => break,
         }
-        if written.is_ok() {
-            for (group, token) in done {
-                let _ = reports.send(Report::Persisted { group, token });
-            }
-            // Under steady load nothing times out: the background sync is due all the same, behind the reports.
-            if !sync && synced.elapsed() >= BACKGROUND_SYNC {
-                written = sync_now(log, state);
-                sync = true;
-            }
+        // Under steady load nothing times out: the background sync is due all the same, behind the reports.
+        let unsynced = state.unsynced.load(Ordering::Acquire);
+        if written.is_ok() && unsynced && synced.elapsed() >= BACKGROUND_SYNC {
+            written = sync_now(log, state);
+            synced = Instant::now();
         }
         if let Err(error) = written {
             let _ = reports.send(Report::Fatal(error));
             return;
-        }
-        if sync {
-            synced = Instant::now();
         }
     }
     if let Err(error) = sync_now(log, state) {
@@ -308,13 +309,15 @@ fn sync_now(log: &dyn LogStore, state: &Arc<LogState>) -> Result<()> {
 }
 
 /// One atomic write for everything that waits of one group.
-fn apply_loop(jobs: &Receiver<(Arc<State>, ApplyJob)>, reports: &UnboundedSender<Report>) {
-    let mut done: Option<Instant> = None;
+fn apply_loop(
+    jobs: &Receiver<(Arc<State>, ApplyJob)>,
+    hurried: &AtomicBool,
+    reports: &UnboundedSender<Report>,
+) {
+    let mut next = Instant::now();
     while let Ok(first) = jobs.recv() {
-        if done.is_some_and(|done| done.elapsed() < APPLY_PAUSE) {
-            // Ends early by `Threads::hurry`.
-            std::thread::park_timeout(APPLY_PAUSE);
-        }
+        rest_until(next, hurried);
+        next = Instant::now() + APPLY_PAUSE;
         let mut merged: BTreeMap<u32, (Arc<State>, ApplyJob)> = BTreeMap::new();
         for (store, job) in std::iter::once(first).chain(jobs.try_iter()) {
             match merged.get_mut(&job.group) {
@@ -337,7 +340,15 @@ fn apply_loop(jobs: &Receiver<(Arc<State>, ApplyJob)>, reports: &UnboundedSender
                 return;
             }
         }
-        done = Some(Instant::now());
+    }
+}
+
+/// Ends early by `Threads::hurry`, also by one that came before.
+fn rest_until(end: Instant, hurried: &AtomicBool) {
+    while !hurried.swap(false, Ordering::AcqRel)
+        && let Some(rest) = end.checked_duration_since(Instant::now())
+    {
+        std::thread::park_timeout(rest);
     }
 }
 
@@ -373,13 +384,18 @@ mod tests {
     fn start() -> (Arc<MemLog>, Threads, UnboundedReceiver<Report>) {
         let log = Arc::new(MemLog::new());
         let (sender, reports) = unbounded_channel();
-        let threads = Threads::start(Arc::clone(&log) as Arc<dyn LogStore>, sender).unwrap();
+        let threads = Threads::start(
+            Arc::clone(&log) as Arc<dyn LogStore>,
+            Duration::ZERO,
+            sender,
+        )
+        .unwrap();
         (log, threads, reports)
     }
 
-    fn token(report: Option<Report>) -> u64 {
+    fn tokens(report: Option<Report>) -> Vec<u64> {
         match report {
-            Some(Report::Persisted { group: 1, token }) => token,
+            Some(Report::Persisted(jobs)) => jobs.iter().map(|(_, token)| *token).collect(),
             _ => panic!("another report"),
         }
     }
@@ -389,7 +405,7 @@ mod tests {
         let (log, threads, _reports) = start();
         for index in 1..=3 {
             let done = threads.write(vec![job(index, false)]);
-            assert_eq!(done.into_iter().map(|r| token(Some(r))).sum::<u64>(), index);
+            assert_eq!(tokens(done), [index]);
             assert_eq!(log.term_of(1, index, false), Some(1));
         }
         let until = Instant::now() + 50 * BACKGROUND_SYNC;
@@ -402,26 +418,62 @@ mod tests {
     #[test]
     fn behind_a_queued_write_all_are_queued_and_keep_their_order() {
         let (log, threads, mut reports) = start();
-        assert!(threads.write(vec![job(1, true)]).is_empty());
+        assert!(threads.write(vec![job(1, true)]).is_none());
         // The log refuses a hole: in place this could come too early.
-        assert!(threads.write(vec![job(2, false)]).is_empty());
-        for expected in [1, 2] {
-            assert_eq!(token(reports.blocking_recv()), expected);
-            threads.written();
+        assert!(threads.write(vec![job(2, false)]).is_none());
+        let mut written = Vec::new();
+        while written.len() < 2 {
+            written.extend(tokens(reports.blocking_recv()));
         }
+        assert_eq!(written, [1, 2]);
+        threads.written(2);
         assert_eq!(log.term_of(1, 1, true), Some(1));
-        assert_eq!(threads.write(vec![job(3, false)]).len(), 1);
+        assert_eq!(tokens(threads.write(vec![job(3, false)])), [3]);
     }
 
     #[test]
     fn nothing_is_appended_in_place_while_the_log_is_busy() {
         let (_log, threads, mut reports) = start();
         let busy = threads.log_busy();
-        assert!(threads.write(vec![job(1, false)]).is_empty());
-        assert_eq!(token(reports.blocking_recv()), 1);
-        threads.written();
+        assert!(threads.write(vec![job(1, false)]).is_none());
+        assert_eq!(tokens(reports.blocking_recv()), [1]);
+        threads.written(1);
         drop(busy);
-        assert_eq!(threads.write(vec![job(2, false)]).len(), 1);
+        assert_eq!(tokens(threads.write(vec![job(2, false)])), [2]);
+    }
+
+    #[test]
+    fn jobs_that_wait_share_a_sync_and_the_next_one_comes_a_round_later() {
+        const ROUND: Duration = Duration::from_millis(100);
+        let (log, state) = (MemLog::new(), Arc::default());
+        let (sender, mut reports) = unbounded_channel();
+        let (queue, jobs) = bounded(2);
+        queue.send(job(1, true)).unwrap();
+        queue.send(job(2, true)).unwrap();
+        let began = Instant::now();
+        std::thread::scope(|scope| {
+            let writer =
+                scope.spawn(|| write_loop(&log, &state, GroupCommit::new(ROUND), &jobs, &sender));
+            let first = reports.blocking_recv();
+            queue.send(job(3, true)).unwrap();
+            drop(queue);
+            writer.thread().unpark();
+            assert_eq!(tokens(first), [1, 2]);
+        });
+        assert!(began.elapsed() >= ROUND);
+        assert_eq!(tokens(reports.blocking_recv()), [3]);
+        assert_eq!(log.term_of(1, 3, true), Some(1));
+    }
+
+    #[test]
+    fn apply_is_hurried_though_the_wake_up_was_used_up() {
+        let (hurried, end) = (
+            AtomicBool::new(true),
+            Instant::now() + Duration::from_secs(60),
+        );
+        rest_until(end, &hurried);
+        assert!(Instant::now() < end);
+        assert!(!hurried.into_inner(), "once");
     }
 
     /// As raft-engine when a file cannot be written.
@@ -473,7 +525,7 @@ mod tests {
             queue.send((Arc::clone(store), job)).unwrap();
         }
         drop(queue);
-        apply_loop(&waiting, &sender);
+        apply_loop(&waiting, &AtomicBool::new(false), &sender);
         reports
     }
 
@@ -503,9 +555,8 @@ mod tests {
     #[test]
     fn a_log_that_breaks_in_place_is_fatal() {
         let (sender, _reports) = unbounded_channel();
-        let threads = Threads::start(Arc::new(Broken), sender).unwrap();
-        let reports = threads.write(vec![job(1, false)]);
-        let [Report::Fatal(error)] = &reports[..] else {
+        let threads = Threads::start(Arc::new(Broken), Duration::ZERO, sender).unwrap();
+        let Some(Report::Fatal(error)) = threads.write(vec![job(1, false)]) else {
             panic!("not fatal");
         };
         assert!(error.message().contains("the disk is gone"));
