@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
 use kernel_db::node::threads::{Report, Threads, WriteJob};
-use kernel_db::node::NodeConfig;
+use kernel_db::node::{NodeConfig, do_without_huge_pages};
 use kernel_db::partition::{
     Input, Now, Output, Replica, ReplicaConfig, Request, Task, Transaction, Waited,
 };
@@ -378,6 +378,7 @@ fn run_once(folder: &str, seconds: f64, in_flight: usize) {
 criterion_group!(benches, fifo);
 
 fn main() {
+    do_without_huge_pages();
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let [flag, folder, seconds, in_flight] = &args[..]
         && flag == "--json"

@@ -23,6 +23,7 @@ mod datadir;
 mod disks;
 mod gateway;
 mod group_commit;
+mod huge_pages;
 mod logging;
 mod metrics;
 mod open;
@@ -38,6 +39,7 @@ mod topology;
 mod upkeep;
 
 pub use config::{Durability, NodeAddress, NodeConfig};
+pub use huge_pages::do_without_huge_pages;
 pub use run::{run, run_on, terminated};
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use super::metrics::Metrics;
 use super::open::{open, open_log, shared};
 use super::server::{Calls, PeerServer};
 use super::upkeep::{self, Upkeep};
-use super::{NodeConfig, logging};
+use super::{NodeConfig, do_without_huge_pages, logging};
 use crate::error::{Error, Result};
 use crate::partition::Unsent;
 use crate::storage::format::Identity;
@@ -53,6 +53,7 @@ where
     config.validate()?;
     logging::start(&config)?;
     shorten_slices("core");
+    do_without_huge_pages();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
