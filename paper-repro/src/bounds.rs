@@ -27,8 +27,8 @@ const KNOWN: [(&str, &str); 22] = [
          at the same place of each tenth of a second, as if node, client and the host's work for disk and wake-ups had a quota together, \
          and the disk takes 5 to 94 ms for one or two fdatasyncs a second, whoever asks (docs/performance.md, Latency below full load). \
          Tried: calls offered every 1 ms in place of 0.2 ms (hardly any such pauses, p99 14–23 to 4–43 ms, median 8.3: the load generator \
-         does so since); 0.7 to 1.5 ms between two fdatasyncs (a third of the pauses, but few callers in a closed loop are slower: not \
-         kept); the core appends to the log itself in durability memory (one hand-off less: 102 to 94 µs); log files filled before use, \
+         does so since); 0.7 to 1.5 ms between two fdatasyncs (a third of the pauses, but few callers in a closed loop are slower: \
+         replicated nodes alone do so); no huge pages, whose first touch stops a processor for milliseconds (kept); the core appends to the log itself in durability memory (one hand-off less: 102 to 94 µs); log files filled before use, \
          and flushes one after another (on a quicker machine p99 at half load 16 to 5 ms); apply and compaction at lower priority \
          (nothing).",
     ),

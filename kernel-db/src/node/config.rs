@@ -145,9 +145,10 @@ settings! {
     /// again, so that no commit waits for a file that grows. Less than a file: none, and the first file grows; those behind it are filled
     /// while the one before is in use. Only with `fsync`.
     log_prefill_bytes: u64 = 64 << 20;
-    /// Bytes of log written since the state was last flushed after which it is flushed, so that the log can be cut.
+    /// Bytes of log that a partition's state may lack on disk before it is flushed, so that the log can be cut; half of `log_bytes_max` if
+    /// that is less.
     flush_log_bytes: u64 = 64 << 20;
-    /// Seconds after which changed state is flushed although little log is pinned: shortens the next restart.
+    /// Seconds since a state last went to the disk after which it is flushed although little log is pinned: shortens the next restart.
     flush_interval_s: u64 = 30;
     /// Bytes of current rows that one partition keeps in memory above its store; colder rows are read from the store. Where all
     /// changes are to new and to few rows, more makes nothing quicker.
@@ -261,6 +262,11 @@ impl NodeConfig {
             0 => Duration::from_millis(self.statement_timeout_ms),
             seconds => Duration::from_secs(seconds),
         }
+    }
+
+    /// Bytes of log at which a state is flushed: before the log is full.
+    pub(super) fn flush_at_bytes(&self) -> u64 {
+        self.flush_log_bytes.min(self.log_bytes_max / 2)
     }
 
     /// A round of group commit; zero where there are none.
@@ -491,12 +497,34 @@ mod tests {
     }
 
     #[test]
+    fn only_logs_that_are_replicated_and_synced_have_rounds() {
+        let round = |replicas, durability| {
+            let config = NodeConfig {
+                replicas,
+                durability,
+                ..NodeConfig::default()
+            };
+            config.commit_round().as_micros()
+        };
+        assert_eq!(round(3, Durability::Fsync), 1_000);
+        assert_eq!(round(1, Durability::Fsync), 0);
+        assert_eq!(round(3, Durability::Memory), 0);
+    }
+
+    #[test]
+    fn a_state_is_flushed_before_its_log_is_full() {
+        let config = NodeConfig::from_toml("log_bytes_max = 16777216").unwrap();
+        assert!(config.flush_at_bytes() < config.log_bytes_max);
+    }
+
+    #[test]
     fn wrong_settings_are_named() {
         for (line, expected) in [
             ("replicas = 2", "replicas"),
             ("replicas = 3", "nodes"),
             ("partitions = 0", "partitions"),
             ("tick_ms = 0", "tick_ms"),
+            ("group_commit_us = 50001", "group_commit_us"),
             ("election_ticks = 2", "election_ticks"),
             ("node_id = 7", "node_id"),
             ("cluster_id = 'xyz'", "cluster_id"),

@@ -3,8 +3,8 @@
 //! A replica's log takes entries of every leader, each at a moment of its own. Left alone, a node syncs as often as disk and processors
 //! let it, for a few transactions each time, and so is nearly as busy at half load as at full load: whatever else comes then makes a queue.
 //!
-//! What holds: a caller who is alone does not wait, nor does anybody on a disk that takes longer than a round. Only the moment of a write
-//! is chosen here, never what counts as written.
+//! What holds: writes that come one at a time do not wait, nor does any on a disk that takes longer than a round. (A transaction over
+//! several partitions may wait for its own.) Only the moment of a write is chosen here, never what counts as written.
 
 use std::time::{Duration, Instant};
 

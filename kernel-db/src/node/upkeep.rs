@@ -236,7 +236,7 @@ impl Upkeep {
             // The log is cut behind spills too.
             let pinned = group.unflushed_bytes.get().min(log_bytes);
             let old = last.elapsed() >= interval;
-            if pinned >= self.config.flush_log_bytes || old {
+            if pinned >= self.config.flush_at_bytes() || old {
                 due.push((std::cmp::Reverse(pinned), number));
             }
         }
