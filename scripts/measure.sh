@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Scheduling throughput of this kernel and of PostgreSQL, interleaved in one run: medians with spread.
-# A cluster of one node, one of three, and a private PostgreSQL: each runs in its own turns only, and is removed at the end.
+# A cluster of one node, one of three, and a private PostgreSQL: each is made for its turn, and removed behind it.
 #
 # usage: measure.sh [ROUNDS] [DURATION]    the JSON lines go to standard output, the summary to standard error
 set -euo pipefail
 rounds=${1:-5}
-duration=${2:-5s}
+duration=${2:-10s}
 dbos=${DBOS:-target/release/dbos}
 lines=$(mktemp)
 export XDG_DATA_HOME
@@ -16,24 +16,26 @@ trap '"$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$XDG_DATA_HOME" "$
 turn() {
   label=$1; shift
   echo "  $label" >&2
-  line=$("$dbos" bench sched --policy fifo --duration "$duration" --json "$@") || true
+  # Leaders go to their preferred nodes after 3 s, and a virtual machine's disk stands still while it gives back the last turn's memory.
+  sleep 6
+  line=$("$dbos" bench sched --policy fifo --keep-rows --duration "$duration" --json "$@") || true
   echo "$line"
   printf '%s\t%s\n' "$label" "$line" >>"$lines"
 }
 
-# cluster_turn LABEL NAME NODES ARGS...: as turn, with that cluster up
+# cluster_turn LABEL NODES ARGS...: as turn, on a new cluster
 cluster_turn() {
-  label=$1; name=$2; nodes=$3; shift 3
-  "$dbos" cluster up --name "$name" --nodes "$nodes" >/dev/null 2>&1
-  turn "$label" --name "$name" "$@"
-  "$dbos" cluster down --name "$name" >/dev/null 2>&1
+  label=$1; nodes=$2; shift 2
+  "$dbos" cluster up --name measure --nodes "$nodes" >/dev/null 2>&1
+  turn "$label" --name measure "$@"
+  "$dbos" cluster destroy --name measure --yes >/dev/null 2>&1
 }
 for round in $(seq "$rounds"); do
   echo "round $round" >&2
   turn 'PostgreSQL, 64 in flight on 4 connections' --target local-postgres --in-flight 64
   turn 'PostgreSQL, one on each of 16 connections' --target local-postgres --connections 16 --in-flight 16
-  cluster_turn 'one node' one 1 --in-flight 64
-  cluster_turn 'three nodes, three replicas' three 3 --in-flight 64
+  cluster_turn 'one node' 1 --in-flight 64
+  cluster_turn 'three nodes, three replicas' 3 --in-flight 64
 done
 # half LABEL: of what it did, as a rate to offer
 half() {
@@ -42,8 +44,8 @@ half() {
 one=$(half 'one node')
 three=$(half 'three nodes')
 for round in $(seq "$rounds"); do
-  cluster_turn "one node at half load, $one/s offered" one 1 --in-flight 256 --rate "$one"
-  cluster_turn "three nodes at half load, $three/s offered" three 3 --in-flight 256 --rate "$three"
+  cluster_turn "one node at half load, $one/s offered" 1 --in-flight 256 --rate "$one"
+  cluster_turn "three nodes at half load, $three/s offered" 3 --in-flight 256 --rate "$three"
 done
 
 summary() { # label, field: median, minimum and maximum over the rounds
