@@ -262,6 +262,7 @@ fn write_loop(
         let mut written = Ok(());
         match jobs.try_recv() {
             Ok(first) => {
+                // Not parked: jobs that come meanwhile are to share this append, not to wake it.
                 std::thread::sleep(commit.rest(Instant::now()));
                 let all: Vec<_> = std::iter::once(first).chain(jobs.try_iter()).collect();
                 let sync = all.iter().any(|job| job.sync);
