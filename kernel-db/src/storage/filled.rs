@@ -14,7 +14,9 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam::channel::{Receiver, Sender, bounded};
-use raft_engine::env::{DefaultFileSystem, FileSystem, Permission};
+use raft_engine::env::{DefaultFileSystem, FileSystem, Handle, Permission};
+
+use super::padded::Padded;
 
 /// Written at once. The page cache would keep larger writes in larger folios, and each later fdatasync looks through a whole one.
 const WRITE_BYTES: usize = 64 << 10;
@@ -159,7 +161,7 @@ pub struct FilledFiles(pub Option<Arc<Filler>>);
 impl FileSystem for FilledFiles {
     type Handle = <DefaultFileSystem as FileSystem>::Handle;
     type Reader = <DefaultFileSystem as FileSystem>::Reader;
-    type Writer = <DefaultFileSystem as FileSystem>::Writer;
+    type Writer = Padded<<DefaultFileSystem as FileSystem>::Writer>;
 
     fn create<P: AsRef<Path>>(&self, path: P) -> io::Result<Self::Handle> {
         let log = path.as_ref().extension().is_some_and(|e| e == "raftlog");
@@ -188,6 +190,10 @@ impl FileSystem for FilledFiles {
     }
 
     fn new_writer(&self, handle: Arc<Self::Handle>) -> io::Result<Self::Writer> {
-        DefaultFileSystem.new_writer(handle)
+        let old_bytes = handle.file_size()? as u64;
+        Ok(Padded::new(
+            DefaultFileSystem.new_writer(handle)?,
+            old_bytes,
+        ))
     }
 }

@@ -1,6 +1,6 @@
 //! Single rules of the real log store, and of the twin where both have them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use raft::eraftpb::{Entry, HardState};
 
@@ -155,6 +155,40 @@ fn the_newest_file_is_filled_when_a_log_is_opened() {
             );
         }
     }
+}
+
+#[test]
+fn a_crash_in_a_file_that_is_used_again_leaves_the_log_and_nothing_of_its_earlier_life() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = EngineLogOptions {
+        file_bytes: 64 << 10,
+        purge_bytes: 128 << 10,
+        ..EngineLogOptions::default()
+    };
+    let log = EngineLog::open(dir.path(), &options, IDENTITY).unwrap();
+    let mut padded = 0;
+    for index in 1..=150u64 {
+        log.append(vec![entry_of(index, 3000)], true).unwrap();
+        let first = index.saturating_sub(5).max(1);
+        log.truncate(1, first).unwrap();
+        if index % 7 != 0 {
+            continue;
+        }
+        let copy = tempfile::tempdir().unwrap();
+        copy_log(dir.path(), copy.path());
+        let is_log = |path: &PathBuf| path.extension().is_some_and(|e| e == "raftlog");
+        let paths = files(copy.path()).into_iter().map(|(path, _)| path);
+        let newest = std::fs::read(paths.filter(is_log).max().unwrap()).unwrap();
+        // Old entries are behind the last block.
+        let end = log.synced_bytes() + 100;
+        let (block, behind) = newest.split_at(end.next_multiple_of(4096).min(newest.len()));
+        padded += u32::from(behind.contains(&7) && block.ends_with(&[0; 50]));
+        let after = EngineLog::open(copy.path(), &options, IDENTITY).unwrap();
+        assert_eq!(after.load(1).unwrap().1, index);
+        let entries = after.entries(1, first, index + 1, u64::MAX).unwrap();
+        assert_eq!(entries.len(), 6);
+    }
+    assert!(padded > 3, "{padded} crashes were in such a file");
 }
 
 fn entry_of(index: u64, bytes: usize) -> LogWrite {

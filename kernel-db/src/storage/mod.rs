@@ -13,6 +13,7 @@ mod log_tests;
 pub mod memory;
 mod memory_image;
 mod memory_log;
+mod padded;
 mod recent;
 pub mod replaceable;
 #[cfg(test)]
