@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_millis(500);
 const SETTLED: Duration = Duration::from_secs(3);
 /// Entries that the preferred node may be behind when it is given the leadership.
 const TRANSFER_LAG_MAX: u64 = 64;
-/// History is dropped this many times per window: each time one range delete.
+/// History is dropped this many times per window: each time by deleting ranges.
 const HISTORY_STEPS: u32 = 10;
 /// A checkpoint that no member fetches is offered for so long: a transfer that was interrupted may go on.
 const OFFER_IDLE: Duration = Duration::from_secs(60);

@@ -11,8 +11,8 @@ use crate::error::{Error, Result};
 
 /// Version of everything that this program writes below a stamp. 2: members of groups are numbered, so that a program that does not
 /// know that must not open it. 3: so may settlements name values in the log. 4: large values are in files
-/// of their own, and the catalogue may know bytea[].
-const FORMAT_VERSION: u32 = 4;
+/// of their own, and the catalogue may know bytea[]. 5: history is in pages.
+const FORMAT_VERSION: u32 = 5;
 /// The oldest that it reads; what is opened gets the new stamp.
 const FORMAT_OLDEST: u32 = 1;
 const FILE: &str = "FORMAT";
@@ -170,7 +170,7 @@ mod tests {
             open_directory(dir.path(), "log", OWN)
                 .unwrap_err()
                 .message()
-                .contains("format 5")
+                .contains(&format!("format {}", FORMAT_VERSION + 1))
         );
         fs::remove_file(dir.path().join(FILE)).unwrap();
         fs::write(dir.path().join("letter.txt"), "not ours").unwrap();

@@ -20,6 +20,7 @@ pub mod replaceable;
 mod replaceable_tests;
 pub mod rocks;
 mod rocks_copy;
+mod rocks_history;
 mod rocks_keys;
 mod rocks_past;
 mod rocks_rows;

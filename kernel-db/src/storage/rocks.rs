@@ -22,9 +22,10 @@ use rocksdb::{DB, ReadOptions, ReadTier, WriteBatch};
 
 use super::format::{Identity, open_directory};
 use super::recent::Recent;
+use super::rocks_history::delete_history;
 use super::rocks_keys::{
-    FORGETFUL, HISTORY, META, WATERMARK, be_u64, current_bounds, decode_meta, evicted_key,
-    history_key, read_meta, rocks_error, session_key,
+    FORGETFUL, META, WATERMARK, be_u64, current_bounds, decode_meta, evicted_key, read_meta,
+    rocks_error, session_key,
 };
 use super::rocks_past::AsOf;
 use super::rocks_rows::{Merged, ended, page_bounds, read_row};
@@ -62,6 +63,8 @@ pub struct RocksState {
     /// Applied index that RocksDB has, and one that it is known to have on the disk.
     spilled: AtomicU64,
     durable: AtomicU64,
+    /// No version in RocksDB has ended later. Raised before a write, so that no reader misses one.
+    stored_ts: AtomicU64,
     watermark: AtomicU64,
     /// See `StateStore::keep_history`.
     forgetful: AtomicBool,
@@ -117,6 +120,7 @@ impl RocksState {
             meta: Mutex::new(meta),
             spilled: AtomicU64::new(applied_index),
             durable: AtomicU64::new(0),
+            stored_ts: AtomicU64::new(last_ts),
             watermark: AtomicU64::new(watermark),
             forgetful: AtomicBool::new(false),
             forgotten: AtomicU64::new(0),
@@ -143,6 +147,7 @@ impl RocksState {
         }
         let recent = self.read_recent();
         let meta = self.meta();
+        self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
         // I8: rows, history, sessions and the applied index are one atomic write.
         // A flush gives large values files of their own at once; out of a file of all records they would be copied once more.
         let by_flush =
@@ -175,6 +180,11 @@ impl RocksState {
         let all = &self.shared.recent_bytes;
         all.fetch_sub(before, Ordering::Relaxed);
         all.fetch_add(bytes, Ordering::Relaxed) + bytes
+    }
+
+    /// False if no version in RocksDB has ended after `ts`, as for most fresh snapshots.
+    pub(super) fn may_have_stored_after(&self, ts: u64) -> bool {
+        ts < self.stored_ts.load(Ordering::SeqCst)
     }
 
     /// Reads below it would lack rows.
@@ -340,16 +350,10 @@ impl StateSnapshot for RocksState {
     ) -> Result<()> {
         // As in `scan`.
         let recent = self.read_recent();
-        let snapshot = self.db.snapshot();
+        let found = ended(&self.db, &recent, ts, after, limit)?;
+        // Behind the read: history may have been dropped meanwhile.
         snapshot_too_old(ts, self.history_start())?;
-        let mut behind = ReadOptions::default();
-        behind.set_iterate_lower_bound(match after {
-            Some((end, key)) => [&history_key(end, key)[..], &[0]].concat(),
-            None => history_key(ts.saturating_add(1), &[]),
-        });
-        behind.set_iterate_upper_bound([HISTORY + 1]);
-        let stored = snapshot.raw_iterator_opt(behind);
-        out.extend(ended(stored, &recent, ts, after, limit)?);
+        out.extend(found);
         Ok(())
     }
 }
@@ -365,6 +369,7 @@ impl StateStore for RocksState {
         }
         if new.iter().any(|entry| is_rare(entry)) {
             self.spill(&mut writer)?;
+            self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
             apply_rare(&self.db, &new, &meta)?;
             self.spilled.store(meta.applied_index, Ordering::SeqCst);
             writer.unflushed = true;
@@ -478,10 +483,7 @@ impl StateStore for RocksState {
         }
         self.write_recent().drop_history(ts);
         let mut batch = WriteBatch::default();
-        batch.delete_range(
-            history_key(before, &[]),
-            history_key(ts.saturating_add(1), &[]),
-        );
+        delete_history(&mut batch, before, ts);
         batch.put(WATERMARK, ts.to_be_bytes());
         writer.unflushed = true;
         write(&self.db, batch)

@@ -1,8 +1,8 @@
 //! Keys and records of the state store in RocksDB.
 //!
 //! Key spaces by first byte: `m` meta, `c` current rows (`c key -> ts value`), `h` history (`h end_ts key -> start_ts value`),
-//! `n` the newest request of each session (`n session -> number`), `s` session replies (`s session place -> number reply`), `e` evicted
-//! sessions.
+//! `i` pages of history (`rocks_history.rs`), `n` the newest request of each session (`n session -> number`), `s` session replies
+//! (`s session place -> number reply`), `e` evicted sessions.
 
 use bytes::Bytes;
 use rocksdb::{DB, ReadOptions};
@@ -18,6 +18,7 @@ pub(super) const MEMBERS: &[u8] = b"mc";
 pub(super) const FORGETFUL: &[u8] = b"mf";
 pub(super) const CURRENT: u8 = b'c';
 pub(super) const HISTORY: u8 = b'h';
+pub(super) const PAGE: u8 = b'i';
 /// Also the key of the applied index to which its space is complete.
 pub(super) const NEWEST: &[u8] = b"n";
 pub(super) const SESSION: u8 = b's';
@@ -34,8 +35,9 @@ pub(super) fn current_key(key: &[u8]) -> Vec<u8> {
     [&[CURRENT][..], key].concat()
 }
 
-pub(super) fn history_key(end_ts: u64, key: &[u8]) -> Vec<u8> {
-    [&[HISTORY][..], &end_ts.to_be_bytes(), key].concat()
+/// `space` is `HISTORY` or `PAGE`.
+pub(super) fn history_key(space: u8, end_ts: u64, key: &[u8]) -> Vec<u8> {
+    [&[space][..], &end_ts.to_be_bytes(), key].concat()
 }
 
 pub(super) fn newest_key(session: u128) -> Vec<u8> {

@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rocksdb::{DBRawIterator, ReadOptions};
+use rocksdb::DB;
 
 use super::rocks::RocksState;
-use super::rocks_keys::{HISTORY, be_u64, decode_row, history_key, rocks_error};
+use super::rocks_history::walk;
+use super::rocks_keys::be_u64;
 use super::rocks_rows::{Merged, page_bounds};
 use super::state::{Versioned, snapshot_too_old};
 use crate::error::Result;
@@ -75,17 +76,16 @@ impl<'r> AsOf<'r> {
         }
     }
 
-    /// Adds what `ended` walks in RocksDB: versions that ended after `ts`.
-    fn add_stored(&mut self, mut ended: DBRawIterator<'_>) -> Result<()> {
-        ended.seek_to_first();
-        while let Some((record, value)) = ended.item() {
-            let key = &record[9..];
-            if be_u64(value, 0)? <= self.ts && self.takes(key) {
-                self.insert(Bytes::copy_from_slice(key), decode_row(value)?);
+    /// Adds the versions in RocksDB that ended after `ts`.
+    fn add_stored(&mut self, db: &DB) -> Result<()> {
+        let since = (self.ts.saturating_add(1), &[][..]);
+        walk(db, since, usize::MAX, |version| {
+            if be_u64(version.row, 0)? <= self.ts && self.takes(version.key) {
+                let past = version.decode()?;
+                self.insert(past.key, past.row);
             }
-            ended.next();
-        }
-        ended.status().map_err(rocks_error)
+            Ok(())
+        })
     }
 
     /// Appends the first rows, in the direction of the read.
@@ -110,16 +110,15 @@ impl RocksState {
         mut as_of: AsOf<'_>,
         out: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<()> {
+        snapshot_too_old(as_of.ts, self.history_start())?;
         self.add_current(&mut as_of)?;
         self.add_recent(&mut as_of);
-        // Behind the recent ones: what a spill took out of them meanwhile is in what the iterator sees.
-        let mut since = ReadOptions::default();
-        since.set_iterate_lower_bound(history_key(as_of.ts.saturating_add(1), &[]));
-        since.set_iterate_upper_bound([HISTORY + 1]);
-        let ended = self.db.raw_iterator_opt(since);
-        // After the iterator: history dropped before it was made is then seen to be gone.
+        // Behind the recent ones: what a spill took out of them meanwhile is in RocksDB.
+        if self.may_have_stored_after(as_of.ts) {
+            as_of.add_stored(&self.db)?;
+        }
+        // Once more: history may have been dropped meanwhile.
         snapshot_too_old(as_of.ts, self.history_start())?;
-        as_of.add_stored(ended)?;
         as_of.finish(out);
         Ok(())
     }

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use rocksdb::{DB, DBRawIterator, ReadOptions};
 
 use super::recent::{Recent, Slot};
-use super::rocks_keys::{be_u64, current_bounds, current_key, decode_row, rocks_error};
+use super::rocks_history::walk;
+use super::rocks_keys::{current_bounds, current_key, decode_row, rocks_error};
 use super::state::{Ended, Versioned};
 use crate::error::Result;
 
@@ -134,27 +135,23 @@ pub(super) fn page_bounds(
     }
 }
 
-/// Versions that `iterator` walks, `limit` at most, and those of the recent changes behind `after`.
+/// The first `limit` versions that ended after `ts` and are behind `after`, of RocksDB and of the recent changes.
 pub(super) fn ended(
-    mut iterator: DBRawIterator<'_>,
+    db: &DB,
     recent: &Recent,
     ts: u64,
     after: Option<(u64, &[u8])>,
     limit: usize,
 ) -> Result<Vec<Ended>> {
+    let (end, key) = match after {
+        Some((end, key)) => (end, [key, &[0]].concat()),
+        None => (ts.saturating_add(1), Vec::new()),
+    };
     let mut found = Vec::new();
-    iterator.seek_to_first();
-    while found.len() < limit
-        && let Some((history_key, value)) = iterator.item()
-    {
-        found.push(Ended {
-            end: be_u64(history_key, 1)?,
-            key: Bytes::copy_from_slice(&history_key[9..]),
-            row: decode_row(value)?,
-        });
-        iterator.next();
-    }
-    iterator.status().map_err(rocks_error)?;
+    walk(db, (end, &key), limit, |version| {
+        found.push(version.decode()?);
+        Ok(())
+    })?;
     let newer = recent.ended_behind(ts, after, limit).into_iter();
     found.extend(newer.map(|past| Ended {
         end: past.end,
@@ -162,6 +159,8 @@ pub(super) fn ended(
         row: past.row.clone(),
     }));
     found.sort_by(|a, b| (a.end, &a.key).cmp(&(b.end, &b.key)));
+    // During a spill both have them.
+    found.dedup_by(|a, b| (a.end, &a.key) == (b.end, &b.key));
     found.truncate(limit);
     Ok(found)
 }

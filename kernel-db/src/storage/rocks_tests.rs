@@ -8,8 +8,12 @@ use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel};
 
 use super::memory::MemState;
 use super::rocks::{RocksShared, RocksState};
-use super::rocks_keys::{META, NEWEST, current_key, decode_meta, decode_row, newest_key};
-use super::twin_tests::{IDENTITY, copy_dir};
+use super::rocks_keys::{
+    HISTORY, META, NEWEST, PAGE, current_key, decode_meta, decode_row, newest_key,
+};
+use super::rocks_rows::each;
+use super::rocks_shared::BLOB_BYTES_MIN;
+use super::twin_tests::{IDENTITY, copy_dir, ended};
 use super::{AppliedEntry, Op, Section, SessionRecord, StateSnapshot, StateStore, Versioned};
 
 /// Entry `index` writes one key of its own and one that all entries write, and deletes the key of three entries ago.
@@ -182,6 +186,90 @@ fn history_that_is_not_kept_is_never_read_as_if_it_were() {
         assert!(durable >= 750, "durable up to {durable}");
         again.apply(&entries).unwrap();
         check(&again, durable, 900);
+    }
+}
+
+/// Entry `index` rewrites three rows, one of them large now and then. Each seventh settles a transaction of long ago, and the last of
+/// each 75 settles one that the next goes on with, at lower keys.
+fn rewriting_entry(index: u64) -> AppliedEntry {
+    let put = |row: u64, bytes: u64| Op::Put {
+        key: Bytes::from(format!("0000row {row:08}")),
+        value: Bytes::from(vec![index as u8; bytes as usize]),
+        fresh: false,
+    };
+    let third = if index.is_multiple_of(19) {
+        index * 131
+    } else {
+        0
+    };
+    let mut entry = AppliedEntry {
+        index,
+        term: 1,
+        ts: 1000 + index * 10,
+        ops: vec![
+            put(20 + index % 10, 30),
+            put(index % 20, 90),
+            put(30, third),
+        ],
+        ..AppliedEntry::default()
+    };
+    let settled = match (index % 75, index % 7) {
+        (0, _) => Some((entry.ts, 41)),
+        (1, _) => Some((entry.ts - 10, 40)),
+        (_, 0) => Some((entry.ts - 195, 31 + index % 9)),
+        _ => None,
+    };
+    entry.sections.extend(settled.map(|(ts, row)| Section {
+        ts,
+        ops: vec![put(row, 50)],
+    }));
+    entry
+}
+
+#[test]
+fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
+    for files in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let shared = RocksShared::new(8 << 20, 4 << 20);
+        let shared = if files {
+            shared.with_files_only()
+        } else {
+            shared
+        };
+        let twin = MemState::new();
+        let entries: Vec<AppliedEntry> = (1..=600).map(rewriting_entry).collect();
+        // Each time by a new store, which must find out where pages have ended.
+        let open = || RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
+        for some in entries.chunks(75) {
+            let real = open();
+            real.apply(some).unwrap();
+            real.flush().unwrap();
+            twin.apply(some).unwrap();
+        }
+        let real = open();
+        let records = |space| {
+            let mut records = 0;
+            let count = |_: &[u8], value: &[u8]| {
+                assert!(space == HISTORY || value.len() < BLOB_BYTES_MIN as usize);
+                records += 1;
+                Ok(())
+            };
+            each(&real.db, space, count).unwrap();
+            records
+        };
+        let (single, pages) = (records(HISTORY), records(PAGE));
+        assert!(ended(&twin, 0).unwrap().len() > 1800);
+        assert!(single < 100 && pages < 100, "{single} and {pages} records");
+        for dropped in [0, 3333, 7000] {
+            real.drop_history(dropped).unwrap();
+            twin.drop_history(dropped).unwrap();
+            for ts in (900..7100).step_by(59).chain([dropped, 2499]) {
+                assert_eq!(rows_at(&real, ts), rows_at(&twin, ts), "at {ts}");
+            }
+            let first = ended(&twin, dropped);
+            assert!(ended(&real, dropped) == first, "after {dropped}");
+        }
+        assert_eq!((records(HISTORY), records(PAGE)), (0, 0));
     }
 }
 

@@ -10,9 +10,10 @@ use bytes::Bytes;
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter, WriteBatch, WriteOptions};
 
 use super::recent::Recent;
+use super::rocks_history::history_records;
 use super::rocks_keys::{
-    CURRENT, MEMBERS, META, NEWEST, current_key, encode_meta, encode_row, evicted_key, history_key,
-    newest_key, rocks_error, session_key,
+    CURRENT, HISTORY, MEMBERS, META, NEWEST, current_key, encode_meta, encode_row, evicted_key,
+    history_key, newest_key, rocks_error, session_key,
 };
 use super::rocks_rows::read_row;
 use super::rocks_sessions::{Newest, note_stored};
@@ -29,9 +30,9 @@ pub(super) fn write(db: &DB, batch: WriteBatch) -> Result<()> {
 }
 
 /// Receives records in order of keys; without a value the key is deleted.
-type Record<'r> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<()> + 'r;
+pub(super) type Record<'r> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<()> + 'r;
 
-/// Everything in `recent`, and `meta`, in order of RocksDB's keys: `c`, `h`, `m`, `n`, `s`.
+/// Everything in `recent`, and `meta`, in order of RocksDB's keys: `c`, `h`, `i`, `m`, `n`, `s`.
 fn records(db: &DB, recent: &Recent, meta: &StateMeta, record: &mut Record<'_>) -> Result<()> {
     let (mut key, mut value) = (Vec::new(), Vec::new());
     for (row_key, slot) in recent.rows() {
@@ -43,15 +44,7 @@ fn records(db: &DB, recent: &Recent, meta: &StateMeta, record: &mut Record<'_>) 
             None => record(&key, None)?,
         }
     }
-    // In order of their ends already.
-    for ended in recent.ended_after(0).chunk_by(|a, b| a.end == b.end) {
-        let mut ended: Vec<_> = ended.iter().collect();
-        ended.sort_unstable_by(|a, b| a.key.cmp(&b.key));
-        for past in ended {
-            let key = history_key(past.end, &past.key);
-            record(&key, Some(fill_row(&mut value, &past.row)))?;
-        }
-    }
+    history_records(db, recent.ended_after(0), record)?;
     record(META, Some(&encode_meta(meta)))?;
     let mut replies: Vec<_> = recent.replies().collect();
     replies.sort_unstable_by_key(|(place, _)| **place);
@@ -73,7 +66,7 @@ fn records(db: &DB, recent: &Recent, meta: &StateMeta, record: &mut Record<'_>) 
     Ok(())
 }
 
-fn fill_row<'v>(value: &'v mut Vec<u8>, row: &Versioned) -> &'v [u8] {
+pub(super) fn fill_row<'v>(value: &'v mut Vec<u8>, row: &Versioned) -> &'v [u8] {
     value.clear();
     value.extend_from_slice(&row.ts.to_be_bytes());
     value.extend_from_slice(&row.value);
@@ -271,7 +264,7 @@ impl Gather<'_> {
             && old.ts < ts
             && has_history(key)
         {
-            self.put(history_key(ts, key), encode_row(&old));
+            self.put(history_key(HISTORY, ts, key), encode_row(&old));
         }
         Ok(())
     }

@@ -310,7 +310,7 @@ impl StateTwins {
 }
 
 /// What stopped being current after `ts`, asked for in small pieces.
-fn ended(store: &dyn StateSnapshot, ts: u64) -> crate::error::Result<Vec<Ended>> {
+pub(super) fn ended(store: &dyn StateSnapshot, ts: u64) -> crate::error::Result<Vec<Ended>> {
     let mut all: Vec<Ended> = Vec::new();
     loop {
         let (before, last) = (all.len(), all.last().cloned());
