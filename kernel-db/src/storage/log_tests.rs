@@ -1,10 +1,13 @@
 //! Single rules of the real log store, and of the twin where both have them.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use raft::eraftpb::{Entry, HardState};
+use raft_engine::env::{FileSystem, Permission};
 
 use super::engine::{EngineLog, EngineLogOptions};
+use super::filled::FilledFiles;
 use super::memory::{MemLog, MemState};
 use super::twin_tests::{IDENTITY, compare_logs, files, log_write};
 use super::{LogStore, LogWrite};
@@ -189,6 +192,29 @@ fn a_crash_in_a_file_that_is_used_again_leaves_the_log_and_nothing_of_its_earlie
         assert_eq!(entries.len(), 6);
     }
     assert!(padded > 3, "{padded} crashes were in such a file");
+}
+
+/// raft-engine renames an old file, syncs a new header in it, and only then the directory.
+#[test]
+fn an_old_file_is_whole_if_its_new_header_outlives_its_new_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = EngineLogOptions {
+        file_bytes: 64 << 10,
+        ..EngineLogOptions::default()
+    };
+    let log = EngineLog::open(dir.path(), &options, IDENTITY).unwrap();
+    for index in 1..=30 {
+        log.append(vec![entry_of(index, 3000)], true).unwrap();
+    }
+    drop(log);
+    let old = dir.path().join(format!("raft-engine/{:016}.raftlog", 1));
+    let header = std::fs::read(&old).unwrap()[..69].to_vec();
+    let files = FilledFiles(None);
+    let handle = files.open(&old, Permission::ReadWrite).unwrap();
+    let mut writer = files.new_writer(handle.into()).unwrap();
+    writer.write_all(&header).unwrap();
+    let log = EngineLog::open(dir.path(), &options, IDENTITY).unwrap();
+    assert_eq!(log.entries(1, 1, 31, u64::MAX).unwrap().len(), 30);
 }
 
 fn entry_of(index: u64, bytes: usize) -> LogWrite {

@@ -4,7 +4,8 @@
 //! to a part of such a block the operating system reads it from the disk: on the way to nearly every commit, for bytes that nobody needs.
 //!
 //! What holds: the zeroes go behind the end of the log only, where recovery takes them for those of a filled file, and they never make a
-//! file longer: raft-engine would not know to cut them off.
+//! file longer: raft-engine would not know to cut them off. The first block gets none: a file's header is synced before its new name, and under
+//! the old one, after a crash in between, the file must still be whole.
 
 use std::io::{self, Seek, SeekFrom, Write};
 
@@ -15,12 +16,12 @@ const BLOCK_BYTES: u64 = 4 << 10;
 /// Of a longer write only the last block is copied, and written by a call of its own.
 const COPIED_BYTES_MAX: usize = 64 << 10;
 
-/// Appends to `file`, and fills each block that it begins with zeroes.
+/// Appends to `file`, and fills each block that it begins with zeroes, but for the first.
 pub struct Padded<W> {
     file: W,
     /// Where the next byte goes.
     at: u64,
-    /// Bytes that the file had before; behind them there is nothing to read.
+    /// Bytes that the file had when it was opened.
     old_bytes: u64,
     buffer: Vec<u8>,
 }
@@ -41,7 +42,7 @@ impl<W: Write + Seek> Write for Padded<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let end = self.at + bytes.len() as u64;
         let last_block = end - end % BLOCK_BYTES..end.next_multiple_of(BLOCK_BYTES);
-        let begins = !last_block.is_empty() && last_block.start >= self.at;
+        let begins = !last_block.is_empty() && last_block.start >= self.at.max(1);
         let written = if !begins || last_block.end > self.old_bytes {
             self.file.write(bytes)?
         } else if bytes.len() > COPIED_BYTES_MAX {
@@ -97,8 +98,8 @@ mod tests {
         let mut log = Vec::new();
         // Length of a write, and where the old bytes begin behind it.
         let writes = [
-            (69, 4096),
-            (1000, 4096),
+            (69, 69),
+            (1000, 1069),
             (3027, 4096),
             (5000, 12_288),
             (70_000, 81_920),

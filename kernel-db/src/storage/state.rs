@@ -2,7 +2,7 @@
 //!
 //! Current rows carry the commit timestamp of the entry that wrote them. What an entry overwrites or deletes goes to the
 //! history key space, ordered by the time at which it stopped being current, so that a fresh snapshot merges only what
-//! changed since, and dropping old history is one range delete.
+//! changed since, and dropping old history deletes a range.
 
 use bytes::Bytes;
 
