@@ -43,6 +43,8 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<()> {
     match command {
+        Command::Up(args) => block_on(cluster::system::up(args)),
+        Command::Down(args) => block_on(cluster::system::down(args)),
         Command::Node { config } => node::run(&config),
         Command::Config { .. } => {
             print!("{}", kernel_db::node::NodeConfig::default_toml());

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::args::{ClusterCommand, DownArgs, Name};
 use super::home::ClusterSpec;
 use super::lock::Lock;
 use super::{members, process, rollback, status, up};
-use crate::args::{ClusterCommand, Name};
 use crate::exit::{Failure, Result, tell, written};
 use crate::interrupts::Interrupts;
 use crate::output::{ColumnType, Rows, confirmed, spinner};
@@ -56,7 +56,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             json,
             name,
         } => rollback::run(&ClusterSpec::existing(&name.name)?, &to, yes, json).await,
-        ClusterCommand::Down { name } => {
+        ClusterCommand::Down(DownArgs { name }) => {
             let (spec, _lock) = to_change(&name).await?;
             let stopped = process::stop(&spec, spec.ids().into_iter())?;
             println!(

@@ -2,6 +2,7 @@
 //!
 //! Holds no state of its own: a cluster is its description on disk, its pid files, and what its own SQL says.
 
+mod args;
 mod commands;
 mod home;
 mod lock;
@@ -9,8 +10,10 @@ mod members;
 mod process;
 mod rollback;
 mod status;
+pub mod system;
 mod up;
 
+pub use args::{ClusterCommand, DownArgs, UpArgs};
 pub use commands::{destroy, run};
 pub use home::{ClusterSpec, NEW_NODE, home};
 pub use lock::Lock;

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use kernel_db::node::Durability;
 
+use super::args::{self, UpArgs};
 use super::home::{ClusterSpec, check_name, free_base_port, home, is_free};
 use super::lock::{Lock, PORTS};
 use super::process;
-use crate::args::{self, UpArgs};
 use crate::db;
 use crate::exit::{Failure, INTERRUPTED, Result};
 use crate::interrupts::Interrupts;

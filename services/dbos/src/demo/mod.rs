@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use dbos_client::{Client, Options};
 
-use crate::args::UpArgs;
 use crate::bench::of_cluster;
+use crate::cluster::UpArgs;
 use crate::cluster::{self, ClusterSpec};
 use crate::db;
 use crate::exit::{Failure, INTERRUPTED, Result};
