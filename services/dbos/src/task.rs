@@ -190,7 +190,7 @@ async fn rows(connection: &tokio_postgres::Client, sql: &str) -> Result<Rows> {
         }
     };
     let mut last = Rows::default();
-    db::query(connection, sql, true, |answer| last = answer.rows)
+    crate::sql::query(connection, sql, true, |answer| last = answer.rows)
         .await
         .map_err(failed)?;
     Ok(last)

@@ -1,5 +1,7 @@
 //! `dbos sql`: one statement, a script on standard input, or an interactive shell.
 
+mod query;
+
 use std::io::{IsTerminal, Read};
 use std::pin::pin;
 
@@ -10,9 +12,11 @@ use sqlparser::tokenizer::{Token, Tokenizer};
 use tokio_postgres::{Client, NoTls};
 
 use crate::args::TargetArgs;
-use crate::db::{self, Answer};
+use crate::db;
 use crate::exit::{Failure, Result, UNKNOWN, tell};
 use crate::output::late_spinner;
+use query::Answer;
+pub use query::query;
 
 pub async fn run(command: Option<String>, target: &TargetArgs, json: bool) -> Result<()> {
     let client = db::connect_to(target).await?;
@@ -32,7 +36,7 @@ async fn execute(client: &Client, sql: &str, json: bool) -> Result<()> {
     let mut answered = false;
     let progress = late_spinner("running");
     let ended = {
-        let mut query = pin!(db::query(client, sql, json, |answer| {
+        let mut query = pin!(query(client, sql, json, |answer| {
             answered = true;
             progress.finish_and_clear();
             print(&answer, json);
