@@ -1,19 +1,32 @@
-//! kernel-db: the replicated transactional SQL store that holds all state of the cluster operating system.
+//! kernel-db: the replicated transactional SQL store that holds all state of the cluster operating
+//! system. This crate re-exports the crates in its folder; `ARCHITECTURE.md` describes them.
 //!
-//! `ARCHITECTURE.md` is the map. From the bottom up: [`storage`] keeps bytes, [`raft`] agrees on their order,
-//! [`partition`] executes transactions against one partition, [`sql`] compiles SQL into such transactions, [`wire`] speaks
-//! the PostgreSQL protocol and the protocol between nodes, [`node`] is the process around all of it, and [`sim`] runs the
-//! same state machines by seed in one thread.
+//! # For users
+//!
+//! These paths keep working in later releases:
+//!
+//! * [`node`]: [`node::NodeConfig`] describes a node, [`node::run()`] starts it, and
+//!   [`node::admin`] changes the members of a running cluster.
+//! * [`error`], with [`Error`], [`Class`] and [`Result`].
+//!
+//! Applications reach a node through `dbos-client` or any PostgreSQL driver.
+//!
+//! # Internal
+//!
+//! The other paths serve this repository's tests and benchmarks, and may change in any release:
+//! [`storage`], [`raft`], [`partition`], [`txn`], [`sql`], [`wire`], [`sim`], [`node::protocol`]
+//! and [`node::threads`].
 
-pub mod error;
-pub mod node;
-pub mod partition;
-mod planted;
-pub mod raft;
-pub mod sim;
-pub mod sql;
-pub mod storage;
-pub mod txn;
-pub mod wire;
+pub use kernel_base::error;
+pub use kernel_base::{Class, Error, Result};
+pub use kernel_node as node;
+pub use kernel_replication::{partition, raft, txn};
+pub use kernel_sim as sim;
+pub use kernel_sql as sql;
+pub use kernel_storage as storage;
 
-pub use error::{Class, Error, Result};
+/// Internal: the PostgreSQL protocol towards clients, and the protocol between nodes.
+pub mod wire {
+    pub use kernel_node::protocol as peer;
+    pub use kernel_pg_server as pg;
+}

@@ -9,7 +9,7 @@
 
 mod kernel;
 mod outcome;
-#[path = "../support/partition.rs"]
+#[path = "../../sql/tests/sql/partition.rs"]
 mod partition;
 #[path = "../../../services/client/src/ports.rs"]
 mod ports;

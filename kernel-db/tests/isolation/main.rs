@@ -14,7 +14,7 @@ mod ports;
 mod queue;
 // Some of it is used by the protocol's own tests only.
 #[allow(dead_code)]
-#[path = "../wire_pg/raw.rs"]
+#[path = "../../pg-server/tests/wire_pg/raw.rs"]
 mod raw;
 mod systems;
 

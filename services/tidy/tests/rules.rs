@@ -129,9 +129,7 @@ fn every_source_file_is_compiled() {
 fn one_file_calls_the_raw_node() {
     let callers: Vec<String> = rust_sources()
         .into_iter()
-        .filter(|source| {
-            source.path.starts_with("kernel-db/src") && source.text.contains("RawNode::new")
-        })
+        .filter(|source| is_kernel(&source.path) && source.text.contains("RawNode::new"))
         .map(|source| source.path)
         .collect();
     assert_eq!(
@@ -157,9 +155,11 @@ fn state_machines_name_no_outside_world() {
     ];
     let mut found = Vec::new();
     for source in rust_sources() {
-        let inside = ["raft", "partition", "txn"]
-            .iter()
-            .any(|part| source.path.starts_with(&format!("kernel-db/src/{part}/")));
+        let inside = ["raft", "partition", "txn"].iter().any(|part| {
+            source
+                .path
+                .starts_with(&format!("kernel-db/replication/src/{part}/"))
+        });
         if !inside {
             continue;
         }
@@ -193,15 +193,17 @@ fn every_invariant_is_named_where_it_is_kept() {
                 text.lines()
                     .any(|line| line.contains("//") && word(line, name))
             };
-            !sources
-                .iter()
-                .any(|s| s.path.starts_with("kernel-db/src") && named(&s.text))
+            !sources.iter().any(|s| is_kernel(&s.path) && named(&s.text))
         })
         .collect();
     assert!(
         missing.is_empty(),
-        "no comment in kernel-db/src names {missing:?}"
+        "no comment in the kernel names {missing:?}"
     );
+}
+
+fn is_kernel(path: &str) -> bool {
+    path.starts_with("kernel-db/") && path.contains("/src/")
 }
 
 fn word(line: &str, name: &str) -> bool {
@@ -220,14 +222,55 @@ fn services_depend_on_the_client_and_never_on_the_kernel() {
             "{service} does not use dbos-client"
         );
         assert!(
-            !reach.contains("kernel-db"),
-            "{service} depends on kernel-db"
+            !reach.iter().any(|name| name.starts_with("kernel-")),
+            "{service} depends on the kernel"
         );
     }
     let kernel = reachable(&graph, "kernel-db");
     for service in ["scheduler", "dbfs", "ipc", "dbos-client", "dbos", "bench"] {
         assert!(!kernel.contains(service), "kernel-db depends on {service}");
     }
+}
+
+#[test]
+fn the_kernel_crates_keep_their_layers() {
+    let graph = dependency_graph(&metadata());
+    for (layer, forbidden) in [
+        ("kernel-sql", ["rocksdb", "raft", "tokio"]),
+        ("kernel-pg-server", ["rocksdb", "raft", "kernel-storage"]),
+        (
+            "kernel-storage",
+            ["kernel-replication", "kernel-sql", "tokio"],
+        ),
+        ("kernel-replication", ["kernel-sql", "kernel-node", "tokio"]),
+        ("kernel-sim", ["kernel-sql", "kernel-node", "tokio"]),
+    ] {
+        let reach = reachable(&graph, layer);
+        assert!(
+            reach.contains("kernel-base"),
+            "{layer} is not a kernel crate"
+        );
+        for name in forbidden {
+            assert!(!reach.contains(name), "{layer} depends on {name}");
+        }
+    }
+}
+
+/// Cargo unifies features across a workspace, so one dependency on the feature would ship it.
+#[test]
+fn no_default_build_has_injected_bugs() {
+    let metadata = metadata();
+    let packages = metadata["resolve"]["nodes"].as_array().expect("nodes");
+    let is_replication = |package: &&serde_json::Value| {
+        package["id"]
+            .as_str()
+            .is_some_and(|id| id.contains("#kernel-replication@"))
+    };
+    let replication = packages
+        .iter()
+        .find(is_replication)
+        .expect("kernel-replication");
+    assert_eq!(replication["features"], serde_json::json!([]));
 }
 
 /// Normal (not dev, not build) dependencies between packages, by name.

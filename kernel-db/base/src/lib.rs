@@ -1,0 +1,13 @@
+//! What every layer of the kernel shares: errors, and the interface between SQL and a partition.
+//!
+//! * [`error`]: errors with a SQLSTATE and a class.
+//! * [`transaction`]: the store that a transaction sees, and its environment.
+//! * [`locks`]: row lock modes.
+//! * [`unsent`]: the memory budget for results that clients have not read.
+
+pub mod error;
+pub mod locks;
+pub mod transaction;
+pub mod unsent;
+
+pub use error::{Class, Error, Result};

@@ -1,0 +1,37 @@
+//! Row lock modes and wait policies: SQL asks for them, and a partition's leader grants them.
+
+/// Strength of a lock. PostgreSQL's row locks and their conflicts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
+#[repr(i32)]
+pub enum LockMode {
+    KeyShare = 0,
+    Share = 1,
+    NoKeyUpdate = 2,
+    Update = 3,
+}
+
+/// What to do about a lock that another transaction holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum WaitPolicy {
+    /// Wait for a younger holder, and for one that is prepared; 40P01 before an older one.
+    Wait = 0,
+    /// 55P03 at once.
+    NoWait = 1,
+    /// Leave the row out.
+    SkipLocked = 2,
+    /// Wait for any holder. Only for who holds no lock anywhere: nobody can be waiting for him, so no circle closes.
+    Patient = 3,
+}
+
+impl LockMode {
+    /// PostgreSQL's table of row-level lock conflicts.
+    pub fn conflicts(self, other: LockMode) -> bool {
+        // KeyShare meets Update only; Share meets both kinds of update; updates meet each other.
+        self as i32 + other as i32 >= LockMode::Update as i32
+    }
+
+    pub fn is_exclusive(self) -> bool {
+        self >= LockMode::NoKeyUpdate
+    }
+}

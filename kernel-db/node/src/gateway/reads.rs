@@ -1,0 +1,327 @@
+//! Reads over several partitions at one timestamp.
+//!
+//! Each partition's leader is asked for its newest timestamp; the highest of them, T, is fresh in all. Then each leader
+//! promises that everything up to T is applied there and that later commits are above it (its ceiling is in the log, I13),
+//! and the row executor runs on a blocking thread over what was current at T. Nothing of it occupies a core but finding T.
+//!
+//! AS OF SYSTEM TIME names T itself: not in the future, within `history_window_s`, and for today's tables. Stores refuse
+//! a T below their watermark at every read (72000), so a long read is never wrong. If the schema has changed since T, the statement is
+//! planned anew, without the indexes made since, and over the rows that a TRUNCATE has taken since (`Catalog::as_of`).
+//!
+//! With a window of 0 history is kept for reads that have begun, and for nobody else. A leader that is asked for its newest timestamp
+//! first begins to keep what is overwritten (`keep_for_reads`): what it has not kept ended at or before the timestamp that it then tells,
+//! so no read at T needs it. It goes on for as long as a statement may run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::{LocalBoxFuture, try_join_all};
+use tokio::time::Instant;
+
+use super::Gateway;
+use super::cluster_store::{ClusterStore, Far, Limits, Source};
+use super::leader::gone;
+use super::plans::{Plan, system_tables};
+use super::submit::{Txn, in_order};
+use super::system::SystemRows;
+use crate::clock::wall_us;
+use crate::protocol::{SnapshotAt, SnapshotTs, answer, call};
+use kernel_base::error::{Error, Result};
+use kernel_pg_server::Outcome;
+use kernel_replication::partition::{Budget, Scan, Slot, Store};
+use kernel_sql::Value;
+use kernel_sql::prepare::Prepared;
+use kernel_sql::transaction::{SCHEMA_CHANGED, installed_version};
+use kernel_storage::StateStore;
+
+/// The store of a statement that touches no table.
+pub(super) struct EmptyStore;
+
+impl Store for EmptyStore {
+    fn get(&mut self, _key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
+        Ok(None)
+    }
+
+    fn scan(&mut self, _scan: Scan<'_>, _out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
+        Ok(())
+    }
+}
+
+impl Gateway {
+    pub(super) fn read(
+        &self,
+        groups: Vec<u32>,
+        txn: &Txn,
+    ) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
+        let gateway = self.own();
+        let (mut statements, plan) = (txn.work.statements.clone(), txn.plans.first().cloned());
+        let system = system_tables(&txn.plans);
+        let version = statements.first().map_or(0, |(p, _)| p.version);
+        // Several attempts fit into the time in which a leader is looked for.
+        let patience = Duration::from_millis(gateway.config.leader_wait_ms) / 4;
+        let (deadline, cancel) = (
+            txn.deadline.min(Instant::now() + patience),
+            Arc::clone(&txn.cancel),
+        );
+        async move {
+            let system = match system.is_empty() {
+                true => SystemRows::default(),
+                false => gateway.gather(&system).await,
+            };
+            let mut env = gateway.env();
+            let past = gateway.past_of(&statements, env.wall_us)?;
+            let ts = match past {
+                None => gateway.newest_of(&groups, deadline).await?,
+                Some(ts) => {
+                    gateway.check_past(ts, env.wall_us, deadline).await?;
+                    ts
+                }
+            };
+            let sources = gateway.promised(&groups, ts, deadline).await?;
+            let (limits, run_limit) = (gateway.read_limits(), gateway.config.run_limit_steps);
+            let unsent = Arc::clone(&gateway.peers.unsent);
+            // Beside the core the bound is the statement timeout, not the run limit.
+            env.budget = Budget::until(Arc::clone(&cancel)).with_results(limits.bytes);
+            let mut store = ClusterStore::new(
+                ts,
+                gateway.placement.clone(),
+                sources,
+                gateway.fetches.clone(),
+                cancel,
+                limits.rows,
+            );
+            let run = move || {
+                let until_us = match (past, &plan, statements.first_mut()) {
+                    (Some(_), Some(plan), Some((first, _))) => {
+                        store.go_back(ts, &groups, plan, first)?
+                    }
+                    _ => store.check_schema(&groups, version).map(|()| i64::MAX)?,
+                };
+                let outcomes = in_order(&statements, &unsent, |prepared, params| {
+                    let before = env.budget.used();
+                    let outcome = prepared.execute_at(&mut store, &mut env, params, Some(&system));
+                    let is_long = env.budget.used() - before > run_limit;
+                    prepared.is_long.store(is_long, Ordering::Relaxed);
+                    outcome
+                });
+                store.check_whole(&groups, version, until_us)?;
+                outcomes
+            };
+            let done = tokio::task::spawn_blocking(run).await;
+            let done = done.unwrap_or_else(|_| Err(gone()));
+            done.map_err(|error| match past {
+                None => gateway.fresh_again(error),
+                Some(_) => error,
+            })
+        }
+        .boxed_local()
+    }
+
+    /// The time that AS OF SYSTEM TIME names. Without a history there is only now, which is read like what is newest.
+    fn past_of(
+        &self,
+        statements: &[(Arc<Prepared>, Vec<Value>)],
+        wall_us: i64,
+    ) -> Result<Option<u64>> {
+        let mut past = None;
+        for (prepared, params) in statements {
+            past = prepared.read_time(params, wall_us)?;
+        }
+        let is_now = |ts: &u64| i64::try_from(*ts) == Ok(wall_us);
+        Ok(past.filter(|ts| self.config.history_window_s > 0 || !is_now(ts)))
+    }
+
+    /// Another leader than the one that was asked for its timestamp has kept nothing for this read.
+    fn fresh_again(&self, error: Error) -> Error {
+        match error.sqlstate() == "72000" && self.config.history_window_s == 0 {
+            true => Error::retry("DB002", "not leader: it changed while a read began"),
+            false => error,
+        }
+    }
+
+    /// What is overwritten in `group` here from now on is kept until a statement that begins now must have ended.
+    pub(super) fn keep_for_reads(&self, group: u32) {
+        if self.config.history_window_s == 0
+            && let Some(group) = self.core.group(group)
+        {
+            let until = std::time::Instant::now() + self.config.history_kept();
+            group.read_until.set(until);
+            group.store.keep_history(true);
+        }
+    }
+
+    /// A timestamp fresh in all of `groups`.
+    async fn newest_of(&self, groups: &[u32], deadline: Instant) -> Result<u64> {
+        let asked = groups.iter().map(|&group| self.newest(group, deadline));
+        let newest = try_join_all(asked).await?.into_iter().max().unwrap_or(0);
+        // Causality: what is read comes after what was seen before, and before what is done from now on.
+        let clock = self.core.clock();
+        let ts = newest.max(clock.seen());
+        clock.learn(ts);
+        Ok(ts)
+    }
+
+    /// A stamp that includes everything acknowledged so far, and nothing that is committed after this. As late as the clock: the last
+    /// commit of a quiet cluster is out of the history window some day.
+    pub(super) async fn fresh_stamp(&self, deadline: Instant) -> Result<u64> {
+        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        let newest = self.newest_of(&groups, deadline).await?;
+        let ts = newest.max(u64::try_from(wall_us()).unwrap_or(0));
+        self.promised(&groups, ts, deadline).await?;
+        Ok(ts)
+    }
+
+    /// 22023 if `ts` is in the future, 72000 if it is out of the history window.
+    pub(super) async fn check_past(&self, ts: u64, wall_us: i64, deadline: Instant) -> Result<()> {
+        let wall = u64::try_from(wall_us).unwrap_or(0);
+        let window_us = self.config.history_window_s.saturating_mul(1_000_000);
+        if ts < wall.saturating_sub(window_us) {
+            let seconds = self.config.history_window_s;
+            return Err(Error::new(
+                "72000",
+                format!("snapshot too old: history is kept for {seconds} s"),
+            )
+            .hint("read at a later time, or raise history_window_s in the node's configuration"));
+        }
+        if ts <= wall {
+            return Ok(());
+        }
+        // A stamp of a node whose clock is ahead is in the past all the same.
+        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        if ts > self.newest_of(&groups, deadline).await? {
+            return Err(Error::new("22023", "AS OF SYSTEM TIME is in the future")
+                .hint("read without it for what is newest, or at an earlier time"));
+        }
+        Ok(())
+    }
+
+    /// Bounds of what one statement reads beside the core.
+    pub(super) fn read_limits(&self) -> Limits {
+        Limits {
+            rows: self.config.read_rows_max,
+            bytes: self.config.result_bytes_max,
+            locks: self.config.locks_max as usize,
+        }
+    }
+
+    /// A timestamp fresh in all of `groups`, and where each can be read at it.
+    pub(super) async fn snapshot(
+        &self,
+        groups: &[u32],
+        deadline: Instant,
+    ) -> Result<(u64, BTreeMap<u32, Source>)> {
+        let ts = self.newest_of(groups, deadline).await?;
+        Ok((ts, self.promised(groups, ts, deadline).await?))
+    }
+
+    /// Where each group can be read at `ts`: its leader has promised that nothing will be committed up to it any more.
+    pub(super) async fn promised(
+        &self,
+        groups: &[u32],
+        ts: u64,
+        deadline: Instant,
+    ) -> Result<BTreeMap<u32, Source>> {
+        let promised = groups.iter().map(|&group| async move {
+            let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
+            let (node, promise) = self.ask_leader(group, body, deadline).await?;
+            let here = self
+                .core
+                .group(group)
+                .filter(|_| node == self.config.node_id);
+            let source = match here {
+                Some(own) => Source::Here(Arc::clone(&own.store)),
+                None => Source::Node(Far {
+                    node,
+                    applied: match promise {
+                        answer::Body::Reply(index) => {
+                            <[u8; 8]>::try_from(&index[..]).map_or(0, u64::from_be_bytes)
+                        }
+                        // A node of an earlier version.
+                        _ => 0,
+                    },
+                }),
+            };
+            Ok::<_, Error>((group, source))
+        });
+        Ok(try_join_all(promised).await?.into_iter().collect())
+    }
+
+    async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
+        let body = call::Body::SnapshotTs(SnapshotTs { group });
+        match self.ask_leader(group, body, deadline).await? {
+            (_, answer::Body::Ts(ts)) => Ok(ts),
+            (node, _) => Err(Error::internal(format!(
+                "node {node} answered something else"
+            ))),
+        }
+    }
+}
+
+impl ClusterStore {
+    /// The oldest and the newest schema version that any of `groups` had at the time that is read.
+    pub(super) fn schemas(&mut self, groups: &[u32]) -> Result<(u64, u64)> {
+        let versions = groups.iter().map(|&g| installed_version(&mut self.only(g)));
+        let versions = versions.collect::<Result<Vec<u64>>>()?;
+        let oldest = versions.iter().copied().min().unwrap_or(0);
+        Ok((oldest, versions.into_iter().max().unwrap_or(0)))
+    }
+
+    /// Reads at `ts` from now on. `plan` must be good now; if the schema was another one then, the statement is planned for that. Tells
+    /// until when the rows of then can be read, in microseconds since the epoch.
+    fn go_back(
+        &mut self,
+        ts: u64,
+        groups: &[u32],
+        plan: &Plan,
+        prepared: &mut Arc<Prepared>,
+    ) -> Result<i64> {
+        let version = prepared.version;
+        self.read_newest();
+        self.check_schema(groups, version)?;
+        self.read_at(ts);
+        let (oldest, newest) = self.schemas(groups)?;
+        if oldest == version {
+            return Ok(i64::MAX);
+        }
+        let past = prepared.catalog().as_of(oldest, newest);
+        *prepared = Arc::new(plan.over(past.catalog)?);
+        self.refuse(past.without);
+        Ok(past.until_us)
+    }
+
+    /// After the last read: what a DROP removes has no history, so had one begun to be installed, rows would be missing. What TRUNCATE
+    /// took is there until `until_us`.
+    fn check_whole(&mut self, groups: &[u32], version: u64, until_us: i64) -> Result<()> {
+        self.read_newest();
+        self.check_schema(groups, version)?;
+        match wall_us() > until_us {
+            true => Err(Error::new(
+                "72000",
+                "snapshot too old: the table was emptied since, and its rows are gone by now",
+            )
+            .hint("read at a later time")),
+            false => Ok(()),
+        }
+    }
+
+    /// The plans are good for `version` only: every partition must have had it at the timestamp.
+    pub(super) fn check_schema(&mut self, groups: &[u32], version: u64) -> Result<()> {
+        for &group in groups {
+            let installed = installed_version(&mut self.only(group))?;
+            if installed != version {
+                return Err(Error::retry(
+                    SCHEMA_CHANGED,
+                    format!(
+                        "schema changed: planned for version {version}, partition {} has {installed}",
+                        group - 1
+                    ),
+                ));
+            }
+        }
+        Ok(())
+    }
+}

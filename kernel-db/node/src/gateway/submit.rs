@@ -1,0 +1,590 @@
+//! One transaction from the connection to its outcome: route, attempt, recover, attempt again.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{Either, LocalBoxFuture};
+use tokio::time::Instant;
+
+use super::leader::{Attempt, gone, is_routing};
+use super::order::Ticket;
+use super::plans::{Plan, work_of};
+use super::reads::EmptyStore;
+use super::txn::{cancelled, cancelled_by, is_too_long};
+use super::{Gateway, lock_wait};
+use kernel_base::error::{Error, Result, caught};
+use kernel_pg_server::{Bound, ConnInfo, Failed, Lane, Outcome};
+use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
+use kernel_sql::Value;
+use kernel_sql::codec;
+use kernel_sql::exec;
+use kernel_sql::prepare::{Kind, Prepared, Route};
+use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED, SqlTransaction};
+
+/// After the statement timeout: for whoever runs it, here or on another node, to say that it has ended without effect.
+const CANCEL_WAIT: Duration = Duration::from_millis(500);
+
+/// A transaction with the plans that its client prepared.
+#[derive(Clone)]
+pub(super) struct Txn {
+    pub plans: Vec<Arc<Plan>>,
+    /// Their statements with parameters, for every attempt.
+    pub work: Arc<SqlTransaction>,
+    pub session: Option<(u128, u64)>,
+    /// Its client may have sent it before, under its number.
+    pub may_repeat: bool,
+    pub cancel: Arc<AtomicBool>,
+    pub began: Instant,
+    pub deadline: Instant,
+    pub info: Rc<ConnInfo>,
+    /// As `ConnInfo::ordered` when it was sent.
+    pub ordered: bool,
+    /// For each lock.
+    pub lock_wait: Option<Duration>,
+    /// It runs beside the cores and has not begun to commit: to give it up means that nothing happened.
+    pub harmless: Rc<Cell<bool>>,
+}
+
+/// Where a transaction runs.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Target {
+    /// Touches no table: right here.
+    Here,
+    /// In one partition, through its leader.
+    Group(u32),
+    /// Reads several partitions, or tables of the node itself.
+    Read(Vec<u32>),
+    /// Writes in several partitions, or in one that is not known before: beside the cores. With its home partition.
+    Several(u32),
+    Ddl,
+}
+
+impl Gateway {
+    pub(super) fn lane_of(&self, info: &ConnInfo, txn: &[Bound]) -> Lane {
+        let params = txn.iter().map(|b| b.params.as_slice());
+        let lane = |plans: &[Arc<Plan>]| match self.target(plans, params, None) {
+            Ok(Target::Here) => Lane::Any,
+            Ok(Target::Group(_)) if is_beside(plans, lock_wait(info)) => Lane::Several,
+            Ok(Target::Group(group)) => Lane::Partition(group),
+            Ok(Target::Several(_)) => Lane::Several,
+            _ => Lane::Alone,
+        };
+        let lane = match txn {
+            // Nearly all: no list for it.
+            [one] => newest_plan(one).map(|plan| lane(&[plan])),
+            _ => plans_of(txn).map(|plans| lane(&plans)),
+        };
+        lane.unwrap_or(Lane::Alone)
+    }
+
+    pub(super) fn submit_transaction(
+        &self,
+        info: &Rc<ConnInfo>,
+        bound: Vec<Bound>,
+        session: Option<(u128, u64)>,
+    ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
+        let plans = match plans_of(&bound) {
+            Ok(plans) => plans,
+            Err(error) => return async move { Err(error.into()) }.boxed_local(),
+        };
+        let connection = self.connection(info);
+        let began = Instant::now();
+        let txn = Rc::new(Txn {
+            work: work_of(&plans, bound.into_iter().map(|b| b.params)),
+            plans,
+            session,
+            may_repeat: session.is_some_and(|(_, number)| number == info.given_request.get()),
+            cancel: connection.flag(),
+            began,
+            deadline: began + self.timeout(info),
+            info: Rc::clone(info),
+            ordered: info.ordered.get(),
+            lock_wait: lock_wait(info),
+            harmless: Rc::default(),
+        });
+        let ticket = connection.order.enter();
+        // Submitted now, unless an older one of this connection is waiting for its second attempt.
+        let first = (!ticket.is_held()).then(|| self.attempt(&txn, &ticket));
+        let gateway = self.own();
+        async move { gateway.finish(txn, first, ticket).await.map_err(failed) }.boxed_local()
+    }
+
+    async fn finish(
+        self: Rc<Self>,
+        mut txn: Rc<Txn>,
+        first: Option<Attempt>,
+        ticket: Ticket,
+    ) -> Result<Vec<Outcome>> {
+        let patience = Duration::from_millis(self.config.leader_wait_ms);
+        let submitted = txn.began;
+        let mut attempt = match first {
+            Some(first) => first,
+            None => {
+                ticket.turn().await;
+                self.begin(&mut txn, &ticket).await?;
+                self.attempt(&txn, &ticket)
+            }
+        };
+        loop {
+            let asked = Instant::now();
+            let error = match txn.in_time(self.outcome(attempt)).await {
+                Err(error) if error.is_retry(WAITS) => {
+                    // It waits for a change as long as somebody waits for its answer.
+                    if txn.has_nobody() {
+                        return Err(Error::new("57014", "canceled while waiting"));
+                    }
+                    ticket.answered();
+                    attempt = self.attempt(&txn, &ticket);
+                    continue;
+                }
+                Err(error) if error.is_retry(OUT_OF_TURN) => {
+                    ticket.answered();
+                    ticket.again().await;
+                    self.begin(&mut txn, &ticket).await?;
+                    attempt = self.attempt(&txn, &ticket);
+                    continue;
+                }
+                Err(error) if is_recoverable(&error) => error,
+                result => {
+                    ticket.answered();
+                    return result;
+                }
+            };
+            if error.is_retry(SCHEMA_CHANGED) || asked.elapsed() > patience {
+                // It was at a leader: the search for the next one begins only now.
+                ticket.answered();
+            }
+            txn.check_wanted()?;
+            let give_up = txn
+                .deadline
+                .min(ticket.searches_since(submitted) + patience);
+            if Instant::now() >= give_up {
+                return Err(error);
+            }
+            let follows = ticket.follows_a_retry().await;
+            if txn.ordered && ticket.is_overtaken().await {
+                // An earlier attempt of a numbered request may have been executed.
+                return Err(txn.session.map_or_else(overtaken, |_| error));
+            }
+            if follows {
+                ticket.turn().await;
+                self.begin(&mut txn, &ticket).await?;
+            } else {
+                // In a box: all transactions would have room for what few need.
+                Box::pin(self.recover(Rc::make_mut(&mut txn), &error, give_up)).await?;
+            }
+            attempt = self.attempt(&txn, &ticket);
+        }
+    }
+
+    /// The turn of a transaction that was held has come: its time begins, and what was known when it was sent may have changed.
+    async fn begin(&self, txn: &mut Rc<Txn>, ticket: &Ticket) -> Result<()> {
+        let txn = Rc::make_mut(txn);
+        let now = Instant::now();
+        txn.deadline = now + (txn.deadline - txn.began);
+        txn.began = now;
+        if self.is_planned_before(&txn.plans) {
+            self.plan_anew(txn)?;
+        }
+        let at_leader = match self.target(&txn.plans, txn.params(), txn.session)? {
+            Target::Here => true,
+            Target::Group(_) => !is_beside(&txn.plans, txn.lock_wait),
+            _ => false,
+        };
+        if txn.ordered && !at_leader {
+            // No leader would keep its order with those around it.
+            ticket.first().await;
+        }
+        Ok(())
+    }
+
+    /// Makes the next attempt worth it.
+    async fn recover(&self, txn: &mut Txn, error: &Error, give_up: Instant) -> Result<()> {
+        let (cancel, deadline) = (Arc::clone(&txn.cancel), txn.deadline);
+        tokio::select! {
+            recovered = self.find_leader_or_schema(txn, error, give_up) => recovered,
+            // A change of the schema may wait for somebody's locks.
+            () = cancelled_by(&cancel, deadline) => {
+                Err(cancelled())
+            }
+        }
+    }
+
+    async fn find_leader_or_schema(
+        &self,
+        txn: &mut Txn,
+        error: &Error,
+        give_up: Instant,
+    ) -> Result<()> {
+        let groups = match self.target(&txn.plans, txn.params(), txn.session)? {
+            Target::Here | Target::Ddl => Vec::new(),
+            Target::Several(_) => self.placement.partition_groups().collect(),
+            Target::Group(group) => vec![group],
+            Target::Read(groups) => groups,
+        };
+        if !error.is_retry(SCHEMA_CHANGED) {
+            match groups.first() {
+                Some(group) if groups.len() == 1 => self.pause(*group, error).await,
+                _ => tokio::time::sleep(Duration::from_millis(15)).await,
+            }
+            return Ok(());
+        }
+        self.refresh_catalog(give_up).await?;
+        self.install(&groups, give_up).await?;
+        self.plan_anew(txn)
+    }
+
+    /// At the catalogue's version known here.
+    fn plan_anew(&self, txn: &mut Txn) -> Result<()> {
+        for plan in &mut txn.plans {
+            let next = self.plan(&plan.text, &plan.param_oids)?;
+            let (old, new) = (&plan.prepared, &next.prepared);
+            if old.columns != new.columns || old.params != new.params {
+                return Err(
+                    Error::new("0A000", "cached plan must not change result type").hint(
+                        "the schema changed since the statement was prepared: prepare it again",
+                    ),
+                );
+            }
+            plan.succeed(&next);
+            *plan = next;
+        }
+        txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec));
+        Ok(())
+    }
+
+    /// One attempt; submitted when this returns.
+    fn attempt(&self, txn: &Rc<Txn>, ticket: &Ticket) -> Attempt {
+        txn.harmless.set(false);
+        Attempt::Other(match self.target(&txn.plans, txn.params(), txn.session) {
+            // No partition says that the schema changed since: functions may have.
+            Ok(Target::Here) if self.is_planned_before(&txn.plans) => {
+                let mut anew = Txn::clone(txn);
+                match self.plan_anew(&mut anew) {
+                    Ok(()) => return self.attempt(&Rc::new(anew), ticket),
+                    Err(error) => std::future::ready(Err(error)).boxed_local(),
+                }
+            }
+            Ok(Target::Here) => {
+                ticket.asks_nobody();
+                self.run_here(txn)
+            }
+            Ok(Target::Group(group)) if is_beside(&txn.plans, txn.lock_wait) => {
+                self.one_shot(group, txn)
+            }
+            Ok(Target::Group(group)) => {
+                let place = txn.ordered.then(|| ticket.place());
+                match self.may_have_moved(txn) {
+                    true => self.attempt_behind(group, txn, ticket, place),
+                    false => return self.attempt_group(group, txn, place),
+                }
+            }
+            Ok(Target::Read(groups)) => self.read(groups, txn),
+            Ok(Target::Several(home)) => self.one_shot(home, txn),
+            Ok(Target::Ddl) => self.change_schema(txn),
+            Err(error) => std::future::ready(Err(error)).boxed_local(),
+        })
+    }
+
+    /// What an attempt comes to.
+    pub(super) async fn outcome(&self, attempt: Attempt) -> Result<Vec<Outcome>> {
+        let (group, txn, reply) = match attempt {
+            Attempt::InGroup(group, txn, reply) => (group, txn, reply),
+            Attempt::Other(run) => return run.await,
+        };
+        let reply = match reply {
+            Either::Left(here) => here.await.unwrap_or_else(|_| Err(gone())),
+            Either::Right(elsewhere) => elsewhere.await,
+        };
+        match reply {
+            // Undone there and begun anew beside the core; the same partition keeps its number (I11).
+            Err(error) if is_too_long(&error) => match is_plain_read(&txn.plans) {
+                true => self.read(vec![group], &txn).await,
+                false => self.one_shot(group, &txn).await,
+            },
+            reply => Outcome::of_reply(&reply?),
+        }
+    }
+
+    fn is_planned_before(&self, plans: &[Arc<Plan>]) -> bool {
+        let version = self.catalog.borrow().version;
+        plans.iter().any(|p| p.prepared.version != version)
+    }
+
+    /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
+    fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
+        let mut env = self.env();
+        match run_nowhere(&txn.work, env.clone(), &self.peers.unsent) {
+            Err(error) if is_too_long(&error) => {
+                env.budget = Budget::until(Arc::clone(&txn.cancel))
+                    .with_results(self.config.result_bytes_max);
+                let (work, unsent) = (Arc::clone(&txn.work), Arc::clone(&self.peers.unsent));
+                let run = tokio::task::spawn_blocking(move || run_nowhere(&work, env, &unsent));
+                async move { run.await.unwrap_or_else(|_| Err(gone())) }.boxed_local()
+            }
+            done => std::future::ready(done).boxed_local(),
+        }
+    }
+
+    /// Surroundings of work that runs in no partition.
+    pub(super) fn env(&self) -> TxnEnv {
+        let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+        TxnEnv {
+            wall_us: wall.map_or(0, |d| d.as_micros() as i64),
+            seed: rand::random(),
+            partition: 0,
+            partitions: self.placement.partitions(),
+            budget: Budget::new(self.config.run_limit_steps)
+                .with_results(self.config.result_bytes_max),
+            wait: None,
+            lease: None,
+        }
+    }
+
+    /// Works out where the statements run, all of them together.
+    fn target<'p>(
+        &self,
+        plans: &[Arc<Plan>],
+        mut params: impl Iterator<Item = &'p [Value]> + Clone,
+        session: Option<(u128, u64)>,
+    ) -> Result<Target> {
+        if plans.iter().any(|p| p.is_ddl()) {
+            return if plans.iter().all(|p| p.is_ddl()) {
+                Ok(Target::Ddl)
+            } else {
+                Err(mixed())
+            };
+        }
+        let timed = plans.iter().any(|p| p.prepared.is_timed());
+        if timed && (plans.len() > 1 || plans.iter().any(|p| p.reads_system())) {
+            return Err(Error::unsupported(
+                "AS OF SYSTEM TIME beside other statements or tables of schema dbos",
+            )
+            .hint("send the SELECT over tables of your own alone"));
+        }
+        let mut groups = Vec::new();
+        let (mut writes, mut anywhere, mut system) = (false, false, false);
+        for (plan, params) in plans.iter().zip(params.clone()) {
+            let changes = plan.prepared.writes();
+            writes |= changes;
+            system |= plan.reads_system();
+            if plan.prepared.kind == Kind::Explain {
+                continue;
+            }
+            match plan.prepared.route(params)? {
+                Route::Anywhere => anywhere |= changes,
+                // Nearly all: no list for it.
+                Route::Slot(slot)
+                    if plans.len() == 1 && !(timed || system || is_long_read(plans)) =>
+                {
+                    return Ok(Target::Group(self.placement.group_of(slot)));
+                }
+                Route::Slot(slot) => groups.push(self.placement.group_of(slot)),
+                Route::Slots(slots) => {
+                    groups.extend(slots.into_iter().map(|s| self.placement.group_of(s)))
+                }
+                Route::AllRead | Route::AllWrite => {
+                    groups.extend(self.placement.partition_groups())
+                }
+                Route::Ddl | Route::Session => {
+                    return Err(Error::unsupported("this statement at this place"));
+                }
+            }
+        }
+        groups.sort_unstable();
+        groups.dedup();
+        if writes && (groups.len() > 1 || system) {
+            return Ok(Target::Several(self.home_of(params.next(), session)));
+        }
+        Ok(match groups.len() {
+            // The past of one partition is read like that of several: beside its core, from its history.
+            1.. if timed => Target::Read(groups),
+            _ if system => Target::Read(groups),
+            0 if anywhere => Target::Group(self.any_group(session)),
+            0 => Target::Here,
+            1 if !is_long_read(plans) => Target::Group(groups[0]),
+            _ => Target::Read(groups),
+        })
+    }
+
+    /// The partition that remembers a request which runs beside the cores (I11): the same for the same request, so that a
+    /// retry finds it, and if possible one that the request writes in anyway. Procedures are mostly called with a partition
+    /// key as their first argument.
+    fn home_of(&self, params: Option<&[Value]>, session: Option<(u128, u64)>) -> u32 {
+        match params.and_then(|p| p.first()) {
+            Some(value) => self.placement.group_of(codec::slot(value)),
+            None => self.any_group(session),
+        }
+    }
+
+    /// A partition for work that may run in any: the session's own, so that a retry finds the first attempt's reply
+    /// (I11), else one that is led from here.
+    pub(super) fn any_group(&self, session: Option<(u128, u64)>) -> u32 {
+        let partitions = self.placement.partitions();
+        if let Some((session, _)) = session {
+            return (session % u128::from(partitions)) as u32 + 1;
+        }
+        // Always the same one while leaders stay, so that one connection's work keeps its order.
+        let led_here = |g: &u32| self.core.role(*g).is_some_and(|r| r.open);
+        self.placement
+            .partition_groups()
+            .find(led_here)
+            .unwrap_or(1)
+    }
+}
+
+impl Txn {
+    /// An error if nobody wants another attempt.
+    fn check_wanted(&self) -> Result<()> {
+        if Instant::now() >= self.deadline {
+            return Err(timed_out(false));
+        }
+        match self.cancel.load(Ordering::Relaxed) {
+            true => Err(cancelled()),
+            false => Ok(()),
+        }
+    }
+
+    /// Ends `attempt` when the statement's time is over.
+    async fn in_time(
+        &self,
+        attempt: impl Future<Output = Result<Vec<Outcome>>>,
+    ) -> Result<Vec<Outcome>> {
+        let mut attempt = pin!(attempt);
+        if let Ok(result) = tokio::time::timeout_at(self.deadline, attempt.as_mut()).await {
+            return result;
+        }
+        self.cancel.store(true, Ordering::Relaxed);
+        let writes = |plan: &Arc<Plan>| plan.prepared.writes() || plan.is_ddl();
+        match tokio::time::timeout(CANCEL_WAIT, attempt).await {
+            Ok(Err(error)) if error.sqlstate() == "57014" => Err(timed_out(false)),
+            // It may have been over at that moment.
+            Ok(result) => result,
+            Err(_) => Err(timed_out(
+                self.plans.iter().any(writes) && !self.harmless.get(),
+            )),
+        }
+    }
+
+    /// Its client cancelled it, or is gone.
+    fn has_nobody(&self) -> bool {
+        self.cancel.load(Ordering::Relaxed) || self.info.hung_up.load(Ordering::Relaxed)
+    }
+
+    /// Microseconds since it began.
+    pub(super) fn waited_us(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// Of each statement.
+    fn params(&self) -> impl Iterator<Item = &[Value]> + Clone {
+        self.work.statements.iter().map(|(_, p)| p.as_slice())
+    }
+}
+
+/// Statements that touch no table.
+fn run_nowhere(
+    work: &SqlTransaction,
+    mut env: TxnEnv,
+    unsent: &Arc<Unsent>,
+) -> Result<Vec<Outcome>> {
+    let mut store = EmptyStore;
+    in_order(&work.statements, unsent, |prepared, params| {
+        // The time makes no difference, but it must be one.
+        prepared.read_time(params, env.wall_us)?;
+        prepared.execute_at(&mut store, &mut env, params, None)
+    })
+}
+
+/// True if another attempt may do, once a leader or the schema is known.
+fn is_recoverable(error: &Error) -> bool {
+    error.is_retry(SCHEMA_CHANGED) || is_routing(error)
+}
+
+/// Needs no locks: it may see a snapshot, as reads of several partitions do.
+fn is_plain_read(plans: &[Arc<Plan>]) -> bool {
+    plans.iter().all(|plan| plan.prepared.is_plain_read)
+}
+
+/// The core would give it up after many steps.
+fn is_long_read(plans: &[Arc<Plan>]) -> bool {
+    let long = |plan: &Arc<Plan>| plan.prepared.is_long.load(Ordering::Relaxed);
+    is_plain_read(plans) && plans.iter().any(long)
+}
+
+/// On the core nobody takes locks one by one, so nobody could stop waiting for one.
+fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> bool {
+    lock_wait.is_some() && plans.iter().any(|plan| plan.prepared.writes())
+}
+
+fn plans_of(txn: &[Bound]) -> Result<Vec<Arc<Plan>>> {
+    txn.iter().map(newest_plan).collect()
+}
+
+fn newest_plan(bound: &Bound) -> Result<Arc<Plan>> {
+    plan_of(bound).map(Plan::newest)
+}
+
+pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
+    Arc::clone(&bound.statement.handle)
+        .downcast::<Plan>()
+        .map_err(|_| Error::internal("a statement of another backend"))
+}
+
+/// Runs statements that write nothing; an error carries the outcomes of those before.
+pub(super) fn in_order(
+    statements: &[(Arc<Prepared>, Vec<Value>)],
+    unsent: &Arc<Unsent>,
+    mut run: impl FnMut(&Prepared, &[Value]) -> Result<exec::Outcome>,
+) -> Result<Vec<Outcome>> {
+    let mut done = Vec::with_capacity(statements.len());
+    for (prepared, params) in statements {
+        match caught(|| run(prepared, params)) {
+            Ok(outcome) => done.push(outcome),
+            Err(error) => return Err(unsent.told(Outcomes::before(&done, error))),
+        }
+    }
+    let mut done: Vec<Outcome> = done.into_iter().map(Outcome::from).collect();
+    Outcome::hold(&mut done, unsent)?;
+    Ok(done)
+}
+
+/// What the client is told of a transaction that failed.
+fn failed(error: Error) -> Failed {
+    // Results that cannot be read are left out: what counts is the error.
+    let before = error
+        .before()
+        .and_then(|bytes| Outcome::of_reply(bytes).ok());
+    Failed {
+        before: before.unwrap_or_default(),
+        error,
+    }
+}
+
+fn mixed() -> Error {
+    Error::unsupported("changing the schema and other statements in one transaction")
+        .hint("send CREATE, DROP and the like on their own")
+}
+
+/// Its answer would show effects of what its client sent after it.
+fn overtaken() -> Error {
+    Error::retry(
+        "40001",
+        "the partition's leader changed, and statements behind this one may have run already",
+    )
+    .hint("nothing of this one has been done: send it again")
+}
+
+fn timed_out(writes: bool) -> Error {
+    if writes {
+        return Error::unknown(
+            "canceling statement due to statement timeout; its outcome is unknown",
+        );
+    }
+    Error::new("57014", "canceling statement due to statement timeout")
+}

@@ -1,0 +1,581 @@
+//! The rows that a transaction knows, and what it has to ask for.
+//!
+//! A statement runs on the core without waiting: where it meets a row that is not known it ends, the row is fetched, and it
+//! runs anew (its environment is the same, so it comes to the same place). A statement that needs many rounds or many steps
+//! moves to a thread of its own and waits there for each row instead. What is read at a snapshot is forgotten after the
+//! statement; what is read under a lock stays true until the transaction ends, and is kept.
+
+mod numbers;
+mod rows;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range as Numbers;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use tokio::sync::{mpsc::UnboundedSender, oneshot};
+
+use super::super::cluster_store::{Far, Limits, Source};
+use super::super::leader::gone;
+use super::holds::now_us;
+use super::store::Row;
+use kernel_base::error::{Error, Result};
+use kernel_replication::partition::{RowLock, Scan};
+use kernel_replication::txn::messages::{LockMode, Span, WaitPolicy};
+use kernel_storage::StateSnapshot;
+use numbers::Drawn;
+
+/// What a key that is about to be written is locked with.
+const WRITE: RowLock = RowLock {
+    mode: LockMode::Update,
+    wait: WaitPolicy::Wait,
+};
+
+/// How a range that is about to be written into is read.
+const TO_WRITE: How = How::Newest(Some((LockMode::Update, false)));
+
+/// Of a key, a row or a span that is kept, beside its bytes.
+const KEPT_OVERHEAD: usize = 64;
+
+/// Age of a snapshot up to which the core reads at it.
+const FRESH_US: u64 = 1_000_000;
+
+/// Something to fetch from one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// Keys to lock; their newest rows come with the locks. `checked`: not if they changed after the snapshot.
+    Lock {
+        group: u32,
+        keys: Vec<Bytes>,
+        lock: RowLock,
+        checked: bool,
+    },
+    /// A range of the newest rows, locked if so said.
+    Range { range: Range, limit: usize },
+    /// A row at the snapshot, from another node.
+    Point { group: u32, key: Bytes },
+    /// The next numbers of a counter.
+    Numbers { group: u32, key: Bytes, count: u64 },
+}
+
+/// What was asked for.
+pub(super) enum Got {
+    /// As the keys; None: left out because it is locked. True: some changed after the snapshot.
+    Locked(Vec<Option<Option<Bytes>>>, bool),
+    Rows(Vec<Row>),
+    Point(Option<Bytes>),
+    Numbers(Numbers<u64>),
+    /// A lock that somebody else has, and that is not waited for any longer: the body may catch the error.
+    Refused(Error),
+}
+
+/// A range of one partition and how it is read.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Range {
+    pub group: u32,
+    pub from: Bytes,
+    pub to: Bytes,
+    pub reverse: bool,
+    pub how: How,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum How {
+    Snapshot,
+    Newest(Option<(LockMode, bool)>),
+}
+
+/// A question of a thread, and where it waits for the answer.
+pub(super) type Question = (Vec<Need>, oneshot::Sender<Result<Vec<Got>>>);
+
+/// What the transaction reads.
+#[derive(Clone)]
+pub(super) enum View {
+    /// The newest rows, each under a lock of this mode.
+    Newest(LockMode),
+    Snapshot(Snapshot),
+}
+
+/// What was committed at a timestamp.
+#[derive(Clone)]
+pub(super) struct Snapshot {
+    pub ts: u64,
+    pub sources: Arc<BTreeMap<u32, Source>>,
+    /// Rows to be changed may not have changed after `ts`.
+    pub first_updater_wins: bool,
+    /// What is looked at must be the same at commit.
+    pub validated: bool,
+}
+
+impl View {
+    /// A read at an old snapshot walks what was changed since: from then on a thread of its own does it, not the core of `node`.
+    pub fn leave_core(&mut self, node: u64) {
+        let Self::Snapshot(Snapshot { ts, sources, .. }) = self else {
+            return;
+        };
+        let is_here = |source: &Source| matches!(source, Source::Here(_));
+        if now_us() > *ts + FRESH_US && sources.values().any(is_here) {
+            let there = |(group, source): (&u32, &Source)| {
+                let source = match source {
+                    Source::Here(_) => Source::Node(Far { node, applied: 0 }),
+                    far => far.clone(),
+                };
+                (*group, source)
+            };
+            *sources = Arc::new(sources.iter().map(there).collect());
+        }
+    }
+}
+
+/// A locked key.
+struct Held {
+    mode: LockMode,
+    checked: bool,
+    value: Option<Bytes>,
+}
+
+impl Held {
+    fn bytes(&self, key: &Bytes) -> usize {
+        KEPT_OVERHEAD + key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+fn rows_bytes(rows: &[Row]) -> usize {
+    let one = |(key, value): &Row| KEPT_OVERHEAD + key.len() + value.len();
+    KEPT_OVERHEAD + rows.iter().map(one).sum::<usize>()
+}
+
+/// See the module's documentation.
+pub(super) struct Known {
+    pub view: View,
+    held: HashMap<(u32, Bytes), Held>,
+    /// Calls of `Rows` in this run. The next run comes to the same ones, as far as it knows the same.
+    calls: usize,
+    /// Left out by SKIP LOCKED, by the call that asked: a later one looks again.
+    skipped: HashSet<(usize, (u32, Bytes))>,
+    /// Locks refused, by the call that asked.
+    refused: Vec<(usize, Need, Error)>,
+    drawn: HashMap<(u32, Bytes), Drawn>,
+    points: HashMap<(u32, Bytes), Option<Bytes>>,
+    /// Rows, and the limit they were asked with.
+    ranges: HashMap<Range, (Vec<Row>, usize)>,
+    /// Ranges among them whose rows are locked one by one when they are found.
+    unlocked: usize,
+    /// Some of those have changed: they are read anew by the next scan.
+    outdated: bool,
+    needs: Vec<Need>,
+    ask: Option<UnboundedSender<Question>>,
+    /// What a SERIALIZABLE block has looked at, by group.
+    spans: HashMap<u32, HashSet<Span>>,
+    /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
+    kept: usize,
+    cancel: Arc<AtomicBool>,
+    left: Limits,
+    limits: Limits,
+}
+
+impl Known {
+    pub fn new(view: View, cancel: Arc<AtomicBool>, limits: Limits) -> Self {
+        Self {
+            view,
+            held: HashMap::new(),
+            calls: 0,
+            skipped: HashSet::new(),
+            refused: Vec::new(),
+            drawn: HashMap::new(),
+            points: HashMap::new(),
+            ranges: HashMap::new(),
+            unlocked: 0,
+            outdated: false,
+            needs: Vec::new(),
+            ask: None,
+            spans: HashMap::new(),
+            kept: 0,
+            cancel,
+            left: limits,
+            limits,
+        }
+    }
+
+    /// A new statement: its bounds, its way of being cancelled, and its snapshot.
+    pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>) {
+        self.view = view;
+        self.cancel = cancel;
+        self.left = self.limits;
+        self.forget_unlocked();
+        self.skipped.clear();
+        self.refused.clear();
+        self.drawn.values_mut().for_each(Drawn::begin_statement);
+    }
+
+    /// A statement runs, perhaps not for the first time.
+    pub fn begin_run(&mut self) {
+        self.calls = 0;
+        self.drawn.values_mut().for_each(Drawn::begin_run);
+    }
+
+    pub fn spans(&self) -> &HashMap<u32, HashSet<Span>> {
+        &self.spans
+    }
+
+    /// True if the last run has asked for any row.
+    pub fn has_looked(&self) -> bool {
+        self.calls > 0
+    }
+
+    /// True if a SERIALIZABLE block may have met newer rows than its snapshot's: it has looked at keys that it was about to write.
+    pub fn may_have_met_newer(&self) -> bool {
+        let serializable = matches!(&self.view, View::Snapshot(at) if at.validated);
+        let keys = || self.held.values().any(|held| !held.checked);
+        let ranges = || self.ranges.keys().any(|range| range.how == TO_WRITE);
+        serializable && (keys() || ranges())
+    }
+
+    /// Memory of what lasts until the transaction's end, roughly.
+    pub fn memory(&self) -> usize {
+        self.kept
+    }
+
+    fn look_at(&mut self, group: u32, span: Span) {
+        let bytes = KEPT_OVERHEAD + span.from.len() + span.to.len();
+        if self.spans.entry(group).or_default().insert(span) {
+            self.kept += bytes;
+        }
+    }
+
+    pub fn take_needs(&mut self) -> Vec<Need> {
+        std::mem::take(&mut self.needs)
+    }
+
+    /// True if the last run met something that has to be fetched.
+    pub fn misses(&self) -> bool {
+        !self.needs.is_empty()
+    }
+
+    /// From now on misses are asked for, and waited for: for a thread of its own.
+    pub fn wait_for(&mut self, ask: Option<UnboundedSender<Question>>) {
+        self.ask = ask;
+    }
+
+    /// Its locks were given back: nothing that was read under them is known any more.
+    pub fn forget_locked(&mut self) {
+        self.held.clear();
+        self.skipped.clear();
+        self.refused.clear();
+        self.ranges.clear();
+        self.unlocked = 0;
+        let spans = self.spans.values().flatten();
+        self.kept = spans
+            .map(|span| KEPT_OVERHEAD + span.from.len() + span.to.len())
+            .sum();
+    }
+
+    /// What was read without a lock is good for one statement.
+    pub fn forget_unlocked(&mut self) {
+        self.points.clear();
+        self.ranges
+            .retain(|range, _| matches!(range.how, How::Newest(Some(_))));
+        self.unlocked = 0;
+    }
+
+    fn forget_outdated(&mut self) {
+        self.ranges
+            .retain(|range, _| range.how != How::Newest(None));
+        (self.unlocked, self.outdated) = (0, false);
+    }
+
+    pub fn learn(&mut self, needs: Vec<Need>, answers: Vec<Got>) -> Result<()> {
+        for (need, got) in needs.into_iter().zip(answers) {
+            match (need, got) {
+                (
+                    Need::Lock {
+                        group,
+                        keys,
+                        lock,
+                        checked,
+                    },
+                    Got::Locked(rows, _),
+                ) => {
+                    for (key, row) in keys.into_iter().zip(rows) {
+                        self.learn_lock(group, key, lock, checked, row)?;
+                    }
+                }
+                (Need::Numbers { group, key, .. }, Got::Numbers(numbers)) => {
+                    let drawn = self.drawn.entry((group, key)).or_default();
+                    drawn.learn(numbers);
+                }
+                (need, Got::Refused(error)) => self.refused.push((self.calls, need, error)),
+                (Need::Range { range, limit }, Got::Rows(rows)) => {
+                    for (key, value) in &rows {
+                        self.charge(key.len() + value.len())?;
+                    }
+                    let how = range.how;
+                    let bytes = rows_bytes(&rows);
+                    let before = self.ranges.insert(range, (rows, limit));
+                    if matches!(how, How::Newest(Some(_))) {
+                        self.kept += bytes;
+                        self.kept -= before.as_ref().map_or(0, |(rows, _)| rows_bytes(rows));
+                    }
+                    if before.is_none() {
+                        self.unlocked += usize::from(how == How::Newest(None));
+                    }
+                }
+                (Need::Point { group, key }, Got::Point(value)) => {
+                    self.charge(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+                    self.points.insert((group, key), value);
+                }
+                _ => return Err(Error::internal("an answer to another question")),
+            }
+        }
+        Ok(())
+    }
+
+    fn learn_lock(
+        &mut self,
+        group: u32,
+        key: Bytes,
+        lock: RowLock,
+        checked: bool,
+        row: Option<Option<Bytes>>,
+    ) -> Result<()> {
+        let Some(value) = row else {
+            self.skipped.insert((self.calls, (group, key)));
+            return Ok(());
+        };
+        self.charge(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+        // Found without a lock and changed before it was locked: the statement looks again.
+        let differs = |(k, v): &Row| *k == key && Some(v) != value.as_ref();
+        let stale = self.unlocked > 0
+            && self.ranges.iter().any(|(range, (rows, _))| {
+                (range.group, range.how) == (group, How::Newest(None)) && rows.iter().any(differs)
+            });
+        if stale && self.ask.is_none() {
+            self.forget_outdated();
+        } else if stale {
+            // This run goes on with the rows that it was given, so the next ones are still compared with them.
+            self.outdated = true;
+            if lock.wait == WaitPolicy::SkipLocked {
+                // Whoever changed it had it locked a moment ago.
+                self.skipped.insert((self.calls, (group, key.clone())));
+            }
+        }
+        let mode = self
+            .held
+            .get(&(group, key.clone()))
+            .map_or(lock.mode, |h| h.mode.max(lock.mode));
+        let held = Held {
+            mode,
+            checked,
+            value,
+        };
+        self.kept += held.bytes(&key);
+        if let Some(before) = self.held.insert((group, key.clone()), held) {
+            self.kept -= before.bytes(&key);
+        }
+        Ok(())
+    }
+
+    /// Asks for what is missing: waits for it, or ends the run.
+    fn miss(&mut self, needs: Vec<Need>) -> Result<()> {
+        self.check_refused(&needs)?;
+        let Some(ask) = &self.ask else {
+            self.needs.extend(needs);
+            return Err(Error::internal("a row that is not here yet was read"));
+        };
+        if self.cancel.load(Ordering::Relaxed) {
+            return Err(cancelled());
+        }
+        // A thread does not come to earlier calls again.
+        let now = self.calls;
+        self.refused.retain(|(call, ..)| *call == now);
+        let (reply, answer) = oneshot::channel();
+        ask.send((needs.clone(), reply)).map_err(|_| gone())?;
+        let got = answer.blocking_recv().unwrap_or_else(|_| Err(gone()))?;
+        self.learn(needs.clone(), got)?;
+        self.check_refused(&needs)
+    }
+
+    fn check_refused(&self, needs: &[Need]) -> Result<()> {
+        let mut refused = self.refused.iter();
+        let found = refused.find(|(call, need, _)| *call == self.calls && needs.contains(need));
+        found.map_or(Ok(()), |(.., error)| Err(error.clone()))
+    }
+
+    /// After a miss nothing more is answered in this run, whatever the body makes of the error.
+    fn check(&mut self) -> Result<()> {
+        if !self.needs.is_empty() {
+            return Err(Error::internal("a row that is not here yet was read"));
+        }
+        self.calls += 1;
+        if self.cancel.load(Ordering::Relaxed) {
+            return Err(cancelled());
+        }
+        Ok(())
+    }
+
+    fn charge(&mut self, bytes: usize) -> Result<()> {
+        let bytes = bytes as u64;
+        if self.left.rows == 0 || self.left.bytes < bytes {
+            return Err(Error::new(
+                "54000",
+                format!(
+                    "a statement of a transaction that reads more than {} rows or {} bytes",
+                    self.limits.rows, self.limits.bytes
+                ),
+            )
+            .hint("narrow the WHERE clause, or raise read_rows_max and result_bytes_max in the node's configuration"));
+        }
+        self.left.rows -= 1;
+        self.left.bytes -= bytes;
+        Ok(())
+    }
+
+    /// What is read at its newest is read under a lock that keeps it so: FOR KEY SHARE alone would not.
+    fn reading(&self, lock: RowLock) -> RowLock {
+        let mode = match self.view {
+            View::Newest(_) => lock.mode.max(LockMode::Share),
+            View::Snapshot(_) => lock.mode,
+        };
+        RowLock { mode, ..lock }
+    }
+
+    /// This call leaves the row out. What was locked meanwhile, by a later call of an earlier run, changes nothing about that.
+    fn skips(&self, place: &(u32, Bytes), lock: RowLock) -> bool {
+        lock.wait == WaitPolicy::SkipLocked && self.skipped.contains(&(self.calls, place.clone()))
+    }
+
+    /// The row of a key that must be locked first.
+    fn locked(&mut self, group: u32, key: &[u8], lock: RowLock) -> Result<Option<Bytes>> {
+        let place = (group, Bytes::copy_from_slice(key));
+        loop {
+            if self.skips(&place, lock) {
+                return Ok(None);
+            }
+            if let Some(held) = self.held.get(&place).filter(|h| h.mode >= lock.mode) {
+                return Ok(held.value.clone());
+            }
+            self.miss(vec![Need::Lock {
+                group,
+                keys: vec![place.1.clone()],
+                lock,
+                checked: false,
+            }])?;
+        }
+    }
+
+    fn snapshot_row(&mut self, group: u32, key: &[u8], at: &Snapshot) -> Result<Option<Bytes>> {
+        let key = Bytes::copy_from_slice(key);
+        if at.validated {
+            self.look_at(group, Span::key(key.clone()));
+        }
+        match at.sources.get(&group) {
+            Some(Source::Here(state)) => {
+                let found = state.get_at(&key, at.ts)?.map(|row| row.value);
+                self.charge(key.len() + found.as_ref().map_or(0, Bytes::len))?;
+                Ok(found)
+            }
+            Some(Source::Node(_)) => {
+                let place = (group, key);
+                loop {
+                    if let Some(found) = self.points.get(&place) {
+                        return Ok(found.clone());
+                    }
+                    let key = place.1.clone();
+                    self.miss(vec![Need::Point { group, key }])?;
+                }
+            }
+            None => Err(not_part(group)),
+        }
+    }
+
+    /// The known rows of ranges, after asking for those that are not known.
+    fn ranges(&mut self, ranges: Vec<Range>, limit: usize) -> Result<Vec<Vec<Row>>> {
+        loop {
+            let known = |r: &&Range| {
+                let found = self.ranges.get(*r);
+                found.is_none_or(|(rows, asked)| *asked < limit && rows.len() == *asked)
+            };
+            let missing: Vec<Range> = ranges.iter().filter(known).cloned().collect();
+            if missing.is_empty() {
+                break;
+            }
+            let need = |range| Need::Range { range, limit };
+            self.miss(missing.into_iter().map(need).collect())?;
+        }
+        let rows = |r| {
+            let found = self.ranges.get(r).map(|(rows, _)| rows.as_slice());
+            let found = found.unwrap_or_default();
+            found[..found.len().min(limit)].to_vec()
+        };
+        Ok(ranges.iter().map(rows).collect())
+    }
+
+    fn snapshot_rows(
+        &mut self,
+        groups: &[u32],
+        scan: Scan<'_>,
+        at: &Snapshot,
+    ) -> Result<Vec<Vec<Row>>> {
+        let mut parts = Vec::with_capacity(groups.len());
+        let far = |g: &&u32| matches!(at.sources.get(*g), Some(Source::Node(_)));
+        let remote: Vec<u32> = groups.iter().filter(far).copied().collect();
+        let asked = remote.iter().map(|g| range(*g, scan, How::Snapshot));
+        let mut fetched = self.ranges(asked.collect(), scan.limit)?.into_iter();
+        for group in groups {
+            let rows: Vec<Row> = match at.sources.get(group) {
+                None => return Err(not_part(*group)),
+                Some(Source::Node(_)) => fetched.next().unwrap_or_default(),
+                Some(Source::Here(state)) => {
+                    let (ts, mut rows) = (at.ts, Vec::new());
+                    state.scan_at(scan.from, scan.to, scan.reverse, scan.limit, ts, &mut rows)?;
+                    let rows = rows.into_iter().map(|(key, row)| (key, row.value));
+                    let rows: Vec<Row> = rows.collect();
+                    for (key, value) in &rows {
+                        self.charge(key.len() + value.len())?;
+                    }
+                    rows
+                }
+            };
+            if at.validated {
+                self.look_at(*group, covered(scan, &rows));
+            }
+            parts.push(rows);
+        }
+        Ok(parts)
+    }
+}
+
+fn range(group: u32, scan: Scan<'_>, how: How) -> Range {
+    Range {
+        group,
+        from: Bytes::copy_from_slice(scan.from),
+        to: Bytes::copy_from_slice(scan.to),
+        reverse: scan.reverse,
+        how,
+    }
+}
+
+/// The part of the range that these rows are all of.
+fn covered(scan: Scan<'_>, rows: &[Row]) -> Span {
+    let mut from = Bytes::copy_from_slice(scan.from);
+    let mut to = Bytes::copy_from_slice(scan.to);
+    if let Some((last, _)) = rows.last().filter(|_| rows.len() >= scan.limit) {
+        match scan.reverse {
+            true => from = last.clone(),
+            false => to = [&last[..], &[0]].concat().into(),
+        }
+    }
+    Span::range(from, to)
+}
+
+fn not_part(group: u32) -> Error {
+    Error::internal(format!("partition {} is not part of this read", group - 1))
+}
+
+pub(in super::super) fn cancelled() -> Error {
+    Error::new(
+        "57014",
+        "canceling statement due to user request or timeout",
+    )
+}

@@ -1,0 +1,46 @@
+//! The process: runtime, sockets, files and timers around the state machines.
+//!
+//! * [`run()`] starts a node: data directory, log, stores, replicas, listeners.
+//! * `core` is the loop on the one thread that holds connections and replicas; `threads` are the log writer and apply.
+//! * `group_commit` says when the log is synced.
+//! * `peers` and `server` are the two ends of the connections between nodes.
+//! * [`protocol`] holds the messages between nodes.
+//! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
+//! * `upkeep` does what is due by the clock.
+//!
+//! * `placement` knows the nodes and where every replica is; `arrivals` fetches checkpoints.
+//! * `admin` asks a running node to change the nodes.
+//!
+//! Left out until later: moving slots, more than one core per node.
+
+pub mod admin;
+mod arrivals;
+mod busy_poll;
+mod chore;
+mod clock;
+mod config;
+mod core;
+mod datadir;
+mod disks;
+mod gateway;
+mod group_commit;
+mod huge_pages;
+mod logging;
+mod metrics;
+mod open;
+mod peers;
+mod placement;
+pub mod protocol;
+mod run;
+mod server;
+#[cfg(test)]
+mod shell_tests;
+pub mod threads;
+mod upkeep;
+
+pub use config::{Durability, NodeAddress, NodeConfig};
+pub use huge_pages::do_without_huge_pages;
+pub use run::{run, run_on, terminated};
+
+/// The state store of a real node.
+type State = kernel_storage::replaceable::ReplaceableState;

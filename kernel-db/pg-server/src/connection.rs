@@ -1,0 +1,223 @@
+//! One client connection: reader and writer in one task.
+//!
+//! The reader turns messages into submitted transactions, the writer sends replies in order; both are polled whenever the
+//! task wakes, so neither needs to wake the other. One read takes all bytes that have arrived, one write sends all replies
+//! that are ready. The connection ends when the client goes, says Terminate, breaks the protocol, or the node stops; what
+//! was submitted before is still answered if the client listens.
+
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+use bytes::{Buf, BytesMut};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio_util::sync::CancellationToken;
+
+use super::backend::ConnInfo;
+use super::frame;
+use super::queue::{Part, Queue, Reply};
+use super::reader::{Next, Reader};
+use super::reply;
+use kernel_base::error::Error;
+
+/// Read buffer to begin with; it grows for large messages.
+pub(super) const READ_BYTES: usize = 16 << 10;
+/// Buffers that grew past this are given back when they are empty.
+const BUFFER_KEPT_BYTES: usize = 1 << 20;
+/// The same while the client may be idle: of all connections that may be much.
+const IDLE_BUFFER_BYTES: usize = 64 << 10;
+
+/// Serves a connection whose startup is done, until its end.
+pub async fn run(
+    mut socket: TcpStream,
+    input: BytesMut,
+    reader: Reader,
+    info: Rc<ConnInfo>,
+    queue: Rc<Queue>,
+    message_bytes_max: usize,
+    stop: CancellationToken,
+) {
+    let (read_half, write_half) = socket.split();
+    let mut reading = Some(Box::pin(read(read_half, input, reader, message_bytes_max)));
+    let mut writing = pin!(write(write_half, Rc::clone(&info), queue.clone()));
+    let mut stopped = pin!(stop.cancelled());
+    poll_fn(|cx| {
+        loop {
+            if reading.is_some() && stopped.as_mut().poll(cx).is_ready() {
+                let error = Error::retry("57P01", "terminating connection: the node is stopping");
+                queue.push(Part {
+                    replies: vec![Reply::Fatal(error)],
+                    ..Part::default()
+                });
+                queue.ended.set(true);
+                reading = None;
+            }
+            if reading
+                .as_mut()
+                .is_some_and(|future| future.as_mut().poll(cx).is_ready())
+            {
+                queue.ended.set(true);
+                info.hung_up.store(true, Ordering::Relaxed);
+                reading = None;
+            }
+            let answered = queue.answered.get();
+            if writing.as_mut().poll(cx).is_ready() {
+                return Poll::Ready(());
+            }
+            // The reader may wait for replies to get out of its way: it has no waker of its own for that.
+            if reading.is_none() || queue.answered.get() == answered {
+                return Poll::Pending;
+            }
+        }
+    })
+    .await;
+    // Nobody reads what is still under way.
+    info.hung_up.store(true, Ordering::Relaxed);
+}
+
+async fn read(
+    mut socket: ReadHalf<'_>,
+    mut input: BytesMut,
+    mut reader: Reader,
+    message_bytes_max: usize,
+) {
+    // The next message has its share of the node's memory.
+    let mut admitted = false;
+    loop {
+        loop {
+            if !admitted {
+                let head = match frame::head(&input, message_bytes_max) {
+                    Ok(Some(head)) => head,
+                    Ok(None) => break,
+                    Err(error) => return reader.fatal(error),
+                };
+                if let Err(error) = reader.admit(head).await {
+                    if !throw_away(&mut socket, &mut input, &mut reader, head.total).await
+                        || reader.handle(head.refused(error), 0).await == Next::End
+                    {
+                        return;
+                    }
+                    continue;
+                }
+                admitted = true;
+            }
+            match frame::next(&mut input, message_bytes_max) {
+                Ok(Some((message, size))) => {
+                    admitted = false;
+                    let_go(&mut input, size);
+                    if reader.handle(message, size).await == Next::End {
+                        return;
+                    }
+                }
+                Ok(None) => break,
+                Err(error) => return reader.fatal(error),
+            }
+        }
+        if !receive(&mut socket, &mut input, &mut reader).await {
+            return;
+        }
+    }
+}
+
+/// Behind a message of `size` bytes, which was taken out of `input`: the rest shares its memory, and would keep all of it until the client
+/// has sent more.
+fn let_go(input: &mut BytesMut, size: usize) {
+    if size > IDLE_BUFFER_BYTES {
+        *input = BytesMut::from(&input[..]);
+    }
+}
+
+/// Adds what has arrived to `input`, waiting for it. False if nothing more is to be read.
+async fn receive(socket: &mut ReadHalf<'_>, input: &mut BytesMut, reader: &mut Reader) -> bool {
+    input.reserve(READ_BYTES);
+    let reading = socket.read_buf(input);
+    let got = match reader.idle_limit() {
+        None => reading.await,
+        Some(limit) => match tokio::time::timeout(limit, reading).await {
+            Ok(got) => got,
+            Err(_) => {
+                reader.fatal(idle_too_long());
+                return false;
+            }
+        },
+    };
+    matches!(got, Ok(n) if n > 0)
+}
+
+/// Reads a message of `bytes` without keeping it. False if nothing more is to be read.
+async fn throw_away(
+    socket: &mut ReadHalf<'_>,
+    input: &mut BytesMut,
+    reader: &mut Reader,
+    mut bytes: usize,
+) -> bool {
+    loop {
+        let here = bytes.min(input.len());
+        input.advance(here);
+        bytes -= here;
+        if bytes == 0 {
+            return true;
+        }
+        if !receive(socket, input, reader).await {
+            return false;
+        }
+    }
+}
+
+fn idle_too_long() -> Error {
+    Error::new(
+        "25P03",
+        "terminating connection due to idle-in-transaction timeout",
+    )
+}
+
+async fn write(mut socket: WriteHalf<'_>, info: Rc<ConnInfo>, queue: Rc<Queue>) {
+    let mut out = BytesMut::with_capacity(READ_BYTES);
+    loop {
+        let ended = poll_fn(|cx| queue.poll_replies(cx, &info, &mut out)).await;
+        if let Err(error) = &ended {
+            tracing::error!(pid = info.pid, %error, "closing a connection: reply cannot be encoded");
+            // Nothing after this could be told apart by the client, so it need not be well-formed beyond the error itself.
+            if reply::error(&mut out, error, true).is_err() {
+                return;
+            }
+        }
+        if socket.write_all(&out).await.is_err() {
+            return;
+        }
+        if !matches!(ended, Ok(false)) {
+            // The last bytes were given to the kernel; an error here means the client went first.
+            let _ = socket.shutdown().await;
+            return;
+        }
+        let kept = match queue.is_idle() {
+            true => IDLE_BUFFER_BYTES,
+            false => BUFFER_KEPT_BYTES,
+        };
+        if out.capacity() > kept {
+            out = BytesMut::with_capacity(READ_BYTES);
+        } else {
+            out.clear();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_memory_of_a_large_message_goes_with_it() {
+        let size = IDLE_BUFFER_BYTES + 1;
+        let mut input = BytesMut::zeroed(size);
+        input.extend_from_slice(b"next");
+        let message = input.split_to(size).freeze();
+        let_go(&mut input, size);
+        assert!(message.is_unique());
+        assert_eq!(input, b"next"[..]);
+    }
+}

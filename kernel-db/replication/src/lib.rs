@@ -1,0 +1,15 @@
+//! Replicated partitions, as state machines that take time, randomness and I/O from outside.
+//!
+//! * [`raft`] orders the log entries of one group.
+//! * [`partition`] executes transactions on a group's leader and applies them on every replica.
+//! * [`txn`] holds the protocol of transactions over several partitions.
+//! * [`membership`] places replicas on nodes and moves them.
+//! * [`planted`] names the bugs that the simulator can inject.
+//!
+//! This crate knows no SQL.
+
+pub mod membership;
+pub mod partition;
+pub mod planted;
+pub mod raft;
+pub mod txn;

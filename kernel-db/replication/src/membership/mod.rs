@@ -1,0 +1,7 @@
+//! Which nodes hold the replicas of each group, and how a group moves to other nodes.
+
+mod steps;
+mod topology;
+
+pub use steps::{Step, Stepper};
+pub use topology::{Move, NodeAddress, SYSTEM, Topology};

@@ -1,0 +1,79 @@
+//! Values that the entry of a settlement names instead of repeating them: the entry of the prepare holds them already.
+//!
+//! What holds (I7, I12): the prepared record that is named is in the state until its settlement is applied, or in an earlier
+//! entry of the same job; so every replica finds the same bytes. An entry that was applied before is not looked at again.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::records::{PreparedRecord, is_prepared_key};
+use kernel_base::error::{Error, Result};
+use kernel_storage::{Op, StateStore};
+
+/// Shorter values are repeated: to name one takes some forty bytes, and a look-up on every replica.
+pub const NAMED_BYTES_MIN: usize = 64;
+
+/// Where a value is: the `place`-th write of the prepared record under the key `record`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Named {
+    pub record: Bytes,
+    pub place: u32,
+}
+
+/// Finds named values while the entries of one job are decoded.
+pub struct NamedValues<'a, S> {
+    store: &'a S,
+    /// Records that earlier entries of the job prepare.
+    new: HashMap<Bytes, Bytes>,
+    /// The one that was looked at last: the writes of a transaction come together.
+    last: Option<(Bytes, PreparedRecord)>,
+}
+
+impl<'a, S: StateStore> NamedValues<'a, S> {
+    pub fn new(store: &'a S) -> Self {
+        Self {
+            store,
+            new: HashMap::new(),
+            last: None,
+        }
+    }
+
+    /// Later entries may name what these changes prepare.
+    pub fn note(&mut self, ops: &[Op]) {
+        for op in ops {
+            if let Op::Put { key, value, .. } = op
+                && value.len() >= NAMED_BYTES_MIN
+                && is_prepared_key(key)
+            {
+                self.new.insert(key.clone(), value.clone());
+            }
+        }
+    }
+
+    pub fn find(&mut self, named: &Named) -> Result<Bytes> {
+        let known = self.last.take().filter(|(key, _)| *key == named.record);
+        let record = match known {
+            Some((_, record)) => record,
+            None => self.read(&named.record)?,
+        };
+        let write = record.writes.get(named.place as usize);
+        let value = write.and_then(|write| write.value.clone());
+        self.last = Some((named.record.clone(), record));
+        value.ok_or_else(missing)
+    }
+
+    fn read(&self, key: &Bytes) -> Result<PreparedRecord> {
+        let row = match self.new.get(key) {
+            Some(row) => row.clone(),
+            None => self.store.get(key)?.ok_or_else(missing)?.value,
+        };
+        PreparedRecord::decode(row)
+            .map_err(|error| Error::internal(format!("a prepared record is damaged: {error}")))
+    }
+}
+
+fn missing() -> Error {
+    Error::internal("an entry settles what was not prepared")
+}

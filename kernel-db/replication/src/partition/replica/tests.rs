@@ -1,0 +1,201 @@
+//! Rules of a replica that no golden transcript shows.
+
+use bytes::Bytes;
+use raft::eraftpb::MessageType;
+
+use super::*;
+use crate::partition::{Store, Transaction, TxnEnv, apply};
+use crate::txn::messages::{Resolve, TxnId, Work};
+use kernel_storage::memory::{MemLog, MemState};
+
+const NOW: Now = Now {
+    mono_us: 10_000_000,
+    wall_us: 1_000_000_000,
+};
+
+/// Member 1 of a group with these voters.
+fn replica(voters: Vec<u64>) -> Replica<MemState> {
+    let config = ReplicaConfig::new(1, 1, voters);
+    let (store, log) = (Arc::new(MemState::new()), Arc::new(MemLog::new()));
+    Replica::new(config, store, log).unwrap()
+}
+
+/// Gives an input, and does what is asked for until nothing is left. Returns all other outputs.
+fn settle(replica: &mut Replica<MemState>, input: Input) -> Vec<Output> {
+    let (mut inputs, mut others) = (VecDeque::from([input]), Vec::new());
+    while let Some(input) = inputs.pop_front() {
+        let mut out = Vec::new();
+        replica.step(NOW, input, &mut out).unwrap();
+        for output in out {
+            match output {
+                Output::Write { token, .. } => inputs.push_back(Input::Persisted { token }),
+                Output::Apply(job) => {
+                    let report = apply::run(&*replica.store, job).unwrap();
+                    inputs.push_back(Input::Applied(report));
+                }
+                other => others.push(other),
+            }
+        }
+    }
+    others
+}
+
+fn from_peer(kind: MessageType, term: u64) -> Message {
+    let mut message = Message::default();
+    message.set_msg_type(kind);
+    (message.from, message.to, message.term) = (2, 1, term);
+    message
+}
+
+/// Member 2 votes for this one.
+fn lead(replica: &mut Replica<MemState>) {
+    settle(replica, Input::Campaign);
+    for kind in [
+        MessageType::MsgRequestPreVoteResponse,
+        MessageType::MsgRequestVoteResponse,
+    ] {
+        settle(replica, Input::Message(from_peer(kind, 1)));
+    }
+}
+
+/// A request that writes, of somebody who has seen this time.
+fn request(seen: u64) -> Input {
+    let resolve = Resolve {
+        txn: TxnId::default(),
+        deadline_ts: 2_000_000_000,
+    };
+    asked(Task::Txn(Arc::new(Work::Resolve(resolve))), seen)
+}
+
+fn asked(task: Task, seen: u64) -> Input {
+    Input::Request(Request {
+        id: 7,
+        task,
+        session: None,
+        seen,
+        cancel: None,
+        waited: Waited::default(),
+        place: None,
+    })
+}
+
+/// Adds one to a row; then it may have a fault.
+struct Add {
+    panics: bool,
+}
+
+impl Transaction for Add {
+    fn run(&self, store: &mut dyn Store, _env: &mut TxnEnv) -> Result<Bytes> {
+        let key = Bytes::from_static(b"\0\0\0\x63\0\0n");
+        let next = store.get(&key, None)?.map_or(1, |value| value[0] + 1);
+        store.put(key, vec![next].into())?;
+        assert!(!self.panics, "this is part of the test");
+        Ok(vec![next].into())
+    }
+}
+
+#[test]
+fn a_transaction_that_panics_has_failed_and_others_go_on() {
+    let mut replica = replica(vec![1]);
+    settle(&mut replica, Input::Campaign);
+    let mut add = |panics| {
+        let task = Task::Run(Arc::new(Add { panics }));
+        let mut told = settle(&mut replica, asked(task, 0));
+        told.extend(settle(&mut replica, Input::Flush));
+        let reply = told.into_iter().find_map(|output| match output {
+            Output::Reply { result, .. } => Some(result),
+            _ => None,
+        });
+        reply.unwrap()
+    };
+    assert_eq!(add(false).unwrap()[..], [1]);
+    assert_eq!(add(true).unwrap_err().sqlstate(), "XX000");
+    assert_eq!(add(false).unwrap()[..], [2]);
+}
+
+/// Its node has seen that elsewhere, before the wall clock was set back by a minute.
+#[test]
+fn an_idle_partition_follows_its_node_however_far_ahead() {
+    let mut replica = replica(vec![1]);
+    settle(&mut replica, Input::Campaign);
+    let seen = NOW.wall_us as u64 + 60_000_000;
+    settle(&mut replica, request(seen));
+    let told = settle(&mut replica, Input::Flush);
+    let is_later =
+        |output: &Output| matches!(output, Output::Reply { result: Ok(_), ts, .. } if *ts > seen);
+    assert!(told.iter().any(is_later));
+    let ts = seen + 60_000_000;
+    let told = settle(&mut replica, Input::SnapshotAt { id: 8, ts });
+    let is_promised =
+        |output: &Output| matches!(output, Output::SnapshotReady { result: Ok(()), .. });
+    assert!(told.iter().any(is_promised));
+}
+
+/// An executor that opens behind it would trust its lease while another leader is elected.
+#[test]
+fn a_leader_hands_over_only_when_it_is_open() {
+    let mut replica = replica(vec![1, 2]);
+    lead(&mut replica);
+    settle(&mut replica, Input::TransferLeader(2));
+    assert!(replica.executor.is_none() && replica.driver.can_propose());
+    let mut held = from_peer(MessageType::MsgAppendResponse, 1);
+    held.index = 1;
+    settle(&mut replica, Input::Message(held));
+    settle(&mut replica, Input::TransferLeader(2));
+    assert!(replica.executor.is_some() && !replica.driver.can_propose());
+}
+
+/// The member that gets the first one is not there yet.
+#[test]
+fn the_log_behind_a_checkpoint_outlasts_the_next_one() {
+    let mut replica = replica(vec![1]);
+    for term in [1, 3, 5, 7, 9] {
+        // It leads again, and that is an entry.
+        let heartbeat = from_peer(MessageType::MsgHeartbeat, term);
+        settle(&mut replica, Input::Message(heartbeat));
+        settle(&mut replica, Input::Campaign);
+        let mut out = Vec::new();
+        replica.want_checkpoint(&mut out);
+        let Some(Output::Checkpoint { members }) = out.pop() else {
+            panic!("none is made");
+        };
+        let made = replica.store.checkpoint(&members);
+        replica.checkpointed(made).unwrap();
+    }
+    // More than half of it, and less than three quarters.
+    replica.config.log_bytes_max = replica.driver.log_bytes() * 3 / 2;
+    assert_eq!(replica.outgrown(), 1);
+}
+
+/// It computed on what the log no longer ends with.
+#[test]
+fn i1_an_executor_whose_entry_is_not_taken_is_closed() {
+    let mut replica = replica(vec![1]);
+    settle(&mut replica, Input::Campaign);
+    settle(&mut replica, request(0));
+    let term = replica.executor.as_ref().map(Executor::term);
+    // Behind the executor's back this node is deposed, and leads again.
+    let message = from_peer(MessageType::MsgHeartbeat, replica.driver.view().term + 1);
+    replica.driver.receive(message, false).unwrap();
+    replica.driver.campaign();
+    let mut effects = Vec::new();
+    replica.driver.drain(&mut effects);
+    while let Some(effect) = effects.pop() {
+        if let Effect::Write { token, .. } = effect {
+            replica.driver.persisted(token, &mut effects);
+        }
+    }
+    assert!(replica.driver.can_propose() && term < Some(replica.driver.view().term));
+    replica.flush = true;
+    let mut out = Vec::new();
+    assert!(replica.propose(&mut out));
+    assert!(replica.executor.is_none());
+    assert!(matches!(
+        &out[..],
+        [Output::Reply {
+            id: 7,
+            result: Err(_),
+            ..
+        }]
+    ));
+}

@@ -1,0 +1,418 @@
+//! Client sessions: which numbered requests were executed, and what was answered (I11).
+//!
+//! A session's requests carry numbers; of the newest 1,024 the outcome is kept, so that a retry, or a duplicate that comes
+//! late, is answered and not executed. A number below that window is refused. Sessions are bounded: the longest unused is
+//! evicted, which the log records; a request under an evicted session is refused for ever, as the state store remembers.
+//! Outcomes that say "try again" are not kept: nothing was executed.
+//!
+//! Outcomes take a bounded part of memory; past it those of the longest unused sessions are read from the state store.
+//!
+//! This is the leader's copy. At each opening it has of every session the newest number only, so that a new leader serves at once;
+//! outcomes from before are read from the state store when they are asked for. Recency of sessions is not stored, so it begins anew
+//! then.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use lru::LruCache;
+use prost::Message as _;
+
+use super::apply::payload::{self, ErrorReply};
+use kernel_base::error::{Class, Error, Result, Subject};
+use kernel_base::unsent::Unsent;
+use kernel_storage::StateStore;
+
+/// Requests of one session whose outcome is kept.
+pub const WINDOW: u64 = 1024;
+
+/// First byte of a kept outcome.
+const OK: u8 = 0;
+const FAILED: u8 = 1;
+
+/// The outcome of a request as it is kept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Reply(Bytes),
+    /// An `ErrorReply`, encoded.
+    Failed(Bytes),
+}
+
+/// What is known of a numbered request.
+pub enum Seen {
+    /// Never executed.
+    New,
+    /// Executed; the outcome as it was recorded.
+    Done(Outcome),
+    /// Cannot be told any more, or not yet, or was never valid.
+    Refused(Error),
+}
+
+#[derive(Default)]
+struct Session {
+    newest: u64,
+    /// The newest at the opening: of requests up to it the state store knows which were executed.
+    opened_at: u64,
+    /// By number modulo the window; grows to what the session uses. An outcome that is not here is in the state store.
+    ring: Vec<Option<(u64, Option<Outcome>)>>,
+    /// Of the outcomes that are here.
+    bytes: usize,
+}
+
+pub struct Sessions<S> {
+    store: Arc<S>,
+    live: LruCache<u128, Session>,
+    /// Evicted, and perhaps not applied yet: the newest last.
+    leaving: VecDeque<u128>,
+    max: usize,
+    /// Of all outcomes in memory.
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl<S: StateStore> Sessions<S> {
+    /// `max` sessions are remembered, and `bytes_max` bytes of their outcomes in memory.
+    pub fn load(store: &Arc<S>, max: usize, bytes_max: usize) -> Result<Self> {
+        let mut sessions = Self {
+            store: Arc::clone(store),
+            live: LruCache::unbounded(),
+            leaving: VecDeque::new(),
+            max: max.max(1),
+            bytes: 0,
+            bytes_max,
+        };
+        for (id, newest) in store.newest_requests()? {
+            let session = Session {
+                newest,
+                opened_at: newest,
+                ..Session::default()
+            };
+            sessions.live.put(id, session);
+        }
+        Ok(sessions)
+    }
+
+    pub fn look_up(&mut self, id: u128, number: u64) -> Seen {
+        let Some(session) = self.live.get(&id) else {
+            return match self.is_evicted(id) {
+                Ok(false) => Seen::New,
+                Ok(true) => Seen::Refused(
+                    Error::new("08P01", "the session was evicted: too many newer sessions").hint(
+                        "open a new session; of requests without a reply the outcome is unknown",
+                    ),
+                ),
+                Err(error) => Seen::Refused(Error::unknown(format!(
+                    "whether this session was evicted cannot be read: {error}"
+                ))),
+            };
+        };
+        if number.saturating_add(WINDOW) <= session.newest {
+            return Seen::Refused(
+                Error::new(
+                    "08P01",
+                    format!(
+                        "request {number} is too old: the session is at {}",
+                        session.newest
+                    ),
+                )
+                .hint(format!(
+                    "at most {WINDOW} requests of a session may be in flight"
+                )),
+            );
+        }
+        match session.ring.get((number % WINDOW) as usize) {
+            Some(Some((held, outcome))) if *held == number => match outcome {
+                Some(outcome) => Seen::Done(outcome.clone()),
+                None => self.stored(id, number).unwrap_or_else(|| {
+                    Seen::Refused(Error::retry(
+                        "57P03",
+                        "the outcome of this request is being written",
+                    ))
+                }),
+            },
+            _ if number <= session.opened_at => self.stored(id, number).unwrap_or(Seen::New),
+            _ => Seen::New,
+        }
+    }
+
+    fn is_evicted(&self, id: u128) -> Result<bool> {
+        Ok(self.leaving.contains(&id) || self.store.is_evicted(id)?)
+    }
+
+    /// Lets the state store answer for those whose eviction is applied.
+    fn forget_left(&mut self) {
+        while let Some(oldest) = self.leaving.front() {
+            // An error keeps it here.
+            if !self.store.is_evicted(*oldest).unwrap_or(false) {
+                return;
+            }
+            self.leaving.pop_front();
+        }
+    }
+
+    /// An outcome that is not in memory, if the state store has it.
+    fn stored(&self, id: u128, number: u64) -> Option<Seen> {
+        // It was executed: whoever asks must not take this for a refusal.
+        let unread = |error| {
+            Error::unknown(format!(
+                "the outcome of this request cannot be read: {error}"
+            ))
+        };
+        let record = self.store.reply(id, number).transpose()?;
+        let outcome = record.and_then(|record| Outcome::from_record(&record));
+        Some(outcome.map_or_else(|error| Seen::Refused(unread(error)), Seen::Done))
+    }
+
+    /// Keeps an outcome. Returns the session that had to go for it.
+    pub fn record(&mut self, id: u128, number: u64, outcome: Outcome) -> Option<u128> {
+        let mut gone = None;
+        if self.live.len() >= self.max
+            && !self.live.contains(&id)
+            && let Some((oldest, session)) = self.live.pop_lru()
+        {
+            self.bytes -= session.bytes;
+            // I11: remembered for ever, so that its requests are never executed a second time.
+            self.forget_left();
+            self.leaving.push_back(oldest);
+            gone = Some(oldest);
+        }
+        self.keep(id, number, outcome);
+        gone
+    }
+
+    fn keep(&mut self, id: u128, number: u64, outcome: Outcome) {
+        let session = self.live.get_or_insert_mut(id, Session::default);
+        self.bytes -= session.bytes;
+        session.put(number, outcome);
+        self.bytes += session.bytes;
+        if self.bytes > self.bytes_max {
+            self.forget();
+        }
+    }
+
+    /// Leaves outcomes to the state store, those of the longest unused sessions first, until half of the room is free.
+    fn forget(&mut self) {
+        let enough = self.bytes_max / 2;
+        for (_, session) in self.live.iter_mut().rev() {
+            if self.bytes <= enough {
+                return;
+            }
+            let excess = self.bytes - enough;
+            self.bytes -= session.bytes;
+            session.forget(excess);
+            self.bytes += session.bytes;
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.live.len()
+    }
+
+    /// Of the outcomes in memory.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// (session, newest number), most recently used first.
+    pub fn iter(&self) -> impl Iterator<Item = (u128, u64)> + '_ {
+        self.live.iter().map(|(id, session)| (*id, session.newest))
+    }
+}
+
+impl Session {
+    fn put(&mut self, number: u64, outcome: Outcome) {
+        self.newest = self.newest.max(number);
+        let place = (number % WINDOW) as usize;
+        if self.ring.len() <= place {
+            self.ring.resize(place + 1, None);
+        }
+        let older = self.ring[place].as_ref().is_none_or(|(n, _)| *n < number);
+        if older {
+            self.bytes += outcome.len();
+            let before = self.ring[place].replace((number, Some(outcome)));
+            self.bytes -= before.and_then(|(_, old)| old).map_or(0, |old| old.len());
+        }
+    }
+
+    /// Lets go of outcomes with so many bytes or more, the oldest first.
+    fn forget(&mut self, excess: usize) {
+        let enough = self.bytes.saturating_sub(excess);
+        for next in 1..=WINDOW {
+            if self.bytes <= enough {
+                return;
+            }
+            let place = (self.newest % WINDOW + next) % WINDOW;
+            if let Some(Some((_, outcome))) = self.ring.get_mut(place as usize) {
+                self.bytes -= outcome.take().map_or(0, |gone| gone.len());
+            }
+        }
+    }
+}
+
+impl Outcome {
+    /// None if it must not be kept: the request may be tried again.
+    pub fn of(result: &Result<Bytes>) -> Option<Self> {
+        match result {
+            // A copy: the reply's own memory counts until its client has it.
+            Ok(reply) if Unsent::counts(reply.len()) => {
+                Some(Self::Reply(Bytes::copy_from_slice(reply)))
+            }
+            Ok(reply) => Some(Self::Reply(reply.clone())),
+            Err(error) if error.class() == Class::Request => {
+                let reply = ErrorReply {
+                    class: 0,
+                    sqlstate: error.sqlstate().to_owned(),
+                    message: error.message().to_owned(),
+                    detail: error.get_detail().map(str::to_owned),
+                    hint: error.get_hint().map(str::to_owned),
+                    position: error.position(),
+                    subject: error.subject().map(|subject| payload::Subject {
+                        table: subject.table.clone(),
+                        column: subject.column.clone(),
+                        constraint: subject.constraint.clone(),
+                    }),
+                };
+                Some(Self::Failed(reply.encode_to_vec().into()))
+            }
+            Err(_) => None,
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.parts().1.len()
+    }
+
+    /// The first byte of its record, and the others.
+    pub fn parts(&self) -> (u8, &Bytes) {
+        match self {
+            Self::Reply(reply) => (OK, reply),
+            Self::Failed(error) => (FAILED, error),
+        }
+    }
+
+    /// As it is stored.
+    pub fn record(&self) -> Bytes {
+        let (tag, rest) = self.parts();
+        [&[tag], &rest[..]].concat().into()
+    }
+
+    /// The reverse of `record`.
+    pub fn from_record(record: &Bytes) -> Result<Self> {
+        match record.first() {
+            Some(&OK) => Ok(Self::Reply(record.slice(1..))),
+            Some(&FAILED) => Ok(Self::Failed(record.slice(1..))),
+            _ => Err(Error::internal("a kept outcome is malformed")),
+        }
+    }
+
+    /// What the request was answered.
+    pub fn result(self) -> Result<Bytes> {
+        let encoded = match self {
+            Self::Reply(reply) => return Ok(reply),
+            Self::Failed(encoded) => encoded,
+        };
+        let reply = ErrorReply::decode(encoded)
+            .map_err(|error| Error::internal(format!("kept outcome: {error}")))?;
+        let mut error = Error::new(&reply.sqlstate, reply.message);
+        if let Some(detail) = reply.detail {
+            error = error.detail(detail);
+        }
+        if let Some(hint) = reply.hint {
+            error = error.hint(hint);
+        }
+        if let Some(position) = reply.position {
+            error = error.at(position);
+        }
+        if let Some(subject) = reply.subject {
+            error = error.about(Subject {
+                table: subject.table,
+                column: subject.column,
+                constraint: subject.constraint,
+            });
+        }
+        Err(error)
+    }
+}
+
+/// What a client will be told, as a commit records it for a numbered request; None if it must not be kept: the request may
+/// be tried again.
+pub fn encode_outcome(result: &Result<Bytes>) -> Option<Bytes> {
+    Outcome::of(result).map(|outcome| outcome.record())
+}
+
+/// The reverse of `encode_outcome`.
+pub fn decode_outcome(recorded: &Bytes) -> Result<Bytes> {
+    Outcome::from_record(recorded)?.result()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kernel_storage::memory::MemState;
+    use kernel_storage::{AppliedEntry, SessionRecord};
+
+    #[test]
+    fn outcomes_that_left_memory_are_told_from_the_store() {
+        let store = Arc::new(MemState::default());
+        let mut sessions = Sessions::load(&store, 8, 1_000).unwrap();
+        let outcome = |number: u64| Outcome::Reply(vec![number as u8; 100].into());
+        for number in 1..=40 {
+            assert_eq!(sessions.record(7, number, outcome(number)), None);
+            assert!(sessions.bytes <= 1_000);
+        }
+        let told = |sessions: &mut Sessions<MemState>, number| match sessions.look_up(7, number) {
+            Seen::New => panic!("{number} would be executed a second time"),
+            Seen::Done(outcome) => Some(outcome),
+            Seen::Refused(error) => {
+                assert_eq!((error.sqlstate(), error.class()), ("57P03", Class::Retry));
+                None
+            }
+        };
+        assert_eq!(told(&mut sessions, 40), Some(outcome(40)));
+        assert_eq!(told(&mut sessions, 1), None, "its entry is not applied");
+        let entry = AppliedEntry {
+            index: 1,
+            term: 1,
+            sessions: (1..=40)
+                .map(|number| SessionRecord {
+                    session: 7,
+                    number,
+                    reply: outcome(number).record(),
+                })
+                .collect(),
+            ..AppliedEntry::default()
+        };
+        store.apply(&[entry]).unwrap();
+        let mut opened = Sessions::load(&store, 8, 1_000).unwrap();
+        assert!(opened.bytes <= 1_000);
+        for number in 1..=40 {
+            assert_eq!(told(&mut sessions, number), Some(outcome(number)));
+            assert_eq!(told(&mut opened, number), Some(outcome(number)));
+        }
+        assert!(matches!(opened.look_up(7, 41), Seen::New));
+    }
+
+    #[test]
+    fn an_evicted_session_is_refused_before_and_after_that_is_applied() {
+        let store = Arc::new(MemState::default());
+        let mut sessions = Sessions::load(&store, 1, 1_000).unwrap();
+        let reply = || Outcome::Reply(Bytes::new());
+        assert_eq!(sessions.record(1, 1, reply()), None);
+        assert_eq!(sessions.record(2, 1, reply()), Some(1));
+        let refused =
+            |sessions: &mut Sessions<_>, id| matches!(sessions.look_up(id, 9), Seen::Refused(_));
+        assert!(refused(&mut sessions, 1));
+        let entry = AppliedEntry {
+            index: 1,
+            term: 1,
+            evicted: vec![1],
+            ..AppliedEntry::default()
+        };
+        store.apply(&[entry]).unwrap();
+        assert_eq!(sessions.record(3, 1, reply()), Some(2));
+        assert_eq!(sessions.leaving, [2], "the store knows of the other");
+        for (id, gone) in [(1, true), (2, true), (3, false), (4, false)] {
+            assert_eq!(refused(&mut sessions, id), gone, "{id}");
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Faults planted on purpose: each takes away one thing that an invariant or a promise rests on, so that the simulator can show
+//! that it would be missed.
+//!
+//! Without the feature `injected-bugs`, `Planted` is empty and `is` is always false: the compiler leaves nothing of it.
+
+/// A rule that is broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mutation {
+    /// The lease runs as long as the shortest election timeout.
+    LeaseWithoutMargin,
+    /// Entries are acknowledged when they are written, not when they are synced.
+    AckBeforeFsync,
+    /// The outcome of a numbered request is not in the entry of its effect (I11).
+    ForgottenSessionWrite,
+    /// A new leader's clock starts above the last commit, not above what readers were promised (I13).
+    ForgottenReadCeiling,
+    /// A leader that returns goes on with the tip that it had (I6).
+    OverlayKept,
+    /// Replies leave when their entry is proposed (I4).
+    ReplyBeforeCommit,
+    /// The log is cut behind what is applied, not behind what is flushed (I10).
+    TruncationBeforeFlush,
+    /// A vote is written and not synced.
+    VoteNotSynced,
+    /// A prepared transaction gives its locks up before it is settled (I12).
+    EarlyLockRelease,
+    /// A prepare keeps locks only on what it writes (I12).
+    PrepareWithoutReadLocks,
+    /// What the asker has seen elsewhere is not looked at: a commit here may come before it.
+    SeenForgotten,
+    /// Of what a transaction has written, only the first key wakes those who wait for a change.
+    LostWakeUp,
+    /// Going back to an earlier time writes rows before it is decided (I12).
+    RollbackBeforeDecided,
+    /// A leader changes members for any version of the topology.
+    LateStepTaken,
+    /// A read lease is told, and no write waits for it.
+    LeaseNotAwaited,
+    /// A new leader does not wait for the read leases of the one before.
+    LeasesForgotten,
+    /// A new leader begins before the empty entry of its term is applied (I2).
+    OpenedEarly,
+    /// What a failed transaction wrote stays in the tip (I5).
+    FailureKept,
+    /// A decision is told to the participants before it is committed, and may be lost with its leader (I4). Was a bug once.
+    ToldBeforeCommit,
+    /// A full queue refuses what those in it wait for, the end of a transaction. Was a bug once.
+    SettlementRefused,
+    /// Rows may leave the tip before they are applied: transactions then run on an older state than their place in the log (I3).
+    RowsLeftEarly,
+    /// A leader that is no member any more goes on leading. Was a bug once.
+    LeaderStays,
+    /// Of a range that a transaction reads only the beginning is locked: others may add rows that it does not see.
+    RangeNotLocked,
+    /// A replica that takes a checkpoint campaigns before its log goes on behind that. Was a bug once.
+    CampaignAmidCheckpoint,
+    /// A learner that holds nothing yet is made a voter. Was a bug once.
+    EmptyVoter,
+    /// What a leader has sent to a dropped replica is heard by the next one at its node. Was a bug once.
+    LateHeartbeat,
+    /// What a dropped replica has acknowledged counts for the next one at its node. Was a bug once.
+    LateAckCounts,
+    /// Replicas of a move that is turned back are dropped at once, voters too. Was a bug once.
+    TurnedBackDropped,
+    /// A move that is turned back goes to where the group was, though a disk may be lost there. Was a bug once.
+    BackToLostDisk,
+    /// Who only reads does not look whether its locks are still there.
+    LocksNotLookedAt,
+    /// Committed entries are applied before they are written here (I9).
+    AppliedUnwritten,
+}
+
+/// The fault planted in a replica, if any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Planted {
+    #[cfg(feature = "injected-bugs")]
+    mutation: Option<Mutation>,
+}
+
+impl Planted {
+    #[cfg(feature = "injected-bugs")]
+    pub fn new(mutation: Option<Mutation>) -> Self {
+        Self { mutation }
+    }
+
+    #[cfg(feature = "injected-bugs")]
+    pub fn is(self, mutation: Mutation) -> bool {
+        self.mutation == Some(mutation)
+    }
+
+    /// Always false: this build has no injected bugs.
+    #[cfg(not(feature = "injected-bugs"))]
+    #[inline(always)]
+    pub fn is(self, _mutation: Mutation) -> bool {
+        false
+    }
+}
+
+#[cfg(feature = "injected-bugs")]
+impl Mutation {
+    /// Every mutation with its name on the command line.
+    pub const ALL: [(&'static str, Mutation); 31] = [
+        ("lease-without-margin", Self::LeaseWithoutMargin),
+        ("ack-before-fsync", Self::AckBeforeFsync),
+        ("forgotten-session-write", Self::ForgottenSessionWrite),
+        ("forgotten-read-ceiling", Self::ForgottenReadCeiling),
+        ("overlay-kept", Self::OverlayKept),
+        ("reply-before-commit", Self::ReplyBeforeCommit),
+        ("truncation-before-flush", Self::TruncationBeforeFlush),
+        ("vote-not-synced", Self::VoteNotSynced),
+        ("early-lock-release", Self::EarlyLockRelease),
+        ("prepare-without-read-locks", Self::PrepareWithoutReadLocks),
+        ("seen-forgotten", Self::SeenForgotten),
+        ("lost-wake-up", Self::LostWakeUp),
+        ("rollback-before-decided", Self::RollbackBeforeDecided),
+        ("late-step-taken", Self::LateStepTaken),
+        ("lease-not-awaited", Self::LeaseNotAwaited),
+        ("leases-forgotten", Self::LeasesForgotten),
+        ("opened-early", Self::OpenedEarly),
+        ("failure-kept", Self::FailureKept),
+        ("told-before-commit", Self::ToldBeforeCommit),
+        ("settlement-refused", Self::SettlementRefused),
+        ("rows-left-early", Self::RowsLeftEarly),
+        ("leader-stays", Self::LeaderStays),
+        ("range-not-locked", Self::RangeNotLocked),
+        ("campaign-amid-checkpoint", Self::CampaignAmidCheckpoint),
+        ("empty-voter", Self::EmptyVoter),
+        ("late-heartbeat", Self::LateHeartbeat),
+        ("late-ack-counts", Self::LateAckCounts),
+        ("turned-back-dropped", Self::TurnedBackDropped),
+        ("back-to-lost-disk", Self::BackToLostDisk),
+        ("locks-not-looked-at", Self::LocksNotLookedAt),
+        ("applied-unwritten", Self::AppliedUnwritten),
+    ];
+
+    pub fn named(name: &str) -> Option<Self> {
+        let found = Self::ALL.iter().find(|(known, _)| *known == name);
+        found.map(|(_, mutation)| *mutation)
+    }
+}

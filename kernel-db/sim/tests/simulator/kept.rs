@@ -1,0 +1,179 @@
+//! The smallest runs that find each planted fault, among them bugs of this kernel that the simulator found: what `make sim-small` printed.
+//!
+//! Without the fault they are right, for good. With it they fail, so that they are known to look at the right place. A change of the kernel may
+//! move a run elsewhere: then one of the next seeds fails under the same disasters, or `make sim-small MUTATION=name` finds a new run.
+
+use super::plan::Plan;
+use super::runs::run_all;
+use super::shrink::Small;
+use kernel_replication::planted::Mutation;
+
+/// Seeds tried with the disasters of one.
+const SEEDS: u64 = 60;
+
+struct Kept {
+    fault: &'static str,
+    run: Small,
+}
+
+fn kept(
+    fault: &'static str,
+    seed: u64,
+    plain: bool,
+    quiet: bool,
+    length_ms: u64,
+    disasters: &[u64],
+) -> Kept {
+    let run = Small {
+        seed,
+        plain,
+        quiet,
+        length_us: length_ms * 1000,
+        disasters: disasters.to_vec(),
+    };
+    Kept { fault, run }
+}
+
+/// The seed that a fault was found with.
+pub fn seed_of(fault: &str) -> u64 {
+    let kept = all().into_iter().find(|kept| kept.fault == fault);
+    kept.map_or(0, |kept| kept.run.seed)
+}
+
+/// Disasters among which a new leader forgets read leases.
+const LEASES: &[u64] = &[
+    0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 19, 20, 21, 22, 23, 24, 28, 29, 31,
+];
+
+/// Disasters among which an old acknowledgement arrives at its leader after the replica was made anew.
+const ACKS: &[u64] = &[
+    0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 22, 24, 25, 26, 27,
+    28, 29, 31, 33, 34, 35, 38, 40, 42, 46,
+];
+
+fn all() -> Vec<Kept> {
+    let mut all = of_members();
+    all.extend(of_groups());
+    all
+}
+
+/// Faults of replicas that come and go, or take a checkpoint.
+fn of_members() -> Vec<Kept> {
+    vec![
+        kept("late-step-taken", 77, false, false, 60000, &[]),
+        kept(
+            "leader-stays",
+            1,
+            false,
+            false,
+            45000,
+            &[
+                0, 1, 2, 3, 4, 5, 6, 8, 9, 10, 11, 12, 13, 14, 15, 20, 21, 23, 25, 26, 27, 28, 29,
+                31, 32,
+            ],
+        ),
+        kept(
+            "campaign-amid-checkpoint",
+            9,
+            true,
+            false,
+            15000,
+            &[9, 11, 15],
+        ),
+        kept("empty-voter", 133, false, false, 3750, &[0, 3]),
+        kept("late-heartbeat", 1, false, false, 33750, &[17]),
+        kept("late-ack-counts", 34, false, false, 60000, ACKS),
+        kept("turned-back-dropped", 133, false, true, 4506, &[]),
+        kept("back-to-lost-disk", 4, false, false, 9493, &[5, 6]),
+    ]
+}
+
+/// All others.
+fn of_groups() -> Vec<Kept> {
+    vec![
+        kept(
+            "lease-without-margin",
+            1,
+            true,
+            false,
+            60000,
+            &[
+                6, 7, 9, 10, 11, 16, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 31, 32, 33, 34,
+                35, 36, 37, 38, 40, 41,
+            ],
+        ),
+        kept("ack-before-fsync", 0, true, true, 200, &[]),
+        kept("forgotten-session-write", 0, true, false, 1875, &[1]),
+        kept(
+            "forgotten-read-ceiling",
+            2,
+            true,
+            false,
+            33750,
+            &[12, 13, 14, 15, 17, 18, 19],
+        ),
+        kept("overlay-kept", 1, true, true, 5625, &[2, 3]),
+        kept("reply-before-commit", 0, true, true, 9493, &[]),
+        kept("truncation-before-flush", 0, true, true, 1055, &[]),
+        kept("vote-not-synced", 1, true, true, 200, &[]),
+        kept("early-lock-release", 0, true, false, 1407, &[]),
+        kept("told-before-commit", 724, true, false, 7500, &[0, 1, 2, 3]),
+        kept("settlement-refused", 66, true, false, 30000, &[8, 12, 13]),
+        kept("failure-kept", 0, true, true, 200, &[]),
+        kept("opened-early", 0, true, true, 200, &[]),
+        kept(
+            "prepare-without-read-locks",
+            37,
+            true,
+            false,
+            11250,
+            &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9],
+        ),
+        kept("lease-not-awaited", 0, false, true, 5625, &[6]),
+        kept("seen-forgotten", 13, true, false, 16875, &[0, 1, 3, 12]),
+        kept("lost-wake-up", 0, false, true, 4219, &[]),
+        kept("rollback-before-decided", 0, false, true, 200, &[]),
+        kept("leases-forgotten", 62, false, false, 45000, LEASES),
+        kept("range-not-locked", 22, false, false, 9493, &[4, 5]),
+        kept("rows-left-early", 0, true, true, 334, &[]),
+        kept("applied-unwritten", 0, true, true, 200, &[]),
+        kept(
+            "locks-not-looked-at",
+            27,
+            true,
+            true,
+            30000,
+            &[0, 1, 2, 3, 12, 15, 18],
+        ),
+    ]
+}
+
+#[test]
+fn the_smallest_runs_are_right_and_find_their_faults() {
+    let mut lost = Vec::new();
+    for Kept { fault, run } in all() {
+        let plan = |mutation| {
+            run.plan(&Plan {
+                mutation,
+                sought: Mutation::named(fault),
+                ..Plan::plain(run.seed)
+            })
+        };
+        let right = run_all(run.seed, 1, |_| plan(None));
+        assert!(right.is_ok(), "{fault}: {}", right.unwrap_err().error);
+        if run_all(run.seed, SEEDS, |_| plan(Mutation::named(fault))).is_ok() {
+            lost.push(fault);
+        }
+    }
+    assert!(
+        lost.is_empty(),
+        "not found any more: {lost:?}; make sim-small MUTATION=name finds new runs"
+    );
+}
+
+#[test]
+fn every_fault_has_its_run() {
+    for (name, _) in Mutation::ALL {
+        assert!(all().iter().any(|kept| kept.fault == name), "{name}");
+    }
+}

@@ -1,0 +1,182 @@
+//! What a run is like: how many nodes and groups, how bad the network, which bounds. The seed draws it.
+
+use super::rng::Rng;
+use kernel_replication::partition::{Durability, ReplicaConfig};
+use kernel_replication::planted::{Mutation, Planted};
+
+/// Simulated time of clients and faults, in microseconds.
+pub const LENGTH_US: u64 = 60_000_000;
+
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub nodes: u64,
+    pub groups: u32,
+    pub length_us: u64,
+    /// Thousandths of messages that are lost, doubled, and very late.
+    pub loss: u64,
+    pub double: u64,
+    pub late: u64,
+    /// Mean time between two disasters, in microseconds.
+    pub disaster_us: u64,
+    /// Decides what the disasters are. A run that is made smaller has other seeds, but the same disasters.
+    pub disasters: u64,
+    /// The numbers of those that happen, from 0; all if there is no list. With a list the run ends in time, however little
+    /// happened.
+    pub only: Option<Vec<u64>>,
+    pub durability: Durability,
+    pub sessions_max: usize,
+    pub log_bytes_max: u64,
+    pub tip_bytes_max: usize,
+    pub queue_max: usize,
+    /// The shorter, the more elections meet a lease that still runs.
+    pub election_ticks: usize,
+    /// Some rows are brought back to what they were. One more group decides about that.
+    pub rollbacks: bool,
+    /// Clients send each other messages, and wait for them.
+    pub waits: bool,
+    /// Clients keep registers under read leases.
+    pub leases: bool,
+    /// Clients count rows of ranges, and add to them.
+    pub ranks: bool,
+    /// Nodes are added, removed, and lose their disks.
+    pub moves: bool,
+    /// Planted in every replica.
+    pub mutation: Option<Mutation>,
+    /// Planted or not: more happens of what this fault shows in.
+    pub sought: Option<Mutation>,
+    /// Look at the invariants at every step, not only at the history at the end.
+    pub watch: bool,
+}
+
+impl Plan {
+    /// Mostly three nodes, two groups and fsync; sometimes something wider or narrower.
+    pub fn of_seed(seed: u64) -> Self {
+        let mut rng = Rng::new(seed ^ 0x706c_616e);
+        let mut one_in =
+            |n: u64, rare: u64, usual: u64| if rng.range(0, n) == 0 { rare } else { usual };
+        let nodes = one_in(8, 5, 3);
+        let nodes = one_in(16, 1, nodes);
+        let memory = one_in(5, 1, 0) == 1;
+        let plan = Self {
+            nodes,
+            groups: one_in(3, 3, 2) as u32,
+            length_us: LENGTH_US,
+            loss: one_in(3, 40, 8),
+            double: one_in(4, 60, 10),
+            late: one_in(4, 20, 4),
+            disaster_us: one_in(3, 700_000, 1_200_000),
+            disasters: seed,
+            only: None,
+            durability: if memory {
+                Durability::Memory
+            } else {
+                Durability::Fsync
+            },
+            sessions_max: one_in(6, 3, 64) as usize,
+            log_bytes_max: one_in(5, 30_000, 200_000),
+            tip_bytes_max: one_in(4, 4_000, 64 << 20) as usize,
+            queue_max: one_in(8, 4, 10_000) as usize,
+            election_ticks: one_in(2, 5, 10) as usize,
+            moves: one_in(2, 1, 0) == 1,
+            waits: one_in(2, 1, 0) == 1,
+            rollbacks: one_in(2, 1, 0) == 1,
+            leases: one_in(2, 1, 0) == 1,
+            ranks: one_in(2, 1, 0) == 1,
+            mutation: None,
+            sought: None,
+            watch: true,
+        };
+        Self {
+            // Who waits for a range would fill a short queue, and leave others no room.
+            ranks: plan.ranks && plan.queue_max > 4,
+            ..plan
+        }
+    }
+
+    /// The same, but nodes stay, nobody waits, counts or keeps anything, and nothing is rolled back.
+    pub fn plain(seed: u64) -> Self {
+        Self {
+            moves: false,
+            waits: false,
+            rollbacks: false,
+            leases: false,
+            ranks: false,
+            ..Self::of_seed(seed)
+        }
+    }
+
+    /// How many lanes count. Those who do stand in each other's way: if all did, long runs would come to too little, so that is
+    /// only to find what would be missed.
+    pub fn counting(&self) -> usize {
+        match (self.ranks, self.mutation) {
+            (false, _) => 0,
+            (true, None) => 3,
+            (true, Some(_)) => usize::MAX,
+        }
+    }
+
+    /// How late a message may be, in microseconds.
+    pub fn late_us(&self) -> u64 {
+        match self.sought {
+            // A replica is dropped, and another made, while it is on its way.
+            Some(Mutation::LateHeartbeat | Mutation::LateAckCounts) => 10_000_000,
+            _ => 1_500_000,
+        }
+    }
+
+    /// Looks at the topology that begin something new, in thousands.
+    pub fn begin_permille(&self) -> u64 {
+        match self.sought {
+            Some(
+                Mutation::EmptyVoter
+                | Mutation::LateAckCounts
+                | Mutation::TurnedBackDropped
+                | Mutation::BackToLostDisk,
+            ) => 60,
+            _ => 25,
+        }
+    }
+
+    /// A leader may be lost while a checkpoint is installed, not only before and after.
+    pub fn installs_slowly(&self) -> bool {
+        self.sought == Some(Mutation::CampaignAmidCheckpoint)
+    }
+
+    /// Who only reads, under locks, takes its time between them, and ends as at a node: by a look at whether all are still there. In one run
+    /// of eight, so that those in `kept.rs` stay what they are.
+    pub fn looks(&self) -> bool {
+        self.disasters % 8 == 3 || self.sought == Some(Mutation::LocksNotLookedAt)
+    }
+
+    /// Those with rows, and perhaps the one that decides about rollbacks.
+    pub fn all_groups(&self) -> u32 {
+        self.groups + u32::from(self.rollbacks)
+    }
+
+    /// The first members of every group; none for a node that comes later.
+    fn founders(&self, node: u64) -> Vec<u64> {
+        match node <= self.nodes {
+            true => (1..=self.nodes).collect(),
+            false => Vec::new(),
+        }
+    }
+
+    pub fn config(&self, node: u64, group: u32, seed: u64) -> ReplicaConfig {
+        ReplicaConfig {
+            partitions: self.groups,
+            sessions_max: self.sessions_max,
+            // Few replies in memory where few sessions are remembered.
+            reply_bytes_max: self.sessions_max * 100,
+            log_bytes_max: self.log_bytes_max,
+            tip_bytes_max: self.tip_bytes_max,
+            queue_max: self.queue_max,
+            snapshot_patience_ticks: 60,
+            election_ticks: self.election_ticks,
+            batch_bytes_max: 4_000,
+            durability: self.durability,
+            planted: Planted::new(self.mutation),
+            seed,
+            ..ReplicaConfig::new(node, group, self.founders(node))
+        }
+    }
+}

@@ -1,0 +1,385 @@
+//! Many seeds on all processors, their totals, and planted faults.
+//!
+//! `make sim SEED=n RUNS=m [MUTATION=name]` and `make sim-mutations` call the two ignored tests below.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, Once, PoisonError};
+
+use super::kept::seed_of;
+use super::plan::Plan;
+use super::shrink::smallest;
+use super::totals::Totals;
+use super::world::{Failure, Lines, Summary, run};
+use kernel_replication::planted::Mutation;
+
+/// What happens in any hundred runs: a count of zero means that something is not tried any more.
+const EXPECTED: [&str; 35] = [
+    "acknowledged",
+    "conflicts",
+    "decisions told again",
+    "elections won",
+    "fault: answer lost",
+    "fault: crash",
+    "fault: crash at a write",
+    "fault: fsync error",
+    "fault: leader transfer",
+    "fault: machine crash",
+    "fault: message doubled",
+    "fault: message late",
+    "fault: message lost",
+    "fault: message overtaken",
+    "fault: one-way cut",
+    "fault: partition",
+    "fault: pause",
+    "fault: request doubled",
+    "fault: slow disk",
+    "fault: slow link",
+    "fault: torn write",
+    "fault: unsynced writes lost",
+    "fault: wall clock jumps",
+    "gateways lost in a transaction",
+    "leaders opened",
+    "locks looked at",
+    "log truncations",
+    "messages cut off",
+    "orphaned prepares asked for",
+    "outcome unknown",
+    "refused",
+    "restarts",
+    "retries",
+    "snapshot reads",
+    "snapshots installed",
+];
+/// What happens beside in runs that are not plain.
+const EXPECTED_BESIDE: [&str; 15] = [
+    "changes of members made",
+    "fault: disk lost",
+    "fault: membership change",
+    "kept rows recalled",
+    "late steps refused",
+    "messages there already",
+    "messages waited for",
+    "nodes added",
+    "nodes removed",
+    "ranges counted",
+    "reads of kept rows",
+    "receivers told that nothing came",
+    "replicas dropped",
+    "rollbacks",
+    "rows kept",
+];
+/// Name of the threads that run seeds.
+const THREAD: &str = "sim";
+/// Lines of a failed run's transcript that are printed; `TRANSCRIPT=file` keeps all.
+const LINES_MAX: usize = 300;
+
+/// Runs a seed; a panic of the code under test is a failure like any other.
+pub fn guarded(seed: u64, plan: &Plan, lines: Option<Lines>) -> Result<Summary, Failure> {
+    let ran = catch_unwind(AssertUnwindSafe(|| run(seed, plan, lines)));
+    ran.unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+        Err(Failure {
+            seed,
+            error: format!("panic: {}", text.unwrap_or("of unknown kind")),
+        })
+    })
+}
+
+/// Panics of runs are told by whoever asked for the run: broken replicas panic, which is hoped for while faults are planted.
+fn quiet_panics() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let usual = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            if std::thread::current().name() != Some(THREAD) {
+                usual(panic);
+            }
+        }));
+    });
+}
+
+/// Runs seeds on all processors until one fails or all are done. The failure of the lowest seed that failed is returned.
+pub fn run_all(
+    first: u64,
+    runs: u64,
+    plan: impl Fn(u64) -> Plan + Sync,
+) -> Result<Totals, Failure> {
+    let next = AtomicU64::new(first);
+    let totals = Mutex::new((Totals::default(), None::<Failure>));
+    let work = || loop {
+        let seed = next.fetch_add(1, Ordering::Relaxed);
+        if seed >= first + runs {
+            return;
+        }
+        let result = guarded(seed, &plan(seed), None);
+        let mut shared = totals.lock().unwrap();
+        match result {
+            Ok(summary) => shared.0.join(&summary.totals),
+            Err(failure) => {
+                next.store(first + runs, Ordering::Relaxed);
+                if shared
+                    .1
+                    .as_ref()
+                    .is_none_or(|other| failure.seed < other.seed)
+                {
+                    shared.1 = Some(failure);
+                }
+            }
+        }
+    };
+    quiet_panics();
+    std::thread::scope(|scope| {
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        for _ in 0..threads {
+            let named = std::thread::Builder::new().name(THREAD.into());
+            named.spawn_scoped(scope, work).unwrap();
+        }
+    });
+    let (mut totals, failure) = totals.into_inner().unwrap();
+    totals.add("runs", runs);
+    failure.map_or(Ok(totals), Err)
+}
+
+/// Fails if something that must happen in a hundred runs never did.
+fn complete(totals: &Totals, beside: &[&str]) -> Result<(), String> {
+    let missing: Vec<_> = EXPECTED
+        .iter()
+        .chain(beside)
+        .filter(|name| totals.get(name) == 0)
+        .collect();
+    if totals.get("runs") >= 100 && !missing.is_empty() {
+        return Err(format!("never happened: {missing:?}"));
+    }
+    Ok(())
+}
+
+/// Runs the seed again, made as small as it gets, keeping the transcript, and prints its end.
+fn show(failure: &Failure, plan: &Plan) {
+    let seed = failure.seed;
+    println!("\nseed {seed} failed: {}\n{plan:?}", failure.error);
+    println!("what can be left out of the run? ...");
+    let plan = &match smallest(seed, plan) {
+        Some((small, _)) => {
+            println!("it still fails as {small:?}");
+            small.plan(plan)
+        }
+        None => plan.clone(),
+    };
+    let kept = Lines::default();
+    let Err(again) = guarded(seed, plan, Some(kept.clone())) else {
+        println!("the same run now passes: it is not deterministic");
+        return;
+    };
+    let lines = kept.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(path) = std::env::var_os("TRANSCRIPT") {
+        std::fs::write(&path, lines.join("\n")).unwrap();
+        println!("the whole transcript is in {}", path.display());
+    }
+    let skipped = lines.len().saturating_sub(LINES_MAX);
+    println!("the last lines of the transcript (TRANSCRIPT=file keeps all; {skipped} before):");
+    for line in &lines[skipped..] {
+        println!("{line}");
+    }
+    println!("\nseed {seed}: {}", again.error);
+}
+
+fn number(name: &str, default: u64) -> u64 {
+    match std::env::var(name) {
+        Ok(text) if !text.is_empty() => match text.parse() {
+            Ok(number) => number,
+            Err(_) => panic!("{name} is a number, not {text:?}"),
+        },
+        _ => default,
+    }
+}
+
+/// The mutation asked for by name; an unknown one is an error.
+fn mutation() -> Option<Mutation> {
+    let name = std::env::var("MUTATION").unwrap_or_default();
+    if name.is_empty() {
+        return None;
+    }
+    let names: Vec<_> = Mutation::ALL.iter().map(|(name, _)| *name).collect();
+    match Mutation::named(&name) {
+        Some(mutation) => Some(mutation),
+        None => panic!(
+            "there is no mutation {name:?}; there are {}",
+            names.join(", ")
+        ),
+    }
+}
+
+fn plan_with(
+    mutation: Option<Mutation>,
+    watch: bool,
+    plan: fn(u64) -> Plan,
+) -> impl Fn(u64) -> Plan + Sync {
+    move |seed| Plan {
+        mutation,
+        sought: mutation,
+        watch,
+        ..plan(seed)
+    }
+}
+
+/// Whether to look at invariants, or (HISTORY_ONLY=1) only at what clients see.
+fn watched() -> bool {
+    number("HISTORY_ONLY", 0) == 0
+}
+
+#[test]
+#[ignore = "make sim"]
+fn make_sim() {
+    let (first, runs) = (number("SEED", 0), number("RUNS", 100));
+    let plan = plan_with(mutation(), watched(), Plan::of_seed);
+    let began = std::time::Instant::now();
+    match run_all(first, runs, &plan) {
+        Ok(totals) => {
+            println!("\n{totals}");
+            println!(
+                "{runs} runs from seed {first} in {:.1?}: all right",
+                began.elapsed()
+            );
+            complete(&totals, &EXPECTED_BESIDE).unwrap();
+        }
+        Err(failure) => {
+            show(&failure, &plan(failure.seed));
+            panic!("seed {} failed", failure.seed);
+        }
+    }
+}
+
+/// The plainest runs that can meet the fault.
+fn plan_for(mutation: Mutation) -> fn(u64) -> Plan {
+    match mutation {
+        Mutation::LostWakeUp
+        | Mutation::RollbackBeforeDecided
+        | Mutation::LateStepTaken
+        | Mutation::LeaseNotAwaited
+        | Mutation::LeaderStays
+        | Mutation::RangeNotLocked
+        | Mutation::EmptyVoter
+        | Mutation::LateHeartbeat
+        | Mutation::LateAckCounts
+        | Mutation::TurnedBackDropped
+        | Mutation::BackToLostDisk
+        | Mutation::LeasesForgotten => Plan::of_seed,
+        _ => Plan::plain,
+    }
+}
+
+/// How many seeds from its first one on it took until each planted fault was found, told as soon as it is known; returns those not
+/// found.
+fn hunt(runs: u64, watch: bool, first: fn(&str) -> u64) -> Vec<&'static str> {
+    let mut missed = Vec::new();
+    for (name, mutation) in Mutation::ALL {
+        let first = first(name);
+        let plan = plan_for(mutation);
+        match run_all(first, runs, plan_with(Some(mutation), watch, plan)) {
+            Err(failure) => {
+                let seeds = failure.seed - first + 1;
+                let line = failure.error.lines().next().unwrap_or("");
+                let line: String = line.chars().take(150).collect();
+                println!("{name:26} found after {seeds:4} seeds: {line}");
+            }
+            Ok(_) => {
+                println!("{name:26} NOT FOUND in {runs} seeds");
+                missed.push(name);
+            }
+        }
+    }
+    missed
+}
+
+#[test]
+#[ignore = "make sim-mutations"]
+fn make_sim_mutations() {
+    let missed = hunt(number("RUNS", HUNT_RUNS), watched(), |_| number("SEED", 0));
+    assert!(missed.is_empty(), "not found: {missed:?}");
+}
+
+/// What `make test` runs of it.
+const RUNS: u64 = 200;
+/// And of runs that are not plain.
+const RUNS_BESIDE: u64 = 100;
+/// Seeds tried for each planted fault: most take one or two, the rarest some hundreds.
+const HUNT_RUNS: u64 = 1_600;
+
+#[test]
+fn the_history_is_right_whatever_fails() {
+    let plan = plan_with(None, true, Plan::plain);
+    let totals = match run_all(0, RUNS, &plan) {
+        Ok(totals) => totals,
+        Err(failure) => {
+            show(&failure, &plan(failure.seed));
+            panic!("seed {} failed", failure.seed);
+        }
+    };
+    complete(&totals, &[]).unwrap();
+}
+
+#[test]
+fn the_history_is_right_while_nodes_come_and_go() {
+    let plan = plan_with(None, true, Plan::of_seed);
+    let totals = match run_all(0, RUNS_BESIDE, &plan) {
+        Ok(totals) => totals,
+        Err(failure) => {
+            show(&failure, &plan(failure.seed));
+            panic!("seed {} failed", failure.seed);
+        }
+    };
+    complete(&totals, &EXPECTED_BESIDE).unwrap();
+}
+
+#[test]
+fn every_planted_fault_is_found() {
+    // The rarest take hundreds of seeds: one that found it comes first.
+    let missed = hunt(HUNT_RUNS, true, seed_of);
+    assert!(
+        missed.is_empty(),
+        "not found in {HUNT_RUNS} seeds: {missed:?}"
+    );
+}
+
+/// The seed that finds each planted fault, or that of `MUTATION`, made small: for the list in `kept.rs`.
+#[test]
+#[ignore = "make sim-small"]
+fn make_sim_small() {
+    quiet_panics();
+    let one = mutation();
+    for (name, mutation) in Mutation::ALL {
+        if one.is_some_and(|one| one != mutation) {
+            continue;
+        }
+        let plan = plan_with(Some(mutation), true, plan_for(mutation));
+        match run_all(number("SEED", 0), number("RUNS", HUNT_RUNS), &plan) {
+            Err(failure) => {
+                println!(
+                    "// {name}: {:#?}",
+                    smallest(failure.seed, &plan(failure.seed))
+                );
+            }
+            Ok(_) => println!("// {name}: not found"),
+        }
+    }
+}
+
+#[test]
+fn a_mutation_has_a_name() {
+    for (name, mutation) in Mutation::ALL {
+        assert_eq!(Mutation::named(name), Some(mutation));
+    }
+    assert_eq!(Mutation::named("no-such-mutation"), None);
+}
+
+#[test]
+fn the_same_seed_gives_the_same_transcript() {
+    // With moves, waits, kept rows and rollbacks, and without.
+    for plan in [Plan::plain(7), Plan::of_seed(7)] {
+        let first = run(7, &plan, None).unwrap();
+        assert_eq!(first, run(7, &plan, Some(Lines::default())).unwrap());
+        assert_ne!(first.transcript, run(8, &plan, None).unwrap().transcript);
+    }
+}

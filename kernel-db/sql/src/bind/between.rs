@@ -1,0 +1,43 @@
+//! BETWEEN: two comparisons, each with the value bound for itself, as PostgreSQL has it.
+
+use sqlparser::ast;
+
+use super::dialect::SYMMETRIC;
+use super::{Binder, Typed};
+use crate::DataType;
+use crate::plan::{CompareOp, Expr};
+use kernel_base::error::Result;
+
+impl Binder<'_> {
+    pub(super) fn between(
+        &mut self,
+        x: &ast::Expr,
+        negated: bool,
+        low: &ast::Expr,
+        high: &ast::Expr,
+    ) -> Result<Typed> {
+        let expr = match low {
+            ast::Expr::Prefixed { prefix, value } if prefix.value == SYMMETRIC => {
+                let upwards = self.within(x, value, high)?;
+                Expr::Or(vec![upwards, self.within(x, high, value)?])
+            }
+            _ => self.within(x, low, high)?,
+        };
+        let expr = if negated {
+            Expr::Not(Box::new(expr))
+        } else {
+            expr
+        };
+        Ok(Typed::new(expr, DataType::Bool))
+    }
+
+    fn within(&mut self, x: &ast::Expr, low: &ast::Expr, high: &ast::Expr) -> Result<Expr> {
+        let value = self.expr(x)?;
+        let low = self.expr(low)?;
+        let above = self.compare(CompareOp::Ge, value, low)?;
+        let value = self.expr(x)?;
+        let high = self.expr(high)?;
+        let below = self.compare(CompareOp::Le, value, high)?;
+        Ok(Expr::And(vec![above, below]))
+    }
+}

@@ -1,0 +1,270 @@
+//! Text to syntax trees, with PostgreSQL's error fields.
+
+use sqlparser::ast::Statement;
+
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
+
+use super::dialect::Grammar;
+use super::rewrite::{Parsed, Rewritten, rewrite};
+use kernel_base::error::{Error, Result};
+
+/// Longest statement text taken.
+pub const TEXT_BYTES_MAX: usize = 16 << 20;
+
+/// The language of statements, functions and expressions.
+pub const DIALECT: Grammar = Grammar;
+
+/// Splits `text` into statements, each with its own text. A statement AS OF SYSTEM TIME is refused: see [`parse_timed`].
+pub fn parse_many(text: &str) -> Result<Vec<(Statement, String)>> {
+    let one = |parsed: Parsed| match parsed.as_of {
+        None => Ok((parsed.statement, parsed.text)),
+        Some(_) => Err(Error::unsupported("AS OF SYSTEM TIME at this place")
+            .hint("send the SELECT on its own, outside of functions")),
+    };
+    parse_timed(text)?.into_iter().map(one).collect()
+}
+
+/// Splits `text` into statements, each with its own text and the time it reads at.
+pub fn parse_timed(text: &str) -> Result<Vec<Parsed>> {
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(Error::new(
+            "54000",
+            format!("statement text is longer than {TEXT_BYTES_MAX} bytes"),
+        ));
+    }
+    let mut tokens = tokens_of(text)?;
+    for token in &mut tokens {
+        // Hive's INSERT INTO DIRECTORY is no PostgreSQL: there it is a table's name like any other.
+        if let Token::Word(word) = &mut token.token
+            && word.keyword == Keyword::DIRECTORY
+        {
+            word.keyword = Keyword::NoKeyword;
+        }
+    }
+    super::row_locks::rewrite(&mut tokens);
+    let mut statements = Vec::new();
+    let mut start = 0;
+    while start < tokens.len() {
+        let length = tokens[start..]
+            .iter()
+            .position(|t| t.token == Token::SemiColon)
+            .unwrap_or(tokens.len() - start);
+        let end = start + length;
+        let part = &tokens[start..end];
+        start = end + 1;
+        let Some(first) = part.iter().find(|t| !is_blank(t)) else {
+            continue;
+        };
+        let from = byte_offset(text, first.span.start);
+        let to = tokens
+            .get(end)
+            .map_or(text.len(), |t| byte_offset(text, t.span.start));
+        let Rewritten {
+            tokens: part,
+            as_of,
+        } = rewrite(part)?;
+        let mut parser = Parser::new(&DIALECT).with_tokens_with_locations(part);
+        let statement = parser
+            .parse_statement()
+            .map_err(|e| syntax_error(text, &e))?;
+        let next = parser.next_token();
+        if next.token != Token::EOF {
+            return Err(near(text, &next.token.to_string(), Some(next.span.start)));
+        }
+        statements.push(Parsed {
+            statement,
+            text: text[from..to].trim_end().to_string(),
+            as_of,
+        });
+    }
+    Ok(statements)
+}
+
+fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
+    let tokens = Tokenizer::new(&DIALECT, text)
+        .tokenize_with_location()
+        .map_err(|e| syntax_error(text, &ParserError::TokenizerError(e.to_string())))?;
+    super::long_chains::check(&tokens)?;
+    Ok(strings_joined(tokens))
+}
+
+/// Strings with nothing but blanks and the end of a line between them are one. The parser knows that of plain ones without a comment
+/// only, and takes the second of others for a column's name.
+fn strings_joined(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    use Whitespace::{Newline, SingleLineComment};
+    let ends_line = |t: &TokenWithSpan| {
+        matches!(
+            t.token,
+            Token::Whitespace(Newline | SingleLineComment { .. })
+        )
+    };
+    let mut joined: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
+    for token in tokens {
+        if let Token::SingleQuotedString(more) = &token.token
+            && let Some(last) = joined.iter().rposition(|t| !is_blank(t))
+            && joined[last + 1..].iter().any(ends_line)
+        {
+            let begun = match &mut joined[last].token {
+                Token::SingleQuotedString(text) => Some(text),
+                // In these a backslash would mean something in the second part, too.
+                Token::EscapedStringLiteral(text) | Token::UnicodeStringLiteral(text)
+                    if !more.contains('\\') =>
+                {
+                    Some(text)
+                }
+                _ => None,
+            };
+            if let Some(text) = begun {
+                text.push_str(more);
+                joined.truncate(last + 1);
+                continue;
+            }
+        }
+        joined.push(token);
+    }
+    joined
+}
+
+pub(super) fn is_blank(token: &TokenWithSpan) -> bool {
+    matches!(token.token, Token::Whitespace(_) | Token::EOF)
+}
+
+/// The expression in `text`, alone: defaults, checks, procedure expressions.
+pub fn parse_expression(text: &str) -> Result<sqlparser::ast::Expr> {
+    let mut parser = Parser::new(&DIALECT).with_tokens_with_locations(tokens_of(text)?);
+    let expr = parser.parse_expr().map_err(|e| syntax_error(text, &e))?;
+    let next = parser.next_token();
+    if next.token == Token::EOF {
+        Ok(expr)
+    } else {
+        Err(near(text, &next.token.to_string(), Some(next.span.start)))
+    }
+}
+
+/// sqlparser's message ends in "found: X at Line: l, Column: c".
+fn syntax_error(text: &str, error: &ParserError) -> Error {
+    let message = match error {
+        ParserError::RecursionLimitExceeded => {
+            return Error::new(
+                "54001",
+                "stack depth limit exceeded: the statement is nested too deeply",
+            );
+        }
+        ParserError::TokenizerError(m) | ParserError::ParserError(m) => m.as_str(),
+    };
+    let location = location_in(message);
+    if let ParserError::TokenizerError(_) = error {
+        let what = message.split(" at Line:").next().unwrap_or(message);
+        let error = Error::new("42601", format!("syntax error: {what}"));
+        return location.map_or(error.clone(), |l| error.at(position(text, l)));
+    }
+    let found = message
+        .rsplit_once("found: ")
+        .map(|(_, rest)| rest.split(" at Line:").next().unwrap_or(rest));
+    match found {
+        Some("EOF") => near(text, "EOF", None),
+        None if location.is_none() => Error::new("42601", format!("syntax error: {message}")),
+        Some(token) => near(text, token, location),
+        None => near(
+            text,
+            message.split(" at Line:").next().unwrap_or(message),
+            location,
+        ),
+    }
+}
+
+fn near(text: &str, token: &str, location: Option<Location>) -> Error {
+    if token == "EOF" {
+        let end = u32::try_from(text.chars().count()).unwrap_or(u32::MAX);
+        return Error::new("42601", "syntax error at end of input").at(end.saturating_add(1));
+    }
+    let error = Error::new("42601", format!("syntax error at or near \"{token}\""));
+    match location {
+        Some(location) => error.at(position(text, location)),
+        None => error,
+    }
+}
+
+fn location_in(message: &str) -> Option<Location> {
+    let (_, rest) = message.rsplit_once("Line: ")?;
+    let (line, column) = rest.split_once(", Column: ")?;
+    let digits: String = column.chars().take_while(char::is_ascii_digit).collect();
+    Some(Location {
+        line: line.trim().parse().ok()?,
+        column: digits.parse().ok()?,
+    })
+}
+
+/// Characters from the text's start, from 1, as PostgreSQL counts.
+fn position(text: &str, location: Location) -> u32 {
+    let offset = byte_offset(text, location);
+    u32::try_from(text[..offset].chars().count() + 1).unwrap_or(u32::MAX)
+}
+
+fn byte_offset(text: &str, location: Location) -> usize {
+    let line = usize::try_from(location.line).unwrap_or(1).max(1);
+    let column = usize::try_from(location.column).unwrap_or(1).max(1);
+    let mut start = 0;
+    for _ in 1..line {
+        match text[start..].find('\n') {
+            Some(end) => start += end + 1,
+            None => return text.len(),
+        }
+    }
+    text[start..]
+        .char_indices()
+        .nth(column - 1)
+        .map_or(text.len(), |(i, _)| start + i)
+}
+
+/// Adds the position of `span` to an error, if the text and the place are known.
+pub fn locate(error: Error, text: Option<&str>, span: Span) -> Error {
+    match text {
+        Some(text) if span.start.line > 0 => error.at(position(text, span.start)),
+        _ => error,
+    }
+}
+
+/// As `error`, which has its position in `part`, with its position in `text`: if that contains `part` just once.
+pub fn position_in(text: &str, part: &str, error: Error) -> Error {
+    let mut found = text.match_indices(part);
+    match (error.position(), found.next(), found.next()) {
+        (Some(position), Some((at, _)), None) => {
+            let before = u32::try_from(text[..at].chars().count()).unwrap_or(u32::MAX);
+            error.moved(position.saturating_add(before))
+        }
+        _ => without_position(error),
+    }
+}
+
+/// The same error without a position. Errors that have one are of parsing and binding: they have no subject and no notices.
+pub fn without_position(error: Error) -> Error {
+    if error.position().is_none() {
+        return error;
+    }
+    let mut bare = Error::with_class(error.class(), error.sqlstate(), error.message());
+    if let Some(detail) = error.get_detail() {
+        bare = bare.detail(detail);
+    }
+    if let Some(hint) = error.get_hint() {
+        bare = bare.hint(hint);
+    }
+    bare
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_in_a_part_becomes_one_in_the_text() {
+        let found = |text, part| position_in(text, part, Error::new("42601", "x").at(3)).position();
+        assert_eq!(found("é $$abc$$", "abc"), Some(7));
+        assert_eq!(found("abc $$abc$$", "abc"), None);
+        assert_eq!(found("'a''bc'", "a'bc"), None);
+        let error = Error::new("42601", "x").detail("d").hint("h");
+        assert_eq!(without_position(error.clone().at(3)), error);
+    }
+}

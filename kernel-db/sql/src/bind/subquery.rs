@@ -1,0 +1,102 @@
+//! Subqueries inside of expressions.
+
+use sqlparser::ast;
+
+use super::{Binder, Typed};
+use crate::DataType;
+use crate::plan::{Expr, Query, QueryBody, SubqueryKind};
+use kernel_base::error::{Error, Result};
+
+impl Binder<'_> {
+    pub(super) fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Typed> {
+        let mut query = self.query(query)?;
+        forget_values(&mut query);
+        let expr = Expr::subquery(SubqueryKind::Exists, query);
+        Ok(Typed::new(
+            if negated {
+                Expr::Not(Box::new(expr))
+            } else {
+                expr
+            },
+            DataType::Bool,
+        ))
+    }
+
+    pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
+        let query = self.query(query)?;
+        let [column] = query.columns.as_slice() else {
+            return Err(Error::new("42601", "subquery must return only one column"));
+        };
+        let data_type = column.data_type;
+        Ok(Typed::new(
+            Expr::subquery(SubqueryKind::Scalar, query),
+            data_type,
+        ))
+    }
+
+    /// `x IN (SELECT ...)`, `(x, y) IN (SELECT ...)`.
+    pub(super) fn in_subquery(
+        &mut self,
+        x: &ast::Expr,
+        query: &ast::Query,
+        negated: bool,
+    ) -> Result<Typed> {
+        let fields = match x {
+            ast::Expr::Tuple(fields) => fields.as_slice(),
+            one => std::slice::from_ref(one),
+        };
+        let mut left = Vec::with_capacity(fields.len());
+        for field in fields {
+            left.push(self.expr(field)?);
+        }
+        let query = self.query(query)?;
+        if query.columns.len() != left.len() {
+            let many = query.columns.len() > left.len();
+            let what = if many { "many" } else { "few" };
+            return Err(Error::new(
+                "42601",
+                format!("subquery has too {what} columns"),
+            ));
+        }
+        let mut types = Vec::with_capacity(left.len());
+        let mut exprs = Vec::with_capacity(left.len());
+        for (field, column) in left.into_iter().zip(&query.columns) {
+            let placeholder = Typed::new(Expr::Column(0), column.data_type);
+            let (expr, as_right) = self.comparable("=", field, placeholder)?;
+            types.push(match as_right {
+                Expr::Cast { to, .. } => to,
+                _ => column.data_type,
+            });
+            exprs.push(expr);
+        }
+        let query = super::query::cast_columns(query, &types);
+        let expr = match exprs.len() {
+            1 => exprs.remove(0),
+            _ => Expr::Row(exprs),
+        };
+        let kind = SubqueryKind::In {
+            expr: Box::new(expr),
+            negated,
+        };
+        Ok(Typed::new(Expr::subquery(kind, query), DataType::Bool))
+    }
+}
+
+/// EXISTS asks for rows, not for what is in them: as in PostgreSQL, `SELECT 1/0` does not fail there.
+fn forget_values(query: &mut Query) {
+    let plain = !query.distinct && query.distinct_on.is_empty() && query.locks.is_empty();
+    if let QueryBody::Select {
+        grouping: None,
+        windows,
+        project,
+        ..
+    } = &mut query.body
+        && plain
+        && windows.is_empty()
+    {
+        project.clear();
+        query.columns.clear();
+        query.sort.clear();
+        query.late.clear();
+    }
+}

@@ -1,0 +1,80 @@
+//! Steps of the budget that work on large values takes, beside the one step of its row or statement.
+//!
+//! The run limit keeps a leader's core free for its heartbeats, and a cancel is looked for every so many steps. Both need steps that take
+//! about as long as each other, a microsecond or so. Values of the usual size cost nothing here.
+//!
+//! Left out on purpose: a function that has begun is not interrupted. Its arguments are paid for before, so a long one runs off the core.
+
+use crate::Value;
+use crate::functions::Function;
+
+/// Of texts, which are mostly gone through character by character.
+const TEXT_BYTES_PER_STEP: usize = 256;
+/// Of byte strings, and of all that is in arrays and records.
+const BYTES_PER_STEP: usize = 512;
+/// Of rows that are read or written, which is a copy at most.
+const ROW_BYTES_PER_STEP: usize = 4096;
+const ELEMENTS_PER_STEP: usize = 32;
+/// Of numerics. Products, quotients and digits take the square of it.
+const NUMERIC_BITS_PER_STEP: u64 = 1024;
+
+/// To make a value, or to go through it once.
+#[inline]
+pub(super) fn of_value(value: &Value) -> u64 {
+    match value {
+        Value::Text(text) => (text.len() / TEXT_BYTES_PER_STEP) as u64,
+        Value::Bytea(bytes) => (bytes.len() / BYTES_PER_STEP) as u64,
+        Value::Numeric(number) => {
+            (number.as_bigint_and_scale().0.bits() / NUMERIC_BITS_PER_STEP).pow(2)
+        }
+        Value::Record(items) | Value::Array { items, .. } => {
+            (items.len() / ELEMENTS_PER_STEP + value.bytes() / BYTES_PER_STEP) as u64
+        }
+        _ => 0,
+    }
+}
+
+/// To go through each of them once.
+#[inline]
+pub(super) fn of_values(values: &[Value]) -> u64 {
+    values.iter().map(of_value).sum()
+}
+
+/// To read, write or keep a row of so many bytes.
+#[inline]
+pub(super) fn of_row(bytes: usize) -> u64 {
+    (bytes / ROW_BYTES_PER_STEP) as u64
+}
+
+/// To compare two values, which ends with the shorter one.
+#[inline]
+pub(super) fn of_comparison(left: &Value, right: &Value) -> u64 {
+    match of_value(left) {
+        0 => 0,
+        steps => steps.min(of_value(right)),
+    }
+}
+
+/// To try a pattern at every place of a text.
+pub(super) fn of_search(text: &str, pattern: &str) -> u64 {
+    ((text.len() + 1).saturating_mul(pattern.len() + 1) / TEXT_BYTES_PER_STEP) as u64
+}
+
+/// For a function to read its arguments.
+#[inline]
+pub(super) fn of_call(function: &Function, args: &[Value]) -> u64 {
+    match (args, function.name) {
+        // These look at a length, or at one place.
+        ([Value::Text(_) | Value::Bytea(_)], "octet_length" | "bit_length")
+        | ([Value::Bytea(_), ..], "length" | "substr" | "substring" | "get_byte")
+        | (
+            [Value::Array { .. }, ..],
+            "cardinality" | "array_length" | "array_lower" | "array_upper",
+        ) => 0,
+        (
+            [Value::Text(text), Value::Text(pattern), ..],
+            "like" | "~" | "!~" | "~*" | "!~*" | "translate" | "trim" | "btrim" | "ltrim" | "rtrim",
+        ) => of_search(text, pattern),
+        _ => of_values(args),
+    }
+}

@@ -1,0 +1,303 @@
+//! INSERT: rows of VALUES or of a query, and ON CONFLICT.
+//!
+//! As in UPDATE, a subquery sees its tables as they were before the statement: with one in it, all rows are evaluated before
+//! the first is written.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+
+use super::counters::next_counter;
+use super::eval::eval_all;
+use super::truth::truth;
+use super::write::{
+    WRITE_LOCK, assigned, check_row, conflict_of, duplicate, expect_entries, lock_of, replace_row,
+    store_row,
+};
+use super::{Done, ExecCtx, Frame, keys, query};
+use crate::Value;
+use crate::catalog::Table;
+use crate::codec;
+use crate::plan::{Assignment, ConflictAction, ConflictTarget, Expr, Insert, InsertSource};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::SLOTS;
+
+pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
+    let frame = Frame::new(params);
+    let is_one = matches!(&insert.source, InsertSource::Values(rows) if rows.len() == 1);
+    let mut writer = Writer {
+        insert,
+        frame: &frame,
+        updated: (!is_one).then(HashSet::new),
+        returned: Vec::new(),
+        count: 0,
+    };
+    // Beside other transactions each key is locked, at another node perhaps: all of them at once.
+    let together = insert.subqueries || ctx.store.takes_locks();
+    match &insert.source {
+        InsertSource::Values(rows) if rows.len() > 1 && together => {
+            let made: Result<Vec<_>> = rows.iter().map(|e| eval_all(e, &frame, ctx)).collect();
+            writer.put_all(made?, ctx)?;
+        }
+        InsertSource::Values(rows) => {
+            for exprs in rows {
+                let row = eval_all(exprs, &frame, ctx)?;
+                let early = writer.early(&row, ctx)?;
+                writer.put(row, early, ctx)?;
+            }
+        }
+        InsertSource::Query { query, columns } => {
+            // The query is read to its end before the first row is written.
+            let mut rows = Vec::new();
+            query::run(query, &frame, ctx, &mut |_, row| {
+                rows.push(row);
+                Ok(true)
+            })?;
+            if together {
+                for row in &mut rows {
+                    *row = eval_all(columns, &frame.with_row(row), ctx)?;
+                }
+                writer.put_all(rows, ctx)?;
+            } else {
+                for row in rows {
+                    let row = eval_all(columns, &frame.with_row(&row), ctx)?;
+                    writer.put(row, None, ctx)?;
+                }
+            }
+        }
+    }
+    Ok(Done::new("INSERT 0", writer.count, writer.returned))
+}
+
+/// An INSERT under way.
+struct Writer<'a> {
+    insert: &'a Insert,
+    frame: &'a Frame<'a>,
+    /// Keys of rows that ON CONFLICT DO UPDATE may not meet again; none where a single row is inserted.
+    updated: Option<HashSet<Vec<u8>>>,
+    returned: Vec<Vec<Value>>,
+    count: u64,
+}
+
+/// What was evaluated for a row before the first one was written.
+struct Early {
+    /// Key of the row in its way, which ON CONFLICT DO UPDATE changes.
+    in_the_way: Option<Vec<u8>>,
+    /// The row that is written; none if DO UPDATE leaves the other one as it is.
+    row: Option<Vec<Value>>,
+    returned: Option<Vec<Value>>,
+}
+
+impl Writer<'_> {
+    fn put_all(&mut self, rows: Vec<Vec<Value>>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let table = &self.insert.rules.table;
+        // A hidden row id is not known yet, and nobody else's.
+        if ctx.store.takes_locks() && !table.hidden_row_id {
+            let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();
+            ctx.store.expect(&keys)?;
+            expect_entries(table, table.indexes.iter(), &rows, ctx.store)?;
+        }
+        let early: Result<Vec<_>> = rows.iter().map(|row| self.early(row, ctx)).collect();
+        for (row, early) in rows.into_iter().zip(early?) {
+            self.put(row, early, ctx)?;
+        }
+        Ok(())
+    }
+
+    /// Evaluates what is to be shown of a row and what ON CONFLICT makes of the one in its way, if subqueries stand there.
+    fn early(&self, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Option<Early>> {
+        if !self.insert.subqueries {
+            return Ok(None);
+        }
+        let rules = &self.insert.rules;
+        let conflict = self.insert.conflict.as_ref();
+        let key = keys::row_key(&rules.table, row);
+        let found = match conflict {
+            Some(_) => conflict_of(rules, row, &key, conflict, ctx)?,
+            None => None,
+        };
+        let (in_the_way, row) = match found {
+            None => (None, Some(row.to_vec())),
+            Some((existing, target)) => {
+                let Some(ConflictAction::Update {
+                    assignments,
+                    filter,
+                }) = self.action(target)
+                else {
+                    return Ok(None);
+                };
+                let mut both = self.existing(&existing, ctx)?;
+                both.extend_from_slice(row);
+                let new = self.changed(&both, assignments, filter.as_ref(), ctx)?;
+                (Some(keys::row_key(&rules.table, &both)), new)
+            }
+        };
+        let returned = match (&self.insert.returning, &row) {
+            (Some(returning), Some(row)) => {
+                Some(eval_all(returning, &self.frame.with_row(row), ctx)?)
+            }
+            _ => None,
+        };
+        Ok(Some(Early {
+            in_the_way,
+            row,
+            returned,
+        }))
+    }
+
+    fn put(
+        &mut self,
+        mut row: Vec<Value>,
+        early: Option<Early>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        let rules = &self.insert.rules;
+        let table = &rules.table;
+        if table.hidden_row_id
+            && let Some(last) = row.last_mut()
+        {
+            *last = new_row_id(table, ctx)?;
+        }
+        check_row(rules, &row, self.frame, ctx)?;
+        let key = keys::row_key(table, &row);
+        let conflict = self.insert.conflict.as_ref();
+        let (row, early) = match conflict_of(rules, &row, &key, conflict, ctx)? {
+            None => {
+                if let Some(updated) = &mut self.updated
+                    && conflict.is_some_and(|c| matches!(c.action, ConflictAction::Update { .. }))
+                {
+                    updated.insert(key.clone());
+                }
+                store_row(rules, &row, key, ctx)?;
+                (row, early.filter(|e| e.in_the_way.is_none()))
+            }
+            Some((existing, target)) => match self.resolve(&existing, target, row, early, ctx)? {
+                Some(written) => written,
+                None => return Ok(()),
+            },
+        };
+        self.count += 1;
+        if let Some(returning) = &self.insert.returning {
+            self.returned.push(match early.and_then(|e| e.returned) {
+                Some(returned) => returned,
+                None => eval_all(returning, &self.frame.with_row(&row), ctx)?,
+            });
+        }
+        Ok(())
+    }
+
+    /// What ON CONFLICT does about a conflict of this kind; none if it is an error.
+    fn action(&self, target: ConflictTarget) -> Option<&ConflictAction> {
+        let conflict = self.insert.conflict.as_ref();
+        conflict
+            .filter(|c| c.target == ConflictTarget::Any || c.target == target)
+            .map(|c| &c.action)
+    }
+
+    /// The row in the way, locked, with room for the proposed one behind it.
+    fn existing(&self, bytes: &Bytes, ctx: &mut ExecCtx<'_>) -> Result<Vec<Value>> {
+        let rules = &self.insert.rules;
+        let mut old = Vec::with_capacity(2 * rules.types.len());
+        codec::row::decode_into(bytes, &rules.types, &mut old)?;
+        if ctx.store.takes_locks() {
+            ctx.store
+                .lock_rows(&[lock_of(&rules.table, &old)], WRITE_LOCK)?;
+        }
+        Ok(old)
+    }
+
+    /// DO NOTHING about a row that the transaction's snapshot does not have would tell of a later moment, without a trace that others could
+    /// be checked against.
+    fn must_be_seen(&self, existing: &Bytes, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        if !ctx.store.sees_one_moment() {
+            return Ok(());
+        }
+        let rules = &self.insert.rules;
+        let row = codec::row::decode(existing, &rules.types)?;
+        let (key, slot) = lock_of(&rules.table, &row);
+        match ctx.store.get(&key, slot)? {
+            Some(_) => Ok(()),
+            None => Err(Error::new(
+                "40001",
+                "could not serialize access due to concurrent update",
+            )),
+        }
+    }
+
+    /// What DO UPDATE makes of a row, which has the proposed one behind it; none if its WHERE leaves the row as it is.
+    fn changed(
+        &self,
+        both: &[Value],
+        assignments: &[Assignment],
+        filter: Option<&Expr>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Vec<Value>>> {
+        let seen = self.frame.with_row(both);
+        if let Some(filter) = filter
+            && truth(filter, &seen, ctx)? != Some(true)
+        {
+            return Ok(None);
+        }
+        let old = &both[..self.insert.rules.types.len()];
+        assigned(old, assignments, &seen, ctx).map(Some)
+    }
+
+    /// A row whose key is taken: the row written in its place, if any.
+    fn resolve(
+        &mut self,
+        existing: &Bytes,
+        target: ConflictTarget,
+        row: Vec<Value>,
+        early: Option<Early>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<(Vec<Value>, Option<Early>)>> {
+        let rules = &self.insert.rules;
+        let table = &rules.table;
+        let (assignments, filter) = match self.action(target) {
+            None => return Err(duplicate(table, target, &row)),
+            Some(ConflictAction::Nothing) => {
+                return self.must_be_seen(existing, ctx).map(|()| None);
+            }
+            Some(ConflictAction::Update {
+                assignments,
+                filter,
+            }) => (assignments, filter.as_ref()),
+        };
+        let mut both = self.existing(existing, ctx)?;
+        both.extend(row);
+        let old = &both[..rules.types.len()];
+        let old_key = || keys::row_key(table, old);
+        let updated = self.updated.as_ref();
+        if updated.is_some_and(|updated| updated.contains(&old_key())) {
+            return Err(Error::new("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time")
+                .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
+        }
+        // Another row than before the statement, if that one was moved by it.
+        let mut early = early.filter(|e| e.in_the_way.as_ref() == Some(&old_key()));
+        let new = match &mut early {
+            Some(early) => early.row.take(),
+            None => self.changed(&both, assignments, filter, ctx)?,
+        };
+        let Some(new) = new else { return Ok(None) };
+        if let Some(updated) = &mut self.updated {
+            updated.insert(keys::row_key(table, &new));
+        }
+        replace_row(rules, old, &new, self.frame, ctx)?;
+        Ok(Some((new, early)))
+    }
+}
+
+/// A row id of this partition: its slot is one that this partition owns, now and after slots move.
+fn new_row_id(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+    let count = next_counter(table.id, ctx)?;
+    let slot = u64::from(ctx.env.partition % u32::from(SLOTS));
+    let id = count
+        .checked_mul(u64::from(SLOTS))
+        .and_then(|n| i64::try_from(n + slot).ok());
+    id.map(Value::Int8).ok_or_else(|| {
+        Error::new(
+            "54000",
+            format!("table \"{}\" has no row ids left", table.name),
+        )
+    })
+}

@@ -1,0 +1,356 @@
+//! The row executor: runs plans against a [`Store`], row by row, without hopping threads or planning anew.
+//!
+//! Rows are pushed: a source calls back for each row and is told whether to go on, so that LIMIT stops a scan early. Every
+//! row visited or written is a step of the budget, and large values take more (`cost.rs`). Nothing here reads a clock or a random source: the environment brings
+//! both, so that the same transaction on the same state does the same.
+
+mod backfill;
+mod cost;
+mod counters;
+mod eval;
+mod insert;
+mod kept;
+pub(super) mod keys;
+mod query;
+mod recursive;
+pub(super) mod reply;
+mod routine;
+mod row_locks;
+mod scan;
+mod steps;
+mod truth;
+mod window;
+mod write;
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use super::Value;
+use super::catalog::Catalog;
+pub use super::catalog::SystemTables;
+use super::functions::FnCtx;
+use super::plan::{Expr, Plan};
+pub use backfill::{dropped_index, run as backfill};
+pub use counters::{count_of, rollback_to};
+pub use kernel_base::error::Notice;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Store, TxnEnv};
+pub use keys::NoStore;
+pub use routine::compile_sql_function;
+pub use scan::rows_within;
+
+/// Calls of functions within functions.
+pub const CALL_DEPTH_MAX: u32 = 64;
+/// A notice is copied several times on its way: one of a megabyte is two thousand steps.
+const NOTICE_BYTES_PER_STEP: u64 = 512;
+
+/// What a statement gave.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Outcome {
+    pub rows: Vec<Vec<Value>>,
+    /// Command tag, such as `INSERT 0 1`.
+    pub tag: String,
+    /// Rows returned or changed.
+    pub count: u64,
+    pub notices: Vec<Notice>,
+}
+
+/// What a transaction's statements share while they run.
+pub struct ExecCtx<'a> {
+    pub store: &'a mut dyn Store,
+    pub env: &'a mut TxnEnv,
+    pub catalog: &'a Arc<Catalog>,
+    pub system: Option<&'a dyn SystemTables>,
+    pub notices: Vec<Notice>,
+    /// Bytes of the notices of all statements so far.
+    notice_bytes: u64,
+    /// Functions being called.
+    depth: u32,
+    /// How far `nextval` has counted in this transaction, by sequence id.
+    counts: Vec<(u32, u64)>,
+    /// Results of the statement's subqueries, and its long lists, that are the same for all rows, by their place in memory.
+    subqueries: Vec<(usize, Value)>,
+    /// Of each CASE whose conditions are being evaluated.
+    operands: Vec<Value>,
+    /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
+    working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
+}
+
+impl<'a> ExecCtx<'a> {
+    pub fn new(
+        store: &'a mut dyn Store,
+        env: &'a mut TxnEnv,
+        catalog: &'a Arc<Catalog>,
+        system: Option<&'a dyn SystemTables>,
+    ) -> Self {
+        Self {
+            store,
+            env,
+            catalog,
+            system,
+            notices: Vec::new(),
+            notice_bytes: 0,
+            depth: 0,
+            counts: Vec::new(),
+            subqueries: Vec::new(),
+            operands: Vec::new(),
+            working: Vec::new(),
+        }
+    }
+
+    /// Surroundings of the built-in functions.
+    pub fn functions(&mut self) -> FnCtx<'_> {
+        FnCtx {
+            wall_us: self.env.wall_us,
+            seed: &mut self.env.seed,
+            wait: self.env.wait.as_mut(),
+            lease: self.env.lease.as_mut(),
+            user: "dbos",
+            database: "dbos",
+            application: "",
+        }
+    }
+
+    /// Keeps a notice until the client is answered. All of a transaction's notices may have as many bytes as a result.
+    pub fn notify(&mut self, notice: Notice) -> Result<()> {
+        let texts = [&notice.detail, &notice.hint].into_iter().flatten();
+        let text = notice.message.len() + texts.map(String::len).sum::<usize>();
+        let bytes = (size_of::<Notice>() + text) as u64;
+        self.env.budget.step(1 + bytes / NOTICE_BYTES_PER_STEP)?;
+        let most = self.env.budget.result_bytes_max();
+        if self.notice_bytes + bytes > most {
+            let message = format!("notices of more than {most} bytes in a transaction");
+            return Err(Error::new("54000", message).hint(
+                "raise fewer of them, or raise result_bytes_max in the node's configuration",
+            ));
+        }
+        self.notice_bytes += bytes;
+        self.notices.push(notice);
+        Ok(())
+    }
+
+    /// Rows kept under this number.
+    fn working(&self, id: usize) -> Option<Rc<Vec<Vec<Value>>>> {
+        let found = self.working.iter().find(|(of, _)| *of == id);
+        found.map(|(_, rows)| Rc::clone(rows))
+    }
+
+    /// Keeps other rows under this number, or none.
+    fn set_working(&mut self, id: usize, rows: Option<Rc<Vec<Vec<Value>>>>) {
+        self.working.retain(|(of, _)| *of != id);
+        self.working.extend(rows.map(|rows| (id, rows)));
+    }
+
+    /// One step of the budget.
+    #[inline]
+    pub fn step(&mut self) -> Result<()> {
+        self.steps(1)
+    }
+
+    /// So many steps of the budget.
+    #[inline]
+    fn steps(&mut self, steps: u64) -> Result<()> {
+        self.env.budget.step(steps)
+    }
+}
+
+/// The rows that an expression can see.
+#[derive(Clone, Copy)]
+pub(super) struct Frame<'f> {
+    params: &'f [Value],
+    row: &'f [Value],
+    outer: Option<&'f Frame<'f>>,
+}
+
+impl<'f> Frame<'f> {
+    fn new(params: &'f [Value]) -> Self {
+        Self {
+            params,
+            row: &[],
+            outer: None,
+        }
+    }
+
+    fn with_row<'g>(&self, row: &'g [Value]) -> Frame<'g>
+    where
+        'f: 'g,
+    {
+        Frame {
+            params: self.params,
+            row,
+            outer: self.outer,
+        }
+    }
+}
+
+/// Bytes of a row's values, roughly.
+pub fn row_bytes(row: &[Value]) -> u64 {
+    row.iter().map(|value| value.bytes() as u64).sum()
+}
+
+/// Runs a plan; notices stay in `ctx`.
+pub fn run_plan(plan: &Plan, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
+    let done = run_quiet(plan, ctx, params, usize::MAX)?;
+    Ok(Outcome {
+        tag: done.tag(),
+        rows: done.rows,
+        count: done.count,
+        notices: Vec::new(),
+    })
+}
+
+/// As `run_plan`, for statements inside of functions: nobody is told their command tags. A query ends after `rows_max` rows.
+pub fn run_quiet(
+    plan: &Plan,
+    ctx: &mut ExecCtx<'_>,
+    params: &[Value],
+    rows_max: usize,
+) -> Result<Done> {
+    as_statement(ctx, |ctx| run_statement(plan, ctx, params, rows_max))
+}
+
+/// Runs a statement with subqueries and queries of WITH of its own: the one that called it goes on with its results later.
+fn as_statement<'c, T>(
+    ctx: &mut ExecCtx<'c>,
+    run: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
+) -> Result<T> {
+    let before = (
+        std::mem::take(&mut ctx.subqueries),
+        std::mem::take(&mut ctx.working),
+    );
+    let result = run(ctx);
+    (ctx.subqueries, ctx.working) = before;
+    result
+}
+
+fn run_statement(
+    plan: &Plan,
+    ctx: &mut ExecCtx<'_>,
+    params: &[Value],
+    rows_max: usize,
+) -> Result<Done> {
+    match plan {
+        Plan::Query(query) => {
+            let (mut rows, mut bytes) = (Vec::new(), 0);
+            query::run(query, &Frame::new(params), ctx, &mut |ctx, row| {
+                bytes += row_bytes(&row);
+                ctx.env.budget.check_result(bytes)?;
+                rows.push(row);
+                Ok(rows.len() < rows_max)
+            })?;
+            Ok(Done::new("SELECT", rows.len() as u64, rows))
+        }
+        Plan::Do(call) => {
+            query::run(call, &Frame::new(params), ctx, &mut |_, _| Ok(true))?;
+            Ok(Done::new(DO, 0, Vec::new()))
+        }
+        Plan::Insert(insert) => insert::insert(insert, ctx, params),
+        Plan::Update(update) => write::update(update, ctx, params),
+        Plan::Delete(delete) => write::delete(delete, ctx, params),
+        Plan::Explain(lines) => {
+            let rows: Vec<Vec<Value>> = lines
+                .iter()
+                .map(|l| vec![Value::text(l.as_str())])
+                .collect();
+            Ok(Done::new(EXPLAIN, rows.len() as u64, rows))
+        }
+        Plan::Nothing => Err(Error::internal(
+            "a statement without a plan reached a partition",
+        )),
+    }
+}
+
+/// What a statement did.
+pub struct Done {
+    pub rows: Vec<Vec<Value>>,
+    /// Rows returned or changed.
+    pub count: u64,
+    verb: &'static str,
+}
+
+/// The commands whose tags have no count.
+const EXPLAIN: &str = "EXPLAIN";
+const DO: &str = "DO";
+
+impl Done {
+    fn new(verb: &'static str, count: u64, rows: Vec<Vec<Value>>) -> Self {
+        Self { rows, count, verb }
+    }
+
+    /// The command tag, such as `INSERT 0 1`.
+    fn tag(&self) -> String {
+        let mut tag = String::with_capacity(self.verb.len() + 4);
+        tag.push_str(self.verb);
+        if ![EXPLAIN, DO].contains(&self.verb) {
+            tag.push(' ');
+            match u8::try_from(self.count) {
+                Ok(digit @ 0..=9) => tag.push(char::from(b'0' + digit)),
+                _ => tag.push_str(&self.count.to_string()),
+            }
+        }
+        tag
+    }
+}
+
+/// Evaluates an expression that reads no row.
+pub fn eval_expr(expr: &Expr, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Value> {
+    as_statement(ctx, |ctx| eval::eval(expr, &Frame::new(params), ctx))
+}
+
+/// Evaluates an expression over constants and parameters alone, without a store: routing.
+pub fn eval_pure(expr: &Expr, params: &[Value]) -> Result<Value> {
+    let mut store = keys::NoStore;
+    let mut env = TxnEnv {
+        wall_us: 0,
+        seed: 0,
+        partition: 0,
+        partitions: 1,
+        budget: kernel_base::transaction::Budget::new(1_000),
+        wait: None,
+        lease: None,
+    };
+    let catalog = Arc::new(Catalog::default());
+    let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
+    eval_expr(expr, &mut ctx, params)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kernel_base::transaction::Budget;
+
+    /// SQLSTATE of the first notice of `bytes` that is refused, and how many there were before it.
+    fn refused(budget: Budget, bytes: usize) -> (String, usize) {
+        let mut env = TxnEnv {
+            wall_us: 0,
+            seed: 0,
+            partition: 0,
+            partitions: 1,
+            budget,
+            wait: None,
+            lease: None,
+        };
+        let (mut store, catalog) = (keys::NoStore, Arc::new(Catalog::default()));
+        let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
+        loop {
+            let notice = Notice {
+                severity: "NOTICE".to_string(),
+                sqlstate: "00000".to_string(),
+                message: "x".repeat(bytes),
+                detail: None,
+                hint: None,
+            };
+            if let Err(error) = ctx.notify(notice) {
+                return (error.sqlstate().to_string(), ctx.notices.len());
+            }
+        }
+    }
+
+    #[test]
+    fn notices_are_bounded_by_their_bytes_and_by_steps() {
+        let results = Budget::new(1_000_000).with_results(10_000);
+        assert_eq!(refused(results, 4_000), ("54000".to_string(), 2));
+        // Ten steps for each.
+        assert_eq!(refused(Budget::new(45), 4_700), ("DB003".to_string(), 4));
+    }
+}

@@ -1,0 +1,132 @@
+//! Which slots a statement touches.
+
+use super::expr::Expr;
+use crate::prepare::Route;
+use crate::{Value, codec};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Slot, TOO_LONG};
+
+/// How one table access or routine call finds its partition.
+#[derive(Debug, Clone)]
+pub enum Site {
+    /// By the value of an expression over constants and parameters: a partition key.
+    Key(Expr),
+    /// By one of several values.
+    AnyOf(Vec<Expr>),
+    /// By one of the elements of an array.
+    Elements(Expr),
+    /// Not known before it runs.
+    Unknown,
+}
+
+/// How a statement finds its partition.
+#[derive(Debug, Clone)]
+pub enum Routing {
+    /// No table is touched.
+    Nothing,
+    Sites(Vec<Site>),
+}
+
+impl Routing {
+    pub fn from_sites(sites: Vec<Site>) -> Self {
+        if sites.is_empty() {
+            Self::Nothing
+        } else {
+            Self::Sites(sites)
+        }
+    }
+
+    /// The one parameter every access is keyed by, if that is how it routes: what makes a procedure single-partition.
+    pub fn single_param(&self) -> Option<usize> {
+        let Self::Sites(sites) = self else {
+            return None;
+        };
+        let mut found = None;
+        for site in sites {
+            let Site::Key(Expr::Param(param)) = site else {
+                return None;
+            };
+            if found.is_some_and(|f| f != *param) {
+                return None;
+            }
+            found = Some(*param);
+        }
+        found
+    }
+
+    /// The slots touched under `params`.
+    pub fn route(&self, params: &[Value], writes: bool) -> Result<Route> {
+        let Self::Sites(sites) = self else {
+            return Ok(Route::Anywhere);
+        };
+        let everywhere = if writes {
+            Route::AllWrite
+        } else {
+            Route::AllRead
+        };
+        let mut slots = Slots::default();
+        for site in sites {
+            let added = match site {
+                Site::Key(expr) => add(expr, params, &mut slots),
+                Site::Elements(array) => add(array, params, &mut slots),
+                Site::AnyOf(list) => list.iter().try_for_each(|e| add(e, params, &mut slots)),
+                Site::Unknown => return Ok(everywhere),
+            };
+            match added {
+                // This is the core: a key that takes long to work out counts as unknown.
+                Err(error) if error.is_retry(TOO_LONG) => return Ok(everywhere),
+                added => added?,
+            }
+        }
+        Ok(slots.route())
+    }
+}
+
+/// Slots found so far. Mostly it is one: nothing is allocated for it.
+#[derive(Default)]
+struct Slots {
+    first: Option<Slot>,
+    /// Each another one than `first`.
+    others: Vec<Slot>,
+}
+
+impl Slots {
+    fn add(&mut self, key: &Value) {
+        let slot = codec::slot(key);
+        if *self.first.get_or_insert(slot) != slot {
+            self.others.push(slot);
+        }
+    }
+
+    fn route(self) -> Route {
+        let (first, mut slots) = (self.first.unwrap_or(0), self.others);
+        if slots.is_empty() {
+            return Route::Slot(first);
+        }
+        slots.push(first);
+        slots.sort_unstable();
+        slots.dedup();
+        Route::Slots(slots)
+    }
+}
+
+/// A null key matches no row: it asks for no slot.
+fn add(expr: &Expr, params: &[Value], slots: &mut Slots) -> Result<()> {
+    let value = match expr {
+        Expr::Param(i) => params
+            .get(*i)
+            .ok_or_else(|| Error::new("08P01", "a parameter has no value"))?,
+        Expr::Const(value) => value,
+        other => &super::super::exec::eval_pure(other, params)?,
+    };
+    match value {
+        Value::Null => {}
+        // No column is an array: these are its elements.
+        Value::Array { items, .. } => {
+            let keys = items.iter().filter(|i| !i.is_null());
+            keys.for_each(|key| slots.add(key));
+        }
+        value => slots.add(value),
+    }
+    Ok(())
+}

@@ -1,0 +1,121 @@
+//! What the RocksDB databases of one node share: memory, and how they are opened.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use rocksdb::{
+    BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompactionStyle, DBCompressionType,
+    LogLevel, Options, WriteBufferManager,
+};
+
+use super::keys::rocks_error;
+use kernel_base::error::Result;
+
+/// Spills of less go through the memtable: a file is not worth its fsync.
+const FILE_BYTES_MIN: usize = 4 << 20;
+/// Files at which merging begins, in the database opened first. More of them rewrite less, and make reads look at more files.
+const FILES_MERGED: usize = 8;
+/// Databases opened one after the other begin to merge one file apart, in turns of so many: partitions grow alike, and would merge at the
+/// same time.
+const MERGES_APART: usize = 4;
+/// Values from this size on have files of their own.
+pub(crate) const BLOB_BYTES_MIN: u64 = 4 << 10;
+/// What RocksDB leaves to the page cache before it asks for it to be written.
+const WRITE_BEHIND_BYTES: u64 = 512 << 10;
+
+/// What the databases of one node share.
+#[derive(Clone)]
+pub struct RocksShared {
+    cache: Cache,
+    buffers: WriteBufferManager,
+    pub(crate) buffer_bytes: usize,
+    /// Recent changes of all partitions.
+    pub(crate) recent_bytes: Arc<AtomicUsize>,
+    /// Databases opened.
+    opened: Arc<AtomicUsize>,
+    pub(crate) file_bytes_min: usize,
+}
+
+impl RocksShared {
+    /// `cache_bytes` for blocks and, out of them, up to `buffer_bytes` for memtables, over all partitions of the node; as
+    /// much again for changes that RocksDB was not given yet.
+    pub fn new(cache_bytes: usize, buffer_bytes: usize) -> Self {
+        let cache = Cache::new_lru_cache(cache_bytes);
+        let buffers = WriteBufferManager::new_write_buffer_manager_with_cache(
+            buffer_bytes,
+            false,
+            cache.clone(),
+        );
+        Self {
+            cache,
+            buffers,
+            buffer_bytes,
+            recent_bytes: Arc::default(),
+            opened: Arc::default(),
+            file_bytes_min: FILE_BYTES_MIN,
+        }
+    }
+
+    /// Every spill is a file, however small.
+    #[cfg(test)]
+    pub(crate) fn with_files_only(mut self) -> Self {
+        self.file_bytes_min = 0;
+        self
+    }
+
+    /// Of changes that RocksDB was not given yet.
+    pub fn recent_bytes(&self) -> usize {
+        self.recent_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Of blocks, indexes, filters and memtables.
+    pub fn cache_bytes(&self) -> usize {
+        self.cache.get_usage()
+    }
+
+    /// Opens the database at `path`, making it if there is none.
+    pub(crate) fn open(&self, path: &Path) -> Result<DB> {
+        let mut options = self.options();
+        let later = self.opened.fetch_add(1, Ordering::Relaxed) % MERGES_APART;
+        options.set_level_zero_file_num_compaction_trigger((FILES_MERGED + later) as i32);
+        DB::open(&options, path).map_err(rocks_error)
+    }
+
+    /// But for when merging begins, which files of their own do not need.
+    pub(crate) fn options(&self) -> Options {
+        let mut table = BlockBasedOptions::default();
+        table.set_block_cache(&self.cache);
+        table.set_bloom_filter(10.0, false);
+        // Outside of the cache they would have no bound; in pieces, a large file's need not be in memory as a whole.
+        table.set_cache_index_and_filter_blocks(true);
+        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+        table.set_partition_filters(true);
+        table.set_pin_top_level_index_and_filter(true);
+        let mut options = Options::default();
+        options.create_if_missing(true);
+        options.set_block_based_table_factory(&table);
+        options.set_write_buffer_manager(&self.buffers);
+        options.set_write_buffer_size(32 << 20);
+        options.set_compression_type(DBCompressionType::None);
+        // Look-ups of absent keys (unique checks of cold tables) end in the memtable's own filter.
+        options.set_memtable_prefix_bloom_ratio(0.05);
+        options.set_memtable_whole_key_filtering(true);
+        // Apply is the only writer: inserts need no atomics, and keys in order start where the last one ended.
+        options.set_allow_concurrent_memtable_write(false);
+        // Spills are files of all keys. Levels would rewrite the whole state for each few of them; this merges files of like size.
+        options.set_compaction_style(DBCompactionStyle::Universal);
+        // File blocks are not rewritten each time that sorted files are merged.
+        options.set_enable_blob_files(true);
+        options.set_min_blob_size(BLOB_BYTES_MIN);
+        options.set_enable_blob_gc(true);
+        options.set_max_background_jobs(2);
+        // Files go to the disk as they are written: all at once they would keep the log's fdatasyncs waiting.
+        options.set_bytes_per_sync(WRITE_BEHIND_BYTES);
+        options.set_log_level(LogLevel::Warn);
+        options.set_keep_log_file_num(2);
+        options.set_max_log_file_size(1 << 20);
+        options.set_stats_dump_period_sec(0);
+        options
+    }
+}
