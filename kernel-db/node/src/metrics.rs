@@ -43,6 +43,8 @@ pub struct Counters {
     /// Raft messages, before they are put together per node.
     pub raft_messages: Cell<u64>,
     pub checkpoints: Cell<u64>,
+    /// The most processor time that the event loop has used between two ticks.
+    pub tick_cpu_max: Cell<Duration>,
 }
 
 impl Counters {
@@ -266,6 +268,11 @@ impl Metrics {
                 "log_disk_bytes",
                 "Bytes of the log on disk",
                 Some(self.core.log_disk_bytes()),
+            ),
+            (
+                "tick_cpu_microseconds_max",
+                "The most processor time that the event loop has used between two ticks",
+                Some(self.core.counters().tick_cpu_max.get().as_micros() as u64),
             ),
             (
                 "process_resident_memory_bytes",

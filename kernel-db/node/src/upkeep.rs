@@ -65,8 +65,13 @@ impl Upkeep {
     pub async fn tick(self: Rc<Self>) {
         let mut interval = tokio::time::interval(Duration::from_millis(self.config.tick_ms));
         interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut previous = thread_cpu_time();
         loop {
             interval.tick().await;
+            let now = thread_cpu_time();
+            let longest = &self.core.counters().tick_cpu_max;
+            longest.set(longest.get().max(now.saturating_sub(previous)));
+            previous = now;
             for &group in self.core.groups().keys() {
                 self.core.send(group, Input::Tick);
             }
@@ -379,4 +384,10 @@ pub fn give_away(core: &Rc<Core>, peers: &Rc<Peers>, which: impl Fn(u32, u64) ->
         }
     }
     possible
+}
+
+/// Processor time that the calling thread has used.
+fn thread_cpu_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::try_from(time).unwrap_or_default()
 }

@@ -137,55 +137,6 @@ async fn three_nodes_answer_alike_and_outlive_a_leader() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn what_never_ends_is_ended_and_the_leader_stays() {
-    let cluster = Cluster::start(3, 1, 3, Durability::Fsync);
-    let client = cluster.connect(1).await;
-    cluster.ready(&client).await;
-    query(&client, "CREATE TABLE t (k int4 PRIMARY KEY)").await;
-    for (name, body) in [
-        (
-            "forever(in_k int4)",
-            "INSERT INTO t VALUES (in_k); LOOP END LOOP;",
-        ),
-        ("nowhere()", "LOOP END LOOP;"),
-        (
-            "heavy(in_k int4)",
-            "INSERT INTO t VALUES (in_k); LOOP PERFORM md5(repeat('x', 100000)); END LOOP;",
-        ),
-    ] {
-        let body = format!("BEGIN {body} END");
-        let create =
-            format!("CREATE FUNCTION {name} RETURNS void LANGUAGE plpgsql AS $$ {body} $$");
-        query(&client, &create).await;
-    }
-    // A machine that stands still deposes leaders too, but not each time.
-    for _ in 0..3 {
-        let term = query(&client, "SELECT term FROM dbos.partitions").await;
-        // It moves off the core when its steps there are used up, and ends with the statement's time.
-        query(&client, "SET statement_timeout = '2s'").await;
-        let forever = state(&client, "SELECT forever(1)").await;
-        // The same of one that touches no table.
-        let nowhere = state(&client, "SELECT nowhere()").await;
-        // And of one whose statements are few, and long.
-        let heavy = state(&client, "SELECT heavy(2)").await;
-        query(&client, "RESET statement_timeout").await;
-        // Its write set or its memory passes the bound, unless the machine is so slow that its time is over first.
-        let endless = "INSERT INTO t SELECT g FROM generate_series(1, 10000000) g";
-        let endless = state(&client, endless).await;
-        assert_eq!(query(&client, "SELECT count(*) FROM t").await, "0");
-        if query(&client, "SELECT term FROM dbos.partitions").await == term {
-            assert_eq!([&*forever, &*nowhere, &*heavy], ["57014"; 3]);
-            assert!(
-                ["54000", "57014", "53200"].contains(&&*endless),
-                "{endless}"
-            );
-            return;
-        }
-    }
-    panic!("the leader was deposed each time");
-}
-
 #[test]
 fn a_port_in_use_is_said_and_a_directory_is_not_shared() {
     let busy = TcpListener::bind("127.0.0.1:0").unwrap();

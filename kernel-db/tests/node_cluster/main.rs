@@ -4,6 +4,7 @@ mod blocks;
 mod cancel;
 mod cluster;
 mod disk;
+mod event_loop;
 mod faults;
 mod large_reads;
 mod life;

@@ -1,6 +1,5 @@
 //! Changes of the schema while clients work with what changes.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -8,7 +7,7 @@ use std::time::{Duration, Instant};
 use kernel_db::node::Durability;
 use tokio_postgres::SimpleQueryMessage;
 
-use crate::cluster::{Cluster, PATIENCE, eventually, query, state};
+use crate::cluster::{Cluster, PATIENCE, query, state};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn an_index_built_under_load_equals_its_table() {
@@ -255,7 +254,7 @@ async fn fill(client: &tokio_postgres::Client) {
     }
 }
 
-async fn until(counter: &AtomicU64, least: u64) {
+pub async fn until(counter: &AtomicU64, least: u64) {
     let end = Instant::now() + PATIENCE;
     while counter.load(Ordering::SeqCst) < least {
         assert!(Instant::now() < end, "{counter:?} is not {least}");
@@ -324,147 +323,6 @@ async fn a_read_beside_truncate_or_drop_has_all_rows_or_none() {
         whole > 0 && nothing > 0,
         "{whole} reads with all rows, {nothing} with none"
     );
-}
-
-/// Rows of a table that goes.
-const MANY: usize = 500_000;
-/// Rows of one statement that fills it.
-const CHUNK: usize = 2_500;
-
-/// Terms of all partitions.
-async fn terms(client: &tokio_postgres::Client) -> Vec<i64> {
-    let sql = "SELECT term FROM dbos.partitions ORDER BY partition_id";
-    let rows = client.query(sql, &[]).await.unwrap();
-    rows.iter().map(|row| row.get(0)).collect()
-}
-
-/// Fills one partition's half of the table.
-async fn fill_half(client: tokio_postgres::Client, p: usize) {
-    for chunk in 0..MANY / 2 / CHUNK {
-        let (from, to) = (chunk * CHUNK, (chunk + 1) * CHUNK - 1);
-        let rows = format!("SELECT {p}, g FROM generate_series({from}, {to}) g");
-        let sql = format!("INSERT INTO many {rows} ON CONFLICT DO NOTHING");
-        // On a machine with too much to do a leader may change while the table is filled: that is not what is tested.
-        let mut attempts = 0;
-        while let Err(error) = client.simple_query(&sql).await {
-            attempts += 1;
-            assert!(attempts < 20, "{error:?}");
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
-    }
-}
-
-/// Inserts until it is told to stop; what was acknowledged, and what was answered instead.
-async fn write(
-    client: tokio_postgres::Client,
-    first: i64,
-    stop: Arc<AtomicBool>,
-    done: Arc<AtomicU64>,
-) -> (Vec<(i32, i64)>, Vec<String>) {
-    let insert = client.prepare("INSERT INTO other VALUES ($1, $2)");
-    let insert = insert.await.unwrap();
-    let (mut acknowledged, mut failed) = (Vec::new(), Vec::new());
-    for k in first.. {
-        if stop.load(Ordering::SeqCst) {
-            break;
-        }
-        let p = k as i32 % 2;
-        match client.execute(&insert, &[&p, &k]).await {
-            Ok(_) => {
-                acknowledged.push((p, k));
-                done.fetch_add(1, Ordering::SeqCst);
-            }
-            Err(error) => {
-                failed.push(format!("{error:?}"));
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
-    }
-    (acknowledged, failed)
-}
-
-async fn half_a_million_rows_go(gone: &str) {
-    let cluster = Cluster::start(3, 2, 3, Durability::Memory);
-    let client = cluster.connect(1).await;
-    cluster.ready(&client).await;
-    let sql = "CREATE TABLE other (p int4, k int8, PRIMARY KEY (p, k))";
-    query(&client, sql).await;
-    // A machine that stands still deposes leaders too, but not each time.
-    for attempt in 1..=3 {
-        if go_quietly(&cluster, &client, gone, attempt).await {
-            return;
-        }
-    }
-    panic!("{gone}: a leader was deposed each time");
-}
-
-/// False if a leader was deposed: then statements may fail, but what was acknowledged is there all the same.
-async fn go_quietly(
-    cluster: &Cluster,
-    client: &tokio_postgres::Client,
-    gone: &str,
-    attempt: i64,
-) -> bool {
-    let create = "CREATE TABLE IF NOT EXISTS many (p int4, k int4, PRIMARY KEY (p, k));
-        SELECT 'made'";
-    eventually(client, create, |made| made == "made").await;
-    let (one, two) = (cluster.connect(1).await, cluster.connect(2).await);
-    tokio::join!(fill_half(one, 0), fill_half(two, 1));
-    let count = "SELECT count(*) FROM many";
-    let whole = MANY.to_string();
-    eventually(client, count, |rows| rows == whole).await;
-    let before = terms(client).await;
-    // More rows than one transaction may lock, if the machine is quick enough to come so far.
-    let refused = state(client, "UPDATE many SET k = -1 - k WHERE p = 0").await;
-    if terms(client).await != before {
-        return false;
-    }
-    assert!(["54000", "57014"].contains(&&*refused), "{refused}");
-    let (stop, done) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU64::new(0)),
-    );
-    let mut writers = Vec::new();
-    for writer in 0..4_i64 {
-        let connection = cluster.connect(1 + writer as u64 % 3).await;
-        let first = (attempt * 4 + writer) << 40;
-        let writing = write(connection, first, stop.clone(), done.clone());
-        writers.push(tokio::spawn(writing));
-    }
-    until(&done, 200).await;
-    let went = client.simple_query(gone).await;
-    until(&done, done.load(Ordering::SeqCst) + 200).await;
-    stop.store(true, Ordering::SeqCst);
-    let (mut acknowledged, mut failed) = (Vec::new(), Vec::new());
-    for writer in writers {
-        let (there, not) = writer.await.unwrap();
-        acknowledged.extend(there);
-        failed.extend(not);
-    }
-    let rows = client.query("SELECT p, k FROM other", &[]).await.unwrap();
-    let there: HashSet<(i32, i64)> = rows.iter().map(|r| (r.get(0), r.get(1))).collect();
-    let lost = acknowledged.iter().filter(|row| !there.contains(row));
-    assert_eq!(lost.count(), 0, "{gone}: acknowledged inserts are lost");
-    if terms(client).await != before {
-        return false;
-    }
-    // Anything but success is a lost operation.
-    assert!(went.is_ok() && failed.is_empty(), "{went:?} {failed:?}");
-    match gone.starts_with("DROP") {
-        true => assert_eq!(crate::cluster::state(client, "TABLE many").await, "42P01"),
-        false => assert_eq!(query(client, count).await, "0"),
-    }
-    true
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn truncate_of_half_a_million_rows_deposes_nobody_and_loses_nothing() {
-    half_a_million_rows_go("TRUNCATE many").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn drop_of_half_a_million_rows_deposes_nobody_and_loses_nothing() {
-    half_a_million_rows_go("DROP TABLE many").await;
 }
 
 /// It reads no table, so no partition tells that the schema changed.

@@ -188,16 +188,12 @@ async fn those_who_wait_cost_the_log_nothing() {
     });
     tokio::time::sleep(Duration::from_millis(300)).await;
     let commit = "SELECT max(commit_index) FROM dbos.replicas WHERE partition_id = 0";
-    let mut quiet = false;
-    // Something else may write, such as a new leader; not each time.
-    for _ in 0..3 {
-        if !quiet {
-            let before = query(&here, commit).await;
-            tokio::time::sleep(AGAIN).await;
-            quiet = query(&here, commit).await == before;
-        }
-    }
-    assert!(quiet, "a waiting request is in no entry");
+    let before: u64 = query(&here, commit).await.parse().unwrap();
+    // The gateway sends the request about a dozen times meanwhile. A handover to the preferred
+    // leader and its new clock ceiling may add entries, but only once.
+    tokio::time::sleep(4 * AGAIN).await;
+    let entries = query(&here, commit).await.parse::<u64>().unwrap() - before;
+    assert!(entries <= 3, "{entries} log entries while a request waited");
     query(&here, "INSERT INTO t VALUES (1, 7)").await;
     assert_eq!(waiting.await.unwrap(), "7");
 }
