@@ -23,7 +23,8 @@ flags=(-std=c++20 -O2 -fPIC -include cstdint -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_
   -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT
   -I"$src" -I"$src/rocksdb/include" -I"$src/rocksdb" -w)
 case $(uname -m) in
-  x86_64) flags+=(-march=x86-64-v2 -mpclmul) ;;
+  # No -mpclmul: x86-64-v2 does not include it, and RocksDB does not check for it at run time.
+  x86_64) flags+=(-march=x86-64-v2) ;;
   aarch64) flags+=(-march=armv8-a+crc+crypto) ;;
 esac
 
