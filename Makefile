@@ -1,29 +1,43 @@
-# Everything a person types. Each goal installs what it needs (scripts/setup.sh) and runs.
+# Each goal installs what it needs (scripts/setup.sh). CONTRIBUTING.md describes the test tiers.
 #
-#   make demo    build, start a three-node cluster, show the services working on it, stop it
-#   make test    build and run every test (what CI runs)
-#   make torture MINUTES=10
-#                a real cluster at work while its nodes are killed, paused, restarted and cut off; histories checked
-#   make build   leave the release binary at target/release/dbos
-#   make check   format, clippy, rustdoc, licences and sources, repository rules: before each commit
-#   make audit   security advisories, where their database can be reached
-#   make sim     the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
-#   make sim-mutations   how many seeds it takes to find each planted fault
-#   make sim-small   the smallest run that finds each [MUTATION=name]
-#   make repro [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes]
-#                the papers' experiments beside what is used instead, and one report (some 90 minutes; docs/report/README.md)
-#   make bench   criterion micro-benchmarks and the engine benchmark
-#   make bench-compare BASE=rev   the micro-benchmarks of a revision, and of the working tree against it
+#   make build       leave the release binary at target/release/dbos
+#   make demo        build, show the services on a three-node cluster, and stop it
+#   make install     install the binary, completions and man pages [PREFIX=/usr/local] [DESTDIR=]
+#   make uninstall   remove them [PREFIX=/usr/local]
+#   make dist        leave a .deb and a tarball in target/dist
+#
+#   make check       format, clippy, rustdoc, licences and repository rules
+#   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
+#   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug
+#   make test-long   seed searches, torture and the report's smoke run [MINUTES=10]
+#   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
+#   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
+#   make sim-mutations   count the seeds that it takes to find each injected bug
+#   make sim-small   minimise the run that finds each injected bug [MUTATION=name]
+#   make audit       check security advisories, where their database can be reached
+#
+#   make repro       measure the papers' experiments and write a report (docs/performance.md)
+#                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes]
+#   make bench       run the micro-benchmarks and the engine benchmark
+#   make bench-compare BASE=rev   compare the micro-benchmarks of the working tree with a revision
 
 CARGO ?= cargo
 MINUTES ?= 10
+PREFIX ?= /usr/local
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
 export CARGO_TARGET_DIR
 export ROCKSDB_LIB_DIR = $(CARGO_TARGET_DIR)/rocksdb
 export ROCKSDB_STATIC = 1
+# raft-proto's build script panics on a PROTOC that is newer than 3.x. Without one it uses its own.
+unexport PROTOC
 
-.PHONY: build demo test torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-test clean
+# Every command selects the whole workspace: with -p, dependencies get other features and are compiled again.
+TEST = $(CARGO) test --locked --workspace
+# The simulator has a build of its own, so that all other tests run the binary that is shipped.
+SIMULATOR = --features kernel-sim/injected-bugs --test simulator
+
+.PHONY: build demo install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-test clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -45,12 +59,31 @@ build: rocksdb
 demo: build
 	@target/release/dbos demo
 
+install: build
+	@scripts/install.sh "$(CARGO_TARGET_DIR)/release/dbos" "$(PREFIX)"
+
+uninstall:
+	@scripts/install.sh --uninstall "$(PREFIX)"
+
+dist: build
+	@scripts/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
+
+quick: rocksdb
+	$(TEST) --profile quick --lib --test sql --test wire_pg --test golden -- --quiet
+	$(TEST) --profile quick $(SIMULATOR) -- --quiet quick_
+
 test: setup-test rocksdb
 	$(CARGO) build --release --locked --workspace --all-targets
-	$(CARGO) test --release --locked --workspace
+	$(TEST) --release
+	$(TEST) --release $(SIMULATOR)
+
+test-long: setup-test torture
+	$(CARGO) build --release --locked --workspace --all-targets
+	$(TEST) --release $(SIMULATOR) -- --ignored long_
+	$(TEST) --release --tests -- --ignored long_
 
 torture: rocksdb
-	TORTURE_MINUTES=$(MINUTES) $(CARGO) test --release --locked -p dbos --test torture -- --nocapture
+	TORTURE_MINUTES=$(MINUTES) $(TEST) --release --test torture -- --nocapture
 
 # Results go to target/repro/SCALE and outlive an interruption: the same command goes on. Peers are fetched as Debian
 # packages into target/peers, which needs no root; where that fails they are reported as not installed. DBOS_PEERS: others.
@@ -69,6 +102,7 @@ repro-publish:
 check: rocksdb
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --release --locked --workspace --all-targets -- -D warnings
+	$(CARGO) clippy --release --locked --workspace $(SIMULATOR) -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items
 	$(CARGO) test --release --locked -p tidy
 
@@ -85,16 +119,16 @@ bench-compare: rocksdb
 
 # Seeds SEED to SEED + RUNS - 1; MUTATION plants a fault, HISTORY_ONLY=1 looks at nothing but what clients see, TRANSCRIPT
 # names a file for a failing seed's whole transcript.
-SIM = $(CARGO) test --quiet --release --locked -p kernel-db --lib -- --ignored --nocapture --exact
+SIM = $(TEST) --quiet --release $(SIMULATOR) -- --ignored --nocapture --exact
 sim: rocksdb
-	SEED=$(SEED) RUNS=$(RUNS) MUTATION=$(MUTATION) $(SIM) sim::runs::make_sim
+	SEED=$(SEED) RUNS=$(RUNS) MUTATION=$(MUTATION) $(SIM) runs::make_sim
 
 sim-mutations: rocksdb
-	SEED=$(SEED) RUNS=$(RUNS) $(SIM) sim::runs::make_sim_mutations
+	SEED=$(SEED) RUNS=$(RUNS) $(SIM) runs::make_sim_mutations
 
-# The smallest run that finds each planted fault, or that of MUTATION, for kernel-db/src/sim/kept.rs.
+# The smallest run that finds each planted fault, or that of MUTATION, for kernel-db/sim/tests/simulator/kept.rs.
 sim-small: rocksdb
-	SEED=$(SEED) RUNS=$(RUNS) MUTATION=$(MUTATION) $(SIM) sim::runs::make_sim_small
+	SEED=$(SEED) RUNS=$(RUNS) MUTATION=$(MUTATION) $(SIM) runs::make_sim_small
 
 clean:
 	$(CARGO) clean
