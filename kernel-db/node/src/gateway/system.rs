@@ -160,9 +160,11 @@ impl Gateway {
         let version = store
             .and_then(|s| s.get(&schema_version_key()).ok().flatten())
             .and_then(|v| Some(u64::from_be_bytes(v.value[..].try_into().ok()?)));
+        // A follower remembers a dead leader until its election timeout, but loses the link at once.
+        let reachable = |node: &u64| *node == self.config.node_id || self.peers.connected(*node);
         vec![
             int4(u64::from(status.group) - 1),
-            status.leader.map_or(Value::Null, int4),
+            status.leader.filter(reachable).map_or(Value::Null, int4),
             int8(status.term),
             int8(version.unwrap_or(0)),
             Value::Bool(status.open),
