@@ -3,6 +3,9 @@
 //! The settings are listed once, in the `settings!` table below; the struct, its defaults and the commented file that
 //! `default_toml` prints all come from there. What is left out: settings that change while a node runs.
 
+mod input;
+mod validate;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use kernel_base::error::{Error, Result};
 pub use kernel_replication::membership::NodeAddress;
 use kernel_replication::membership::Topology;
-use kernel_replication::raft::member_id::NODE_MAX;
+use validate::within;
 
 /// When a commit may be acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,124 +59,158 @@ macro_rules! settings {
 const FORMAT: u32 = 1;
 
 settings! {
-    /// Format of this file: a program refuses a file that is newer than it knows.
+    /// Format version of this file. A program refuses a file with a newer format than it supports.
     format: u32 = FORMAT;
-    /// Name of the cluster. Shown to people; also the cluster's identity if `cluster_id` is empty.
+    /// Name of the cluster. It is shown to users, and identifies the cluster if `cluster_id` is
+    /// empty.
     cluster: String = "default".into();
-    /// Identity of the cluster, 32 hex digits: a data directory that belongs to another cluster is refused.
-    /// Empty: derived from the name.
+    /// Identity of the cluster, as 32 hex digits. A node refuses a data directory of another
+    /// cluster. Empty: derived from the name.
     cluster_id: String = String::new();
-    /// Which of `nodes` this node is.
+    /// Id of this node. It must appear in `nodes`.
     node_id: u64 = 1;
-    /// Every node of the cluster, the same list on every node. Addresses must be loopback until authentication exists.
+    /// The nodes that the cluster was created with, the same list on each of them. A node that
+    /// joins later lists the current nodes. Addresses must be loopback, because there is no
+    /// authentication.
     nodes: Vec<NodeAddress> = vec![NodeAddress {
         id: 1,
         sql: SocketAddr::from(([127, 0, 0, 1], 5440)),
         peer: SocketAddr::from(([127, 0, 0, 1], 5540)),
     }];
-    /// This node is added to a cluster that runs: it makes no replica by itself, and waits to be given some.
+    /// New addresses of nodes that have moved to other ports. They override the addresses that the
+    /// cluster has recorded. `dbos cluster up --port` maintains this list.
+    moved_nodes: Vec<NodeAddress> = Vec::new();
+    /// True for a node that is added to a running cluster. It creates no replicas itself, and waits
+    /// for the cluster to assign it some.
     join: bool = false;
-    /// Port on 127.0.0.1 at which Prometheus finds this node's numbers (`GET /metrics`). 0: none.
+    /// Port on 127.0.0.1 that serves Prometheus metrics (`GET /metrics`). 0: disabled.
     metrics_port: u16 = 0;
-    /// Directory of this node's log and state. One node at a time may have it open.
+    /// Directory for this node's Raft log and tables. Only one node may use it at a time. A
+    /// relative path starts at the directory of this file, and `~/` at the home directory.
     data_dir: PathBuf = PathBuf::from("data");
-    /// File that this node's trace goes to (appended). Empty: standard error.
+    /// File that this node appends its log messages to, resolved like `data_dir`. Empty: standard
+    /// error.
     log_file: PathBuf = PathBuf::new();
-    /// What is traced: error, warn, info, debug, trace, or a filter such as `info,kernel_db::raft=debug`.
+    /// Which messages are logged: off, error, warn, info, debug or trace, or a filter such as
+    /// `info,kernel_node::peers=debug`.
     log_level: String = "info".into();
-    /// Number of partitions, 1 to 1024; fixed when the cluster is created. More than cores times two buys little.
+    /// Number of partitions, 1 to 1024. It is fixed when the cluster is created. More than two per
+    /// processor core gains little.
     partitions: u32 = 4;
-    /// Copies of every partition: 1, 3 or 5, at most the number of nodes. A majority must live.
+    /// Replicas of each partition: 1, 3 or 5, and at most the number of nodes. A partition is
+    /// available while a majority of its replicas is running.
     replicas: u32 = 1;
-    /// `fsync`: on disk on a majority before the reply. `memory`: written on a majority before the reply and synced in
-    /// the background; survives the death of every process, not of the operating system.
+    /// When a commit is acknowledged. `fsync`: after a majority of the replicas has synced it to
+    /// disk. `memory`: after a majority has written it, with the sync in the background. `memory`
+    /// survives a crash of every process, but not a crash of the operating system or a power
+    /// failure.
     durability: Durability = Durability::Fsync;
-    /// Milliseconds between two ticks of the Raft groups.
+    /// Milliseconds per tick of the Raft clock, the unit of the next two settings.
     tick_ms: u64 = 50;
-    /// Ticks without a leader before an election; the actual wait is drawn between this and twice this.
+    /// Ticks without contact with a leader before a replica starts an election. The actual timeout
+    /// is random, between this value and twice this value.
     election_ticks: u64 = 10;
-    /// Ticks between heartbeats. Elections must take several.
+    /// Ticks between a leader's heartbeats. `election_ticks` must be at least three times this
+    /// value.
     heartbeat_ticks: u64 = 2;
-    /// Microseconds for which the only node of a cluster goes on looking for the next request after it had one, instead of
-    /// sleeping: shorter latencies, for processor time that others may want. 0: it sleeps at once.
+    /// Microseconds for which the node of a single-node cluster polls for the next request before
+    /// it sleeps. Polling lowers latency and costs processor time. 0: no polling.
     busy_poll_us: u64 = 100;
-    /// Microseconds from one fdatasync of the log to the next, at least, while several entries share them; only with `fsync` and more than
-    /// one replica. Fewer, larger rounds leave processors and disk time to spare, which shortens the longest latencies. 0: no pause.
+    /// Minimum microseconds between two syncs of the Raft log while several entries share each
+    /// sync. It applies only with `fsync` and more than one replica. Fewer, larger syncs save
+    /// processor and disk time, which lowers tail latency. 0: no delay.
     group_commit_us: u64 = 1_000;
-    /// Steps (rows visited or written, procedure statements, some hundred bytes of a large value) that one transaction may use on a partition's core: a few
-    /// milliseconds, well below an election timeout.
+    /// Steps that one transaction may run on the node's event loop. A step is a row read or
+    /// written, a procedure statement, or a few hundred bytes of a large value. The default takes a
+    /// few milliseconds, well below the election timeout.
     run_limit_steps: u64 = 50_000;
-    /// Milliseconds after which a statement is given up, with *outcome unknown* if it may have been proposed.
+    /// Milliseconds after which a statement is cancelled. If its commit may have started, the
+    /// client is told that the outcome is unknown.
     statement_timeout_ms: u64 = 30_000;
-    /// Milliseconds for which a node retries a statement by itself while a partition has no leader: longer than a
-    /// failover.
+    /// Milliseconds for which a node retries a statement while its partition has no leader. It
+    /// should be longer than a failover.
     leader_wait_ms: u64 = 5_000;
-    /// Bytes that one transaction may write. It must fit into one log entry and one message.
+    /// Bytes that one transaction may write. The writes must fit into one log entry and one
+    /// message.
     write_set_bytes_max: u64 = 16 << 20;
-    /// Bytes of one statement or message of a client: a file block with room to spare.
+    /// Bytes of one statement or protocol message from a client. The default easily holds a block
+    /// of the file system.
     message_bytes_max: u64 = 64 << 20;
-    /// Bytes of messages that arrive or are not answered, of all clients of the node, and at least `message_bytes_max`. Past it a new one
-    /// gets 53200, but each client may always have 64 KiB under way, so that a busy node can be looked at.
+    /// Bytes of unanswered requests from all clients of the node; `message_bytes_max` if that is
+    /// larger. Further requests fail with SQLSTATE 53200. Each client may always have 64 KiB in
+    /// flight, so that a busy node can still be inspected.
     request_bytes_max: u64 = 256 << 20;
-    /// Bytes that clients may have kept for them, and at least `message_bytes_max`: texts of prepared statements, what transaction
-    /// blocks have written and must remember, and rows of results that are fetched in parts. Past it more gets 53200, but each client
-    /// may always have 128 KiB.
+    /// Bytes of session state for all clients of the node; `message_bytes_max` if that is larger.
+    /// It covers prepared statements, the state of open transactions, and results that are fetched
+    /// in parts. Beyond it, requests fail with SQLSTATE 53200. Each client may always hold 128 KiB.
     kept_bytes_max: u64 = 256 << 20;
-    /// Bytes of results that clients of the node have not read, of all of them together. Past it a statement with a result of more than
-    /// 64 KiB gets 53200, unless little else waits.
+    /// Bytes of results that the node's clients have not read yet, in total. Beyond it, a statement
+    /// whose result exceeds 64 KiB fails with SQLSTATE 53200, unless few other results are waiting.
     unsent_bytes_max: u64 = 256 << 20;
-    /// Bytes of write set after which a batch is proposed before the core's turn ends.
+    /// Bytes of writes at which a batch of transactions is proposed to Raft at once, instead of at
+    /// the end of the event loop's iteration.
     batch_bytes_max: u64 = 1 << 20;
-    /// Batches proposed and not yet committed, per partition. Two to four beat a deep pipeline: batches grow instead.
+    /// Batches per partition that are proposed but not yet committed. Two to four are faster than a
+    /// deep pipeline, because the batches grow instead.
     batches_in_flight_max: u32 = 3;
-    /// Transactions waiting in one partition; past it requests get 53300.
+    /// Transactions that may wait in one partition. Further requests fail with SQLSTATE 53300.
     queue_max: u32 = 16_384;
-    /// Rows and ranges of one partition that transactions over several partitions, and blocks, may have locked: one of them
-    /// that wants more gets 54000, several together 53200. The commit of many more would keep the leader's core from its followers
-    /// until they elect another one.
+    /// Rows and ranges of one partition that multi-partition and explicit transactions may lock.
+    /// One transaction that needs more fails with SQLSTATE 54000, and several that need more
+    /// together fail with 53200. A much larger commit would block the leader until its followers
+    /// start an election.
     locks_max: u64 = 100_000;
-    /// Bytes of keys of recent changes that one partition remembers, for SERIALIZABLE transactions that ask at their end
-    /// whether what they read is still so: one that began before that gets 40001.
+    /// Bytes of recently changed keys that one partition retains to validate the reads of
+    /// SERIALIZABLE transactions at commit. A transaction older than the retained keys fails with
+    /// SQLSTATE 40001.
     changes_bytes_max: u64 = 16 << 20;
-    /// Bytes of log of one partition. Past half of it the log is cut although a replica still needs it, which then gets a
-    /// checkpoint; past all of it, when the disk does not keep up with flushing, requests get 53100.
+    /// Bytes of Raft log per partition. Above half of this value the log is truncated even if a
+    /// lagging replica needs it; that replica then receives a checkpoint. At the full value, which
+    /// means that the disk cannot keep up, requests fail with SQLSTATE 53100.
     log_bytes_max: u64 = 1 << 30;
-    /// Bytes of log files (of 32 MiB; half as many again) that are filled with zeroes when a node starts and has not so many to use
-    /// again, so that no commit waits for a file that grows. Less than a file: none, and the first file grows; those behind it are filled
-    /// while the one before is in use. Only with `fsync`.
+    /// Bytes of Raft log files that a node preallocates at start, so that no commit waits for a
+    /// file to grow. Files have 32 MiB, and the node fills 1.5 times this value, counting files
+    /// that it can reuse. Below 32 MiB, the first file grows on demand and later files are
+    /// preallocated in the background. It applies only with `fsync`.
     log_prefill_bytes: u64 = 64 << 20;
-    /// Bytes of log that a partition's state may lack on disk before it is flushed, so that the log can be cut; half of `log_bytes_max` if
-    /// that is less.
+    /// Bytes of Raft log after which a partition flushes its tables to disk, so that the log can be
+    /// truncated. Half of `log_bytes_max` applies if that is smaller.
     flush_log_bytes: u64 = 64 << 20;
-    /// Seconds since a state last went to the disk after which it is flushed although little log is pinned: shortens the next restart.
+    /// Seconds after which a partition flushes its tables even if it has written little. This
+    /// shortens the next restart.
     flush_interval_s: u64 = 30;
-    /// Bytes of current rows that one partition keeps in memory above its store; colder rows are read from the store. Where all
-    /// changes are to new and to few rows, more makes nothing quicker.
+    /// Bytes of the row cache of one partition. Other rows are read from RocksDB. A larger cache
+    /// does not help a workload that only inserts rows or updates a few.
     tip_bytes_max: u64 = 64 << 20;
     /// Bytes of RocksDB's block cache, shared by all partitions of the node.
     block_cache_bytes: u64 = 256 << 20;
     /// Bytes of RocksDB's write buffers, shared by all partitions of the node.
     write_buffer_bytes: u64 = 256 << 20;
-    /// Seconds for which overwritten rows are kept for snapshot reads. 0: only as long as what has begun may need them, which is
-    /// `statement_timeout_ms`; AS OF SYSTEM TIME and rollback then know no past.
+    /// Seconds for which old row versions are kept for AS OF SYSTEM TIME and `dbos cluster
+    /// rollback`. 0 disables both: old versions are then kept only for running statements
+    /// (`statement_timeout_ms`).
     history_window_s: u64 = 300;
-    /// Client connections per node; past it new ones get 53300.
+    /// Client connections per node. Further connections fail with SQLSTATE 53300.
     connections_max: u32 = 1_000;
-    /// Sessions that a partition remembers for at-most-once execution; the longest unused goes first.
+    /// Client sessions that a partition tracks so that a retried request runs at most once. The
+    /// least recently used session is evicted first.
     sessions_max: u32 = 4_096;
-    /// Bytes of the replies recorded for these sessions that one partition keeps in memory; others are read from its store.
+    /// Bytes of these sessions' recorded replies that one partition caches in memory. Other replies
+    /// are read from RocksDB.
     reply_bytes_max: u64 = 64 << 20;
-    /// Bytes queued for one peer; past it messages are dropped (Raft sends them again) and calls get 53300.
+    /// Bytes queued for sending to one other node. Beyond it, Raft messages are dropped and resent
+    /// later, and requests fail with SQLSTATE 53300.
     peer_queue_bytes_max: u64 = 64 << 20;
-    /// Bytes per second at which a checkpoint is fetched by a replica that is too far behind: below what disk and network
-    /// can do, so that clients do not feel it.
+    /// Bytes per second at which a lagging replica downloads a checkpoint. Keep it below the speed
+    /// of the disk and the network, so that clients are not slowed down.
     snapshot_bytes_per_s: u64 = 64 << 20;
-    /// Rows that one read over several partitions may visit; past it 54000.
+    /// Rows that one multi-partition read may visit. A larger read fails with SQLSTATE 54000.
     read_rows_max: u64 = 5_000_000;
-    /// Bytes that one statement's result may have, or that a sort, a grouping, a join or the like keeps in memory for it, or
-    /// that a statement of a transaction over several partitions reads; past it 54000.
+    /// Bytes of one statement's result, of its memory for sorting, grouping and joining, and of its
+    /// reads in a multi-partition transaction. A statement that needs more fails with SQLSTATE
+    /// 54000.
     result_bytes_max: u64 = 256 << 20;
-    /// Prepared plans kept per node.
+    /// Prepared query plans that each node caches.
     plan_cache_max: u32 = 2_048;
 }
 
@@ -183,20 +220,23 @@ const RENAMED: [(&str, &str); 1] = [("prepared_bytes_max", "kept_bytes_max")];
 impl NodeConfig {
     /// Reads and checks a configuration file. Relative paths in it are relative to the file's directory.
     pub fn load(path: &Path) -> Result<Self> {
-        let text = std::fs::read_to_string(path)
+        let bytes = std::fs::read(path)
             .map_err(|e| invalid(format!("cannot read {}: {e}", path.display())))?;
-        let mut config = Self::from_toml(&text).map_err(|e| {
+        let base = path.parent().unwrap_or(Path::new(""));
+        let parse = || -> Result<Self> {
+            let mut config = Self::from_toml(&Self::decode(bytes)?)?;
+            config.data_dir = Self::resolve_path("data_dir", base, &config.data_dir)?;
+            if !config.log_file.as_os_str().is_empty() {
+                config.log_file = Self::resolve_path("log_file", base, &config.log_file)?;
+            }
+            Ok(config)
+        };
+        parse().map_err(|e| {
             Error::new(e.sqlstate(), format!("{}: {}", path.display(), e.message())).hint(
                 e.get_hint()
                     .unwrap_or("`dbos config --default` prints every setting"),
             )
-        })?;
-        let base = path.parent().unwrap_or(Path::new(""));
-        config.data_dir = base.join(&config.data_dir);
-        if !config.log_file.as_os_str().is_empty() {
-            config.log_file = base.join(&config.log_file);
-        }
-        Ok(config)
+        })
     }
 
     /// Parses and checks a configuration; settings that are absent keep their defaults.
@@ -222,7 +262,7 @@ impl NodeConfig {
     /// The configuration as a file, every setting with its explanation.
     pub fn to_toml(&self) -> String {
         let mut text = String::from(
-            "# Configuration of one node. Every setting is shown with its unit and reason.\n",
+            "# Configuration of one node. Settings that are left out keep their defaults.\n",
         );
         let values = toml::Value::try_from(self).unwrap_or(toml::Value::Table(toml::Table::new()));
         for (name, docs) in SETTINGS {
@@ -279,179 +319,10 @@ impl NodeConfig {
         u128::from_str_radix(&self.cluster_id, 16)
             .unwrap_or_else(|_| xxhash_rust::xxh3::xxh3_128(self.cluster.as_bytes()))
     }
-
-    /// Checks every setting; the error names the setting and says what is allowed.
-    pub fn validate(&self) -> Result<()> {
-        self.validate_cluster()?;
-        self.validate_addresses()?;
-        self.validate_bounds()
-    }
-
-    fn validate_cluster(&self) -> Result<()> {
-        if self.cluster.is_empty() {
-            return Err(invalid("cluster must have a name"));
-        }
-        let hex = &self.cluster_id;
-        if !hex.is_empty() && (hex.len() != 32 || u128::from_str_radix(hex, 16).is_err()) {
-            return Err(invalid("cluster_id must be empty or 32 hex digits"));
-        }
-        within("partitions", self.partitions.into(), 1, 1024)?;
-        if ![1, 3, 5].contains(&self.replicas) {
-            return Err(invalid(format!(
-                "replicas = {} must be 1, 3 or 5",
-                self.replicas
-            )));
-        }
-        if self.replicas as usize > self.nodes.len() {
-            return Err(invalid(format!(
-                "replicas = {} needs at least as many nodes, and there are {}",
-                self.replicas,
-                self.nodes.len()
-            ))
-            .hint("lower replicas or add nodes"));
-        }
-        Ok(())
-    }
-
-    fn validate_addresses(&self) -> Result<()> {
-        self.own()?;
-        let mut seen = std::collections::HashSet::new();
-        for node in &self.nodes {
-            within("node id", node.id, 1, NODE_MAX)?;
-            if self.nodes.iter().filter(|n| n.id == node.id).count() > 1 {
-                return Err(invalid(format!("node id {} must be unique", node.id)));
-            }
-            for address in [node.sql, node.peer] {
-                if !address.ip().is_loopback() {
-                    return Err(invalid(format!("{address} is not a loopback address"))
-                        .hint("listeners bind loopback only until there is authentication"));
-                }
-                if address.port() == 0 || !seen.insert(address) {
-                    return Err(invalid(format!(
-                        "{address} must have a port that is used once"
-                    )));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn validate_bounds(&self) -> Result<()> {
-        within("tick_ms", self.tick_ms, 5, 10_000)?;
-        within("heartbeat_ticks", self.heartbeat_ticks, 1, 1_000)?;
-        within(
-            "election_ticks",
-            self.election_ticks,
-            self.heartbeat_ticks * 3,
-            10_000,
-        )?;
-        within("busy_poll_us", self.busy_poll_us, 0, 10_000)?;
-        // A tick at most: leases are renewed by commits.
-        within(
-            "group_commit_us",
-            self.group_commit_us,
-            0,
-            self.tick_ms * 1000,
-        )?;
-        self.validate_memory_bounds()
-    }
-
-    fn validate_message_bounds(&self) -> Result<()> {
-        within(
-            "message_bytes_max",
-            self.message_bytes_max,
-            64 << 10,
-            1 << 30,
-        )?;
-        within(
-            "request_bytes_max",
-            self.request_bytes_max,
-            1 << 20,
-            1 << 40,
-        )?;
-        within("kept_bytes_max", self.kept_bytes_max, 1 << 20, 1 << 40)?;
-        within("unsent_bytes_max", self.unsent_bytes_max, 1 << 20, 1 << 40)
-    }
-
-    fn validate_memory_bounds(&self) -> Result<()> {
-        within("run_limit_steps", self.run_limit_steps, 1_000, 10_000_000)?;
-        within(
-            "statement_timeout_ms",
-            self.statement_timeout_ms,
-            10,
-            86_400_000,
-        )?;
-        within("leader_wait_ms", self.leader_wait_ms, 0, 600_000)?;
-        within(
-            "write_set_bytes_max",
-            self.write_set_bytes_max,
-            64 << 10,
-            48 << 20,
-        )?;
-        self.validate_message_bounds()?;
-        within("batch_bytes_max", self.batch_bytes_max, 1 << 10, 16 << 20)?;
-        within(
-            "batches_in_flight_max",
-            self.batches_in_flight_max.into(),
-            1,
-            64,
-        )?;
-        within("queue_max", self.queue_max.into(), 16, 1 << 24)?;
-        within("log_bytes_max", self.log_bytes_max, 16 << 20, 1 << 40)?;
-        within("log_prefill_bytes", self.log_prefill_bytes, 0, 1 << 30)?;
-        within("flush_log_bytes", self.flush_log_bytes, 1 << 20, 1 << 40)?;
-        within("flush_interval_s", self.flush_interval_s, 1, 86_400)?;
-        within("tip_bytes_max", self.tip_bytes_max, 1 << 20, 1 << 40)?;
-        within(
-            "block_cache_bytes",
-            self.block_cache_bytes,
-            1 << 20,
-            1 << 40,
-        )?;
-        within(
-            "write_buffer_bytes",
-            self.write_buffer_bytes,
-            8 << 20,
-            1 << 40,
-        )?;
-        within(
-            "history_window_s",
-            self.history_window_s,
-            0,
-            10 * 365 * 86_400,
-        )?;
-        within("connections_max", self.connections_max.into(), 1, 65_536)?;
-        within("sessions_max", self.sessions_max.into(), 1, 1 << 20)?;
-        within("reply_bytes_max", self.reply_bytes_max, 1 << 20, 1 << 34)?;
-        within(
-            "peer_queue_bytes_max",
-            self.peer_queue_bytes_max,
-            self.write_set_bytes_max * 2,
-            1 << 34,
-        )?;
-        within(
-            "snapshot_bytes_per_s",
-            self.snapshot_bytes_per_s,
-            1 << 16,
-            1 << 40,
-        )?;
-        within("read_rows_max", self.read_rows_max, 1_000, u64::MAX)?;
-        within("result_bytes_max", self.result_bytes_max, 1 << 20, 1 << 34)?;
-        within("plan_cache_max", self.plan_cache_max.into(), 16, 1 << 20)
-    }
 }
 
 fn invalid(message: impl Into<String>) -> Error {
     Error::new("F0000", message)
-}
-
-fn within(name: &str, value: u64, low: u64, high: u64) -> Result<()> {
-    if (low..=high).contains(&value) {
-        return Ok(());
-    }
-    Err(invalid(format!(
-        "{name} = {value} must be between {low} and {high}"
-    )))
 }
 
 /// One value on one line, tables included.
@@ -531,6 +402,11 @@ mod tests {
                 "format = 2 must be between 1 and 1",
             ),
             ("durability = 'never'", "never"),
+            ("log_level = 'warning'", "warning"),
+            (
+                "moved_nodes = [{ id = 2, sql = '0.0.0.0:1', peer = '127.0.0.1:2' }]",
+                "loopback",
+            ),
             (
                 "nodes = [{ id = 1, sql = '0.0.0.0:1', peer = '127.0.0.1:2' }]",
                 "loopback",

@@ -34,7 +34,8 @@ pub fn open(
     let known = dir.topology()?;
     // Whoever knows a later topology has made its first replicas long ago, perhaps of another deal than this program's.
     let founds = known.is_none();
-    let placement = Placement::new(known.unwrap_or_else(|| config.first_topology()));
+    let placement = Placement::new(known.unwrap_or_else(|| config.first_topology()))
+        .with_moved(&config.moved_nodes);
     let memory = config.durability == Durability::Memory;
     let tail_lost = dir.system_went_down(memory)?;
     if !memory {

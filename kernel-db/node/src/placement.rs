@@ -16,6 +16,8 @@ pub use kernel_replication::membership::SYSTEM;
 pub struct Placement {
     partitions: u32,
     topology: Arc<RwLock<Arc<Topology>>>,
+    /// The setting `moved_nodes`.
+    moved: Arc<[NodeAddress]>,
 }
 
 impl Placement {
@@ -23,7 +25,26 @@ impl Placement {
         Self {
             partitions: topology.groups.len() as u32 - 1,
             topology: Arc::new(RwLock::new(Arc::new(topology))),
+            moved: Arc::new([]),
         }
+    }
+
+    /// Uses the addresses in `moved` instead of those in this or any later topology.
+    pub fn with_moved(mut self, moved: &[NodeAddress]) -> Self {
+        self.moved = moved.into();
+        let topology = self.relocate(Topology::clone(&self.topology()));
+        self.topology = Arc::new(RwLock::new(Arc::new(topology)));
+        self
+    }
+
+    /// Replaces the recorded addresses of the nodes that have moved.
+    pub fn relocate(&self, mut topology: Topology) -> Topology {
+        for node in &mut topology.nodes {
+            if let Some(moved) = self.moved.iter().find(|moved| moved.id == node.id) {
+                node.clone_from(moved);
+            }
+        }
+        topology
     }
 
     pub fn topology(&self) -> Arc<Topology> {
@@ -39,7 +60,7 @@ impl Placement {
             .unwrap_or_else(PoisonError::into_inner);
         let newer = topology.version > known.version;
         if newer {
-            *known = Arc::new(topology);
+            *known = Arc::new(self.relocate(topology));
         }
         newer
     }

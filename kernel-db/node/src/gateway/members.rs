@@ -98,7 +98,7 @@ impl Gateway {
             .await?;
         match bytes.is_empty() {
             true => Ok(Topology::clone(&self.placement.topology())),
-            false => Topology::from_bytes(&bytes),
+            false => Ok(self.placement.relocate(Topology::from_bytes(&bytes)?)),
         }
     }
 
