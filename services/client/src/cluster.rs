@@ -12,6 +12,7 @@ use tokio_postgres::SimpleQueryMessage;
 use crate::connection::{Connection, lock};
 use crate::error::{Error, Result};
 use crate::retry::Failure;
+use crate::stagger::first_success;
 use crate::target::Endpoint;
 
 /// A refresh that ended this recently is good enough for another failed request.
@@ -70,41 +71,29 @@ struct Control {
 impl Cluster {
     /// Connects to the first seed that answers and learns what it is.
     pub async fn discover(seeds: Vec<Endpoint>) -> Result<Self> {
-        let mut last = Error::environment("no server to connect to");
-        for seed in &seeds {
-            let asked = async {
-                let connection = Connection::open(seed, None).await?;
-                let rows = rows_of(connection.simple_query("SELECT version()").await?);
-                Ok::<_, Failure>((connection, rows))
-            };
-            match asked.await {
-                Ok((connection, rows)) => {
-                    let version = rows
-                        .first()
-                        .and_then(|row| row[0].clone())
-                        .unwrap_or_default();
-                    let kind = kind_of(&version);
-                    let control = Control {
-                        connection: Some(connection),
-                        refreshed: None,
-                    };
-                    let cluster = Self {
-                        kind,
-                        version,
-                        topology: Mutex::new(Arc::new(Topology {
-                            nodes: Vec::new(),
-                            leaders: vec![None],
-                        })),
-                        seeds,
-                        control: tokio::sync::Mutex::new(control),
-                    };
-                    cluster.refresh().await?;
-                    return Ok(cluster);
-                }
-                Err(failure) => last = failure.into_error(),
-            }
-        }
-        Err(last)
+        let attempts = seeds.iter().map(open_and_identify).collect();
+        let (connection, version) = first_success(attempts).await.map_err(|last| {
+            last.map_or_else(
+                || Error::environment("no server to connect to"),
+                Failure::into_error,
+            )
+        })?;
+        let control = Control {
+            connection: Some(connection),
+            refreshed: None,
+        };
+        let cluster = Self {
+            kind: kind_of(&version),
+            version,
+            topology: Mutex::new(Arc::new(Topology {
+                nodes: Vec::new(),
+                leaders: vec![None],
+            })),
+            seeds,
+            control: tokio::sync::Mutex::new(control),
+        };
+        cluster.refresh().await?;
+        Ok(cluster)
     }
 
     pub fn kind(&self) -> ServerKind {
@@ -153,16 +142,12 @@ impl Cluster {
             }
         }
         let ways = self.ways_in();
-        for way in &ways {
-            if best.is_some() {
-                break;
-            }
-            match open_and_ask(way).await {
-                Ok(told) => best = Some(told),
-                Err(error) => last = error,
-            }
-        }
-        let mut best = best.ok_or(last)?;
+        let mut best = match best {
+            Some(best) => best,
+            None => first_success(ways.iter().map(open_and_ask).collect())
+                .await
+                .map_err(|error| error.unwrap_or(last))?,
+        };
         // All at once: each that is silent would take its time.
         let asked = ways
             .iter()
@@ -259,6 +244,14 @@ fn kind_of(version: &str) -> ServerKind {
     } else {
         ServerKind::PostgreSql
     }
+}
+
+/// Opens a connection and returns it with the server's `version()`.
+async fn open_and_identify(seed: &Endpoint) -> Result<(Connection, String), Failure> {
+    let connection = Connection::open(seed, None).await?;
+    let rows = rows_of(connection.simple_query("SELECT version()").await?);
+    let version = rows.first().and_then(|row| row[0].clone());
+    Ok((connection, version.unwrap_or_default()))
 }
 
 async fn open_and_ask(way: &Endpoint) -> Result<(Topology, Connection)> {

@@ -31,6 +31,7 @@ pub mod ports;
 mod recalls;
 mod retry;
 mod rows;
+mod stagger;
 mod target;
 pub mod testing;
 
@@ -42,6 +43,7 @@ pub use connection::Params;
 pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
 pub use rows::{field, first_field, first_row};
+pub use stagger::first_success;
 pub use target::Target;
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::{FromSql, ToSql};

@@ -18,10 +18,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The URLs that a command's `--target` or `--name` stands for.
 pub fn urls(target: &TargetArgs) -> Result<Vec<String>> {
     match (&target.target, &target.name) {
-        (Some(_), Some(_)) => {
-            Err(Failure::usage("--name and --target name two databases")
-                .hint("leave one of them out"))
-        }
+        (Some(_), Some(_)) => Err(
+            Failure::usage("--name and --target cannot be used together")
+                .hint("use --name for a local cluster, or --target for any other server"),
+        ),
         (Some(url), None) => match url.parse::<tokio_postgres::Config>() {
             Ok(_) => Ok(vec![url.clone()]),
             Err(error) => Err(Failure::usage(format!("--target {url:?}: {error}"))
@@ -46,27 +46,27 @@ pub fn unanswered(failure: Failure, target: &TargetArgs) -> Failure {
         // It may be no cluster of this machine.
         Some(_) => failure,
         None => failure.hint(format!(
-            "`dbos cluster status{0}` shows what runs, `dbos cluster up{0}` starts it",
+            "`dbos cluster status{0}` shows which nodes are running. `dbos up{0}` starts \
+             everything, `dbos cluster up{0}` only the nodes",
             target.flags()
         )),
     }
 }
 
-/// Connects to the first URL that answers.
+/// Connects to the first URL that answers. A node that is paused delays this only briefly.
 pub async fn connect(urls: &[String]) -> Result<Client> {
     let _progress = late_spinner("connecting");
-    let mut last = String::from("no URL given");
-    for url in urls {
+    let attempts = urls.iter().map(|url| async move {
         match tokio::time::timeout(CONNECT_TIMEOUT, connect_one(url)).await {
-            Ok(Ok(client)) => return Ok(client),
-            Ok(Err(error)) => last = describe(&error),
-            Err(_) => last = format!("no answer within {CONNECT_TIMEOUT:?}"),
+            Ok(connected) => connected.map_err(|error| describe(&error)),
+            Err(_) => Err(format!("no answer within {CONNECT_TIMEOUT:?}")),
         }
-    }
-    Err(Failure::new(format!(
-        "cannot connect to {}: {last}",
-        urls.join(", ")
-    )))
+    });
+    let connected = dbos_client::first_success(attempts.collect()).await;
+    connected.map_err(|last| {
+        let cause = last.unwrap_or_else(|| "no URL given".into());
+        Failure::new(format!("cannot connect to {}: {cause}", urls.join(", ")))
+    })
 }
 
 async fn connect_one(url: &str) -> Result<Client, tokio_postgres::Error> {
