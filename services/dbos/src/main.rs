@@ -7,6 +7,7 @@ mod db;
 mod demo;
 mod exit;
 mod fs;
+mod install;
 mod interrupts;
 mod msg;
 mod node;

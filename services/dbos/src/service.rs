@@ -7,7 +7,7 @@ use crate::db;
 use crate::exit::{Failure, Result};
 
 /// For a service whose tables or procedures are missing, perhaps only those that are new.
-pub const NOT_INSTALLED: &str = "the service, or this version of it, is not installed here: run `dbos task install`, `dbos msg install` or `dbos fs install` first, with the --name or --target of this command";
+pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to install all services on a local cluster, or run `dbos task install`, `dbos msg install` or `dbos fs install`. Use the same --name or --target as in this command";
 
 /// A client of the command's target.
 pub async fn client(target: &TargetArgs) -> Result<Client> {

@@ -150,7 +150,7 @@ fn tables_go_back_by_one_command_and_forth_by_another() {
         let words = [&["cluster", "rollback", "--to", to], more].concat();
         cluster.dbos(&words).map_err(|e| e.to_string())
     };
-    assert!(back(stamp, &[]).unwrap_err().contains("say --yes"));
+    assert!(back(stamp, &[]).unwrap_err().contains("pass --yes"));
     assert_eq!(count(), 2);
     let told = back(stamp, &["--yes", "--json"]).unwrap();
     let told: Value = serde_json::from_str(&told).unwrap();

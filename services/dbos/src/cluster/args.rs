@@ -6,9 +6,9 @@ use clap::{Args, Subcommand, ValueEnum};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Durability {
-    /// On disk on a majority before the reply
+    /// After a majority of the replicas has synced it to disk
     Fsync,
-    /// Written on a majority before the reply, synced in the background
+    /// After a majority has written it; survives process crashes, but not a power failure
     Memory,
 }
 
@@ -20,112 +20,152 @@ pub struct Name {
     pub name: String,
 }
 
+/// The process whose log is printed.
+#[derive(Clone, Copy, Debug)]
+pub enum LogSource {
+    Node(u16),
+    Worker,
+}
+
+fn log_source(text: &str) -> Result<LogSource, &'static str> {
+    match text {
+        "worker" => Ok(LogSource::Worker),
+        id => id
+            .parse()
+            .map(LogSource::Node)
+            .map_err(|_| "expected a node id or `worker`"),
+    }
+}
+
 #[derive(Subcommand)]
 pub enum ClusterCommand {
-    /// Start a cluster: a new one, or an existing one on its data
+    /// Create a cluster, or start the stopped nodes of an existing one
+    ///
+    /// This starts only the nodes. `dbos up` also installs the services and starts a worker.
     Up(UpArgs),
-    /// Nodes, partitions and replicas
+    /// Show the processes, partitions and replicas of a cluster
     Status {
         #[command(flatten)]
         name: Name,
-        /// One line of JSON
+        /// Print one line of JSON
         #[arg(long)]
         json: bool,
     },
-    /// Print a node's log
+    /// Print the log of a node or of the background worker
     Logs {
-        /// Its number
-        node: u16,
-        /// Go on with what is added
+        /// Node id, or `worker` for the worker of `dbos up` and the output of its tasks
+        #[arg(value_parser = log_source)]
+        node: LogSource,
+        /// Keep printing new lines as they are written
         #[arg(short = 'f', long)]
         follow: bool,
         #[command(flatten)]
         name: Name,
     },
-    /// Kill a node's process (SIGKILL)
+    /// Kill a node's process (SIGKILL) to simulate a crash
     Kill {
-        /// Its number
+        /// Node id
         node: u16,
         #[command(flatten)]
         name: Name,
     },
-    /// Stop a node's process where it is (SIGSTOP): it keeps its sockets and says nothing
+    /// Suspend a node's process (SIGSTOP): its connections stay open, but it does not respond
     Pause {
-        /// Its number
+        /// Node id
         node: u16,
         #[command(flatten)]
         name: Name,
     },
-    /// Let a paused node go on (SIGCONT)
+    /// Resume a paused node (SIGCONT)
     Resume {
-        /// Its number
+        /// Node id
         node: u16,
         #[command(flatten)]
         name: Name,
     },
-    /// Start a node that was killed or stopped, restart one that runs, or with --rolling all
+    /// Start or restart one node, or restart all nodes with --rolling
+    ///
+    /// The configuration files are checked first. If one is invalid, no node is stopped.
     Restart {
-        /// Its number
+        /// Node id
         #[arg(required_unless_present = "rolling", conflicts_with = "rolling")]
         node: Option<u16>,
-        /// All nodes, one at a time, while clients run; each must catch up before the next one stops
+        /// Restart all nodes, one at a time; each catches up before the next one stops
         #[arg(long)]
         rolling: bool,
         #[command(flatten)]
         name: Name,
     },
-    /// Add a node while the cluster runs, and spread replicas and leaderships over it
+    /// Add a node to a running cluster, and move a share of the replicas and leaders to it
     Add {
-        /// Its number [default: the next one]; that of a node whose addition was interrupted: goes on with it
+        /// Node id; repeat the id of an interrupted addition to finish it [default: the next unused id]
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         node: Option<u16>,
         #[command(flatten)]
         name: Name,
     },
-    /// Remove a node, running or not
+    /// Remove a node, whether it is running or not
     ///
-    /// Its replicas move to the others, then its process and data go. Said again, it goes on with what was interrupted.
+    /// Its replicas move to the other nodes. Then its process is stopped and its data is deleted.
+    /// Repeat the command to finish an interrupted removal.
     Remove {
-        /// Its number
+        /// Node id
         node: u16,
         #[command(flatten)]
         name: Name,
     },
-    /// Bring all tables of the cluster back to an earlier moment, in one transaction
+    /// Roll back all tables of the cluster to an earlier time, in one transaction
     Rollback {
-        /// When: a time ('2026-01-31 12:00:00+00'), an interval back from now ('-90s'), or a commit stamp in microseconds
+        /// A time ('2026-01-31 12:00:00+00'), an interval before now ('-90s'), or a commit
+        /// timestamp in microseconds
         #[arg(long, allow_hyphen_values = true)]
         to: String,
-        /// Do not ask
+        /// Do not ask for confirmation; required when standard input is not a terminal
         #[arg(long)]
         yes: bool,
-        /// One line: the moment gone back to, the one to return to, and rows restored and removed per table
+        /// Print one line of JSON: to, before (the timestamp that undoes the rollback) and tables
         #[arg(long)]
         json: bool,
         #[command(flatten)]
         name: Name,
     },
-    /// Stop all nodes; the data stays
+    /// Stop the background worker, if there is one, and all nodes. The data is kept
     Down(DownArgs),
-    /// Clusters of this user
+    /// List your local clusters
     List {
-        /// Only the cluster of this name
+        /// List only the cluster with this name
         #[arg(long)]
         name: Option<String>,
-        /// One JSON object per cluster
+        /// Print one JSON object per cluster
         #[arg(long)]
         json: bool,
     },
-    /// Stop a cluster and remove its data
+    /// Stop a cluster and delete its data
+    ///
+    /// The command asks for confirmation and reads one line per cluster from standard input, also
+    /// from a pipe or a file. Any answer other than y or yes keeps the cluster.
+    ///
+    /// With no input at all, the cluster is destroyed without confirmation. That is the case when
+    /// standard input is not a terminal and is empty (</dev/null), or is still silent 5 seconds
+    /// after the question was printed.
     Destroy {
         #[command(flatten)]
         name: Name,
-        /// Do not ask
+        /// Do not ask for confirmation, and do not read standard input
         #[arg(long)]
         yes: bool,
-        /// All clusters of this user
+        /// Destroy all of your local clusters
         #[arg(long)]
         all: bool,
+    },
+    /// Run the background worker; `dbos up` uses this internally
+    #[command(hide = true)]
+    Worker {
+        #[command(flatten)]
+        name: Name,
+        /// Data directory of the cluster, which identifies the process
+        #[arg(long)]
+        data: PathBuf,
     },
 }
 
@@ -140,7 +180,7 @@ pub struct UpArgs {
     /// Number of partitions [default: 4]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub partitions: Option<u32>,
-    /// Copies of every partition: 1, 3 or 5 [default: 3, or 1 with fewer than three nodes]
+    /// Replicas of each partition: 1, 3 or 5 [default: 3, or 1 with fewer than three nodes]
     #[arg(long)]
     pub replicas: Option<u32>,
     /// When a commit is acknowledged [default: fsync]
@@ -149,8 +189,10 @@ pub struct UpArgs {
     /// Directory for data and logs [default: $XDG_DATA_HOME/dbos/NAME]
     #[arg(long)]
     pub data: Option<PathBuf>,
-    /// SQL port of node 1; node n has BASE+n-1, nodes talk to each other 100 above, and metrics are 150 above [default: 5440, or
-    /// what is free]
+    /// SQL port of node 1 [default: 5440, or the next free range]
+    ///
+    /// Node n listens for SQL on BASE+n-1, for other nodes 100 ports higher, and for metrics 150
+    /// ports higher. An existing cluster that is stopped moves to these ports.
     #[arg(long, value_name = "BASE", value_parser = clap::value_parser!(u16).range(1024..=65000))]
     pub port: Option<u16>,
     /// Print one line of JSON instead of text
@@ -165,4 +207,7 @@ pub struct UpArgs {
 pub struct DownArgs {
     #[command(flatten)]
     pub name: Name,
+    /// Print one line of JSON: name, nodes_stopped, worker_stopped and data
+    #[arg(long)]
+    pub json: bool,
 }

@@ -1,23 +1,30 @@
 //! The `cluster` commands but `up` and `status`.
 
-use std::io::{IsTerminal, Read, Seek, SeekFrom, Write};
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::args::{ClusterCommand, DownArgs, Name};
+use super::args::{ClusterCommand, LogSource, Name};
+use super::confirm::Confirmation;
 use super::home::ClusterSpec;
 use super::lock::Lock;
-use super::{members, process, rollback, status, up};
+use super::{background, members, ports, process, rollback, status, system, up};
 use crate::exit::{Failure, Result, tell, written};
 use crate::interrupts::Interrupts;
-use crate::output::{ColumnType, Rows, confirmed, spinner};
+use crate::output::{ColumnType, Rows, spinner};
 
 pub async fn run(command: ClusterCommand) -> Result<()> {
     match command {
         ClusterCommand::Up(args) => {
             let started = up::up(&args).await?;
-            print_started(&started, args.json);
+            if args.json {
+                println!("{}", started_json(&started));
+            } else {
+                print_started(&started);
+                let (url, name) = (started.spec.first_url(), &started.spec.name);
+                println!("try: psql {url}    or: dbos sql --name {name}");
+            }
             Ok(())
         }
         ClusterCommand::Status { name, json } => {
@@ -56,46 +63,35 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             json,
             name,
         } => rollback::run(&ClusterSpec::existing(&name.name)?, &to, yes, json).await,
-        ClusterCommand::Down(DownArgs { name }) => {
-            let (spec, _lock) = to_change(&name).await?;
-            let stopped = process::stop(&spec, spec.ids().into_iter())?;
-            println!(
-                "cluster {}: {stopped} nodes stopped; data kept in {}",
-                spec.name,
-                spec.data.display()
-            );
-            Ok(())
+        ClusterCommand::Down(args) => system::down(args).await,
+        ClusterCommand::Worker { name, data } => {
+            background::run(&ClusterSpec::existing(&name.name)?, &data).await
         }
         ClusterCommand::List { name, json } => list(name.as_deref(), json),
         ClusterCommand::Destroy { name, yes, all } => match all {
             true => destroy_all(yes).await,
-            false => destroy_asking(&name.name, yes).await,
+            false => destroy_asking(&name.name, &mut Confirmation::new(yes)).await,
         },
     }
 }
 
 /// A cluster as it is once nobody else changes it, until the lock is dropped.
-async fn to_change(name: &Name) -> Result<(ClusterSpec, Lock)> {
+pub async fn to_change(name: &Name) -> Result<(ClusterSpec, Lock)> {
     // Nothing is made for one that does not exist.
     ClusterSpec::existing(&name.name)?;
     let lock = Lock::take(&name.name).await?;
     Ok((ClusterSpec::existing(&name.name)?, lock))
 }
 
-fn print_started(started: &up::Started, json: bool) {
+pub fn started_json(started: &up::Started) -> Value {
     let spec = &started.spec;
-    if json {
-        let nodes = spec
-            .ids()
-            .into_iter()
-            .map(|n| json!({"node": n, "url": spec.url(n), "log": spec.log_path(n)}));
-        let nodes: Vec<_> = nodes.collect();
-        println!(
-            "{}",
-            json!({"name": spec.name, "created": started.created, "started": started.started, "nodes": nodes})
-        );
-        return;
-    }
+    let node = |n: u16| json!({"node": n, "url": spec.url(n), "log": spec.log_path(n)});
+    let nodes: Vec<Value> = spec.ids().into_iter().map(node).collect();
+    json!({"name": spec.name, "created": started.created, "started": started.started, "nodes": nodes})
+}
+
+pub fn print_started(started: &up::Started) {
+    let spec = &started.spec;
     let what = match (started.created, started.started.is_empty()) {
         (true, _) => "created and running",
         (false, true) => "already running",
@@ -120,16 +116,13 @@ fn print_started(started: &up::Started, json: bool) {
             spec.log_path(node).display()
         );
     }
-    println!(
-        "try: psql {}    or: dbos sql --name {}",
-        spec.first_url(),
-        spec.name
-    );
 }
 
-async fn logs(spec: &ClusterSpec, node: u16, follow: bool) -> Result<()> {
-    spec.check_node(node)?;
-    let path = spec.log_path(node);
+async fn logs(spec: &ClusterSpec, source: LogSource, follow: bool) -> Result<()> {
+    let path = match source {
+        LogSource::Node(node) => spec.check_node(node).map(|()| spec.log_path(node))?,
+        LogSource::Worker => spec.worker_log_path(),
+    };
     let mut file = std::fs::File::open(&path)
         .map_err(|e| Failure::not_found(format!("{}: {e}", path.display())))?;
     let mut out = std::io::stdout();
@@ -170,7 +163,7 @@ fn pause(spec: &ClusterSpec, node: u16, stop: bool) -> Result<()> {
             )),
         );
     }
-    println!("node {node} {}", if stop { "paused" } else { "goes on" });
+    println!("node {node} {}", if stop { "paused" } else { "resumed" });
     Ok(())
 }
 
@@ -182,16 +175,16 @@ async fn restart(spec: &ClusterSpec, node: Option<u16>) -> Result<()> {
         return restarted.map_err(Failure::behind_changes);
     };
     spec.check_node(node)?;
-    spec.check_data(node)?;
+    spec.check_startable(node)?;
     process::stop(spec, [node].into_iter())?;
-    up::check_ports(spec, &[node])?;
+    ports::check_ports(spec, &[node])?;
     process::start(spec, node)?;
     let led = up::wait_restarted(spec, node).await?;
     println!("node {node} is running: {}", spec.url(node));
     if !led {
         tell(format!(
-            "too few nodes run for every partition to have a leader: `dbos cluster up --name {0}` starts the others, \
-             `dbos cluster resume N --name {0}` lets a paused one go on",
+            "some partitions have no leader, because too few nodes are running: `dbos cluster up --name {0}` starts the others, \
+             `dbos cluster resume N --name {0}` resumes a paused one",
             spec.name
         ));
     }
@@ -200,6 +193,9 @@ async fn restart(spec: &ClusterSpec, node: Option<u16>) -> Result<()> {
 
 fn list(name: Option<&str>, json: bool) -> Result<()> {
     let row = |spec: &ClusterSpec| {
+        if let Err(disagreement) = spec.check_agreement() {
+            disagreement.print();
+        }
         let running = spec
             .ids()
             .into_iter()
@@ -247,8 +243,9 @@ async fn destroy_all(yes: bool) -> Result<()> {
         println!("nothing to destroy");
     }
     let mut result: Result<()> = Ok(());
+    let mut confirmation = Confirmation::new(yes);
     for (name, _) in clusters {
-        if let Err(failure) = destroy_asking(&name, yes).await
+        if let Err(failure) = destroy_asking(&name, &mut confirmation).await
             && let Err(earlier) = std::mem::replace(&mut result, Err(failure))
         {
             earlier.print();
@@ -257,14 +254,13 @@ async fn destroy_all(yes: bool) -> Result<()> {
     result
 }
 
-async fn destroy_asking(name: &str, yes: bool) -> Result<()> {
+async fn destroy_asking(name: &str, confirmation: &mut Confirmation) -> Result<()> {
     let Some(spec) = to_destroy(name)? else {
         println!("nothing to destroy");
         return Ok(());
     };
     let what = format!("cluster {name} and its data in {}", spec.data.display());
-    let asks = !yes && std::io::stdin().is_terminal();
-    if asks && !confirmed(&format!("destroy {what}?"))? {
+    if !confirmation.ask(&format!("destroy {what}?"))? {
         println!("cluster {name} kept");
         return Ok(());
     }
@@ -289,6 +285,7 @@ fn to_destroy(name: &str) -> Result<Option<ClusterSpec>> {
 pub fn destroy(spec: &ClusterSpec) -> Result<()> {
     spec.owns_data()?;
     let _progress = spinner(format!("removing cluster {}", spec.name));
+    background::daemon(spec).kill_with_descendants()?;
     for node in spec.ids() {
         process::kill(spec, node)?;
     }

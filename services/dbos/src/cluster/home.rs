@@ -2,34 +2,37 @@
 //!
 //! `$XDG_DATA_HOME/dbos/NAME/cluster.toml` describes cluster NAME, wherever its data is; without `--data` the data is
 //! beside it: `.dbos-cluster` (the cluster's identity), `node-1/` (config.toml, pid, data/), `node-2/`, ... and `logs/node-1.log`, ....
+//! The background worker adds `worker.pid` and `logs/worker.log`.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use kernel_db::node::{Durability, NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
+use crate::args::TargetArgs;
 use crate::exit::{Failure, Result};
 
 /// Format of `cluster.toml`; files of the first version do not tell it.
-const FORMAT: i64 = 1;
+pub const FORMAT: i64 = 1;
 /// First SQL port tried for a new cluster; peers listen `PEER_PORTS` above.
-const BASE_PORT: u16 = 5440;
-const PEER_PORTS: u16 = 100;
+pub const BASE_PORT: u16 = 5440;
+pub const PEER_PORTS: u16 = 100;
 /// And a node's metrics are this much above its SQL port.
-const METRICS_PORTS: u16 = 150;
+pub const METRICS_PORTS: u16 = 150;
 /// File in a cluster's data folder with the cluster's identity: what has it may be removed with the cluster.
 const MARK: &str = ".dbos-cluster";
 /// File beside a node's configuration until the node runs for the first time: only then may it have no data.
 pub const NEW_NODE: &str = ".dbos-new";
-/// How far apart the bases of clusters without `--port` are.
-const PORT_STEP: u16 = 10;
 
 /// A local cluster as it was created; `cluster up` refuses flags that differ.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSpec {
+    /// Format of the file; 0 in files that do not state it.
+    #[serde(default)]
+    pub format: i64,
     pub name: String,
     pub cluster_id: String,
     /// Nodes that it was created with: 1 to this.
@@ -41,6 +44,7 @@ pub struct ClusterSpec {
     pub removed: Vec<u16>,
     pub partitions: u32,
     pub replicas: u32,
+    /// What the cluster was created with. The nodes follow their own configuration files.
     pub durability: Durability,
     pub data: PathBuf,
     pub port: u16,
@@ -80,44 +84,55 @@ impl ClusterSpec {
     pub fn load(name: &str) -> Result<Option<Self>> {
         check_name(name)?;
         let path = home()?.join(name).join("cluster.toml");
-        let removable = |what: String| {
-            Failure::new(what).hint(format!(
-                "`dbos cluster destroy --name {name}` removes this cluster and its data"
-            ))
-        };
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
+        let destroy = format!("`dbos cluster destroy --name {name}`");
+        let bytes = match fs::read(&path) {
+            Ok(bytes) => bytes,
             // The mark is written first, the description last.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 return match path.with_file_name(MARK).exists() {
-                    true => Err(removable(format!(
-                        "cluster {name:?} was not made to its end"
-                    ))),
+                    true => Err(Failure::new(format!(
+                        "cluster {name:?} has no cluster.toml: its creation may have been interrupted"
+                    ))
+                    .hint(format!("{destroy} removes the cluster and any data it has"))),
                     false => Ok(None),
                 };
             }
             Err(error) => return Err(Failure::new(format!("{}: {error}", path.display()))),
         };
-        let damaged = |error| removable(format!("{} is damaged: {error}", path.display()));
-        let mut table: toml::Table = toml::from_str(&text).map_err(damaged)?;
-        match table
-            .remove("format")
-            .and_then(|format| format.as_integer())
-        {
-            Some(format) if format > FORMAT => Err(Failure::new(format!(
+        let invalid = |cause: String| {
+            Failure::new(format!("{}: {}", path.display(), cause.trim_end())).hint(format!(
+                "correct this line of the file; the cluster's data is not affected. \
+                 Only if you no longer need the data, {destroy} removes it"
+            ))
+        };
+        let text = NodeConfig::decode(bytes).map_err(|e| invalid(e.message().into()))?;
+        // The format comes first: a newer file may have keys that are unknown here.
+        let table: toml::Table = toml::from_str(&text).unwrap_or_default();
+        let format = table.get("format").and_then(toml::Value::as_integer);
+        if let Some(format) = format.filter(|format| *format > FORMAT) {
+            return Err(Failure::new(format!(
                 "{} has format {format}, and this program knows formats up to {FORMAT}",
                 path.display()
             ))
-            .hint("use the program that wrote it, or a newer one")),
-            _ => table.try_into().map(Some).map_err(damaged),
+            .hint("use the program that wrote it, or a newer one"));
         }
+        let spec: Self = toml::from_str(&text).map_err(|e| invalid(e.to_string()))?;
+        let highest = spec.added.iter().copied().fold(spec.nodes, u16::max);
+        if spec.ids().is_empty() {
+            return Err(invalid(format!("nodes = {} leaves no node", spec.nodes)));
+        }
+        if spec.port == 0 || spec.check_new(highest).is_err() {
+            return Err(invalid(format!("port = {} is out of range", spec.port)));
+        }
+        Ok(Some(spec))
     }
 
     /// As `load`, but a cluster that does not exist is an error.
     pub fn existing(name: &str) -> Result<Self> {
         Self::load(name)?.ok_or_else(|| {
             Failure::not_found(format!("there is no cluster {name:?}")).hint(format!(
-                "`dbos cluster up --name {name}` makes it, `dbos cluster list` shows the others"
+                "`dbos up --name {name}` creates it with all services, `dbos cluster up --name {name}` \
+                 without them. `dbos cluster list` shows the existing clusters"
             ))
         })
     }
@@ -153,24 +168,31 @@ impl ClusterSpec {
             found.next()
         };
         let mark = fs::read_to_string(folder.join(MARK)).ok();
-        let (data, cluster_id) = match (mark, setting("data")) {
-            // What is beside the description is its own. Data elsewhere must carry the identity that is written here.
-            (Some(mark), _) => (folder, mark.trim().to_owned()),
-            (None, Some(data)) => (data.into(), setting("cluster_id").unwrap_or_default()),
-            (None, None) => {
-                let folder = folder.display();
-                return Err(Failure::new(format!(
-                    "{folder}/cluster.toml is damaged, and does not tell where the cluster's data is"
+        let (data, cluster_id) =
+            match (mark, setting("data")) {
+                // What is beside the description is its own. Data elsewhere must carry the identity that is written here.
+                (Some(mark), _) => (folder, mark.trim().to_owned()),
+                (None, Some(data)) => (data.into(), setting("cluster_id").unwrap_or_default()),
+                (None, None) => {
+                    let folder = folder.display();
+                    return Err(Failure::new(format!(
+                    "{folder}/cluster.toml is damaged and does not say where the cluster's data is"
                 ))
                 .hint(format!("stop its nodes, and remove their data and {folder} by hand")));
-            }
-        };
+                }
+            };
+        Ok(Self::of_directory(name, cluster_id, data))
+    }
+
+    /// A description with only the nodes that have a directory in `data`.
+    fn of_directory(name: &str, cluster_id: String, data: PathBuf) -> Self {
         let entries = fs::read_dir(&data).into_iter().flatten().flatten();
         let node = |entry: fs::DirEntry| {
             let name = entry.file_name().into_string().ok()?;
             name.strip_prefix("node-")?.parse().ok()
         };
-        Ok(Self {
+        Self {
+            format: FORMAT,
             name: name.to_owned(),
             cluster_id,
             nodes: 0,
@@ -182,7 +204,46 @@ impl ClusterSpec {
             data,
             port: BASE_PORT,
             demo: false,
-        })
+        }
+    }
+
+    /// Removes what an interrupted creation left in `data`. Keeps everything if a node has ever run
+    /// there, or if a cluster's description refers to the directory.
+    pub fn remove_unfinished(name: &str, data: PathBuf) -> Result<()> {
+        let Ok(mark) = fs::read_to_string(data.join(MARK)) else {
+            return Ok(());
+        };
+        let remains = Self::of_directory(name, mark.trim().to_owned(), data);
+        let never_ran = |node: u16| {
+            let is_new = remains.node_dir(node).join(NEW_NODE).exists();
+            let has_data = remains.data_dir(node).symlink_metadata().is_ok();
+            !has_data && (is_new || !remains.config_path(node).exists())
+        };
+        let owns_it = |spec: &Self| spec.cluster_id == remains.cluster_id;
+        let described = home()?.join(name).join("cluster.toml").exists()
+            || Self::all()?
+                .iter()
+                .any(|(_, s)| s.as_ref().is_ok_and(owns_it));
+        match !described && remains.ids().into_iter().all(never_ran) {
+            true => remains.remove(),
+            false => Ok(()),
+        }
+    }
+
+    /// The argument that selects this cluster in a command that is shown to the user.
+    pub fn name_flag(&self) -> String {
+        match self.name.as_str() {
+            "default" => String::new(),
+            name if name.starts_with('-') => format!(" --name={name}"),
+            name => format!(" --name {name}"),
+        }
+    }
+
+    pub fn target(&self) -> TargetArgs {
+        TargetArgs {
+            name: Some(self.name.clone()),
+            target: None,
+        }
     }
 
     /// The ids of its nodes, in order.
@@ -198,10 +259,10 @@ impl ClusterSpec {
 
     /// An id to be, from 1: its ports must be there.
     pub fn check_new(&self, node: u16) -> Result<()> {
-        let highest = u16::MAX - METRICS_PORTS - self.port + 1;
+        let highest = (u16::MAX - METRICS_PORTS + 1).saturating_sub(self.port);
         if node > highest {
             return Err(Failure::usage(format!(
-                "there are no ports for node {node}: with port {} the highest id is {highest}",
+                "the ports of node {node} would exceed 65535: with port {} the highest id is {highest}",
                 self.port
             )));
         }
@@ -215,30 +276,29 @@ impl ClusterSpec {
         write(&self.data.join(MARK), &self.cluster_id)?;
         create_dir(&home()?.join(&self.name))?;
         for node in self.ids() {
-            self.save_node(node)?;
+            self.save_node(node, &self.node_config(node))?;
         }
         create_dir(&self.data.join("logs"))?;
         self.save_description()
     }
 
     /// Writes the configuration of a new node.
-    pub fn save_node(&self, node: u16) -> Result<()> {
+    pub fn save_node(&self, node: u16, config: &NodeConfig) -> Result<()> {
         create_dir(&self.node_dir(node))?;
         write(&self.node_dir(node).join(NEW_NODE), "")?;
-        write(&self.config_path(node), &self.node_config(node).to_toml())
+        write(&self.config_path(node), &config.to_toml())
     }
 
     /// Writes the description only.
     pub fn save_description(&self) -> Result<()> {
         let folder = home()?.join(&self.name);
         create_dir(&folder)?;
-        let text = toml::to_string(self).map_err(Failure::new)?;
-        let text = format!("format = {FORMAT}\n{text}");
-        // Written whole or not at all: a description that exists is complete.
-        let temporary = folder.join("cluster.toml.new");
-        write(&temporary, &text)?;
-        fs::rename(&temporary, folder.join("cluster.toml"))?;
-        Ok(())
+        let current = Self {
+            format: FORMAT,
+            ..self.clone()
+        };
+        let text = toml::to_string(&current).map_err(Failure::new)?;
+        replace_file(&folder.join("cluster.toml"), &text)
     }
 
     /// Removes the data of a node that is gone.
@@ -291,9 +351,9 @@ impl ClusterSpec {
     pub fn owns_data(&self) -> Result<bool> {
         match fs::read_to_string(self.data.join(MARK)) {
             Ok(id) if id.trim() == self.cluster_id => Ok(true),
-            Ok(_) => Err(self.foreign("it is another cluster's")),
+            Ok(_) => Err(self.foreign("it belongs to another cluster")),
             Err(_) if self.ids().iter().any(|node| self.node_dir(*node).exists()) => {
-                Err(self.foreign("it has no readable mark of this cluster"))
+                Err(self.foreign("the file that identifies its cluster is missing or unreadable"))
             }
             Err(_) => Ok(false),
         }
@@ -302,7 +362,7 @@ impl ClusterSpec {
     fn foreign(&self, why: &str) -> Failure {
         let data = self.data.display();
         Failure::new(format!("{data} is not removed: {why} ({MARK})")).hint(format!(
-            "look into {data} and remove it by hand, then repeat this command"
+            "check the contents of {data} and remove it by hand, then repeat this command"
         ))
     }
 
@@ -332,7 +392,7 @@ impl ClusterSpec {
 
     /// Where Prometheus finds a node's numbers.
     pub fn metrics_port(&self, node: u16) -> u16 {
-        self.port + METRICS_PORTS + node - 1
+        self.port + METRICS_PORTS + (node - 1)
     }
 
     /// Where a node listens.
@@ -370,13 +430,14 @@ impl ClusterSpec {
         }
         let name = &self.name;
         Err(Failure::new(format!(
-            "node {node} has run before, and its data is gone from {}: it cannot come back under its number without it",
+            "the data of node {node} is missing from {}: a node that has run before cannot start without it",
             self.data_dir(node).display()
         ))
         .hint(format!(
-            "if its disk is not mounted, mount it and repeat this command. If the data is lost, `dbos cluster add --name {name}` \
-             puts a new node in its place, then `dbos cluster remove {node} --name {name}` takes it away, while the others run; \
-             if all are gone, `dbos cluster destroy --name {name}`"
+            "if its disk is not mounted, mount it and repeat this command. If the data is lost, replace \
+             the node while the others run: `dbos cluster add --name {name}`, then \
+             `dbos cluster remove {node} --name {name}`. If all nodes have lost their data, \
+             `dbos cluster destroy --name {name}` removes the rest"
         )))
     }
 
@@ -394,13 +455,16 @@ impl ClusterSpec {
         self.data.join("logs").join(format!("node-{node}.log"))
     }
 
-    pub fn sql_address(&self, node: u16) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.port + node - 1))
+    pub fn worker_pid_path(&self) -> PathBuf {
+        self.data.join("worker.pid")
     }
 
-    /// As the flag has it.
-    pub fn durability(&self) -> String {
-        format!("{:?}", self.durability).to_lowercase()
+    pub fn worker_log_path(&self) -> PathBuf {
+        self.data.join("logs").join("worker.log")
+    }
+
+    pub fn sql_address(&self, node: u16) -> SocketAddr {
+        SocketAddr::from((Ipv4Addr::LOCALHOST, self.port + node - 1))
     }
 
     /// What psql and any driver take.
@@ -453,6 +517,16 @@ fn write(path: &Path, text: &str) -> Result<()> {
     fs::write(path, text).map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))
 }
 
+/// Replaces a file atomically: after a crash it has either its old or its new content.
+pub fn replace_file(path: &Path, text: &str) -> Result<()> {
+    let temporary = path.with_extension("toml.new");
+    write(&temporary, text)?;
+    fs::File::open(&temporary)
+        .and_then(|file| file.sync_all())
+        .and_then(|()| fs::rename(&temporary, path))
+        .map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))
+}
+
 fn remove_dir(path: &Path) -> Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -462,31 +536,6 @@ fn remove_dir(path: &Path) -> Result<()> {
     }
 }
 
-/// True if nothing listens on the address.
-pub fn is_free(address: SocketAddr) -> bool {
-    TcpListener::bind(address).is_ok()
-}
-
-/// The first base port at which a cluster of `nodes` nodes finds all its ports free and no other cluster's.
-pub fn free_base_port(nodes: u16) -> Result<u16> {
-    let taken: Vec<SocketAddr> = ClusterSpec::all()?
-        .iter()
-        .filter_map(|(_, spec)| spec.as_ref().ok())
-        .flat_map(ClusterSpec::addresses)
-        .collect();
-    let free = |port: u16| {
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        !taken.contains(&address) && is_free(address)
-    };
-    (BASE_PORT..u16::MAX - METRICS_PORTS - nodes)
-        .step_by(PORT_STEP.into())
-        .find(|base| {
-            let ports = [0, PEER_PORTS, METRICS_PORTS];
-            (0..nodes).all(|n| ports.iter().all(|above| free(base + above + n)))
-        })
-        .ok_or_else(|| Failure::new("no free ports on 127.0.0.1").hint("pass --port BASE"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -494,6 +543,7 @@ mod tests {
     #[test]
     fn the_highest_id_has_the_last_port() {
         let spec = ClusterSpec {
+            format: FORMAT,
             name: "ports".into(),
             cluster_id: "0".into(),
             nodes: 3,

@@ -8,7 +8,7 @@ use kernel_db::error::Error;
 use kernel_db::node::admin::{Administration, Progress};
 
 use super::home::ClusterSpec;
-use super::{process, up};
+use super::{ports, process, up};
 use crate::db;
 use crate::exit::{Failure, Result, UNKNOWN};
 use crate::output::spinner;
@@ -33,21 +33,23 @@ pub async fn add(mut spec: ClusterSpec, node: Option<u16>) -> Result<()> {
         };
     }
     if node < spec.next_id() {
-        return Err(
-            Failure::new(format!("node {node} was removed: ids are not used twice")).hint(format!(
-                "the next free id is {}: `dbos cluster add --name {}`",
-                spec.next_id(),
-                spec.name
-            )),
-        );
+        return Err(Failure::new(format!(
+            "node {node} was removed, and node ids are never reused"
+        ))
+        .hint(format!(
+            "the next free id is {}: `dbos cluster add --name {}`",
+            spec.next_id(),
+            spec.name
+        )));
     }
     spec.check_new(node)?;
+    spec.check_agreement()?;
     let asked = any_running(&spec)?;
     let progress = progress_of(&spec, asked).await?;
     if progress.nodes.contains(&node.into()) {
         // Its data may be here, and the cluster counts on it.
         return Err(Failure::new(format!(
-            "the cluster has a node {node} that its description here lacks"
+            "the cluster has a node {node} that is missing from cluster.toml"
         ))
         .hint(format!(
             "`dbos cluster remove {node} --name {}` removes it",
@@ -55,8 +57,8 @@ pub async fn add(mut spec: ClusterSpec, node: Option<u16>) -> Result<()> {
         )));
     }
     spec.added.push(node);
-    up::check_ports(&spec, &[node])?;
-    spec.save_node(node)?;
+    ports::check_ports(&spec, &[node])?;
+    spec.save_node(node, &spec.added_node_config(node))?;
     spec.save_description()?;
     process::start(&spec, node)?;
     if let Err(failure) = ask_to_add(&spec, asked, node).await {
@@ -75,14 +77,14 @@ pub async fn add(mut spec: ClusterSpec, node: Option<u16>) -> Result<()> {
 
 fn is_there(spec: &ClusterSpec, node: u16) -> Failure {
     Failure::new(format!("node {node} is there already")).hint(format!(
-        "`dbos cluster add --name {}` takes the next free id",
+        "`dbos cluster add --name {}` uses the next free id",
         spec.name
     ))
 }
 
 /// The node has its process and its data; the cluster may know of it or not.
 async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
-    spec.check_data(node)?;
+    spec.check_startable(node)?;
     let asked = running_beside(spec, node)?;
     let progress = progress_of(spec, asked).await?;
     let complete = progress.nodes.contains(&node.into()) && progress.moves_left == 0;
@@ -92,13 +94,13 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
     if progress.leaving.contains(&node.into()) {
         return Err(
             Failure::new(format!("node {node} is being removed")).hint(format!(
-                "`dbos cluster remove {node} --name {}` goes on with that",
+                "`dbos cluster remove {node} --name {}` finishes the removal",
                 spec.name
             )),
         );
     }
     if process::running(spec, node).is_none() {
-        up::check_ports(spec, &[node])?;
+        ports::check_ports(spec, &[node])?;
         process::start(spec, node)?;
     }
     if !progress.nodes.contains(&node.into())
@@ -120,8 +122,8 @@ async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
     });
     added.await.map_err(|failure| match failure.code {
         UNKNOWN => failure.hint(format!(
-            "node {node} is kept, as the cluster may have it: `dbos cluster add {node} --name {0}` goes on, \
-             `dbos cluster remove {node} --name {0}` takes it back",
+            "node {node} is kept, because it may have joined: `dbos cluster add {node} --name {0}` continues, \
+             `dbos cluster remove {node} --name {0}` removes it",
             spec.name
         )),
         _ => failure,
@@ -158,7 +160,7 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
     });
     removed.await.map_err(|failure| match failure.code {
         UNKNOWN => failure.hint(format!(
-            "`dbos cluster remove {node} --name {}` goes on",
+            "`dbos cluster remove {node} --name {}` continues the removal",
             spec.name
         )),
         _ => failure,
@@ -177,7 +179,9 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
 /// not stop.
 pub async fn restart_rolling(spec: &ClusterSpec) -> Result<()> {
     let mut nodes = spec.ids();
-    nodes.iter().try_for_each(|node| spec.check_data(*node))?;
+    nodes
+        .iter()
+        .try_for_each(|node| spec.check_startable(*node))?;
     nodes.sort_by_cached_key(|node| process::running(spec, *node).is_some());
     for node in nodes {
         let started = Instant::now();
@@ -210,7 +214,7 @@ async fn hand_over(spec: &ClusterSpec, node: u16) -> Result<()> {
                 "node {node} still leads partitions after {HAND_OVER:?}"
             ))
             .hint(format!(
-                "are the other nodes alive? `dbos cluster status --name {}` shows it",
+                "`dbos cluster status --name {}` shows whether the other nodes are alive",
                 spec.name
             )));
         }
@@ -245,7 +249,7 @@ async fn caught_up(spec: &ClusterSpec, node: u16) -> Result<()> {
         if Instant::now() > until {
             let late = format!("node {node} has not caught up after {CATCH_UP:?}");
             return Err(Failure::new(late).hint(format!(
-                "`dbos cluster status --name {}` shows how far it is; give the command again to go on",
+                "`dbos cluster status --name {}` shows its lag; repeat this command to continue",
                 spec.name
             )));
         }
@@ -282,7 +286,7 @@ async fn watch(
             bar.finish_and_clear();
             let stalled = format!("{what}: no progress for {STALLED:?} ({last:?})");
             return Err(Failure::with_code(UNKNOWN, stalled).hint(format!(
-                "the cluster goes on by itself when it can; `dbos cluster status --name {}` shows it",
+                "the cluster continues in the background when it can; `dbos cluster status --name {}` shows its state",
                 spec.name
             )));
         }
@@ -376,8 +380,8 @@ fn first_running(spec: &ClusterSpec, nodes: &[u16]) -> Result<u16> {
     let answers =
         |node: &&u16| process::running(spec, **node).is_some() && !process::paused(spec, **node);
     nodes.iter().find(answers).copied().ok_or_else(|| {
-        Failure::new("no node that could be asked is running").hint(format!(
-            "`dbos cluster up --name {0}` starts the cluster, `dbos cluster resume N --name {0}` lets a paused node go on",
+        Failure::new("no running node can handle this request").hint(format!(
+            "`dbos cluster up --name {0}` starts the cluster, `dbos cluster resume N --name {0}` resumes a paused node",
             spec.name
         ))
     })

@@ -3,12 +3,17 @@
 //! Holds no state of its own: a cluster is its description on disk, its pid files, and what its own SQL says.
 
 mod args;
+mod background;
 mod commands;
+mod confirm;
+mod daemon;
 mod home;
 mod lock;
 mod members;
+mod ports;
 mod process;
 mod rollback;
+mod settings;
 mod status;
 pub mod system;
 mod up;

@@ -19,7 +19,7 @@ const LOOK: Duration = Duration::from_millis(100);
 pub async fn run(spec: &ClusterSpec, to: &str, yes: bool, json: bool) -> Result<()> {
     let node = any_running(spec)?;
     if !yes && !wanted(spec, to)? {
-        println!("nothing is changed");
+        println!("nothing was changed");
         return Ok(());
     }
     // Another one by then, if that one has died.
@@ -51,11 +51,11 @@ pub async fn run(spec: &ClusterSpec, to: &str, yes: bool, json: bool) -> Result<
 fn wanted(spec: &ClusterSpec, to: &str) -> Result<bool> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
-            "rollback changes all tables of the cluster: say --yes",
+            "rollback changes all tables of the cluster: pass --yes to confirm",
         ));
     }
     confirmed(&format!(
-        "bring all tables of cluster {} back to {to}? Everybody waits meanwhile.",
+        "roll back all tables of cluster {} to {to}? All clients are blocked until it finishes.",
         spec.name
     ))
 }
@@ -66,9 +66,9 @@ async fn watch(spec: &ClusterSpec, node: u16) -> Result<RollbackProgress> {
     loop {
         let progress = ask(spec, node).await?;
         bar.set_message(match progress.stage {
-            RollbackStage::Waiting => "waiting for transactions under way".to_owned(),
+            RollbackStage::Waiting => "waiting for running transactions".to_owned(),
             RollbackStage::Staging => format!("{} rows and index entries staged", progress.staged),
-            RollbackStage::Deciding => "deciding".to_owned(),
+            RollbackStage::Deciding => "committing".to_owned(),
             _ => format!("writing {} rows and index entries", progress.staged),
         });
         if matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed) {
@@ -89,11 +89,11 @@ async fn ask(spec: &ClusterSpec, node: u16) -> Result<RollbackProgress> {
     };
     administration.rollback_progress().await.map_err(|error| {
         let lost = match process::running(spec, node) {
-            Some(_) => format!("node {node} does not tell how the rollback ended: {error}"),
-            None => format!("node {node}, which ran the rollback, is gone"),
+            Some(_) => format!("node {node} did not report the result of the rollback: {error}"),
+            None => format!("node {node}, which ran the rollback, has stopped"),
         };
         Failure::with_code(UNKNOWN, lost).hint(
-            "it happened as a whole or not at all: the tables tell; the other nodes bring it to its end",
+            "the rollback is atomic, and the other nodes commit or abort it: query the tables to see which",
         )
     })
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::home::ClusterSpec;
-use super::process;
+use super::{background, process};
 use crate::db;
 use crate::exit::Result;
 use crate::output::{ColumnType, Rows};
@@ -13,6 +13,9 @@ const PARTITIONS: &str = "SELECT * FROM dbos.partitions ORDER BY partition_id";
 const REPLICAS: &str = "SELECT * FROM dbos.replicas ORDER BY partition_id, node_id";
 
 pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
+    if let Err(disagreement) = spec.check_agreement() {
+        disagreement.print();
+    }
     let tables = tables(spec).await;
     if json {
         println!("{}", as_json(spec, &tables));
@@ -28,6 +31,11 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
         spec.data.display()
     );
     println!("{}", processes(spec).table());
+    if let Some(pid) = worker(spec) {
+        let state = pid.map_or("stopped".into(), |pid| format!("pid {pid}"));
+        let log = spec.worker_log_path();
+        println!("worker {}: {state}, log {}", background::ID, log.display());
+    }
     match tables {
         Some(tables) => tables
             .iter()
@@ -35,6 +43,12 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
         None => println!("no node answers SQL"),
     }
     Ok(())
+}
+
+/// The pid of the background worker. The outer `None` means that the cluster never had one.
+fn worker(spec: &ClusterSpec) -> Option<Option<u32>> {
+    let pid = background::daemon(spec).pid();
+    (pid.is_some() || spec.worker_log_path().exists()).then_some(pid)
 }
 
 /// The kernel's own tables, if a node answers.
@@ -52,8 +66,8 @@ async fn tables(spec: &ClusterSpec) -> Option<Vec<(&'static str, Rows)>> {
 }
 
 fn processes(spec: &ClusterSpec) -> Rows {
-    let columns =
-        ["node", "process", "connection string", "log"].map(|name| (name, ColumnType::Text));
+    let columns = ["node", "process", "durability", "connection string", "log"]
+        .map(|name| (name, ColumnType::Text));
     let row = |node: u16| {
         let process = match process::running(spec, node) {
             Some(pid) if process::paused(spec, node) => format!("pid {pid}, paused"),
@@ -61,7 +75,8 @@ fn processes(spec: &ClusterSpec) -> Rows {
             None => "stopped".into(),
         };
         let log = spec.log_path(node).display().to_string();
-        [node.to_string(), process, spec.url(node), log]
+        let durability = format!("{:?}", spec.node_durability(node)).to_lowercase();
+        [node.to_string(), process, durability, spec.url(node), log]
             .map(Some)
             .to_vec()
     };
@@ -75,6 +90,7 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
             "url": spec.url(node),
             "pid": process::running(spec, node),
             "paused": process::paused(spec, node),
+            "durability": spec.node_durability(node),
             "log": spec.log_path(node),
             "data": spec.node_dir(node),
         })
@@ -83,7 +99,8 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
         "name": spec.name,
         "replicas": spec.replicas,
         "partitions": spec.partitions,
-        "durability": spec.durability,
+        "durability": spec.durability(),
+        "worker": worker(spec).map(|pid| background::as_json(spec, pid)),
         "data": spec.data,
         "nodes": spec.ids().into_iter().map(node).collect::<Vec<_>>(),
         "answers": tables.is_some(),

@@ -1,14 +1,15 @@
 //! `cluster up`: a new cluster, or an existing one on its data.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use kernel_db::node::Durability;
+use kernel_db::node::{Durability, NodeConfig};
 
 use super::args::{self, UpArgs};
-use super::home::{ClusterSpec, check_name, free_base_port, home, is_free};
+use super::home::{ClusterSpec, FORMAT, check_name, home};
 use super::lock::{Lock, PORTS};
-use super::process;
+use super::ports::{self, check_ports, free_base_port};
+use super::{background, process};
 use crate::db;
 use crate::exit::{Failure, INTERRUPTED, Result};
 use crate::interrupts::Interrupts;
@@ -73,13 +74,43 @@ pub async fn up_locked(args: &UpArgs) -> Result<Started> {
 }
 
 fn existing(mut spec: ClusterSpec, args: &UpArgs) -> Result<ClusterSpec> {
+    // An interrupted command may have left nodes that are about to exit.
+    let mut stopping = spec.ids();
+    stopping.retain(|node| process::daemon(&spec, *node).is_stopping());
+    process::stop(&spec, stopping.into_iter())?;
     refuse_differences(&spec, args)?;
+    if let Some(port) = args.port
+        && (port != spec.port || spec.check_agreement().is_err())
+    {
+        spec = move_ports(&spec, port)?;
+    }
+    spec.check_agreement()?;
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
         spec.demo = false;
         spec.save_description()?;
     }
     Ok(spec)
+}
+
+fn move_ports(spec: &ClusterSpec, port: u16) -> Result<ClusterSpec> {
+    let runs = |node: &u16| process::running(spec, *node).is_some();
+    if spec.ids().iter().any(runs) {
+        if port == spec.port {
+            spec.check_agreement()?;
+        }
+        return Err(Failure::new(format!(
+            "cluster {:?} is running with other settings: --port is {}, not {port}",
+            spec.name, spec.port
+        ))
+        .hint(format!(
+            "to move it to other ports, stop it with `dbos down{}` and repeat this command",
+            spec.name_flag()
+        )));
+    }
+    // A worker that outlived the nodes knows only their old addresses.
+    background::stop(spec)?;
+    ports::move_cluster(spec, port)
 }
 
 /// Nobody else chooses ports until those of this cluster are written down. Dropped while it waits for that, it has made nothing.
@@ -114,15 +145,18 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
         .print();
     }
     whole.retain(|node| process::running(spec, *node).is_none());
+    for node in &whole {
+        spec.check_startable(*node)?;
+    }
     Ok(whole)
 }
 
 fn majority_lost(spec: &ClusterSpec, folders: &str) -> Failure {
     Failure::new(format!(
-        "nothing is started: the data is gone from {folders}, and with it the majority of a partition's replicas"
+        "no node was started: the data in {folders} is missing, and it held the majority of a partition's replicas"
     ))
     .hint(format!(
-        "if a disk is not mounted, mount it and repeat this command. If the data is lost, the cluster cannot go on: \
+        "if a disk is not mounted, mount it and repeat this command. If the data is lost, the cluster cannot recover: \
          `dbos cluster destroy --name {}` removes what is left",
         spec.name
     ))
@@ -140,12 +174,26 @@ pub async fn wait_ready(spec: &ClusterSpec, nodes: &[u16]) -> Result<()> {
     wait_led(spec, nodes, spec.partitions as usize).await
 }
 
-/// The same for a node that is started by itself. False where too few nodes run for every partition to have a leader: then the node
+/// Waits for all active nodes, including those that an interrupted command has just started.
+pub async fn wait_serving(spec: &ClusterSpec) -> Result<()> {
+    let active = process::active_nodes(spec);
+    let paused = spec.ids().into_iter().find(|n| process::paused(spec, *n));
+    match paused {
+        Some(node) if !spec.have_majority(&active) => Err(Failure::new(format!(
+            "node {node} is paused, and the cluster has no quorum without it"
+        ))
+        .hint(format!(
+            "run `dbos cluster resume {node}{}` and repeat this command",
+            spec.name_flag()
+        ))),
+        _ => wait_ready(spec, &active).await,
+    }
+}
+
+/// As [`wait_ready`], for a node that is started by itself. False where too few nodes run for every partition to have a leader: then the node
 /// answers, and that is all.
 pub async fn wait_restarted(spec: &ClusterSpec, node: u16) -> Result<bool> {
-    let mut at_work = spec.ids();
-    at_work.retain(|n| process::running(spec, *n).is_some() && !process::paused(spec, *n));
-    let enough = spec.have_majority(&at_work);
+    let enough = spec.have_majority(&process::active_nodes(spec));
     let leaders = if enough { spec.partitions as usize } else { 0 };
     wait_led(spec, &[node], leaders).await?;
     Ok(enough)
@@ -161,7 +209,7 @@ async fn wait_led(spec: &ClusterSpec, nodes: &[u16], wanted: usize) -> Result<()
         for node in nodes {
             if process::running(spec, *node).is_none() {
                 progress.finish_and_clear();
-                return Err(died(spec, *node));
+                return Err(process::daemon(spec, *node).failure("ended while starting"));
             }
         }
         match least_leaders(spec, nodes).await {
@@ -198,18 +246,16 @@ async fn least_leaders(spec: &ClusterSpec, nodes: &[u16]) -> Result<usize> {
     Ok(least)
 }
 
-pub fn died(spec: &ClusterSpec, node: u16) -> Failure {
-    let log = std::fs::read_to_string(spec.log_path(node)).unwrap_or_default();
-    let tail: Vec<&str> = log.lines().rev().take(5).collect();
-    let mut tail: Vec<&str> = tail.into_iter().rev().collect();
-    // The trace before it says the same.
-    let last_word = tail.iter().position(|line| line.starts_with("dbos: "));
-    tail.drain(..last_word.unwrap_or(0));
-    Failure::new(format!(
-        "node {node} ended while starting:\n{}",
-        tail.join("\n")
-    ))
-    .hint(format!("its whole log: {}", spec.log_path(node).display()))
+/// Where a new cluster with these arguments keeps its data.
+pub fn data_directory(args: &UpArgs) -> Result<PathBuf> {
+    match &args.data {
+        // The shell does not expand the `~` in `--data=~/x`.
+        Some(data) => {
+            let data = NodeConfig::resolve_path("--data", Path::new(""), data)?;
+            Ok(std::path::absolute(data)?)
+        }
+        None => Ok(home()?.join(&args.name)),
+    }
 }
 
 fn new_spec(args: &UpArgs) -> Result<ClusterSpec> {
@@ -217,15 +263,13 @@ fn new_spec(args: &UpArgs) -> Result<ClusterSpec> {
     let replicas = args.replicas.unwrap_or(if nodes < 3 { 1 } else { 3 });
     if ![1, 3, 5].contains(&replicas) || replicas > nodes.into() {
         return Err(Failure::usage(format!(
-            "--replicas {replicas} with {nodes} nodes: use 1, 3 or 5, at most the nodes"
+            "--replicas {replicas} with {nodes} nodes: use 1, 3 or 5, and no more than the number of nodes"
         )));
     }
-    let data = match &args.data {
-        Some(data) => std::path::absolute(data)?,
-        None => home()?.join(&args.name),
-    };
+    let data = data_directory(args)?;
     refuse_foreign(&data)?;
     Ok(ClusterSpec {
+        format: FORMAT,
         name: args.name.clone(),
         cluster_id: uuid::Uuid::new_v4().simple().to_string(),
         nodes,
@@ -255,7 +299,7 @@ fn refuse_foreign(data: &Path) -> Result<()> {
     let occupied = std::fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some());
     if occupied {
         return Err(Failure::new(format!("{} is not empty", data.display()))
-            .hint("give --data a new or empty folder: `cluster destroy` removes what is in it"));
+            .hint("pass a new or empty directory to --data, because `dbos cluster destroy` later removes its contents"));
     }
     Ok(())
 }
@@ -286,16 +330,18 @@ fn refuse_differences(spec: &ClusterSpec, args: &UpArgs) -> Result<()> {
         args.replicas.map(|v| v.to_string()),
         spec.replicas.to_string(),
     );
-    check(
-        "port",
-        args.port.map(|v| v.to_string()),
-        spec.port.to_string(),
-    );
     let wanted = args
         .durability
-        .map(|d| format!("{:?}", durability(d)).to_lowercase());
+        .map(durability)
+        // A node that is still starting does not show its durability yet.
+        .filter(|wanted| *wanted != spec.next_durability())
+        .map(|d| format!("{d:?}").to_lowercase());
     check("durability", wanted, spec.durability());
-    let data = args.data.as_ref().map(std::path::absolute).transpose()?;
+    let data = args
+        .data
+        .as_ref()
+        .map(|_| data_directory(args))
+        .transpose()?;
     // As paths: a slash at the end makes no other folder.
     let other = data.filter(|data| *data != spec.data);
     check(
@@ -307,20 +353,5 @@ fn refuse_differences(spec: &ClusterSpec, args: &UpArgs) -> Result<()> {
         return Ok(());
     }
     Err(Failure::new(format!("cluster {:?} exists with other settings: {}", spec.name, differences.join("; ")))
-        .hint(format!("leave the flags out to start it as it is, or use another --name, or `dbos cluster destroy --name {}`", spec.name)))
-}
-
-/// Fails if something listens where one of `nodes` is to.
-pub fn check_ports(spec: &ClusterSpec, nodes: &[u16]) -> Result<()> {
-    for node in nodes {
-        let uses = ["clients", "the other nodes", "metrics"];
-        for (address, whom) in spec.node_addresses(*node).into_iter().zip(uses) {
-            if !is_free(address) {
-                let port = address.port();
-                return Err(Failure::new(format!("port {port}, which node {node} needs for {whom}, is in use"))
-                    .hint("stop what listens there (`ss -ltnp` shows it), or give a new cluster another --port"));
-            }
-        }
-    }
-    Ok(())
+        .hint(format!("omit these flags to start it as it is, or create another cluster with --name. `dbos cluster destroy --name {}` removes this one and its data", spec.name)))
 }
