@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use anyhow::{Context, bail};
 use bench::Target;
 use bench::peers::NotInstalled;
+use dbos_client::launcher::{Launcher, node_url};
 use dbos_client::local_postgres;
 
 use crate::programs::Programs;
@@ -123,7 +124,7 @@ impl System {
 /// A cluster of `dbos` processes. [`Systems`] removes it; clones are for those who use it meanwhile.
 #[derive(Clone)]
 pub struct Cluster {
-    binary: PathBuf,
+    launcher: Launcher,
     home: PathBuf,
     name: String,
     urls: Vec<String>,
@@ -147,45 +148,32 @@ impl Cluster {
             "{kind}{nodes}-{partitions}-{replicas}-{}",
             durability.name()
         );
-        let mut last = None;
-        for attempt in 0..PORTS_TRIED {
-            let port = systems.port + attempt * PORT_STEP;
-            let cluster = Self {
-                binary: systems.programs.dbos.clone(),
-                home: systems.folder.clone(),
-                name: name.clone(),
-                urls: (0..*nodes)
-                    .map(|node| format!("postgres://dbos@127.0.0.1:{}/dbos", port + node))
-                    .collect(),
-            };
-            let up = cluster.dbos(&[
-                "cluster",
-                "up",
-                "--name",
-                &name,
-                "--nodes",
-                &nodes.to_string(),
-                "--partitions",
-                &partitions.to_string(),
-                "--replicas",
-                &replicas.to_string(),
-                "--durability",
-                durability.name(),
-                "--port",
-                &port.to_string(),
-            ]);
-            match up {
-                Ok(_) => return Ok(cluster),
-                Err(error) if error.to_string().contains("is in use") => last = Some(error),
-                Err(error) => return Err(error),
-            }
-        }
-        Err(last.context("no port was tried")?)
+        let flags = [
+            "--name",
+            &name,
+            "--nodes",
+            &nodes.to_string(),
+            "--partitions",
+            &partitions.to_string(),
+            "--replicas",
+            &replicas.to_string(),
+            "--durability",
+            durability.name(),
+        ];
+        let launcher = Launcher::new(&systems.programs.dbos, &systems.folder);
+        let ports = (0..PORTS_TRIED).map(|attempt| systems.port + attempt * PORT_STEP);
+        let port = launcher.up(&flags, ports)?;
+        Ok(Self {
+            launcher,
+            home: systems.folder.clone(),
+            name,
+            urls: (1..=*nodes).map(|node| node_url(port, node)).collect(),
+        })
     }
 
     /// Runs `dbos` on this cluster's home; a failure is an error with what it said.
     fn dbos(&self, args: &[&str]) -> anyhow::Result<String> {
-        run_dbos(&self.binary, &self.home, args)
+        Ok(self.launcher.run(args)?)
     }
 
     /// `dbos cluster VERB NODE`.
@@ -219,9 +207,7 @@ impl Cluster {
 
     /// A `dbos worker` process.
     pub fn worker(&self, key: i32, id: i32, slots: i32) -> anyhow::Result<Worker> {
-        let mut command = Command::new(&self.binary);
-        command.env("XDG_DATA_HOME", &self.home);
-        command.args(["worker", "--name", &self.name]);
+        let mut command = self.launcher.command(&["worker", "--name", &self.name]);
         for (flag, value) in [("--key", key), ("--id", id), ("--capacity", slots)] {
             command.arg(flag).arg(value.to_string());
         }
@@ -235,20 +221,6 @@ impl Cluster {
             eprintln!("{error:#}");
         }
     }
-}
-
-fn run_dbos(binary: &Path, home: &Path, args: &[&str]) -> anyhow::Result<String> {
-    let mut command = Command::new(binary);
-    command.args(args).env("XDG_DATA_HOME", home);
-    let output = command
-        .stdin(Stdio::null())
-        .output()
-        .with_context(|| format!("starting {}", binary.display()))?;
-    if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
-        bail!("dbos {}: {}", args.join(" "), said.trim());
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Killed on drop.
@@ -291,8 +263,7 @@ impl Systems {
         partitions: u32,
     ) -> anyhow::Result<Self> {
         if folder.exists() {
-            let destroy = ["cluster", "destroy", "--all", "--yes"];
-            run_dbos(&programs.dbos, &folder, &destroy)?;
+            Launcher::new(&programs.dbos, &folder).destroy_all()?;
         }
         std::fs::create_dir_all(&folder)?;
         Ok(Self {

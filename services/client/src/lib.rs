@@ -25,6 +25,8 @@ mod connection;
 mod error;
 mod key;
 mod lane;
+#[doc(hidden)]
+pub mod launcher;
 pub mod local_postgres;
 mod numbers;
 pub mod ports;
@@ -33,6 +35,7 @@ mod retry;
 mod rows;
 mod stagger;
 mod target;
+#[doc(hidden)]
 pub mod testing;
 
 pub use answer::Rows;

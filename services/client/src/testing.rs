@@ -1,7 +1,10 @@
 //! For the services' own tests: every engine a service must work on, started for one test.
+//!
+//! Programs outside this repository use these paths, so the code stays here. Tests in this repository
+//! reach it through the `testkit` crate, which holds all other test support.
 
 use std::any::Any;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +16,7 @@ use crate::cache::{Cache, Kept, Question};
 use crate::client::{Client, Options};
 use crate::error::{Error, Result};
 use crate::key::PartitionKey;
+use crate::launcher::{Launcher, node_url};
 use crate::local_postgres::{LocalPostgres, Settings};
 use crate::target::Target;
 
@@ -31,7 +35,7 @@ pub struct Engine {
 impl Engine {
     /// A private PostgreSQL. A missing one is an error, never a skipped test.
     pub fn postgres() -> Result<Self> {
-        let server = LocalPostgres::start(&Settings::test())?;
+        let server = LocalPostgres::start_from_template(&Settings::test())?;
         Ok(Self {
             name: "PostgreSQL",
             target: Target::parse(&server.url())?,
@@ -91,7 +95,7 @@ pub async fn leader(client: &Client, partition: u32) -> Result<i32> {
 /// A cluster of node processes in a home of its own, started and removed by the `dbos` binary.
 #[derive(Debug)]
 pub struct LocalCluster {
-    binary: PathBuf,
+    launcher: Launcher,
     home: PathBuf,
     port: u16,
     nodes: u16,
@@ -137,50 +141,31 @@ impl LocalCluster {
         let nodes = nodes
             .and_then(|at| flags.get(at + 1)?.parse().ok())
             .unwrap_or(3);
-        let mut last = None;
-        for _ in 0..5 {
-            // Tests run side by side, each in a home and on ports of its own.
-            let port = crate::ports::free(PORTS);
-            let home =
-                std::env::temp_dir().join(format!("dbos-test-{}-{port}", std::process::id()));
-            let cluster = Self {
-                binary: binary()?,
-                home,
-                port,
-                nodes,
-            };
-            let port = port.to_string();
-            let mut args = vec!["cluster", "up", "--port", &port];
-            args.extend(flags);
-            match cluster.dbos(&args) {
-                Ok(_) => return Ok(cluster),
-                Err(error) => last = Some(error),
-            }
-        }
-        Err(last.unwrap_or_else(|| Error::environment("no port was tried")))
+        // Tests run side by side, each in a home and on ports of its own.
+        let port = crate::ports::free(PORTS);
+        let name = format!("dbos-test-{}", uuid::Uuid::new_v4().simple());
+        let home = std::env::temp_dir().join(name);
+        let mut cluster = Self {
+            launcher: launcher(&home, port)?,
+            home,
+            port,
+            nodes,
+        };
+        // Another process may take a port before the nodes bind it.
+        let others = std::iter::repeat_with(|| crate::ports::free(PORTS));
+        let ports = std::iter::once(port).chain(others.take(4));
+        cluster.port = cluster.launcher.up(flags, ports)?;
+        Ok(cluster)
     }
 
     /// Runs `dbos` in this cluster's home and returns its standard output; any failure is an error with its message.
     pub fn dbos(&self, args: &[&str]) -> Result<String> {
-        let output = self
-            .command(args)
-            .output()
-            .map_err(|error| Error::environment(format!("{}: {error}", self.binary.display())))?;
-        if !output.status.success() {
-            let message = String::from_utf8_lossy(&output.stderr).into_owned();
-            return Err(Error::environment(format!(
-                "dbos {}: {message}",
-                args.join(" ")
-            )));
-        }
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        self.launcher.run(args)
     }
 
     /// `dbos` in this cluster's home, to be run.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(&self.binary);
-        command.args(args).env("XDG_DATA_HOME", &self.home);
-        command
+        self.launcher.command(args)
     }
 
     /// Where its nodes keep their data: `node-1`, `node-2` and so on.
@@ -190,7 +175,7 @@ impl LocalCluster {
 
     /// Connection string of node `node`, from 1.
     pub fn url(&self, node: u16) -> String {
-        format!("postgres://dbos@127.0.0.1:{}/dbos", self.port + node - 1)
+        node_url(self.port, node)
     }
 
     /// A new client that outlives several elections.
@@ -216,20 +201,55 @@ impl Drop for LocalCluster {
             eprintln!("data and logs are kept in {}", self.home.display());
             return;
         }
-        let _ = self.dbos(&["cluster", "destroy", "--yes"]);
+        let _ = self.launcher.destroy_all();
         let _ = std::fs::remove_dir_all(&self.home);
     }
 }
 
-/// `dbos` in the directory above the running test binary.
+/// Runs [`binary`] in `home`. New clusters look for ports from `first_port` on and do not
+/// preallocate log files.
+pub fn launcher(home: &Path, first_port: u16) -> Result<Launcher> {
+    Ok(Launcher::new(&binary()?, home)
+        .env("DBOS_FIRST_PORT", first_port.to_string())
+        .env("DBOS_LOG_PREFILL_BYTES", "0"))
+}
+
+/// The `dbos` binary of the Cargo profile that the running test was built with.
 pub fn binary() -> Result<PathBuf> {
     let test = std::env::current_exe().map_err(|error| Error::environment(error.to_string()))?;
-    let binary = test
-        .parent()
-        .and_then(|deps| deps.parent())
-        .map(|dir| dir.join("dbos"));
-    binary.filter(|path| path.exists()).ok_or_else(|| {
-        Error::environment("the dbos binary is not built")
-            .hint("run `make build`, or `cargo build --release`, first")
-    })
+    binary_of(&test)
+}
+
+/// Cargo puts a test into `PROFILE/deps` and a binary into `PROFILE`.
+fn binary_of(test: &Path) -> Result<PathBuf> {
+    let dir = test.ancestors().nth(2).unwrap_or(test);
+    let binary = dir.join("dbos");
+    if binary.is_file() {
+        return Ok(binary);
+    }
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
+    let profile = if name == "debug" { "dev" } else { &name };
+    Err(
+        Error::environment(format!("{} is not built", binary.display())).hint(format!(
+            "run `cargo build --profile {profile} --bin dbos` first"
+        )),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_binary_names_the_profile_to_build() {
+        for (dir, profile) in [("debug", "dev"), ("quick", "quick"), ("release", "release")] {
+            let test = format!("/nonexistent/{dir}/deps/test-1");
+            let error = binary_of(Path::new(&test)).unwrap_err().to_string();
+            assert!(
+                error.contains(&format!("/nonexistent/{dir}/dbos ")),
+                "{error}"
+            );
+            assert!(error.contains(&format!("--profile {profile} ")), "{error}");
+        }
+    }
 }

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use kernel_db::node::{Durability, NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
+use super::environment;
 use crate::args::TargetArgs;
 use crate::exit::{Failure, Result};
 
@@ -276,7 +277,7 @@ impl ClusterSpec {
         write(&self.data.join(MARK), &self.cluster_id)?;
         create_dir(&home()?.join(&self.name))?;
         for node in self.ids() {
-            self.save_node(node, &self.node_config(node))?;
+            self.save_node(node, &environment::apply(self.node_config(node))?)?;
         }
         create_dir(&self.data.join("logs"))?;
         self.save_description()

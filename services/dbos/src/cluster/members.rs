@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use kernel_db::error::Error;
 use kernel_db::node::admin::{Administration, Progress};
 
+use super::environment;
 use super::home::ClusterSpec;
 use super::{ports, process, up};
 use crate::db;
@@ -58,7 +59,7 @@ pub async fn add(mut spec: ClusterSpec, node: Option<u16>) -> Result<()> {
     }
     spec.added.push(node);
     ports::check_ports(&spec, &[node])?;
-    spec.save_node(node, &spec.added_node_config(node))?;
+    spec.save_node(node, &environment::apply(spec.added_node_config(node))?)?;
     spec.save_description()?;
     process::start(&spec, node)?;
     if let Err(failure) = ask_to_add(&spec, asked, node).await {

@@ -7,6 +7,7 @@ mod background;
 mod commands;
 mod confirm;
 mod daemon;
+mod environment;
 mod home;
 mod lock;
 mod members;

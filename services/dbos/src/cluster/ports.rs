@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use kernel_db::node::NodeConfig;
 
+use super::environment;
 use super::home::{BASE_PORT, ClusterSpec, METRICS_PORTS, PEER_PORTS, replace_file};
 use crate::exit::{Failure, Result};
 
@@ -29,7 +30,7 @@ pub fn free_base_port(nodes: u16) -> Result<u16> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         !taken.contains(&address) && is_free(address)
     };
-    (BASE_PORT..u16::MAX - METRICS_PORTS - nodes)
+    (environment::first_port()?.unwrap_or(BASE_PORT)..u16::MAX - METRICS_PORTS - nodes)
         .step_by(PORT_STEP.into())
         .find(|base| {
             let ports = [0, PEER_PORTS, METRICS_PORTS];

@@ -7,6 +7,8 @@
 //!
 //! Left out: TLS, passwords, replication. A parent killed with SIGKILL leaves the child behind.
 
+mod template;
+
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
@@ -16,10 +18,16 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::error::{Error, Result};
 
 /// How long a new server may take until it accepts connections.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a server may take to stop before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause between two checks of a server that starts or stops.
+const POLL: Duration = Duration::from_millis(5);
 
 /// What to start.
 #[derive(Clone, Debug)]
@@ -67,9 +75,7 @@ impl Settings {
 /// A running private server. Dropping it stops the server and removes its files.
 #[derive(Debug)]
 pub struct LocalPostgres {
-    bin: PathBuf,
     dir: PathBuf,
-    owner: Option<Owner>,
     port: u16,
     child: Child,
 }
@@ -81,12 +87,25 @@ struct Owner {
     gid: u32,
 }
 
+/// Makes a data directory, with the arguments of [`initdb`].
+type Initialise = fn(&Path, &Path, Option<Owner>) -> Result<()>;
+
 impl LocalPostgres {
     /// Makes a data directory, starts a server on it and waits until it accepts connections. Blocks for some seconds.
     pub fn start(settings: &Settings) -> Result<Self> {
+        Self::start_with(settings, initdb)
+    }
+
+    /// As [`Self::start`], for a process that starts many servers. Only the first one runs `initdb`.
+    /// The others begin with a copy of its result, which the process keeps in memory.
+    pub fn start_from_template(settings: &Settings) -> Result<Self> {
+        Self::start_with(settings, template::initdb_once)
+    }
+
+    fn start_with(settings: &Settings, initialise: Initialise) -> Result<Self> {
         let bin = find_bin()?;
         let dir = new_directory(settings.parent.as_deref())?;
-        match Self::start_in(bin, &dir, settings) {
+        match Self::start_in(&bin, &dir, settings, initialise) {
             Ok(server) => Ok(server),
             Err(error) => {
                 let _ = fs::remove_dir_all(&dir);
@@ -95,25 +114,19 @@ impl LocalPostgres {
         }
     }
 
-    fn start_in(bin: PathBuf, dir: &Path, settings: &Settings) -> Result<Self> {
+    fn start_in(
+        bin: &Path,
+        dir: &Path,
+        settings: &Settings,
+        initialise: Initialise,
+    ) -> Result<Self> {
         let owner = unprivileged_user(dir)?;
         if let Some(owner) = owner {
             chown(dir, Some(owner.uid), Some(owner.gid))
                 .map_err(|e| failed("chown of the data directory", e))?;
         }
         let data = dir.join("data");
-        let mut initdb = command(&bin.join("initdb"), dir, owner);
-        initdb.arg("-D").arg(&data).args([
-            "-U",
-            "postgres",
-            "-A",
-            "trust",
-            "-E",
-            "UTF8",
-            "--no-locale",
-            "--no-sync",
-        ]);
-        run(initdb, "initdb")?;
+        initialise(bin, dir, owner)?;
         let port = crate::ports::free(1);
         let log =
             File::create(dir.join("log")).map_err(|e| failed("creating the server's log", e))?;
@@ -140,9 +153,7 @@ impl LocalPostgres {
             .spawn()
             .map_err(|e| failed("starting postgres", e))?;
         let mut server = Self {
-            bin,
             dir: dir.to_owned(),
-            owner,
             port,
             child,
         };
@@ -173,13 +184,18 @@ impl LocalPostgres {
                     log.trim()
                 )));
             }
-            std::thread::sleep(Duration::from_millis(20));
+            std::thread::sleep(POLL);
         }
     }
 
     /// Connection string of the server's `postgres` database.
     pub fn url(&self) -> String {
         format!("postgres://postgres@127.0.0.1:{}/postgres", self.port)
+    }
+
+    /// The server's port on 127.0.0.1.
+    pub fn port(&self) -> u16 {
+        self.port
     }
 
     /// Where the server keeps its files.
@@ -194,15 +210,22 @@ impl LocalPostgres {
 
     /// Ends the server at once, without a checkpoint: its data is thrown away.
     fn stop(&mut self) {
-        let mut pg_ctl = command(&self.bin.join("pg_ctl"), &self.dir, self.owner);
-        pg_ctl
-            .arg("-D")
-            .arg(self.dir.join("data"))
-            .args(["-m", "immediate", "-t", "10", "stop"]);
-        if run(pg_ctl, "pg_ctl stop").is_err() {
-            let _ = self.child.kill();
+        // The id of a process that has been waited for may belong to another process.
+        if !self.is_running() {
+            return;
         }
+        // SIGQUIT is PostgreSQL's immediate shutdown. Unlike SIGKILL, it ends the backends too.
+        let _ = kill_process(Pid::from_child(&self.child), Signal::QUIT);
+        let until = Instant::now() + STOP_TIMEOUT;
+        while self.is_running() && Instant::now() < until {
+            std::thread::sleep(POLL);
+        }
+        let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+
+    fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
     }
 }
 
@@ -298,6 +321,15 @@ fn unprivileged_user(dir: &Path) -> Result<Option<Owner>> {
             )
             .hint("create one of these users, or run as another user")
         })
+}
+
+/// Makes the data directory `dir/data` with the programs in `bin`.
+fn initdb(bin: &Path, dir: &Path, owner: Option<Owner>) -> Result<()> {
+    let mut initdb = command(&bin.join("initdb"), dir, owner);
+    initdb.arg("-D").arg(dir.join("data"));
+    initdb.args(["-U", "postgres", "-A", "trust", "-E", "UTF8"]);
+    initdb.args(["--no-locale", "--no-sync"]);
+    run(initdb, "initdb")
 }
 
 fn command(program: &Path, dir: &Path, owner: Option<Owner>) -> Command {

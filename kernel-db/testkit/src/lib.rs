@@ -1,0 +1,41 @@
+//! Starts what tests run against: nodes, clusters and PostgreSQL.
+//!
+//! | A test needs | It uses |
+//! |---|---|
+//! | `dbos` commands in an empty data directory | [`Home`] |
+//! | a cluster made by `dbos cluster up` | [`LocalCluster`] |
+//! | both engines that a service must work on | [`engines`] |
+//! | node processes to kill, pause and restart | [`NodeProcesses`] |
+//! | a node in the test's own process | [`NodeThread`] |
+//! | node configuration files | [`Configs`] |
+//! | PostgreSQL as an oracle | [`postgres()`] |
+//!
+//! Every value owns its directory and its loopback ports, so tests run in parallel. Dropping the
+//! value stops the servers. Functions panic with a message unless they return a `Result`.
+//!
+//! This crate links no kernel crate. It knows a node by its configuration file and its sockets.
+//! An edit of the kernel therefore recompiles no service's tests, and the kernel's unit tests can
+//! use this crate without a second copy of their own types.
+//!
+//! The launchers of `dbos` and PostgreSQL are in `dbos-client`, because benchmarks use them too.
+//!
+//! Left out: a test process that is killed with SIGKILL leaves its servers running.
+
+mod configs;
+mod home;
+mod postgres;
+mod processes;
+pub mod sql;
+mod thread;
+mod wait;
+
+pub use configs::Configs;
+pub use dbos_client::local_postgres::LocalPostgres;
+pub use dbos_client::ports::free as free_ports;
+pub use dbos_client::testing::{Engine, LocalCluster, binary, engines, leader};
+pub use home::{Ended, Home};
+pub use postgres::postgres;
+pub use processes::{NodeProcesses, Program, child_config};
+pub use rustix::process::Signal;
+pub use thread::{NodeThread, Stop};
+pub use wait::{PATIENCE, wait_until};
