@@ -97,7 +97,7 @@ impl Load {
             let measure = bench::measure(target, &options, self.in_flight, &show);
             tokio::time::timeout(self.hung_after(), measure).await
         })?;
-        let run = run.map_err(|_| anyhow::anyhow!("no end after {:?}", self.hung_after()))??;
+        let run = run.map_err(|_| anyhow::anyhow!("timed out after {:?}", self.hung_after()))??;
         Ok((run, errors.into_inner()))
     }
 }

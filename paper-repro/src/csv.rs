@@ -2,8 +2,12 @@
 
 use std::fmt::Write as _;
 
+use anyhow::{Context, bail};
+use bench::Latency;
+use serde::Deserialize;
+
 use crate::experiments::Experiment;
-use crate::record::{Results, Status, Timed};
+use crate::record::{Cache, Record, Results, Row, Status, Timed};
 
 const HEADER: &str = "series,x,label,repeat,status,count,errors,value,unit,p50_us,p95_us,p99_us,p999_us,max_us,\
                       fdatasync_before_us,fdatasync_after_us,fdatasync_p99_before_us,fdatasync_p99_after_us,hits,hit_p50_us,hit_p99_us,misses,miss_p50_us,miss_p99_us,\
@@ -71,10 +75,134 @@ fn quoted(text: &str) -> String {
     }
 }
 
+/// The columns that [`records`] reads.
+#[derive(Deserialize)]
+struct Line {
+    series: String,
+    x: f64,
+    label: String,
+    repeat: u32,
+    status: String,
+    count: u64,
+    errors: u64,
+    value: f64,
+    p50_us: Option<u64>,
+    p95_us: Option<u64>,
+    p99_us: Option<u64>,
+    p999_us: Option<u64>,
+    max_us: Option<u64>,
+    fdatasync_before_us: Option<u64>,
+    fdatasync_after_us: Option<u64>,
+    fdatasync_p99_before_us: Option<u64>,
+    fdatasync_p99_after_us: Option<u64>,
+    hits: Option<u64>,
+    hit_p50_us: Option<f64>,
+    hit_p99_us: Option<f64>,
+    misses: Option<u64>,
+    miss_p50_us: Option<f64>,
+    miss_p99_us: Option<f64>,
+    memory_mib: String,
+    version: String,
+}
+
+/// The inverse of [`text`]. The records have no CPU use, durations or error texts: a report takes
+/// those from [`crate::run_info`].
+pub fn records(experiment: &Experiment, text: &str) -> anyhow::Result<Vec<Record>> {
+    let mut records: Vec<Record> = Vec::new();
+    for line in ::csv::Reader::from_reader(text.as_bytes()).deserialize::<Line>() {
+        let line = line?;
+        let (row, status) = (line.row()?, line.status()?);
+        let mut points = experiment.points.iter();
+        let point = points.find(|p| p.series == line.series && p.label == line.label);
+        let Some(point) = point else {
+            bail!(
+                "{} has no point {:?} at {}: the experiment changed after this data was measured",
+                experiment.name,
+                line.series,
+                line.label
+            );
+        };
+        // The rows of a time line follow each other with rising x.
+        let continued = records.last_mut().filter(|last| {
+            let later = last.rows.last().is_some_and(|before| before.x < row.x);
+            later && last.is_of(&point.series, point.x) && last.repeat == line.repeat
+        });
+        match continued {
+            Some(record) => record.rows.push(row),
+            None => records.push(Record {
+                experiment: experiment.name.into(),
+                series: line.series,
+                x: point.x,
+                label: line.label,
+                repeat: line.repeat,
+                status,
+                rows: vec![row],
+                version: line.version,
+                errors: Vec::new(),
+                seconds: 0.0,
+            }),
+        }
+    }
+    Ok(records)
+}
+
+impl Line {
+    fn status(&self) -> anyhow::Result<Status> {
+        match self.status.split_once(": ") {
+            None if self.status == "ok" => Ok(Status::Ok),
+            Some(("not installed", why)) => Ok(Status::NotInstalled(why.into())),
+            Some(("failed", why)) => Ok(Status::Failed(why.into())),
+            _ => bail!("unknown status {:?}", self.status),
+        }
+    }
+
+    fn latency(&self) -> Option<Latency> {
+        Some(Latency {
+            p50: self.p50_us?,
+            p95: self.p95_us?,
+            p99: self.p99_us?,
+            p999: self.p999_us?,
+            max: self.max_us?,
+        })
+    }
+
+    fn row(&self) -> anyhow::Result<Row> {
+        let timed = |count: Option<u64>, p50_us: Option<f64>, p99_us: Option<f64>| {
+            Some(Timed {
+                count: count?,
+                p50_ns: (p50_us? * 1e3).round() as u64,
+                p99_ns: (p99_us? * 1e3).round() as u64,
+            })
+        };
+        let cache = Cache {
+            hits: timed(self.hits, self.hit_p50_us, self.hit_p99_us),
+            misses: timed(self.misses, self.miss_p50_us, self.miss_p99_us),
+        };
+        let part = |part: &str| -> Option<(String, f64)> {
+            let (name, mib) = part.rsplit_once(' ')?;
+            Some((name.into(), mib.parse().ok()?))
+        };
+        let memory: Option<Vec<_>> = self.memory_mib.split_terminator(", ").map(part).collect();
+        Ok(Row {
+            x: self.x,
+            count: self.count,
+            errors: self.errors,
+            value: self.value,
+            latency: self.latency(),
+            fdatasync: self.fdatasync_before_us.zip(self.fdatasync_after_us),
+            fdatasync_p99: self
+                .fdatasync_p99_before_us
+                .zip(self.fdatasync_p99_after_us),
+            processors: None,
+            cache: (cache != Cache::default()).then_some(cache),
+            memory: memory.with_context(|| format!("invalid memory_mib {:?}", self.memory_mib))?,
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Cache;
     use crate::record::tests::{record, results};
     use crate::verify::tests::experiment;
 
@@ -101,6 +229,33 @@ mod tests {
         assert_eq!(of(1), [""; 5]);
         assert_eq!(of(2), ["7", "0.850", "12.345", "", ""]);
         assert!(lines.iter().all(|line| line.len() == lines[0].len()));
+    }
+
+    #[test]
+    fn time_lines_and_failed_attempts_are_read_back() {
+        let run = |x| Record {
+            seconds: 0.0,
+            ..record("a", x, 1, 5.25, 1)
+        };
+        let (mut failed, mut time_line) = (run(1.0), run(1.0));
+        failed.status = Status::Failed("lost: \"a\", b".into());
+        time_line.rows.push(Row {
+            x: 1.5,
+            memory: vec![("state files".into(), 2.5), ("rows".into(), 0.0)],
+            ..Row::default()
+        });
+        let all = vec![failed, time_line, run(2.0)];
+        let written = text(&experiment(), &Results::of(&experiment(), &all));
+        assert_eq!(records(&experiment(), &written).unwrap(), all);
+        for (from, to, expected) in [
+            ("\na,2,2,", "\nb,2,2,", "e has no point \"b\" at 2"),
+            (",ok,", ",fine,", "unknown status"),
+            ("rows 0.0", "rows", "invalid memory_mib"),
+            ("5.250", "five", "line: 2"),
+        ] {
+            let error = records(&experiment(), &written.replace(from, to)).unwrap_err();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
     }
 
     #[test]

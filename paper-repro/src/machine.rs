@@ -97,3 +97,20 @@ fn sources(repository: &Path) -> Option<String> {
     git(repository, &["diff", "HEAD"])?.hash(&mut hasher);
     Some(format!("{:016x}", hasher.finish()))
 }
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    pub fn machine() -> Machine {
+        Machine {
+            processor: "one".into(),
+            cores: 2,
+            memory_gib: 8,
+            kernel: "Linux".into(),
+            file_system: "ext4".into(),
+            commit: "0123+".into(),
+            sources: String::new(),
+        }
+    }
+}

@@ -1,18 +1,18 @@
 //! `paper-repro`: measures the experiments of the DBOS papers on this machine, beside what a user would pick instead, and
-//! writes one report. `make repro` runs it; docs/report/README.md says how.
+//! writes one report. `make repro` runs it; docs/performance.md says how.
 //!
 //! * [`experiments`]: what is measured, one module each. [`runner`] runs their points, each when the processors are [`quiet`], and
 //!   [`record`] keeps what they gave.
 //! * [`systems`]: clusters, PostgreSQL and peers, started when they are needed; [`programs`] keeps what was built at the start.
-//! * [`csv`], [`plot`], [`report`], [`bounds`], [`summary`], [`output`]: from records to files; nothing of them measures.
-//! * [`profile`]: functions that take the time where a target is missed.
+//! * [`csv`], [`plot`], [`report`], [`summary`], [`output`]: from records to files; nothing of them measures.
+//! * [`published`]: the committed report, rendered from its CSV files and its [`run_info`].
+//! * [`profile`]: the functions that take the most CPU time.
 //! * [`verify`]: whether a run is whole and without errors. It never judges speed.
 //!
 //! An interrupted run goes on where it stopped, unless the commit or the scale changed: then earlier records are set aside. What failed is
 //! done again, and stays in the records: a report counts it.
 
 mod action;
-mod bounds;
 mod csv;
 mod experiments;
 mod machine;
@@ -21,9 +21,11 @@ mod plot;
 mod probe;
 mod profile;
 mod programs;
+mod published;
 mod quiet;
 mod record;
 mod report;
+mod run_info;
 mod runner;
 mod scale;
 mod summary;
@@ -44,6 +46,7 @@ use machine::Machine;
 use programs::Programs;
 use record::{Journal, Record, Results};
 use report::Parts;
+use run_info::RunInfo;
 use runner::Extent;
 use scale::Scale;
 use systems::Systems;
@@ -51,38 +54,47 @@ use systems::Systems;
 const JOURNAL: &str = "runs.jsonl";
 const ORIGIN: &str = "origin.json";
 
-/// The papers' experiments, measured again.
+/// Runs the experiments of the DBOS papers on DBOS and its peers, and writes a report.
+///
+/// An interrupted run resumes when the same command is run again. The exit code is 3 if a run
+/// failed or had errors.
 #[derive(Parser)]
 struct Args {
+    /// How much to measure
     #[arg(long, value_enum, default_value = "default")]
     scale: Scale,
-    /// Run these experiments only
+    /// Run only these experiments (comma-separated; see --list)
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Forget what is there already but for failed runs, and measure it again. After an interruption go on without this
+    /// Discard earlier results, except failures, and measure again. Omit it when resuming
     #[arg(long)]
     again: bool,
     /// Runs of each point [default: 5; smoke: 1]
     #[arg(long)]
     repeats: Option<u32>,
-    /// Begin no run after so many minutes; the same command goes on from there
+    /// Start no new run after this many minutes. Run the same command to resume
     #[arg(long)]
     minutes: Option<u64>,
-    /// Folder of the results [default: target/repro/SCALE]
+    /// Results folder [default: target/repro/SCALE]
     #[arg(long)]
     out: Option<PathBuf>,
-    /// First port of the clusters that are started
+    /// First port for the clusters
     #[arg(long, default_value_t = 24_000)]
     port: u16,
-    /// Names of the experiments
+    /// List the experiments
     #[arg(long)]
     list: bool,
-    /// Do not measure: write the report anew from what is recorded
+    /// Do not measure: write the report from the records in the results folder
     #[arg(long)]
     report: bool,
-    /// Do not measure: write the report, copy it to docs/report and its short summary to the README
+    /// Do not measure: write the report, and publish it to docs/report and the README
     #[arg(long)]
     publish: bool,
+    /// Do not measure: render docs/report and the README's table from the data in docs/report
+    #[arg(long, conflicts_with_all = [
+        "scale", "only", "again", "repeats", "minutes", "out", "list", "report", "publish",
+    ])]
+    render: bool,
 }
 
 /// What records of one folder must have in common.
@@ -96,7 +108,7 @@ fn main() -> ExitCode {
     match run(&Args::parse()) {
         Ok(0) => ExitCode::SUCCESS,
         Ok(faults) => {
-            eprintln!("{faults} faults; the report lists them");
+            eprintln!("failed runs: {faults}; the report lists them");
             ExitCode::from(3)
         }
         Err(error) => {
@@ -111,6 +123,17 @@ fn run(args: &Args) -> anyhow::Result<usize> {
     bench::shorten_slices();
     bench::raise_open_files();
     let repository = repository()?;
+    if args.render {
+        published::render(&repository)?;
+        println!(
+            "{}",
+            repository
+                .join(published::FOLDER)
+                .join(output::REPORT)
+                .display()
+        );
+        return Ok(0);
+    }
     let out = match &args.out {
         Some(out) => std::path::absolute(out)?,
         None => repository.join("target/repro").join(args.scale.name()),
@@ -158,15 +181,12 @@ fn run(args: &Args) -> anyhow::Result<usize> {
         again: args.again,
     };
     runner::run(&selected, extent, &mut journal, &mut systems, &out)?;
-    let missed = missed(&selected, &journal, extent);
-    // A smoke test judges nothing: it only tries a profile.
-    let most = if args.scale == Scale::Smoke {
-        1
-    } else {
-        usize::MAX
-    };
-    let missed = &missed[..missed.len().min(most)];
-    profile::take(missed, extent, &mut systems, &out)?;
+    let mut points = points_to_profile(&selected, &journal, extent);
+    if args.scale == Scale::Smoke {
+        // One profile is enough to test the profiler.
+        points.truncate(1);
+    }
+    profile::take(&points, extent, &mut systems, &out)?;
     drop(systems);
     write(args.scale, repeats, &origin.machine, &journal, &out)
 }
@@ -176,7 +196,7 @@ fn repository() -> anyhow::Result<PathBuf> {
     let here = std::env::current_dir()?;
     let is_root = |folder: &&Path| folder.join("paper-repro/Cargo.toml").is_file();
     let root = here.ancestors().find(is_root);
-    let root = root.context("run this within the project's folder")?;
+    let root = root.context("run this command inside the DBOS repository")?;
     Ok(root.to_path_buf())
 }
 
@@ -187,7 +207,8 @@ fn written_again(
     out: &Path,
     repository: &Path,
 ) -> anyhow::Result<usize> {
-    let text = std::fs::read_to_string(out.join(ORIGIN)).context("there are no results yet")?;
+    let text = std::fs::read_to_string(out.join(ORIGIN))
+        .with_context(|| format!("no results in {}: run `make repro` first", out.display()))?;
     let origin: Origin = serde_json::from_str(&text).context("reading origin.json")?;
     let journal = Journal::open(&out.join(JOURNAL))?;
     if args.publish {
@@ -195,14 +216,13 @@ fn written_again(
     }
     let faults = write(args.scale, repeats, &origin.machine, &journal, out)?;
     if args.publish {
-        let (docs, readme) = (repository.join("docs/report"), repository.join("README.md"));
-        output::publish(out, &docs, &readme)?;
+        published::publish(out, repository)?;
     }
     Ok(faults)
 }
 
-/// Points of experiments that are complete, of which a statement does not hold.
-fn missed<'a>(
+/// The points that the findings of complete experiments are about.
+fn points_to_profile<'a>(
     selected: &'a [Experiment],
     journal: &Journal,
     extent: Extent,
@@ -214,7 +234,7 @@ fn missed<'a>(
         }
         let results = Results::of(experiment, &journal.records);
         for finding in (experiment.conclude)(&results) {
-            if let (Some(false), Some(point)) = (finding.holds, finding.point) {
+            if let Some(point) = finding.point {
                 found.push((experiment, point));
             }
         }
@@ -234,10 +254,9 @@ fn write(
     let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
     let (shown, absent): (Vec<_>, Vec<_>) = all.into_iter().partition(|e| recorded(e.name));
     let results = output::results(&shown, &journal.records);
-    let (mut faults, mut before, mut missing) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut faults, mut missing) = (Vec::new(), Vec::new());
     for (experiment, results) in shown.iter().zip(&results) {
         faults.extend(verify::faults(experiment, results));
-        before.extend(verify::before(experiment, results));
         let (left, of) = verify::missing(experiment, results, repeats);
         if left > 0 {
             missing.push(format!("{} ({left} of {of} runs)", experiment.name));
@@ -245,14 +264,17 @@ fn write(
     }
     missing.extend(absent.iter().map(|e| e.name.to_string()));
     let parts = Parts {
-        scale,
-        machine,
+        run: &RunInfo::new(
+            (scale, repeats),
+            machine,
+            &shown,
+            &results,
+            profile::read(out),
+        ),
         experiments: &shown,
         results: &results,
         faults: &faults,
-        before: &before,
         missing: &missing,
-        profiles: &profile::read(out),
     };
     let unseen = output::write(&parts, out)?;
     for fault in faults.iter().chain(&unseen) {
@@ -269,7 +291,7 @@ fn select(mut all: Vec<Experiment>, only: &[String]) -> anyhow::Result<Vec<Exper
     let known: Vec<&str> = all.iter().map(|e| e.name).collect();
     for name in only {
         if !known.contains(&name.as_str()) {
-            bail!("no experiment {name:?}: there are {}", known.join(", "));
+            bail!("no experiment {name:?}; choose from {}", known.join(", "));
         }
     }
     all.retain(|e| only.is_empty() || only.iter().any(|name| name == e.name));
@@ -304,7 +326,7 @@ fn set_aside(out: &Path, commit: &str) -> anyhow::Result<()> {
         };
         let path = out.join(measured);
         if path.exists() {
-            eprintln!("earlier {measured} is of commit {commit}: now {aside}");
+            eprintln!("renaming {measured} to {aside}: it was measured at commit {commit}");
             std::fs::rename(path, out.join(aside))?;
         }
     }
@@ -321,7 +343,9 @@ fn stop_on_ctrl_c() -> anyhow::Result<()> {
             if runner::STOP.swap(true, Ordering::SeqCst) {
                 std::process::exit(130);
             }
-            eprintln!("ending behind this run; Ctrl-C again leaves its servers running");
+            eprintln!(
+                "stopping after this run; a second Ctrl-C exits now and leaves servers running"
+            );
         }
     };
     std::thread::Builder::new()
@@ -341,13 +365,8 @@ mod tests {
         let origin = |sources: &str| Origin {
             scale: "default".into(),
             machine: Machine {
-                processor: "one".into(),
-                cores: 2,
-                memory_gib: 8,
-                kernel: "Linux".into(),
-                file_system: "ext4".into(),
-                commit: "0123+".into(),
                 sources: sources.into(),
+                ..machine::tests::machine()
             },
         };
         let measured = ["runs.jsonl", "profiles.json", "histograms/a.hdr"];

@@ -1,36 +1,43 @@
-//! Files of a run: CSV, plots, report; and the copies that are committed.
+//! Files of a run: CSV, plots and the report.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 
 use crate::experiments::Experiment;
 use crate::record::{Record, Results, Status};
 use crate::report::{self, Parts};
-use crate::{csv, plot, summary, verify};
+use crate::{csv, plot, run_info, summary, verify};
 
 pub const REPORT: &str = "report.html";
-const SUMMARY: &str = "summary.md";
+pub const SUMMARY: &str = "summary.md";
 const HEADLINES: &str = "headlines.md";
-/// What is between these lines of the README comes from a report.
-const MARKS: [&str; 2] = [
-    "<!-- from docs/report: begin -->\n",
-    "<!-- from docs/report: end -->\n",
-];
+/// The folder of the CSV files.
+pub const TABLES: &str = "csv";
 
 /// Writes everything; returns what is wrong with the files themselves.
 pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<Vec<String>> {
-    let (tables, figures) = (out.join("csv"), out.join("plots"));
+    let (tables, figures) = (out.join(TABLES), out.join("plots"));
     fs::create_dir_all(&tables)?;
     fs::create_dir_all(&figures)?;
+    for (experiment, results) in parts.experiments.iter().zip(parts.results) {
+        let path = tables.join(format!("{}.csv", experiment.name));
+        fs::write(path, csv::text(experiment, results))?;
+    }
+    fs::write(
+        out.join(run_info::FILE),
+        serde_json::to_string_pretty(parts.run)? + "\n",
+    )?;
+    fs::write(out.join(HEADLINES), summary::headlines(parts))?;
+    render(parts, out, &figures)
+}
+
+/// Writes the page and the summary to `out`, and the plots to `figures`. Returns what is wrong.
+pub fn render(parts: &Parts<'_>, out: &Path, figures: &Path) -> anyhow::Result<Vec<String>> {
     let mut plots = Vec::new();
     for (experiment, results) in parts.experiments.iter().zip(parts.results) {
-        fs::write(
-            tables.join(format!("{}.csv", experiment.name)),
-            csv::text(experiment, results),
-        )?;
         let mut own = Vec::new();
         for chart in &experiment.charts {
             let svg = plot::svg(experiment, chart, results)?;
@@ -42,7 +49,6 @@ pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<Vec<String>> {
     let page = report::html(parts, &plots);
     fs::write(out.join(REPORT), &page)?;
     fs::write(out.join(SUMMARY), summary::whole(parts))?;
-    fs::write(out.join(HEADLINES), summary::headlines(parts))?;
     Ok(unseen(parts.experiments, &plots, &page))
 }
 
@@ -69,14 +75,16 @@ pub fn check(experiments: &[Experiment], repeats: u32, records: &[Record]) -> an
         if missing > 0 {
             let name = experiment.name;
             bail!(
-                "not published, as {missing} of {of} runs of {name} are missing: the command that measures goes on"
+                "cannot publish: {missing} of {of} runs of {name} are missing; \
+                 run `make repro` again to measure them"
             );
         }
         let faults = verify::faults(experiment, &results);
         if let Some(first) = faults.first() {
             let (name, count) = (experiment.name, faults.len());
             bail!(
-                "not published, as {count} of the runs of {name} went wrong, such as {first}: the command that measures does them again"
+                "cannot publish: {count} of the runs of {name} failed ({first}); \
+                 run `make repro` again to repeat them"
             );
         }
     }
@@ -90,51 +98,10 @@ pub fn check(experiments: &[Experiment], repeats: u32, records: &[Record]) -> an
     }
     let all: Vec<String> = missing.into_iter().collect();
     bail!(
-        "not published, as peers are missing: {}; `scripts/peers.sh` gets them, and AGAIN=1 ONLY=name measures an experiment again",
+        "cannot publish: peers are missing: {}; fetch them with `scripts/peers.sh`, then repeat \
+         their experiments with `make repro ONLY=name AGAIN=1`",
         all.join(", ")
     );
-}
-
-/// Copies report, plots and CSV (no raw histograms) to `docs`, in place of those before, and the short summary into `readme`.
-pub fn publish(out: &Path, docs: &Path, readme: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(docs)?;
-    for entry in fs::read_dir(docs)? {
-        let path = entry?.path();
-        // An experiment may have gone.
-        if path
-            .extension()
-            .is_some_and(|kind| kind == "svg" || kind == "csv")
-        {
-            fs::remove_file(path)?;
-        }
-    }
-    let mut files: Vec<PathBuf> = vec![out.join(REPORT), out.join(SUMMARY)];
-    for folder in ["csv", "plots"] {
-        for entry in fs::read_dir(out.join(folder)).context("there is no report yet")? {
-            files.push(entry?.path());
-        }
-    }
-    for file in files {
-        let name = file.file_name().context("a file has a name")?;
-        fs::copy(&file, docs.join(name)).with_context(|| format!("copying {}", file.display()))?;
-    }
-    let text = fs::read_to_string(readme)?;
-    let new = between_marks(&text, &fs::read_to_string(out.join(HEADLINES))?)?;
-    fs::write(readme, new)?;
-    Ok(())
-}
-
-fn between_marks(text: &str, summary: &str) -> anyhow::Result<String> {
-    let (begin, end) = (text.find(MARKS[0]), text.find(MARKS[1]));
-    let (Some(begin), Some(end)) = (begin, end) else {
-        bail!("the README has no lines {MARKS:?}");
-    };
-    Ok(format!(
-        "{}{}{summary}{}",
-        &text[..begin],
-        MARKS[0],
-        &text[end..]
-    ))
 }
 
 /// Results of each experiment among all records.
@@ -163,21 +130,12 @@ mod tests {
         let mut wrong = records.clone();
         wrong[1].rows[0].errors = 2;
         let told = check(&all, 1, &wrong).unwrap_err().to_string();
-        assert!(told.contains("1 of the runs of e went wrong"), "{told}");
+        assert!(told.contains("1 of the runs of e failed"), "{told}");
         wrong[1].status = Status::Failed("no leader".into());
         let told = check(&all, 1, &wrong).unwrap_err().to_string();
         assert!(told.contains("no leader"), "{told}");
         records[1].status = Status::NotInstalled("no redis-server".into());
         let told = check(&all, 1, &records).unwrap_err().to_string();
         assert!(told.contains("a (no redis-server)"), "{told}");
-    }
-
-    #[test]
-    fn the_summary_goes_between_the_marks_again_and_again() {
-        let text = format!("a\n{}old\n{}b\n", MARKS[0], MARKS[1]);
-        let once = between_marks(&text, "new\n").unwrap();
-        assert_eq!(once, format!("a\n{}new\n{}b\n", MARKS[0], MARKS[1]));
-        assert_eq!(between_marks(&once, "new\n").unwrap(), once);
-        assert!(between_marks("no marks", "new").is_err());
     }
 }

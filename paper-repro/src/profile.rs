@@ -1,4 +1,5 @@
-//! Which functions take the nodes' time where a target is missed: one more run of that point under `perf`, whose numbers count nowhere.
+//! Which functions take the nodes' time: one more run of a point under `perf`. The rate of that
+//! run is not recorded.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -69,11 +70,7 @@ pub fn forget(out: &Path, again: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     }
 }
 
-pub fn of<'a>(
-    profiles: &'a [Profile],
-    experiment: &str,
-    at: &(String, f64),
-) -> Option<&'a Profile> {
+fn of<'a>(profiles: &'a [Profile], experiment: &str, at: &(String, f64)) -> Option<&'a Profile> {
     let mut all = profiles.iter();
     all.find(|profile| profile.is_of(experiment, &at.0, at.1))
 }
@@ -96,7 +93,7 @@ pub fn take(
         let Some(point) = point.filter(|p| p.load.is_some() || p.program.is_some()) else {
             continue;
         };
-        eprintln!("{}: a profile of {series} at {x}", experiment.name);
+        eprintln!("{}: profiling {series} at {x}", experiment.name);
         let functions = functions(point, systems, out).map_err(|error| format!("{error:#}"));
         profiles.push(Profile {
             experiment: experiment.name.into(),
@@ -143,7 +140,7 @@ fn record_nodes(load: Load, systems: &mut Systems, data: &Path) -> anyhow::Resul
         let recorder = scope.spawn(|| {
             while began.get().is_none() {
                 if over.load(Ordering::SeqCst) {
-                    bail!("the load was over before it was looked at");
+                    bail!("the load ended before profiling started");
                 }
                 std::thread::sleep(Duration::from_millis(5));
             }
@@ -154,7 +151,7 @@ fn record_nodes(load: Load, systems: &mut Systems, data: &Path) -> anyhow::Resul
         (ran, recorder.join())
     });
     ran?;
-    recorded.map_err(|_| anyhow::anyhow!("the thread that records panicked"))?
+    recorded.map_err(|_| anyhow::anyhow!("the profiling thread panicked"))?
 }
 
 /// The functions with most samples.
@@ -178,7 +175,7 @@ fn reported(data: &Path) -> anyhow::Result<Vec<Function>> {
     )?;
     let mut functions = listed(&told);
     functions.truncate(KEPT);
-    anyhow::ensure!(!functions.is_empty(), "perf saw nothing");
+    anyhow::ensure!(!functions.is_empty(), "perf recorded no samples");
     Ok(functions)
 }
 

@@ -19,7 +19,7 @@ impl Programs {
     pub fn keep(built: &Path, out: &Path) -> anyhow::Result<Self> {
         let dbos = built.join("dbos");
         if !dbos.is_file() {
-            bail!("there is no {}: run `make repro`", dbos.display());
+            bail!("{} does not exist: run `make repro`", dbos.display());
         }
         let folder = out.join(FOLDER);
         fs::create_dir_all(&folder)?;

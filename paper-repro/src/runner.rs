@@ -116,12 +116,8 @@ pub fn run(
 /// Fails after Ctrl-C.
 fn go_on(extent: Extent) -> anyhow::Result<()> {
     if STOP.load(Ordering::SeqCst) {
-        let without = if extent.again {
-            ", without AGAIN=1,"
-        } else {
-            ""
-        };
-        bail!("interrupted: the same command{without} goes on from here");
+        let without = if extent.again { " without AGAIN=1" } else { "" };
+        bail!("interrupted: run the same command{without} to resume");
     }
     Ok(())
 }

@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Scale {
-    /// Few points, a fraction of a second each, once: tests this program, says nothing about speed.
+    /// One short run of a few points. Tests this program and says nothing about speed
     Smoke,
-    /// Five repeats of everything in some 90 minutes on two cores, thirty of them for `memory`: the papers' sweeps thinned out,
-    /// their ends kept.
+    /// Five runs of selected points of the papers' sweeps. About 90 minutes on two cores
     Default,
-    /// The papers' sweeps, tables, partitions and files, in runs of 15 s: about a day, and some 40 GB of disk. Exceptions: files are
-    /// smaller in `fs-clients`, `fs-sizes` and `fs-parallel`, and `ipc-batch-sizes` has n = 20 only.
+    /// The papers' sweeps and sizes in runs of 15 s. About a day and 40 GB of disk. `fs-clients`,
+    /// `fs-sizes` and `fs-parallel` use smaller files, and `ipc-batch-sizes` only n = 20
     Full,
 }
 

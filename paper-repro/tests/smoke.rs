@@ -22,29 +22,21 @@ fn text(output: &Output) -> String {
 
 /// Sum of `count` and of `errors` of each series of a CSV file, and whether it is said not to be installed.
 fn series(csv: &str) -> BTreeMap<String, (u64, u64, bool)> {
-    let fields = |line: &str| -> Vec<String> {
-        let (mut all, mut quoted) = (vec![String::new()], false);
-        for c in line.chars() {
-            match c {
-                '"' => quoted = !quoted,
-                ',' if !quoted => all.push(String::new()),
-                c => all.last_mut().unwrap().push(c),
-            }
-        }
-        all
-    };
-    let mut lines = csv.lines();
-    let header = fields(lines.next().unwrap());
-    let at = |name| header.iter().position(|field| field == name).unwrap();
-    let (name, status, count, errors) = (at("series"), at("status"), at("count"), at("errors"));
+    #[derive(serde::Deserialize)]
+    struct Row {
+        series: String,
+        status: String,
+        count: u64,
+        errors: u64,
+    }
     let mut found = BTreeMap::new();
-    for line in lines {
-        let row = fields(line);
-        let (counted, failed, missing) = found.entry(row[name].clone()).or_insert((0, 0, false));
-        *counted += row[count].parse::<u64>().unwrap();
-        *failed += row[errors].parse::<u64>().unwrap();
-        *missing |= row[status].starts_with("not installed");
-        assert!(row[status] == "ok" || *missing, "{line}");
+    for row in csv::Reader::from_reader(csv.as_bytes()).deserialize::<Row>() {
+        let row = row.unwrap();
+        let (counted, failed, missing) = found.entry(row.series).or_insert((0, 0, false));
+        *counted += row.count;
+        *failed += row.errors;
+        *missing |= row.status.starts_with("not installed");
+        assert!(row.status == "ok" || *missing, "{}", row.status);
     }
     found
 }
@@ -66,7 +58,35 @@ fn check(out: &Path, experiment: &str) {
 }
 
 #[test]
-fn every_experiment_runs_and_the_report_shows_it() {
+fn one_experiment_runs_on_a_real_node_and_is_reported() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path();
+    let flags = [
+        "--scale",
+        "smoke",
+        "--only",
+        "transfers-few",
+        "--port",
+        "26500",
+    ];
+    let ran = paper_repro(&[&flags[..], &["--out", out.to_str().unwrap()]].concat());
+    assert!(ran.status.success(), "{}", text(&ran));
+    check(out, "transfers-few");
+    let read = |name| std::fs::read_to_string(out.join(name)).unwrap();
+    assert_eq!(series(&read("csv/transfers-few.csv")).len(), 1);
+    let page = read("report.html");
+    assert!(page.contains(&read("plots/transfers-few-value.svg")));
+    let summary = read("summary.md");
+    assert!(
+        summary.contains("| Transfer rate left ") && !summary.contains("not measured"),
+        "{summary}"
+    );
+    assert!(!out.join("clusters").exists());
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_every_experiment_runs_and_the_report_shows_it() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("results");
     let flags = [
@@ -105,9 +125,10 @@ fn every_experiment_runs_and_the_report_shows_it() {
     }
     assert!(plots > names.len());
     assert!(
-        page.contains("Where the time goes") && page.contains(" client "),
+        page.contains("CPU time by thread") && page.contains(" client "),
         "profiles"
     );
+    assert!(page.contains("CPU time by function"));
     assert!(!out.join("clusters").exists(), "clusters are gone");
 
     // What is there is not measured again.
@@ -150,6 +171,7 @@ fn a_run_whose_time_is_over_says_so_and_goes_on() {
     let whole = paper_repro(&flags);
     assert!(whole.status.success(), "{}", text(&whole));
     assert!(records() > 0);
+    check(folder.path(), "code-size");
 }
 
 #[test]
@@ -170,7 +192,7 @@ fn a_run_that_failed_is_done_again_and_stays_in_the_report() {
         let ran = paper_repro(&[flags.to_vec(), again].concat());
         assert!(ran.status.success(), "{}", text(&ran));
         let page = std::fs::read_to_string(folder.path().join("report.html")).unwrap();
-        assert!(page.contains("1 failed attempts before") && page.contains("a task is lost"));
+        assert!(page.contains("that were repeated: 1") && page.contains("a task is lost"));
     }
 }
 

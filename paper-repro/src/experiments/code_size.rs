@@ -1,6 +1,6 @@
 //! Lines of SQL of each service, and of each change of policy: counted, not estimated.
 
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, papers};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, papers};
 use crate::action::{Action, Outcome};
 use crate::record::{Metric, Results, Row};
 use crate::scale::Scale;
@@ -103,12 +103,14 @@ pub fn experiment(_: Scale) -> Experiment {
     Experiment {
         name: "code-size",
         title: "Lines of code",
-        claim: "C4: another policy is another SQL clause: least-loaded is one ORDER BY, locality a couple of lines. C10: the \
-                aggregate over file metadata is 2 lines of SQL against 98 of C++.",
-        papers: "Anecdotes in the text; no count of a whole service is published.",
-        ours: "Lines that are neither empty nor comments, of the SQL files that are installed; a change of policy is the lines of \
-               the new procedure that FIFO's does not have. Counted by this program.".into(),
-        differ: "plpgsql in place of Java.",
+        claim: "A new policy is a new SQL clause: least-loaded is one ORDER BY, and locality a \
+                couple of lines. The aggregate over file metadata is 2 lines of SQL against 98 of \
+                C++ (PVLDB, Table 2).",
+        papers: "Examples in the text. No count of a whole service is published.",
+        ours: "The non-empty, non-comment lines of the installed SQL files. A policy's size is \
+               the number of lines in its procedure that FIFO's does not have."
+            .into(),
+        differ: "Procedures are PL/pgSQL, not Java.",
         unit: "lines",
         x: Axis {
             label: "",
@@ -116,8 +118,16 @@ pub fn experiment(_: Scale) -> Experiment {
         },
         charts: vec![
             Chart::new(Metric::Value)
-                .with(papers::at("papers: 2 lines of SQL", 5.0, papers::AGGREGATE_LINES.0))
-                .with(papers::at("papers: 98 lines of C++", 6.0, papers::AGGREGATE_LINES.1)),
+                .with(papers::at(
+                    "papers: 2 lines of SQL",
+                    5.0,
+                    papers::AGGREGATE_LINES.0,
+                ))
+                .with(papers::at(
+                    "papers: 98 lines of C++",
+                    6.0,
+                    papers::AGGREGATE_LINES.1,
+                )),
         ],
         points: counts.iter().enumerate().map(point).collect(),
         conclude,
@@ -134,19 +144,19 @@ fn conclude(results: &Results) -> Vec<Finding> {
         .collect::<Option<Vec<f64>>>();
     vec![
         Finding::new(
-            "C4: lines changed for least-loaded, for locality",
+            "Lines changed from FIFO: least-loaded, locality",
             "one clause; a couple of lines",
-            policies.map(|(a, b)| (format!("{a}, {b}"), Some(a <= 4.0 && b <= 4.0))),
+            policies.map(|(a, b)| format!("{a}, {b}")),
         ),
         Finding::new(
-            "C10: lines of the aggregate, SQL and compiled walk",
+            "Lines to sum file sizes: SQL and compiled walk",
             "2 and 98 (C++)",
-            aggregate.map(|(a, b)| (format!("{a} and {b} (Rust)"), Some(a < b))),
+            aggregate.map(|(a, b)| format!("{a} and {b} (Rust)")),
         ),
         Finding::new(
-            "lines of SQL: scheduler, messages, file system",
-            "not published",
-            sum.map(|s| (format!("{}, {}, {}", s[0], s[1], s[2]), None)),
+            "Lines of SQL: scheduler, messages, file system",
+            NO_FIGURE,
+            sum.map(|s| format!("{}, {}, {}", s[0], s[1], s[2])),
         ),
     ]
 }
@@ -154,6 +164,13 @@ fn conclude(results: &Results) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_counted_file_is_found() {
+        for name in ["fifo.sql", "least_loaded.sql", "locality.sql"] {
+            assert!(file(&scheduler::FILES, name).contains("CREATE"), "{name}");
+        }
+    }
 
     #[test]
     fn comments_and_names_are_not_counted() {

@@ -12,7 +12,6 @@ use crate::record::{Metric, Results, Row};
 use crate::scale::Scale;
 
 const SERIES: &str = "one partition, fsync";
-const TARGET_PER_S: f64 = 250_000.0;
 
 /// Its line of JSON.
 #[derive(Deserialize)]
@@ -74,15 +73,17 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "engine",
         title: "FIFO in one partition's engine alone",
-        claim: "C2: 40 partitions schedule 1,000,000 tasks/s with a sub-millisecond tail, 2,000,000 with a sub-millisecond median: \
-                25,000 and 50,000 each.",
+        claim: "40 partitions schedule 1,000,000 tasks/s with a sub-millisecond tail, and \
+                2,000,000 with a sub-millisecond median (CIDR). That is 25,000 and 50,000 per \
+                partition.",
         papers: "VoltDB: a partition is one core; no replicas, no log; clients on other machines.",
         ours: format!(
-            "one partition, one replica, fdatasync before every reply; sched_fifo as it is installed, called without sockets and SQL \
-             text; {in_flight:?} calls in flight for {seconds} s. Afterwards the rows are counted in a new start."
+            "One partition, one replica, fdatasync before every reply. The benchmark calls the \
+             installed sched_fifo without sockets or SQL text, with {in_flight:?} calls in flight \
+             for {seconds} s. It then reopens the data and counts the rows."
         ),
-        differ: "The papers' rates include their network, ours its disk. The log writer and apply have threads beside the partition's \
-                 own, and so a part of the second core.",
+        differ: "The papers' rates include a network, and ours include a disk. The log writer and \
+                 apply run on their own threads, so the partition uses more than one core.",
         unit: "tasks/s",
         x: Axis {
             label: "calls in flight",
@@ -99,21 +100,11 @@ pub fn experiment(scale: Scale) -> Experiment {
 }
 
 fn conclude(results: &Results) -> Vec<Finding> {
-    let best = results.best(SERIES, Metric::Value);
-    let measured = best.map(|rate| {
-        let text = format!("{} {}", show(rate), results.unit);
-        (text, Some(rate.median >= TARGET_PER_S))
-    });
-    vec![
-        Finding::new(
-            "C2: FIFO in one partition's engine alone, fsync",
-            "250,000/s (target); papers 25,000–50,000/s, volatile",
-            measured,
-        )
-        .of(
-            SERIES,
-            results.best_at(SERIES, Metric::Value).map(|(x, _)| x),
-        )
-        .headline("scheduling calls/s of one partition's engine alone, durable"),
-    ]
+    let best = results.best_at(SERIES, Metric::Value);
+    let finding = Finding::new(
+        "FIFO scheduling in one partition's engine, without sockets, fsync",
+        "25,000–50,000 tasks/s",
+        best.map(|(_, rate)| format!("{} {}", show(rate), results.unit)),
+    );
+    vec![finding.of(SERIES, best.map(|(x, _)| x))]
 }

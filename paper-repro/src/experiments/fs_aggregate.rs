@@ -26,11 +26,15 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "fs-aggregate",
         title: "Sum of the sizes of a user's larger files",
-        claim: "C10: 2 lines of SQL in 0.65 ms against 98 lines of C++ in 9.90 ms.",
-        papers: "SumLargerThan for one user; a C++ program walks the tree with stat. The number of files is not published.",
-        ours: "1,000 files in ten directories, one client; the statement of bench/sql/aggregate.sql, and the walk of \
-               bench/src/peers/tree_walk.rs in the page cache.".into(),
-        differ: "The walk is compiled Rust, called in the process of the load generator: no program is started.",
+        claim: "2 lines of SQL take 0.65 ms, and 98 lines of C++ take 9.90 ms (PVLDB, Table 2).",
+        papers: "The total size of one user's files of at least 20 KB, among 4,000 files. A C++ \
+                 program walks the tree with stat.",
+        ours: "1,000 files in ten directories, one client. The statement is \
+               bench/sql/aggregate.sql. The walk is bench/src/peers/tree_walk.rs, on a warm page \
+               cache."
+            .into(),
+        differ: "There are fewer files. The walk is compiled Rust and runs inside the load \
+                 generator, so no process is started.",
         unit: "queries/s",
         x: Axis {
             label: "",
@@ -38,8 +42,16 @@ pub fn experiment(scale: Scale) -> Experiment {
         },
         charts: vec![
             Chart::log(Metric::P50)
-                .with(papers::at("papers: SQL 0.65 ms", SQL, papers::AGGREGATE_US.0))
-                .with(papers::at("papers: C++ 9.90 ms", WALK, papers::AGGREGATE_US.1)),
+                .with(papers::at(
+                    "papers: SQL 0.65 ms",
+                    SQL,
+                    papers::AGGREGATE_US.0,
+                ))
+                .with(papers::at(
+                    "papers: C++ 9.90 ms",
+                    WALK,
+                    papers::AGGREGATE_US.1,
+                )),
         ],
         points: systems.into_iter().map(point).collect(),
         conclude,
@@ -52,20 +64,18 @@ fn conclude(results: &Results) -> Vec<Finding> {
     let postgres = postgres.map_or("not measured".into(), |p50| format!("{} µs", show(p50)));
     let walk = results.at(&System::Ext4 { fsync: false }.name(), WALK, Metric::P50);
     let measured = sql.zip(walk).map(|(sql, walk)| {
-        let text = format!(
+        format!(
             "SQL {} µs, walk {} µs; the same SQL in PostgreSQL {postgres}",
             show(sql),
             show(walk)
-        );
-        (text, Some(sql.median < walk.median))
+        )
     });
     vec![
         Finding::new(
-            "C10: the aggregate in SQL is quicker than a compiled walk",
-            "0.65 ms against 9.90 ms",
+            "Median time to sum the sizes of 1,000 files, SQL vs a compiled walk over ext4",
+            "SQL 0.65 ms, walk 9.90 ms, over 4,000 files",
             measured,
         )
-        .headline("a sum over 1,000 files in SQL, against a compiled walk over ext4")
         .of(&System::one(Memory).name(), Some(SQL)),
     ]
 }

@@ -3,7 +3,7 @@
 use bench::files::{Layout, Shape};
 
 use super::files::{durable, layout, load, readers, series, systems};
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point};
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -41,14 +41,16 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "fs-clients",
         title: "Random 4 KiB blocks by the number of clients",
-        claim: "C8 for many users: no global lock, so writes scale with users.",
+        claim: "There is no global lock, so writes scale with the number of users.",
         papers: "40 users, one client each, synchronous and asynchronous.",
         ours: format!(
-            "{clients:?} clients over {users} users with {files} files of {blocks} blocks of 4 KiB; also through bindfs, a FUSE \
-             file system above ext4, writes with fdatasync there too. Between the ends of the sweep durable writes only, but at full scale."
+            "{clients:?} clients, {users} users with {files} files of {blocks} blocks of 4 KiB. \
+             bindfs, a FUSE file system on ext4, also writes with fdatasync. Except at full \
+             scale, the inner points of the sweep measure only durable writes."
         ),
-        differ: "Two cores for clients and servers. Smaller files than the papers' (100 of 128 blocks of 2 KB for each user), at full \
-                 scale too: filling those before each run would take hours.",
+        differ: "Clients and servers share the cores. Files are smaller than the papers' (100 per \
+                 user, of 128 blocks of 2 KB) at every scale, because filling those before each \
+                 run would take hours.",
         unit: "blocks/s",
         x: Axis {
             label: "clients",
@@ -70,22 +72,19 @@ fn conclude(results: &Results) -> Vec<Finding> {
     vec![
         Finding::ratio(
             results.unit,
-            "C8: random writes with the most clients, durable, against ext4 with fsync",
-            "at least 1 × (target)",
+            "Random 4 KiB writes, most clients, fsync, vs ext4 with fsync",
+            NO_FIGURE,
             (ours(), most("write", System::Ext4 { fsync: true })),
-            Some(1.0),
         )
-        .headline("random 4 KiB writes, durable, many clients, against ext4 with fsync")
         .of(
             &writes,
             results.spreads(&writes, Metric::Value).last().map(|l| l.0),
         ),
         Finding::ratio(
             results.unit,
-            "random writes with the most clients, durable, against bindfs (FUSE) with fsync",
-            "no number",
+            "Random 4 KiB writes, most clients, fsync, vs bindfs (FUSE) with fsync",
+            NO_FIGURE,
             (ours(), most("write", System::Bindfs { fsync: true })),
-            None,
         ),
     ]
 }

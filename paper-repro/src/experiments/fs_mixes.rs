@@ -4,7 +4,7 @@ use bench::Kind;
 use bench::files::{Layout, Shape};
 
 use super::files::{cached, cached_name, load, readers, systems};
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, show};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, show};
 use crate::action::Load;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -42,20 +42,22 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "fs-mixes",
         title: "Random blocks: files × blocks of one operation",
-        claim: "C8: writes are at least as fast as ext4's, reads clearly slower (a call of about 40 µs against a system call of \
-                about 1 µs).",
+        claim: "Writes match or exceed ext4. Reads are much slower: a call takes about 40 µs, a \
+                system call about 1 µs (PVLDB, Figure 10).",
         papers: "40 users × 100 files × 128 blocks of 2 KB; 20 random blocks a transaction: 1 file × 20 blocks, 20 files × 1 block; \
                  no fsync on either side.",
         ours: format!(
-            "{}; {USERS} clients; ext4 by pread and pwrite, each file opened once and, with fsync, synced once in an \
-             operation. With client cache: {}; one cache for all clients, filled before as the page cache is, \
-             leases of 10 s, blocks that nobody changes; one thread, where ext4 has {USERS}.",
+            "{}; {USERS} clients. ext4 uses pread and pwrite; an operation opens each file once \
+             and, with fsync, syncs it once. With the client cache: {}. All clients share one \
+             cache with leases of 10 s. It is filled beforehand, like the page cache, and no \
+             block changes. The cached reads run on one thread, ext4's on {USERS}.",
             told(scale, |load| load),
             told(scale, cached)
         ),
-        differ: "Fewer files, and shorter ones for 20×1, but at full scale, so that filling them does not take longer than measuring. \
-                 Twenty blocks are written or read by one call and in one transaction; ext4 takes a system call for each. A client cache \
-                 looks them up one by one, and calls for those it does not have.",
+        differ: "Except at full scale there are fewer files, and shorter ones for 20×1, so that \
+                 filling them takes less time than measuring. DBOS reads or writes twenty blocks \
+                 in one call and one transaction; ext4 needs a system call per block. The client \
+                 cache looks blocks up one by one and fetches the missing ones.",
         unit: "operations of 20 blocks/s",
         x: Axis {
             label: "",
@@ -90,69 +92,45 @@ fn files(load: Load) -> String {
 
 fn conclude(results: &Results) -> Vec<Finding> {
     let at = |system: System, x: f64| results.at(&system.name(), x, Metric::Value);
-    let durable = |what, x| {
+    let cached = cached_name(&System::one(Memory));
+    let writes = |files: &str, x| {
         let pair = (
             at(System::one(Fsync), x),
             at(System::Ext4 { fsync: true }, x),
         );
-        let stated = "at least 1 × (papers, volatile; target)";
-        Finding::ratio(results.unit, what, stated, pair, Some(1.0))
+        let what = format!("Random writes in {files}, fsync, vs ext4 with fsync");
+        Finding::ratio(results.unit, &what, "1 × or more", pair)
             .of(&System::one(Fsync).name(), Some(x))
     };
     let page_cache = |x| at(System::Ext4 { fsync: false }, x);
-    let reads = |what, x| {
+    let reads = |files: &str, x| {
         let pair = (at(System::one(Memory), x), page_cache(x));
-        Finding::ratio(results.unit, what, "clearly slower (papers)", pair, None)
+        let what = format!("Random reads in {files}, vs ext4's page cache");
+        Finding::ratio(results.unit, &what, "well below 1 ×", pair)
     };
-    let kept = |what, x| {
-        let name = cached_name(&System::one(Memory));
-        let pair = (results.at(&name, x, Metric::Value), page_cache(x));
-        Finding::ratio(
-            results.unit,
-            what,
-            "target 0.5 × on cache hits",
-            pair,
-            Some(0.5),
-        )
-        .of(&name, Some(x))
+    let cached_reads = |files: &str, x| {
+        let pair = (results.at(&cached, x, Metric::Value), page_cache(x));
+        let what = format!("Random reads in {files}, client cache, vs ext4's page cache");
+        Finding::ratio(results.unit, &what, NO_FIGURE, pair).of(&cached, Some(x))
     };
-    let apart = |what, x| {
-        let of = |metric| results.at(&cached_name(&System::one(Memory)), x, metric);
+    let latency = |files: &str, x| {
+        let of = |metric| results.at(&cached, x, metric).map(show);
         let measured = of(Metric::HitP50).zip(of(Metric::MissP50));
         let measured = measured.map(|(hits, misses)| {
-            let text = format!(
-                "hits {} µs, misses {} µs as the cache is filled",
-                show(hits),
-                show(misses)
-            );
-            (text, None)
+            format!("hits {hits} µs; misses {misses} µs while the cache fills")
         });
-        Finding::new(what, "medians, reported apart", measured)
+        let what = format!("Median latency of random reads in {files}, client cache");
+        Finding::new(&what, NO_FIGURE, measured)
     };
+    let (one, twenty) = ("one file", "20 files");
     vec![
-        durable(
-            "C8: random writes 1×20, durable, against ext4 with fsync",
-            0.0,
-        )
-        .headline("20 random blocks of one file written, durable, against ext4 with fsync"),
-        durable(
-            "C8: random writes 20×1, durable, against ext4 with fsync",
-            1.0,
-        )
-        .headline("a random block of each of 20 files written, durable, against ext4 with fsync"),
-        reads("C8: random reads 1×20 against ext4's page cache", 2.0),
-        reads("C8: random reads 20×1 against ext4's page cache", 3.0),
-        kept(
-            "C8: random reads 1×20, client cache, against ext4's page cache",
-            2.0,
-        )
-        .headline("20 random blocks of one file read, which the client has kept, against ext4's page cache"),
-        kept(
-            "C8: random reads 20×1, client cache, against ext4's page cache",
-            3.0,
-        )
-        .headline("the same with a block of each of 20 files"),
-        apart("C8: random reads 1×20, client cache", 2.0),
-        apart("C8: random reads 20×1, client cache", 3.0),
+        writes(one, 0.0).headline("Durable random writes in one file, vs ext4"),
+        writes(twenty, 1.0),
+        reads(one, 2.0),
+        reads(twenty, 3.0),
+        cached_reads(one, 2.0),
+        cached_reads(twenty, 3.0),
+        latency(one, 2.0),
+        latency(twenty, 3.0),
     ]
 }

@@ -54,18 +54,22 @@ pub fn experiment(scale: Scale, which: Which) -> Experiment {
             Which::Create => "Creating files",
             Which::Delete => "Deleting files",
         },
-        claim: "C9: create and delete are about ten times as fast as on ext4; a create takes 67.48 µs against 656.78 µs.",
-        papers: "40 clients, one user each; ext4: 40 shells that run touch and rm 10,000 times, so with a process started each time; \
-                 nothing durable.",
+        claim: "Create and delete are about ten times as fast as on ext4. A create takes 67.48 µs \
+                against 656.78 µs (PVLDB, Table 1).",
+        papers: "40 clients, one user each. On ext4, 40 shells run touch and rm 10,000 times, \
+                 which starts a process each time. Nothing is durable.",
         ours: format!(
-            "{clients:?} clients, {} users; ext4 by system calls: open with O_CREAT|O_EXCL and close, unlink; with fsync of the file \
-             and of its directory, and without; bindfs, a FUSE file system above ext4, without: it does not hand on the fsync of a \
-             directory.",
+            "{clients:?} clients, {} users. ext4 uses system calls (open with O_CREAT|O_EXCL and \
+             close; unlink), with and without an fsync of the file and its directory. bindfs, a \
+             FUSE file system on ext4, runs only without fsync, because it does not pass on the \
+             fsync of a directory.",
             layout(scale, shape, None).users
         ),
-        differ: "System calls in place of shell programs: the honest opponent. Durable against durable, volatile against volatile. \
-                 A new file has both fsyncs, as Linux's manual asks for; ext4 would keep an empty one by its directory's alone, and be quicker. \
-                 Fewer users, and so files in fewer partitions, but at full scale.",
+        differ: "ext4 is driven by system calls, which is much faster than starting a process per \
+                 file. Both sides have the same durability. A new file gets both fsyncs, as the \
+                 Linux manual requires; ext4 would keep an empty file with the directory's fsync \
+                 alone, and be faster. Except at full scale there are fewer users, so files are \
+                 in fewer partitions.",
         unit: "files/s",
         x: Axis {
             label: "clients",
@@ -81,52 +85,29 @@ pub fn experiment(scale: Scale, which: Which) -> Experiment {
 }
 
 fn conclude(results: &Results, which: Which) -> Vec<Finding> {
-    let (what, headlines) = match which {
-        Which::Create => (
-            "create",
-            [
-                "files created/s, durable, against ext4 with fsync",
-                "files created/s, in memory, against ext4 without fsync",
-            ],
-        ),
-        Which::Delete => (
-            "delete",
-            [
-                "files deleted/s, durable, against ext4 with fsync",
-                "files deleted/s, in memory, against ext4 without fsync",
-            ],
-        ),
+    let verb = match which {
+        Which::Create => "creation",
+        Which::Delete => "deletion",
     };
-    let at = |system: System| results.at(&system.name(), MANY, Metric::Value);
-    let alone = results.at(&System::one(Memory).name(), 1.0, Metric::P50);
-    let alone = alone.map(|p50| (format!("{} µs", show(p50)), None));
-    let durable = Finding::ratio(
-        results.unit,
-        &format!("C9: {what}, durable, 16 clients, against ext4 with fsync"),
-        "papers about 10 × (neither durable); target 3 ×",
-        (at(System::one(Fsync)), at(System::Ext4 { fsync: true })),
-        Some(3.0),
-    );
-    let mut found = vec![
-        durable
-            .headline(headlines[0])
-            .of(&System::one(Fsync).name(), Some(MANY)),
-        Finding::ratio(
-            results.unit,
-            &format!("{what}, memory, 16 clients, against ext4 without fsync"),
-            "target at least 0.5 ×",
-            (at(System::one(Memory)), at(System::Ext4 { fsync: false })),
-            Some(0.5),
-        )
-        .headline(headlines[1])
-        .of(&System::one(Memory).name(), Some(MANY)),
-    ];
-    if which == Which::Create {
-        found.push(Finding::new(
-            "C9: median of one create, one client, memory",
-            "67.48 µs (papers)",
-            alone,
-        ));
+    let at = |system: &System| results.at(&system.name(), MANY, Metric::Value);
+    let against_ext4 = |ours: System, fsync, sides: &str| {
+        let what = format!("File {verb}, 16 clients, {sides}");
+        let pair = (at(&ours), at(&System::Ext4 { fsync }));
+        Finding::ratio(results.unit, &what, "about 10 ×", pair).of(&ours.name(), Some(MANY))
+    };
+    let durable = against_ext4(System::one(Fsync), true, "fsync, vs ext4 with fsync");
+    let volatile = against_ext4(System::one(Memory), false, "memory, vs ext4 without fsync");
+    if which == Which::Delete {
+        return vec![durable, volatile];
     }
-    found
+    let alone = results.at(&System::one(Memory).name(), 1.0, Metric::P50);
+    vec![
+        durable.headline("Durable file creation, vs ext4"),
+        volatile,
+        Finding::new(
+            "Median latency of file creation, one client, memory",
+            "67.48 µs (mean)",
+            alone.map(|p50| format!("{} µs", show(p50))),
+        ),
+    ]
 }

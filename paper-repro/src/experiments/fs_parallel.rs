@@ -3,7 +3,7 @@
 use bench::files::Shape;
 
 use super::files::{load, series};
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, papers, show};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, papers, show};
 use crate::probe;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -68,19 +68,25 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "fs-parallel",
         title: "Parallel files: blocks over all partitions",
-        claim: "C11: four clients fill a network of 25 Gbit/s; Lustre with 16 clients reaches 70 % of it; nearly linear beyond two nodes.",
-        papers: "8 nodes × 40 partitions, one file of 4,000 blocks of 8 KB per client; Lustre with blocks of 1 MiB.",
+        claim: "Four clients saturate a 25 Gbit/s network with reads, while Lustre reaches 70 % \
+                of it with 16. Both saturate it with writes. Scaling is nearly linear beyond two \
+                nodes (PVLDB, Figures 11 and 12).",
+        papers: "Up to 8 nodes × 40 partitions, 1 to 16 clients, files of 128 MB in blocks of 8 \
+                 KB; Lustre with blocks of 1 MiB.",
         ours: format!(
-            "{clients:?} clients, each with a file of 16 blocks of 1 MiB, from end to end again and again; one node, three replicated nodes, and \
-             two and three nodes with one copy of each block, as the peers have; ext4 by system calls, with fdatasync after each block and \
-             without, and the same through bindfs, a FUSE file system above it; bounds: as many writers on this disk, \
-             with fdatasync after each 16 MiB, and this loopback. Between the ends of the sweep durable writes only, but at full scale."
+            "{clients:?} clients each read or write a file of 16 blocks of 1 MiB sequentially, in \
+             a loop. Clusters: one node, three replicated nodes, and two or three nodes with one \
+             copy of each block. Peers: ext4 by system calls and through bindfs (FUSE), with and \
+             without fdatasync after each block. Hardware limits: as many writers on this disk, \
+             with fdatasync after each 16 MiB, and this loopback. Except at full scale, the inner \
+             points of the sweep measure only durable writes."
         ),
-        differ: "One machine and its disk in place of eight and a network: blocks are durable here, so the disk is the bound, and \
-                 with three replicas it takes every block three times. (Each replica writes a block to its log and to its table: that is \
-                 this kernel's cost, and not counted as a copy.) bindfs stands for FUSE file systems: it adds the way through the \
-                 kernel to a process and back, no network and no copies. No network file system is measured. \
-                 Blocks of 1 MiB, as the papers' Lustre has, and short files, at full scale too.",
+        differ: "One machine with one disk replaces eight machines and a network. Blocks are \
+                 durable, so the disk is the limit, and three replicas write every block to it \
+                 three times. Each replica writes a block to both its log and its table; that \
+                 counts as this kernel's cost, not as a copy. bindfs adds the FUSE round trip, \
+                 but no network and no replicas. No network file system is measured. Blocks are 1 \
+                 MiB, as in the papers' Lustre, and files are short at every scale.",
         unit: "MiB/s",
         x: Axis {
             label: "clients",
@@ -103,10 +109,9 @@ fn of_disk(results: &Results, what: &str, system: &System, replicas: u32) -> Fin
     let measured = pair.map(|((_, ours), disk)| {
         let share = ours.median / (disk.median / f64::from(replicas)) * 100.0;
         let (ours, disk) = (show(ours), show(disk));
-        let text = format!("{share:.0} % ({ours} of {disk} MiB/s / {replicas})");
-        (text, Some(share >= 50.0))
+        format!("{share:.0} % ({ours} of {disk} MiB/s / {replicas})")
     });
-    let found = Finding::new(what, "at least 50 % (target)", measured);
+    let found = Finding::new(what, NO_FIGURE, measured);
     found.of(&ours, best.map(|(x, _)| x))
 }
 
@@ -116,10 +121,9 @@ fn of_loopback(results: &Results, what: &str, ours: &str, hops: f64) -> Finding 
     let measured = best(ours).zip(best(LOOPBACK)).map(|(ours, loopback)| {
         let share = ours.median * hops / loopback.median * 100.0;
         let (ours, loopback) = (show(ours), show(loopback));
-        let text = format!("{share:.0} % ({ours} × {hops} of {loopback} MiB/s)");
-        (text, None)
+        format!("{share:.0} % ({ours} × {hops} of {loopback} MiB/s)")
     });
-    let stated = "all of the network with four clients (papers, volatile)";
+    let stated = "100 % of the network";
     Finding::new(what, stated, measured)
 }
 
@@ -128,62 +132,53 @@ fn conclude(results: &Results) -> Vec<Finding> {
     let beside = |what: &str, verb: &str, system: System, fsync| {
         let theirs = series(verb, &System::Bindfs { fsync });
         let ours = series(verb, &system);
-        Finding::ratio(
-            results.unit,
-            what,
-            "no number",
-            (best(&ours), best(&theirs)),
-            None,
-        )
+        Finding::ratio(results.unit, what, NO_FIGURE, (best(&ours), best(&theirs)))
     };
     vec![
         of_disk(
             results,
-            "C11: parallel writes, one node, of the disk's bandwidth / replicas",
+            "Parallel writes, one node, share of disk bandwidth per replica",
             &System::one(Fsync),
             1,
-        )
-        .headline("parallel files written, one node, of the disk's bandwidth / replicas"),
+        ),
         of_disk(
             results,
-            "C11: parallel writes, three replicated nodes, of the disk's bandwidth / replicas",
+            "Parallel writes, three replicated nodes, share of disk bandwidth per replica",
             &System::three(Fsync),
             3,
-        )
-        .headline("the same on three replicated nodes"),
+        ),
         of_disk(
             results,
-            "C11: parallel writes, three nodes with one replica, of the disk's bandwidth / replicas",
+            "Parallel writes, three nodes with one copy, share of disk bandwidth per replica",
             &System::unreplicated(3, Fsync),
             1,
-        )
-        .headline("the same on three nodes without replicas"),
+        ),
         of_loopback(
             results,
-            "C11: parallel reads, one node, of this loopback's bandwidth",
+            "Parallel reads, one node, share of loopback bandwidth",
             &series("read", &System::one(Fsync)),
             1.0,
         ),
         of_loopback(
             results,
-            "C11: parallel writes, three replicated nodes, of this loopback's bandwidth",
+            "Parallel writes, three replicated nodes, share of loopback bandwidth",
             &series("write", &System::three(Fsync)),
             3.0,
         ),
         beside(
-            "parallel writes, one node, fsync, against bindfs (FUSE) with fsync",
+            "Parallel writes, one node, fsync, vs bindfs (FUSE) with fsync",
             "write",
             System::one(Fsync),
             true,
         ),
         beside(
-            "parallel writes, three nodes with one copy, fsync, against bindfs (FUSE) with fsync",
+            "Parallel writes, three nodes with one copy, fsync, vs bindfs (FUSE) with fsync",
             "write",
             System::unreplicated(3, Fsync),
             true,
         ),
         beside(
-            "parallel reads, one node, against bindfs (FUSE)",
+            "Parallel reads, one node, vs bindfs (FUSE)",
             "read",
             System::one(Fsync),
             false,

@@ -3,7 +3,7 @@
 use bench::files::Shape;
 
 use super::files::{durable, load, readers, series, systems};
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point};
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -38,13 +38,16 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "fs-sizes",
         title: "Random blocks by size",
-        claim: "C8: writes at least as fast as ext4, reads slower.",
+        claim: "Writes match or exceed ext4, and reads are slower (PVLDB, Figure 10, with blocks \
+                of 2 KB).",
         papers: "1 B, 1 KB, 256 KB, 512 KB, 768 KB, 1 MB; read 1 KB, write 64 KB over a cluster of two nodes.",
         ours: format!(
-            "blocks of {sizes:?} bytes, 16 users × 4 files × 64 blocks or fewer, 64 MiB at most in all; {CLIENTS} clients, one random \
-             block an operation. Between the ends of the sweep durable writes only, but at full scale."
+            "Blocks of {sizes:?} bytes; 16 users × 4 files × up to 64 blocks, at most 64 MiB in \
+             total; {CLIENTS} clients, one random block per operation. Except at full scale, the \
+             inner points of the sweep measure only durable writes."
         ),
-        differ: "Blocks of a file system, and no single bytes; smaller files, so that filling them does not take longer than measuring.",
+        differ: "The sweep leaves out single bytes. Files are smaller, so that filling them takes \
+                 less time than measuring.",
         unit: "blocks/s",
         x: Axis {
             label: "bytes of a block",
@@ -65,15 +68,13 @@ fn conclude(results: &Results) -> Vec<Finding> {
     vec![
         Finding::ratio(
             results.unit,
-            "C8: random writes of the largest block, durable, against ext4 with fsync",
-            "at least 1 × (target)",
+            "Random writes of the largest block size, fsync, vs ext4 with fsync",
+            NO_FIGURE,
             (
                 largest("write", System::one(Fsync)),
                 largest("write", System::Ext4 { fsync: true }),
             ),
-            Some(1.0),
         )
-        .headline("random writes of 1 MiB, durable, against ext4 with fsync")
         .of(
             &writes,
             results.spreads(&writes, Metric::Value).last().map(|l| l.0),

@@ -1,7 +1,7 @@
 //! Every participant sends to every other one: not in the papers' artifact.
 
 use super::messages::{NATS, ROUND, against_grpc, ours, points};
-use super::{Axis, AxisKind, Chart, Experiment, Finding};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE};
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
 use bench::messages::{Shape, Spec};
@@ -16,13 +16,14 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "ipc-all-to-all",
         title: "All to all: each sends to every other, 64 bytes",
-        claim: "The papers' text says that such patterns are a few lines of SQL; no measurement is known.",
+        claim: "Such patterns take a few lines of SQL. No measurement is published.",
         papers: "Not in the artifact.",
         ours: format!(
-            "{participants:?} participants, 64 bytes; a round ends when each has the messages of all others."
+            "{participants:?} participants, 64 bytes. A round ends when each participant has the \
+             messages of all others."
         ),
-        differ: "Nothing to compare with but this run's peers. On gRPC and TCP each of the messages is a request on a connection \
-                 of its own and is answered.",
+        differ: "The only comparison is with this run's peers. On gRPC and TCP each message is a \
+                 request on its own connection, and gets a reply.",
         unit: "rounds/s",
         x: Axis {
             label: "participants",
@@ -38,15 +39,14 @@ fn conclude(results: &Results) -> Vec<Finding> {
     let most = |series: &str| results.spreads(series, Metric::Value).last().copied();
     let rate = |series: &str| most(series).map(|(_, rate)| rate);
     let participants = most(&ours()).map_or(0.0, |(x, _)| x);
-    let what = "all to all with the most participants of this run, memory, against gRPC";
+    let what = "All-to-all messages, largest group, memory, vs gRPC";
     vec![
-        against_grpc(results, (what, "no number"), participants, None),
+        against_grpc(results, what, NO_FIGURE, participants),
         Finding::ratio(
             results.unit,
-            "the same, against NATS",
-            "no number",
+            "All-to-all messages, largest group, memory, vs NATS",
+            NO_FIGURE,
             (rate(&ours()), rate(NATS)),
-            None,
         ),
     ]
 }

@@ -28,13 +28,15 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "ipc-batch",
         title: "pingⁿ-pongⁿ: n messages, then n answers, 64 bytes",
-        claim: "C6: ping20-pong20 with small messages is up to 2.7 times as quick as gRPC.",
+        claim: "With small messages, ping20-pong20 has up to 2.7 times the throughput of gRPC \
+                (PVLDB, Figure 7).",
         papers: "n = 1, 5, 10, 20, 50, 100; gRPC as a bidirectional stream whose server answers after n.",
         ours: format!(
-            "n = {outstanding:?}, one pair; n = {TWENTY} also with {PAIRS} pairs at the same time; rows: a batch is one transaction and one \
-             call."
+            "n = {outstanding:?} with one pair, and n = {TWENTY} with {PAIRS} concurrent pairs. \
+             DBOS sends a batch in one call and one transaction."
         ),
-        differ: "Loopback; the papers send n calls asynchronously and take n rows with one receive.",
+        differ: "Loopback replaces the network. The papers send n asynchronous calls and take n \
+                 rows with one receive.",
         unit: "rounds/s",
         x: Axis {
             label: "n",
@@ -55,14 +57,6 @@ pub fn experiment(scale: Scale) -> Experiment {
 }
 
 fn conclude(results: &Results) -> Vec<Finding> {
-    let stated = "papers up to 2.7 ×; target 4 ×";
-    vec![
-        against_grpc(
-            results,
-            ("C6: ping20-pong20, memory, against gRPC", stated),
-            TWENTY,
-            Some(4.0),
-        )
-        .headline("20 messages and then 20 answers, against gRPC"),
-    ]
+    let what = "20 messages, then 20 replies, 64 B, memory, vs gRPC";
+    vec![against_grpc(results, what, "up to 2.7 ×", TWENTY)]
 }

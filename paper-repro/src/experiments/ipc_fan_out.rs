@@ -21,13 +21,15 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "ipc-fan-out",
         title: "Fan-out to R receivers, 64 bytes",
-        claim: "C7: with 40 receivers 2.3 times the throughput and 64 % less median latency than gRPC.",
+        claim: "With 40 receivers, 2.3 times the throughput of gRPC and 64 % less median latency \
+                (PVLDB, Figure 8).",
         papers: "1, 5, 10, 20 and 40 receivers, 64 bytes; one send per receiver; gRPC: asynchronous unary calls.",
         ours: format!(
-            "{receivers:?} receivers, 64 bytes, one sender; a round ends when all have answered."
+            "{receivers:?} receivers, 64 bytes, one sender. A round ends when all receivers have \
+             replied."
         ),
-        differ: "Loopback, two cores for sender, server and receivers. One sender at a time, as in the papers: their ten pairs are of \
-                 ping-pong.",
+        differ: "Loopback replaces the network. The sender, the server and the receivers share \
+                 the cores.",
         unit: "rounds/s",
         x: Axis {
             label: "receivers",
@@ -51,14 +53,7 @@ pub fn experiment(scale: Scale) -> Experiment {
 }
 
 fn conclude(results: &Results) -> Vec<Finding> {
-    let stated = "papers 2.3 ×; target 4 ×";
-    vec![
-        against_grpc(
-            results,
-            ("C7: fan-out to 40, memory, against gRPC", stated),
-            FORTY,
-            Some(4.0),
-        )
-        .headline("a message to each of 40 receivers and 40 answers, against gRPC"),
-    ]
+    let what = "Fan-out to 40 receivers, 64 B, memory, vs gRPC";
+    let finding = against_grpc(results, what, "2.3 ×", FORTY);
+    vec![finding.headline("Fan-out to 40 receivers, in memory, vs gRPC")]
 }

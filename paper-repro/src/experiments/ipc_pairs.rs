@@ -19,10 +19,11 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "ipc-pairs",
         title: "Ping-pong by message size, ten pairs",
-        claim: "C5 again: the papers measure one and ten pairs; the range of their ratio to gRPC covers both.",
+        claim: "The range of 24 to 49 % less throughput than gRPC covers both one pair and ten \
+                (PVLDB, Figure 6).",
         papers: "1 and 10 receivers, 64, 1,024 and 8,192 bytes.",
-        ours: format!("{PAIRS} pairs at the same time, {sizes:?} bytes."),
-        differ: "All pairs share two cores.",
+        ours: format!("{PAIRS} concurrent pairs, {sizes:?} bytes."),
+        differ: "All pairs and the server share the cores.",
         unit: "rounds/s",
         x: Axis {
             label: "bytes of a message",
@@ -42,11 +43,6 @@ pub fn experiment(scale: Scale) -> Experiment {
 }
 
 fn conclude(results: &Results) -> Vec<Finding> {
-    let what = "C5: ping-pong, 64 B, ten pairs, memory, against gRPC";
-    vec![against_grpc(
-        results,
-        (what, "papers 0.51–0.76 ×"),
-        SMALL,
-        Some(0.51),
-    )]
+    let what = "Ping-pong, 64 B, ten pairs, memory, vs gRPC";
+    vec![against_grpc(results, what, "0.51–0.76 ×", SMALL)]
 }

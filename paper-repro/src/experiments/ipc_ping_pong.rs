@@ -31,14 +31,16 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "ipc-ping-pong",
         title: "Ping-pong by message size, one pair",
-        claim: "C5: against gRPC, ping-pong has 24 to 49 % less throughput and 1.3 to 2.5 times the median latency; raw TCP is \
-                4 to 9.5 times quicker.",
+        claim: "Ping-pong has 24 to 49 % less throughput than gRPC and 1.3 to 2.5 times its \
+                median latency. Raw TCP is 4 to 9.5 times as fast (PVLDB, Figure 6).",
         papers: "64, 1,024 and 8,192 bytes, 1 and 10 receivers, 10 s; gRPC 1.32 C++ unary; VoltDB without replicas or log.",
         ours: format!(
-            "{sizes:?} bytes, one pair, closed loop; a receive waits at its partition's leader until there is a message."
+            "{sizes:?} bytes, one pair, closed loop. A receive waits at its partition's leader \
+             until a message arrives."
         ),
-        differ: "Loopback instead of a 25 Gbit/s network. gRPC is tonic in Rust, TCP has TCP_NODELAY; both answer from a thread of \
-                 the same process, rows, Redis streams and NATS subjects through their server.",
+        differ: "Loopback replaces a 25 Gbit/s network. gRPC is tonic, and TCP sets TCP_NODELAY; \
+                 both reply from a thread of the same process. DBOS, Redis streams and NATS pass \
+                 each message through their server.",
         unit: "rounds/s",
         x: Axis {
             label: "bytes of a message",
@@ -63,35 +65,19 @@ pub fn experiment(scale: Scale) -> Experiment {
 
 fn conclude(results: &Results) -> Vec<Finding> {
     let at = |series: &str| results.at(series, SMALL, Metric::Value);
-    let behind = at(&ours()).zip(at(TCP)).map(|(ours, tcp)| {
+    let tcp = at(&ours()).zip(at(TCP)).map(|(ours, tcp)| {
         let times = tcp.median / ours.median;
-        (
-            format!(
-                "{times:.1} × ({} to {} {})",
-                show(tcp),
-                show(ours),
-                results.unit
-            ),
-            Some(times <= 5.0),
+        format!(
+            "{times:.1} × ({} vs {} {})",
+            show(tcp),
+            show(ours),
+            results.unit
         )
     });
+    let what = "Ping-pong, 64 B, one pair, memory, vs gRPC";
     vec![
-        against_grpc(
-            results,
-            (
-                "C5: ping-pong, 64 B, one pair, memory, against gRPC",
-                "papers 0.51–0.76 ×; target 1 ×",
-            ),
-            SMALL,
-            Some(1.0),
-        )
-        .headline("a message and its answer, against gRPC"),
-        Finding::new(
-            "C5: TCP against ping-pong, 64 B, memory",
-            "papers 4–9.5 ×; target at most 5 ×",
-            behind,
-        )
-        .headline("raw TCP, against a message and its answer")
-        .of(&ours(), Some(SMALL)),
+        against_grpc(results, what, "0.51–0.76 ×", SMALL)
+            .headline("Message ping-pong, in memory, vs gRPC"),
+        Finding::new("Raw TCP vs our ping-pong, 64 B, memory", "4–9.5 ×", tcp),
     ]
 }

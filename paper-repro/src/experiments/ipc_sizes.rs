@@ -1,7 +1,7 @@
 //! Batches and fan-out by the size of a message.
 
 use super::messages::{ROUND, against_grpc, points};
-use super::{Axis, AxisKind, Chart, Experiment, Finding};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE};
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
 use bench::messages::{Shape, Spec};
@@ -36,25 +36,27 @@ pub fn experiment(scale: Scale, which: Which) -> Experiment {
             },
         }
     });
-    let (name, title, papers) = match which {
+    let (name, title, claim, papers) = match which {
         Which::Batch => (
             "ipc-batch-sizes",
             "ping20-pong20 by message size",
+            "With 8 KB messages, 48 % less throughput than gRPC (PVLDB, Figure 7).",
             "n = 1 to 100 at 64, 1,024 and 8,192 bytes.",
         ),
         Which::FanOut => (
             "ipc-fan-out-sizes",
             "Fan-out to 40 receivers by message size",
+            "Nothing for large messages.",
             "64 bytes only.",
         ),
     };
     Experiment {
         name,
         title,
-        claim: "The papers' ratios to gRPC are for small messages; what they are for large ones is not published.",
+        claim,
         papers,
-        ours: format!("{sizes:?} bytes; the rest as in the experiment before."),
-        differ: "One n, and one number of receivers, at every scale; otherwise as in the experiment before.",
+        ours: format!("{sizes:?} bytes; otherwise as in the previous experiment."),
+        differ: "Only the message size varies, at every scale. See also the previous experiment.",
         unit: "rounds/s",
         x: Axis {
             label: "bytes of a message",
@@ -63,16 +65,18 @@ pub fn experiment(scale: Scale, which: Which) -> Experiment {
         charts: vec![Chart::log(Metric::Value), Chart::log(Metric::P50)],
         points,
         conclude: match which {
-            Which::Batch => {
-                |results| conclude(results, "ping20-pong20, 8 KB, memory, against gRPC")
-            }
-            Which::FanOut => {
-                |results| conclude(results, "fan-out to 40, 8 KB, memory, against gRPC")
-            }
+            Which::Batch => conclude_batch,
+            Which::FanOut => conclude_fan_out,
         },
     }
 }
 
-fn conclude(results: &Results, what: &str) -> Vec<Finding> {
-    vec![against_grpc(results, (what, "no number"), LARGE, None)]
+fn conclude_batch(results: &Results) -> Vec<Finding> {
+    let what = "20 messages, then 20 replies, 8 KB, memory, vs gRPC";
+    vec![against_grpc(results, what, "0.52 ×", LARGE)]
+}
+
+fn conclude_fan_out(results: &Results) -> Vec<Finding> {
+    let what = "Fan-out to 40 receivers, 8 KB, memory, vs gRPC";
+    vec![against_grpc(results, what, NO_FIGURE, LARGE)]
 }

@@ -14,7 +14,7 @@ use bench::messages;
 use bench::sched::{self, Policy};
 
 use super::messages::ROUND;
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, list, number, recovery};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, list, number, recovery};
 use crate::action::{Action, Load, Outcome};
 use crate::record::{Metric, Results, Row, Status};
 use crate::scale::Scale;
@@ -23,23 +23,15 @@ use crate::systems::System;
 
 const IN_FLIGHT: u32 = 64;
 const CONNECTIONS: u32 = 4;
-/// Series, in the order in which they run on the same node, and how a newcomer is told.
-const LOADS: [(&str, &str); 3] = [
-    (
-        "FIFO scheduling",
-        "memory of a node after ten minutes of scheduling at full load, and its growth over the last five",
-    ),
-    ("messages", "the same with messages"),
-    (
-        "random 4 KiB writes to files",
-        "the same with writes to files",
-    ),
+/// Series, in the order in which they run on the same node.
+const LOADS: [&str; 3] = [
+    "FIFO scheduling",
+    "messages",
+    "random 4 KiB writes to files",
 ];
 const BOUND: &str = "allowed by its configuration";
 /// Parts of the run: memory is read at the end of each.
 const PARTS: u32 = 10;
-/// Memory after the second half of the run, of that after the first, that is flat.
-const FLAT: f64 = 1.05;
 const MIB: f64 = (1 << 20) as f64;
 /// MiB of a partition that no setting names: log cache, log that is not committed, log that is not applied.
 const LOG_MIB: f64 = 16.0 + 64.0 + 64.0;
@@ -74,7 +66,9 @@ fn resident_mib(pids: &[u32]) -> anyhow::Result<f64> {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let value = line.and_then(|line| line.split_whitespace().next());
-        kib += value.context("Linux does not tell")?.parse::<f64>()?;
+        kib += value
+            .context("no VmRSS in /proc/PID/status")?
+            .parse::<f64>()?;
     }
     Ok(kib / 1024.0)
 }
@@ -169,7 +163,7 @@ fn action(kind: Kind, length: Duration) -> Action {
             (ran, watcher.join())
         });
         let (run, errors) = ran?;
-        let memory = watched.map_err(|_| anyhow::anyhow!("the thread that watches panicked"))??;
+        let memory = watched.map_err(|_| anyhow::anyhow!("the sampling thread panicked"))??;
         let steps = (length / PARTS).as_millis() / TIMELINE_STEP.as_millis();
         let counts = run.timeline.chunks(steps as usize);
         let parts = minutes(length).zip(memory).zip(counts);
@@ -192,7 +186,7 @@ fn action(kind: Kind, length: Duration) -> Action {
     })
 }
 
-/// ARCHITECTURE.md, "Memory of a node": the parts that these loads can fill.
+/// The sum of the configured limits of the buffers and caches that these loads can fill.
 fn bound(length: Duration) -> Action {
     Box::new(move |systems| {
         let cluster = systems.cluster(&System::one(Fsync))?;
@@ -221,15 +215,17 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "memory",
         title: "Memory of a node over ten minutes of load",
-        claim: "None: the papers' database keeps all data in memory.",
+        claim: "Nothing: the papers' database keeps all data in memory.",
         papers: "Not measured.",
         ours: format!(
-            "one node, fdatasync; FIFO scheduling, messages that are sent and received, and random writes to files, one after the other for \
-             {} s, {IN_FLIGHT} calls in flight, once. Physical memory of its process; its bound is the sum of what its settings allow to \
-             the parts that these loads fill (ARCHITECTURE.md, Memory of a node).",
+            "One node with fsync runs FIFO scheduling, then messages, then random file writes, \
+             once each for {} s with {IN_FLIGHT} calls in flight. The value is the resident \
+             memory of the process. The limit is the sum of the configured limits of the buffers \
+             and caches that these loads fill.",
             length.as_secs()
         ),
-        differ: "Nothing to compare with. Tables grow on the disk; what is in memory of them has a bound.",
+        differ: "The papers have no such experiment. Tables grow on disk, and the part held in \
+                 memory is bounded.",
         unit: "MiB",
         x: Axis {
             label: "minutes",
@@ -243,7 +239,7 @@ pub fn experiment(scale: Scale) -> Experiment {
 
 fn points(length: Duration) -> Vec<Point> {
     let bound = Point::new(BOUND, 0.0, bound(length)).once();
-    let loads = LOADS.iter().zip(kinds()).map(|((series, _), kind)| {
+    let loads = LOADS.iter().zip(kinds()).map(|(series, kind)| {
         Point::new(*series, 0.0, action(kind, length))
             .once()
             .lasting(length)
@@ -264,15 +260,16 @@ fn consists_of(rows: &[Row]) -> Option<String> {
     if half.memory.is_empty() || end.memory.is_empty() {
         return None;
     }
-    let both =
-        |half: f64, end: f64| format!("{} and {}", number(half.round()), number(end.round()));
+    let whole = |mib: f64| number(mib.round_ties_even());
+    let both = |half, end| format!("{} and {}", whole(half), whole(end));
     let parts = half.memory.iter().zip(&end.memory);
     let parts: Vec<String> = parts
         .map(|((part, half), (_, end))| format!("{part} {}", both(*half, *end)))
         .collect();
     let rest = |row: &Row| row.value - row.memory.iter().map(|(_, mib)| mib).sum::<f64>();
     Some(format!(
-        "MiB after half of the run and at its end: {}; what the node does not count (the log's cache, the allocator) {}.",
+        "MiB at half time and at the end: {}; not counted by the node (log cache, \
+         allocator) {}.",
         parts.join("; "),
         both(rest(half), rest(end))
     ))
@@ -290,34 +287,27 @@ fn conclude(results: &Results) -> Vec<Finding> {
         all.map(|(_, mib)| mib.median).collect::<Vec<f64>>()
     };
     let allowed = medians(BOUND).last().copied();
-    let of_load = |(series, headline): (&str, &'static str)| {
+    let of_load = |series: &str| {
         let memory = medians(series);
         let half = memory.iter().rev().nth(memory.len() / 2);
         let most = memory.iter().copied().reduce(f64::max);
         let ends = half.zip(memory.last()).zip(most.zip(allowed));
         let measured = ends.map(|((half, end), (most, allowed))| {
-            let [half_mib, end_mib, most_mib, of] = [*half, *end, most, allowed].map(number);
-            let text = format!(
-                "{end_mib} MiB, {half_mib} after half of it; at most {most_mib} of {of} MiB (one run)"
-            );
-            (text, Some(most <= allowed && *end <= half * FLAT))
+            let [half, end, most, allowed] = [*half, *end, most, allowed].map(number);
+            format!("{end} MiB; {half} at half time, peak {most}, limit {allowed} (one run)")
         });
         let rows = rows(results, series);
         let rates = rates(rows);
-        let memory = Finding::new(
-            &format!("memory of one node after ten minutes of {series}, fsync"),
-            "no more than its configuration allows, and at most 5 % more than after five (target)",
-            measured,
-        );
+        let what = format!("Memory of one node after ten minutes of {series}, fsync");
         [
             Finding {
                 detail: consists_of(rows),
-                ..memory.headline(headline)
+                ..Finding::new(&what, NO_FIGURE, measured)
             },
             Finding::new(
-                &format!("operations/s in each of the ten minutes of {series}"),
-                "no number",
-                (!rates.is_empty()).then(|| (list(&rates), None)),
+                &format!("Operations/s in each of the ten minutes of {series}"),
+                NO_FIGURE,
+                (!rates.is_empty()).then(|| list(&rates)),
             ),
         ]
     };
@@ -356,29 +346,29 @@ mod tests {
     }
 
     #[test]
-    fn growth_and_a_passed_bound_are_seen() {
-        let judged = |mib: [f64; 4], allowed: f64| {
-            let mut records = vec![
-                record(LOADS[1].0, 0.0, 1, 0.0, 1),
-                record(BOUND, 0.0, 1, 0.0, 1),
-            ];
-            let row = |(at, value): (usize, f64)| Row {
-                x: at as f64 + 1.0,
-                count: 600,
-                value,
-                ..Row::default()
-            };
-            records[0].rows = mib.into_iter().enumerate().map(row).collect();
-            records[1].rows = vec![row((3, allowed))];
-            let found = conclude(&results(records));
-            assert_eq!(found[0].holds, None, "not measured");
-            assert_eq!(found[3].measured, "10; 10; 10; 10");
-            found[2].holds
+    fn growth_peak_and_limit_are_reported() {
+        let mut records = vec![
+            record(LOADS[1], 0.0, 1, 0.0, 1),
+            record(BOUND, 0.0, 1, 0.0, 1),
+        ];
+        let row = |(at, value): (usize, f64)| Row {
+            x: at as f64 + 1.0,
+            count: 600,
+            value,
+            ..Row::default()
         };
-        assert_eq!(judged([1.0, 100.0, 90.0, 104.0], 104.0), Some(true));
-        assert_eq!(judged([1.0, 100.0, 90.0, 106.0], 106.0), Some(false));
-        assert_eq!(judged([1.0, 100.0, 90.0, 104.0], 103.0), Some(false));
-        let passed_in_between = judged([1.0, 100.0, 110.0, 104.0], 104.0);
-        assert_eq!(passed_in_between, Some(false));
+        records[0].rows = [1.0, 100.0, 110.0, 104.0]
+            .into_iter()
+            .enumerate()
+            .map(row)
+            .collect();
+        records[1].rows = vec![row((3, 105.0))];
+        let found = conclude(&results(records));
+        assert_eq!(found[0].measured, "not measured");
+        assert_eq!(
+            found[2].measured,
+            "104 MiB; 100 at half time, peak 110, limit 105 (one run)"
+        );
+        assert_eq!(found[3].measured, "10; 10; 10; 10");
     }
 }

@@ -69,28 +69,21 @@ pub fn systems_at<T: PartialEq>(scale: Scale, swept: &[T], at: &T) -> usize {
     }
 }
 
-/// Our rate in memory durability against gRPC's, by unary calls and by a stream: what is stated must hold against the better one.
-pub fn against_grpc(
-    results: &Results,
-    (what, stated): (&str, &str),
-    x: f64,
-    at_least: Option<f64>,
-) -> Finding {
+/// Our rate in memory against gRPC's, with unary calls and with a stream.
+pub fn against_grpc(results: &Results, what: &str, stated: &str, x: f64) -> Finding {
     let at = |series: &str| results.at(series, x, Metric::Value);
     let all = at(&ours()).zip(at(GRPC)).zip(at(GRPC_STREAM));
     let measured = all.map(|((ours, unary), stream)| {
         let times = |theirs: Spread| ours.median / theirs.median;
-        let text = format!(
-            "{:.2} × unary, {:.2} × stream ({} to {} and {} {})",
+        format!(
+            "{:.2} × unary, {:.2} × stream ({} vs {} and {} {})",
             times(unary),
             times(stream),
             show(ours),
             show(unary),
             show(stream),
             results.unit
-        );
-        let least = times(unary).min(times(stream));
-        (text, at_least.map(|stated| least >= stated))
+        )
     });
     Finding::new(what, stated, measured).of(&ours(), Some(x))
 }

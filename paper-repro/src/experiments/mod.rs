@@ -49,7 +49,7 @@ pub struct Experiment {
     /// Of its files, and for ONLY=.
     pub name: &'static str,
     pub title: &'static str,
-    /// What the papers say, with a number by which the summary refers to it (C1 to C12).
+    /// What the papers report.
     pub claim: &'static str,
     pub papers: &'static str,
     pub ours: String,
@@ -199,30 +199,30 @@ impl Point {
     }
 }
 
-/// A line of the report's conclusion.
+/// In place of the papers' value, where they publish none.
+const NO_FIGURE: &str = "–";
+pub const NOT_MEASURED: &str = "not measured";
+
+/// One row of the report's results.
 pub struct Finding {
     pub what: String,
-    /// What the papers state, or this project's target.
+    /// The papers' value.
     pub stated: String,
     pub measured: String,
-    /// `None`: not measured here, or not a matter of yes and no.
-    pub holds: Option<bool>,
-    /// What a newcomer is told: these lines are the short summary.
+    /// The row's label in the README, for the few rows that appear there.
     pub headline: Option<&'static str>,
-    /// Our series and x that it is about: what is profiled if it does not hold.
+    /// The series and x to profile.
     pub point: Option<(String, f64)>,
-    /// What the runs tell of why it does not hold, beside processor time.
+    /// More measurements, shown in the experiment's section.
     pub detail: Option<String>,
 }
 
 impl Finding {
-    fn new(what: &str, stated: &str, measured: Option<(String, Option<bool>)>) -> Self {
-        let (measured, holds) = measured.unwrap_or(("not measured".into(), None));
+    fn new(what: &str, stated: &str, measured: Option<String>) -> Self {
         Self {
             what: what.into(),
             stated: stated.into(),
-            measured,
-            holds,
+            measured: measured.unwrap_or(NOT_MEASURED.into()),
             headline: None,
             point: None,
             detail: None,
@@ -240,18 +240,16 @@ impl Finding {
         self
     }
 
-    /// A ratio of two medians, and the least it should be, if that is stated.
+    /// The ratio of two medians.
     fn ratio(
         unit: &str,
         what: &str,
         stated: &str,
         (ours, theirs): (Option<Spread>, Option<Spread>),
-        at_least: Option<f64>,
     ) -> Self {
         let measured = ours.zip(theirs).map(|(ours, theirs)| {
             let ratio = ours.median / theirs.median;
-            let text = format!("{ratio:.2} × ({} to {} {unit})", show(ours), show(theirs));
-            (text, at_least.map(|least| ratio >= least))
+            format!("{ratio:.2} × ({} vs {} {unit})", show(ours), show(theirs))
         });
         Self::new(what, stated, measured)
     }

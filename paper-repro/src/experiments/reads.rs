@@ -2,7 +2,7 @@
 
 use bench::Kind;
 
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point};
 use crate::action::Load;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -33,12 +33,13 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "reads",
         title: "Rows read by their key",
-        claim: "None: the papers measure reads as a part of procedures.",
+        claim: "Nothing: the papers measure reads only as part of procedures.",
         papers: "Not measured.",
         ours: format!(
-            "SELECT of one account of {ACCOUNTS} by its key, spread evenly over them, at the leader of its partition."
+            "Each SELECT reads one of {ACCOUNTS} accounts by its key, at the leader of its \
+             partition. Keys are uniformly distributed."
         ),
-        differ: "Nothing to compare with.",
+        differ: "The papers have no such experiment.",
         unit: "reads/s",
         x: Axis {
             label: "in flight",
@@ -55,12 +56,11 @@ fn conclude(results: &Results) -> Vec<Finding> {
     vec![
         Finding::ratio(
             results.unit,
-            "single rows read by key, one node, against PostgreSQL",
-            "at least 1 × (target)",
+            "Point reads, one node, vs PostgreSQL",
+            NO_FIGURE,
             (at(System::one(Fsync)), at(System::Postgres)),
-            Some(1.0),
         )
-        .headline("single rows read by their key, against PostgreSQL")
+        .headline("Point reads, vs PostgreSQL")
         .of(&System::one(Fsync).name(), Some(COMPARED.into())),
     ]
 }

@@ -8,7 +8,7 @@ use bench::Kind;
 use bench::load::TIMELINE_STEP;
 use bench::sched::{Policy, Spec};
 
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point};
 use crate::action::{Action, Load, Outcome};
 use crate::record::{Metric, Results, Row, Status};
 use crate::scale::Scale;
@@ -96,7 +96,8 @@ fn action(length: Duration) -> Action {
             (ran, disturber.join())
         });
         let (run, errors) = ran?;
-        let failed = disturbed.map_err(|_| anyhow::anyhow!("the thread that kills panicked"))?;
+        let failed =
+            disturbed.map_err(|_| anyhow::anyhow!("the fault injection thread panicked"))?;
         anyhow::ensure!(failed.is_empty(), "{}", failed.join("; "));
         let step = TIMELINE_STEP.as_secs_f64();
         let rows = run.timeline.iter().enumerate().map(|(at, count)| Row {
@@ -126,14 +127,17 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "recovery",
         title: "Throughput while nodes die and return",
-        claim: "Claimed and never measured in the papers: high availability is written once, in the database, and inherited by all services.",
+        claim: "The database implements high availability once, and all services inherit it. The \
+                papers do not measure this.",
         papers: "None: no measured run had replicas.",
         ours: format!(
-            "three nodes, three replicas, fdatasync; FIFO scheduling, {IN_FLIGHT} calls in flight for {} s; node 1 and then node 2 are \
-             killed with SIGKILL and started again. Every acknowledged task is counted in the tables at the end.",
+            "Three replicated nodes with fsync run FIFO scheduling with {IN_FLIGHT} calls in \
+             flight for {} s. Node 1 and then node 2 are killed with SIGKILL and restarted. \
+             Clients retry for up to 30 s. At the end, every acknowledged task must be in the \
+             tables.",
             length.as_secs()
         ),
-        differ: "Nothing to compare with.",
+        differ: "The papers have no such experiment.",
         unit: "tasks/s",
         x: Axis {
             label: "seconds",
@@ -190,7 +194,7 @@ fn longest_return(rows: &[Row], length: Duration) -> f64 {
 fn told(mut seconds: Vec<f64>) -> Option<String> {
     seconds.sort_by(f64::total_cmp);
     let (median, most) = (seconds.get(seconds.len() / 2)?, seconds.last()?);
-    Some(format!("median {median:.1} s, most {most:.1} s"))
+    Some(format!("median {median:.1} s, max {most:.1} s"))
 }
 
 fn conclude(results: &Results, scale: Scale) -> Vec<Finding> {
@@ -203,34 +207,26 @@ fn conclude(results: &Results, scale: Scale) -> Vec<Finding> {
     let rows = results.records.iter().flat_map(|r| &r.rows);
     let errors: u64 = rows.map(|row| row.errors).sum();
     // A run whose tables lack an acknowledged task has failed.
-    let lost = pauses.as_ref().zip(returns.as_ref());
-    let lost = lost.map(|(pauses, returns)| {
-        let text = match runs == all {
-            true => format!(
-                "{errors} errors, nothing lost in {runs} runs with two deaths each; pauses: {pauses}; below a tenth of the rate \
-                 when a node returns: {returns}"
-            ),
-            false => format!("{} of {all} runs failed", all - runs),
-        };
-        (text, Some(errors == 0 && runs == all))
+    let lost = (all > 0).then(|| match runs == all {
+        true => format!("{errors} errors, nothing lost in {runs} runs with two kills each"),
+        false => format!("{} of {all} runs failed", all - runs),
     });
     vec![
         Finding::new(
-            "longest time without any acknowledged task when a node dies",
-            "not measured by the papers",
-            pauses.map(|pauses| (pauses, None)),
+            "Longest pause in acknowledgements when a node is killed",
+            NO_FIGURE,
+            pauses,
         ),
         Finding::new(
-            "longest time below a tenth of the median rate after a node returns",
-            "not measured by the papers",
-            returns.map(|returns| (returns, None)),
+            "Longest time below a tenth of the median rate after a node returns",
+            NO_FIGURE,
+            returns,
         ),
         Finding::new(
-            "errors that clients saw, and acknowledged tasks lost, while nodes died",
-            "none (retries within 30 s)",
+            "Client errors and lost acknowledged tasks while nodes are killed",
+            NO_FIGURE,
             lost,
-        )
-        .headline("errors and lost tasks while two of three nodes die, one after the other"),
+        ),
     ]
 }
 
@@ -248,15 +244,11 @@ mod tests {
     #[test]
     fn a_run_that_lost_tasks_counts_though_it_was_done_again() {
         let mut all = results(vec![record(SERIES, 0.0, 1, 5.0, 1)]);
-        let judged = |all: &Results| conclude(all, Scale::Default).pop().unwrap();
-        assert_eq!(judged(&all).holds, Some(true));
+        let lost = |all: &Results| conclude(all, Scale::Default).pop().unwrap().measured;
+        assert!(lost(&all).starts_with("0 errors, nothing lost in 1 runs"));
         all.before = vec![record(SERIES, 0.0, 1, 5.0, 1)];
         all.before[0].status = Status::Failed("2 tasks are there, 3 were acknowledged".into());
-        let lost = judged(&all);
-        assert_eq!(
-            (lost.holds, &*lost.measured),
-            (Some(false), "1 of 2 runs failed")
-        );
+        assert_eq!(lost(&all), "1 of 2 runs failed");
     }
 
     #[test]

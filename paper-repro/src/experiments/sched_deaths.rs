@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use super::tasks::{self, Work, Workers};
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, number};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, number};
 use crate::action::{Action, Outcome};
 use crate::record::{Metric, Results, Row, Status};
 use crate::scale::Scale;
@@ -113,14 +113,16 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-deaths",
         title: "Real tasks while a worker and a leader die",
-        claim: "None: the papers' experiments neither execute tasks nor have replicas.",
+        claim: "Nothing: the papers' experiments neither run tasks nor have replicas.",
         papers: "Not measured.",
         ours: format!(
-            "{RATE} tasks/s, each a process (`{COMMAND}`), submitted for {seconds} s on three nodes with three replicas; four `dbos \
-             worker` processes of 8 slots on two keys; one is killed, and later the node that leads its tasks' partition. The run ends \
-             when every submitted task is finished, and fails if one is not, or if none had to be started again."
+            "{RATE} tasks/s, each a process (`{COMMAND}`), are submitted for {seconds} s to three \
+             replicated nodes. Four `dbos worker` processes with 8 slots serve two keys. One \
+             worker is killed, and later the node that leads its partition. The run fails unless \
+             every submitted task finishes and at least one was restarted."
         ),
-        differ: "Nothing to compare with. A dead worker's tasks run again when another worker of its key has not seen it for 5 s.",
+        differ: "There is no peer. A dead worker's tasks run again once another worker of its key \
+                 has not seen it for 5 s.",
         unit: "tasks finished/s",
         x: Axis {
             label: "seconds",
@@ -137,15 +139,12 @@ fn conclude(results: &Results) -> Vec<Finding> {
     let (runs, all) = (done.clone().count(), results.attempts());
     let tasks: u64 = done.flat_map(|r| &r.rows).map(|row| row.count).sum();
     let measured = (all > 0).then(|| {
-        let text = format!(
-            "{runs} of {all} runs: all of {} tasks, those of the dead started again",
-            number(tasks as f64)
-        );
-        (text, Some(runs == all))
+        let tasks = number(tasks as f64);
+        format!("{runs} of {all} runs finished every task ({tasks} in total)")
     });
     vec![Finding::new(
-        "real tasks through the deaths of a worker and a leader",
-        "every submitted task finishes",
+        "Tasks finished while a worker and a leader are killed",
+        NO_FIGURE,
         measured,
     )]
 }
@@ -159,10 +158,9 @@ mod tests {
     fn a_run_that_lost_tasks_counts_though_it_was_done_again() {
         let run = || record(SERIES, 0.0, 1, 5.0, 1);
         let mut all = results(vec![run()]);
-        assert_eq!(conclude(&all)[0].holds, Some(true));
+        assert!(conclude(&all)[0].measured.starts_with("1 of 1 runs "));
         all.before = vec![run()];
         let found = &conclude(&all)[0];
-        assert!(found.measured.starts_with("1 of 2 runs: "));
-        assert_eq!(found.holds, Some(false));
+        assert!(found.measured.starts_with("1 of 2 runs "));
     }
 }

@@ -5,7 +5,9 @@ use std::sync::OnceLock;
 use bench::Kind;
 use bench::sched::Policy;
 
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, fifo, list, papers, show};
+use super::{
+    Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, fifo, list, papers, show,
+};
 use crate::action::{Action, Load};
 use crate::quiet::Quiet;
 use crate::record::{Metric, Results};
@@ -20,8 +22,6 @@ const POSTGRES_CONNECTIONS: u32 = 16;
 const SUB_MS_US: f64 = 1000.0;
 /// Where half load is drawn, about.
 const HALF_AT: f64 = 28_000.0;
-/// The target for the tail at half load, in fdatasync tails.
-const DISK_TAILS: f64 = 4.0;
 
 fn series(policy: &str, system: &System) -> String {
     format!("{policy}; {}", system.name())
@@ -127,26 +127,30 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-load",
         title: "Scheduling latency against offered load",
-        claim: "C1: FIFO schedules 750,000 tasks/s with a sub-millisecond tail; the median is about 200 µs even at \
-                1,000,000 tasks/s offered. C2, after tuning: 1,000,000/s with a sub-millisecond tail, 2,000,000/s with a \
-                sub-millisecond median.",
+        claim: "FIFO schedules 750,000 tasks/s with a sub-millisecond tail, and the median is \
+                about 200 µs at 1,000,000 tasks/s (PVLDB, Figure 5). After tuning it reaches \
+                1,000,000/s with a sub-millisecond tail and 2,000,000/s with a sub-millisecond \
+                median (CIDR).",
         papers: "VoltDB on 2 servers with 40 cores each, 40 partitions, no replicas, no log; scheduling only. Open loop.",
         ours: format!(
-            "offered {}/s, open loop; five policies on one node with fdatasync before every reply, FIFO also with \
-             durability memory, on three replicated nodes, and on PostgreSQL 15 (synchronous_commit on); {}, {} partitions; \
-             puts of a three-node etcd. PostgreSQL, etcd, push and pull are not offered what is far beyond them. Half load is half of the \
-             rate that the node has reached in a run right before, with {OUTSTANDING_MAX} calls in flight; either run lasts {} s.",
+            "Open loop at {} tasks/s; {}, {} partitions. Five policies run on one node with \
+             fsync. FIFO also runs in memory, on three replicated nodes and on PostgreSQL 15 \
+             (synchronous_commit on). A three-node etcd does one put per task. PostgreSQL, etcd, \
+             push and pull skip the rates far above their capacity. Half load is half of the rate \
+             that the node reached in the preceding run, with {OUTSTANDING_MAX} calls in flight; \
+             both runs last {} s.",
             list(&rates),
             fifo::told(scale),
             scale.partitions(),
             scale.duration_compared().as_secs_f64()
         ),
-        differ: "Two cores carry the nodes and the load generator, 40 times fewer than the papers' for the servers alone, and so \
-                 fewer partitions, but at full scale (sched-partitions has more); and commits are durable here. Latency \
-                 counts from the moment a call was meant to start.",
+        differ: "The nodes and the load generator share one machine, while the papers' servers \
+                 alone have 80 cores. There are fewer partitions, except at full scale (see \
+                 sched-partitions). Commits are durable. Latency counts from a call's scheduled \
+                 start.",
         unit: "tasks/s",
         x: Axis {
-            label: "offered tasks/s (half: of what the node has reached right before)",
+            label: "offered tasks/s (half: half of the node's measured peak)",
             kind: AxisKind::Log,
         },
         charts: vec![
@@ -175,45 +179,37 @@ fn sub_ms(results: &Results, system: &System) -> Option<f64> {
 
 fn conclude(results: &Results) -> Vec<Finding> {
     let memory = System::one(Memory);
-    let measured = match sub_ms(results, &memory) {
-        Some(rate) => format!("up to {rate:.0}/s offered (one node, memory, 2 shared cores)"),
-        None => "at no offered load of this run (one node, memory)".into(),
-    };
-    let unloaded = results.spreads(&series("fifo", &memory), Metric::P50);
-    let p50 = unloaded.first().map(|(rate, p50)| {
-        let text = format!(
-            "{} µs at {rate:.0}/s offered, the node asleep in between (memory)",
-            show(*p50)
-        );
-        (text, Some(p50.median <= papers::FIFO_P50_US))
+    let medians = results.spreads(&series("fifo", &memory), Metric::P50);
+    let lowest = medians.first();
+    let sub_ms = lowest.map(|_| match sub_ms(results, &memory) {
+        Some(rate) => format!("{rate:.0} tasks/s"),
+        None => "none of the offered loads".into(),
     });
+    let p50 = lowest.map(|(rate, p50)| format!("{} µs at {rate:.0} tasks/s", show(*p50)));
     let at_half = |metric| results.at(&half_series(), HALF_AT, metric);
     let half = at_half(Metric::P99OfDisk).zip(at_half(Metric::P99));
     let half = half
         .zip(at_half(Metric::Value))
         .map(|((times, p99), rate)| {
-            let text = format!("{} × ({} µs at {}/s)", show(times), show(p99), show(rate));
-            (text, Some(times.median <= DISK_TAILS))
+            let [times, p99, rate] = [times, p99, rate].map(show);
+            format!("{p99} µs at {rate} tasks/s; {times} × the disk's fdatasync p99")
         });
     vec![
         Finding::new(
-            "C1: FIFO with a sub-millisecond p99",
-            "750,000/s on 80 cores, volatile",
-            Some((measured, None)),
+            "Highest offered load with a sub-millisecond p99, one node, memory",
+            "750,000 tasks/s on 80 cores",
+            sub_ms,
         ),
         Finding::new(
-            "C1: median of a scheduling call",
-            "about 200 µs, volatile",
+            "Median scheduling latency, node asleep between calls, memory",
+            "about 200 µs",
             p50,
         )
-        .of(&series("fifo", &memory), unloaded.first().map(|(x, _)| *x)),
+        .of(&series("fifo", &memory), lowest.map(|(x, _)| *x)),
         Finding::new(
-            "p99 at half load, one node, fsync",
-            "at most 4 × the disk's fdatasync p99 (target)",
+            "p99 scheduling latency at half load, one node, fsync",
+            NO_FIGURE,
             half,
-        )
-        .headline(
-            "99th percentile of a scheduling call at half load, durable, against the disk's own",
         )
         .of(&half_series(), Some(HALF_AT)),
     ]
@@ -238,8 +234,8 @@ mod tests {
     }
 
     #[test]
-    fn the_tail_is_judged_at_half_load_only() {
-        let judged = |series: String, p99| {
+    fn the_tail_is_reported_at_half_load_only() {
+        let reported = |series: String, p99| {
             let mut run = record(&series, HALF_AT, 1, 30_000.0, 100);
             run.rows[0].fdatasync_p99 = Some((100, 200));
             run.rows[0].latency = Some(bench::Latency {
@@ -249,10 +245,12 @@ mod tests {
                 p999: p99,
                 max: p99,
             });
-            conclude(&results(vec![run]))[2].holds
+            conclude(&results(vec![run])).remove(2).measured
         };
-        assert_eq!(judged(half_series(), 800), Some(true));
-        assert_eq!(judged(half_series(), 801), Some(false));
-        assert_eq!(judged(series("fifo", &System::one(Fsync)), 801), None);
+        let half = reported(half_series(), 800);
+        assert!(half.starts_with("800 [800–800] µs at 30,000 "), "{half}");
+        assert!(half.contains("; 4 [4–4] × the disk's"), "{half}");
+        let other = reported(series("fifo", &System::one(Fsync)), 800);
+        assert_eq!(other, "not measured");
     }
 }

@@ -4,7 +4,7 @@ use bench::Kind;
 use bench::sched::{Policy, Spec};
 
 use super::shares::{self, NONE};
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Published, papers, show};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Published, papers, show};
 use crate::action::Load;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -57,17 +57,20 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-multi",
         title: "Throughput against the share of tasks placed over two partitions",
-        claim: "C12: multi-partition transactions are poison: 0.1 % of them halves throughput.",
+        claim: "Multi-partition transactions are expensive: a share of 0.1 % halves throughput \
+                (CIDR).",
         papers: "P = 40, W = 40, N = 100, T = 40; share 0, 0.0001, 0.001, 0.01, 0.1, 0.2, 0.5, 0.8, 1.",
         ours: format!(
-            "{} of the calls take the worker from one key and put the task under another, in one transaction; {} partitions, \
-             {in_flight} in flight, {} workers. The two keys are always in different partitions.",
+            "A share of the calls ({}) takes a worker from one key and stores the task under \
+             another, in one transaction; {} partitions, {in_flight} calls in flight, {} workers. \
+             The two keys are always in different partitions.",
             shares::told(&swept),
             scale.partitions(),
             spec.keys * spec.workers_per_key
         ),
-        differ: "VoltDB stops all partitions for such a transaction; here two-phase commit locks the rows it touches. PostgreSQL has \
-                 no partitions: for it these are transactions like others.",
+        differ: "VoltDB stops all partitions for such a transaction. Here two-phase commit locks \
+                 only the rows it touches. PostgreSQL has no partitions, so these are ordinary \
+                 transactions for it.",
         unit: "tasks/s",
         x: Axis {
             label: "share over two keys",
@@ -94,22 +97,20 @@ fn conclude(results: &Results) -> Vec<Finding> {
         at(NONE).zip(at(x)).map(|(none, some)| {
             let left = some.median / none.median;
             let (some, none) = (show(some), show(none));
-            let text = format!("{:.0} % ({some} of {none} {})", left * 100.0, results.unit);
-            (text, left)
+            format!("{:.0} % ({some} of {none} {})", left * 100.0, results.unit)
         })
     };
     vec![
         Finding::new(
-            "C12: throughput left with 0.1 % over two keys, one node, fsync",
-            "half (papers); more than half (target)",
-            left(papers::HALVED_AT).map(|(text, left)| (text, Some(left > 0.5))),
+            "Scheduling rate left when 0.1 % of calls span two partitions, one node, fsync",
+            "50 %",
+            left(papers::HALVED_AT),
         )
-        .headline("scheduling calls/s left when one in a thousand goes over two partitions")
         .of(&one, Some(papers::HALVED_AT)),
         Finding::new(
-            "throughput left with all over two keys, one node, fsync",
-            "no number",
-            left(1.0).map(|(text, _)| (text, None)),
+            "Scheduling rate left when all calls span two partitions, one node, fsync",
+            NO_FIGURE,
+            left(1.0),
         ),
     ]
 }

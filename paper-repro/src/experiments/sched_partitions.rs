@@ -62,14 +62,16 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-partitions",
         title: "FIFO throughput against the number of partitions",
-        claim: "C2: throughput grows nearly linearly with partitions.",
+        claim: "Throughput grows nearly linearly with the number of partitions (CIDR).",
         papers: "P = 1, 10, 20, 40, 80, 120, 160, 200, 240 with N = 100 schedulers and 8,000 workers, 40 cores a server.",
         ours: format!(
-            "P = {partitions:?} on one node, {in_flight} calls in flight, FIFO, {}; where there are more partitions, a key for each.",
+            "P = {partitions:?} on one node, FIFO, {in_flight} calls in flight; {}, and at least \
+             one key per partition.",
             fifo::told(scale)
         ),
-        differ: "A partition here is a Raft group and not a core: on two cores more partitions cannot give more processor time, \
-                 they only spread waiting. The papers' line can be checked on a machine with as many cores only.",
+        differ: "A partition here is a Raft group, not a core. More partitions than cores add no \
+                 CPU time. Checking the papers' result needs a machine with as many cores as \
+                 theirs.",
         unit: "tasks/s",
         x: Axis {
             label: "partitions",
@@ -85,17 +87,16 @@ fn conclude(results: &Results) -> Vec<Finding> {
     let all = results.spreads(&series(Memory), Metric::Value);
     let ends = all.first().zip(all.last());
     let measured = ends.map(|((few, a), (many, b))| {
-        let text = format!(
-            "{} with {few}, {} with {many}: {:.2} ×",
+        format!(
+            "{} tasks/s with {few}, {} with {many}: {:.2} ×",
             show(*a),
             show(*b),
             b.median / a.median
-        );
-        (text, None)
+        )
     });
     vec![Finding::new(
-        "C2: throughput grows with partitions",
-        "nearly linear on 40 cores a server",
+        "FIFO scheduling by number of partitions, one node, memory",
+        "nearly linear on 40 cores per server",
         measured,
     )]
 }

@@ -3,7 +3,7 @@
 use bench::Kind;
 use bench::sched::{Policy, Spec};
 
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point};
 use crate::action::Load;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -40,13 +40,15 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-scan",
         title: "Queries against the number of tasks they read",
-        claim: "The papers sweep the rows that a scheduling query reads within a partition; no number is known.",
+        claim: "The papers' artifact varies the number of rows that a scheduling query reads in \
+                one partition. No result is published.",
         papers: "P = 1, W = 16, N = 8, T = 1 to 100,000 by factors of ten: count tasks by worker, take the largest.",
         ours: format!(
-            "one key, 16 workers, {SCHEDULERS} calls in flight, tasks {tasks:?}, the same query."
+            "The same query: one key, 16 workers, {SCHEDULERS} calls in flight, {tasks:?} tasks."
         ),
-        differ: "Two shared cores. Their second sweep, the same query over all of 40 partitions with 1 to 100 workers, is not done: \
-                 every scheduling query here has a key.",
+        differ: "Clients and servers share the cores. The artifact's second sweep, over all 40 \
+                 partitions with 1 to 100 workers, is left out: every scheduling query here has a \
+                 key.",
         unit: "queries/s",
         x: Axis {
             label: "tasks read",
@@ -65,11 +67,11 @@ fn conclude(results: &Results) -> Vec<Finding> {
             .last()
             .map(|l| l.1)
     };
-    vec![Finding::ratio(
+    let finding = Finding::ratio(
         results.unit,
-        "a query over the most tasks of this run, against PostgreSQL",
-        "no number",
+        "Grouping query over the largest task table, one node, vs PostgreSQL",
+        NO_FIGURE,
         (most(&System::one(Fsync)), most(&System::Postgres)),
-        None,
-    )]
+    );
+    vec![finding.headline("Grouping query over a large table, vs PostgreSQL")]
 }

@@ -3,7 +3,9 @@
 use bench::Kind;
 use bench::sched::Policy;
 
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, fifo, number, papers, show};
+use super::{
+    Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, fifo, number, papers, show,
+};
 use crate::action::Load;
 use crate::record::{Metric, Results, Spread};
 use crate::scale::Scale;
@@ -90,21 +92,25 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-schedulers",
         title: "FIFO throughput against the number of schedulers",
-        claim: "C1 and C2: 750,000 and, after tuning, 1,000,000 tasks/s; a Spark cluster launches about 1,000 tasks/s (C3).",
+        claim: "750,000 tasks/s (PVLDB, Figure 5), and 1,000,000 after tuning (CIDR). A Spark \
+                cluster launches about 1,000 tasks/s.",
         papers: "N = 1, 10, 20, 40, 80, 120, 160, 200, 240 schedulers, 40 partitions, 8,000 workers, FIFO, 15 s each.",
         ours: format!(
-            "N = {schedulers:?} calls in flight, closed loop, one commit and one reply per call; {}, {} partitions. \
-             PostgreSQL with one connection per call up to {POSTGRES_CONNECTIONS_MAX}, with up to {POSTGRES_PIPELINED_MAX} \
-             calls on {CONNECTIONS} connections, as the clusters, and with {POSTGRES_SHARED_MIN} and more on {POSTGRES_CONNECTIONS}: its \
-             best counts; etcd: one put per task by gRPC; Slurm: sbatch processes, at most \
-             {SLURM_MAX} at once. Runs with so many calls that a system may be at its best last {} s, and only they are compared.",
+            "Closed loop with N = {schedulers:?} calls in flight, one commit and one reply per \
+             call; {}, {} partitions. PostgreSQL runs in three ways, and the best counts: one \
+             connection per call, up to {POSTGRES_CONNECTIONS_MAX}; up to \
+             {POSTGRES_PIPELINED_MAX} calls on {CONNECTIONS} connections, like the clusters; \
+             {POSTGRES_SHARED_MIN} or more calls on {POSTGRES_CONNECTIONS} connections. etcd does \
+             one put per task over gRPC. Slurm gets at most {SLURM_MAX} sbatch processes at once. \
+             Only runs with enough calls to saturate a system are compared, and they last {} s.",
             fifo::told(scale),
             scale.partitions(),
             scale.duration_compared().as_secs_f64()
         ),
-        differ: "Two shared cores, and so fewer partitions, but at full scale (sched-partitions has more); durable commits. More calls in \
-                 flight than the papers' 240 schedulers: systems are compared where each is best. The papers' systems to \
-                 compare with were named, not measured.",
+        differ: "Clients and servers share the cores, and commits are durable. There are fewer \
+                 partitions, except at full scale (see sched-partitions). The sweep goes beyond \
+                 the papers' 240 schedulers, so that each system is compared at its best. The \
+                 papers name their peers but do not measure them.",
         unit: "tasks/s",
         x: Axis {
             label: "schedulers (calls in flight)",
@@ -146,62 +152,53 @@ fn conclude(results: &Results) -> Vec<Finding> {
     let postgres = postgres.map(|(_, rate)| rate);
     let postgres = postgres.max_by(|a, b| a.median.total_cmp(&b.median));
     let unloaded = results.at(&System::one(Memory).name(), 1.0, Metric::P50);
-    let unloaded = unloaded.map(|p50| (format!("{} µs", show(p50)), Some(p50.median < 100.0)));
-    let fed = best(System::one(Fsync)).map(|rate| {
+    let busy_cores = best(System::one(Fsync)).map(|rate| {
         let cores = number(rate.median * TASK_S);
-        let text = format!(
+        format!(
             "{cores} cores ({} {} × {TASK_S} s)",
             show(rate),
             results.unit
-        );
-        (text, None)
+        )
     });
     vec![
         Finding::ratio(
             results.unit,
-            "FIFO, one node, fsync, against PostgreSQL at its best",
-            "8 × (target)",
+            "FIFO scheduling, one node, fsync, vs PostgreSQL at its best",
+            "750,000 tasks/s on 80 cores",
             (best(System::one(Fsync)), postgres),
-            Some(8.0),
         )
-        .headline("scheduling calls/s, one node, durable, against PostgreSQL")
+        .headline("Scheduling, one durable node, vs PostgreSQL")
         .of(&one, at(System::one(Fsync))),
         Finding::ratio(
             results.unit,
-            "FIFO, three replicated nodes, fsync, against PostgreSQL unreplicated",
-            "3 × (target)",
+            "FIFO scheduling, three replicated nodes, fsync, vs unreplicated PostgreSQL",
+            NO_FIGURE,
             (best(System::three(Fsync)), postgres),
-            Some(3.0),
         )
-        .headline("the same on three replicated nodes, against PostgreSQL without replicas")
+        .headline("Scheduling, three durable replicas, vs one PostgreSQL")
         .of(&three, at(System::three(Fsync))),
         Finding::ratio(
             results.unit,
-            "FIFO, three replicated nodes, fsync, against puts of three-node etcd",
-            "20 × (target)",
+            "FIFO scheduling, three replicated nodes, fsync, vs puts on a three-node etcd",
+            NO_FIGURE,
             (best(System::three(Fsync)), best(System::Peer("etcd"))),
-            Some(20.0),
-        )
-        .headline("the same, against puts of a three-node etcd")
-        .of(&three, at(System::three(Fsync))),
+        ),
         Finding::ratio(
             results.unit,
-            "FIFO, one node, fsync, pipelined calls, against Slurm with at most 4 sbatch processes at once",
-            "no number",
+            "FIFO scheduling, one node, fsync, pipelined, vs Slurm with 4 sbatch processes",
+            NO_FIGURE,
             (best(System::one(Fsync)), best(System::Peer("slurm"))),
-            None,
         ),
         Finding::new(
-            "C3: cores that one node keeps busy with tasks of 100 ms",
-            "200,000 (papers: two servers, volatile)",
-            fed,
+            "Cores that one node can keep busy with tasks of 100 ms",
+            "200,000 with two servers",
+            busy_cores,
         ),
         Finding::new(
-            "median of one scheduling call, back to back, the node polling, memory, one node",
-            "below 100 µs (target; papers about 200 µs)",
-            unloaded,
+            "Median scheduling latency, calls back to back, node polling, memory",
+            "about 200 µs",
+            unloaded.map(|p50| format!("{} µs", show(p50))),
         )
-        .headline("latency of a scheduling call, back to back, the node polling, in memory, median")
         .of(&System::one(Memory).name(), Some(1.0)),
     ]
 }

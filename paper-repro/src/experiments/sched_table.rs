@@ -3,7 +3,7 @@
 use bench::Kind;
 use bench::sched::{Policy, Spec};
 
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, show};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, show};
 use crate::action::Load;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -51,13 +51,16 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-table",
         title: "Throughput against the number of workers in the table",
-        claim: "The papers sweep the table's size at constant total capacity to isolate the effect of the index; no number is known.",
+        claim: "The papers' artifact varies the table's size at constant total capacity, to \
+                isolate the effect of the index. No result is published.",
         papers: "P = 1, N = 8; (workers, capacity) = (1, 2M), (10, 200K), (100, 20K), (1K, 2K), (10K, 200), (100K, 20).",
         ours: format!(
-            "one key, {SCHEDULERS} calls in flight, workers {workers:?}, total capacity {CAPACITY}."
+            "One key, {SCHEDULERS} calls in flight, {workers:?} workers, total capacity \
+             {CAPACITY}."
         ),
-        differ: "Capacity is in no index here, since it changes with every task: FIFO stops at the first worker with a free slot, \
-                 least-loaded reads all workers of its key, so that it is slower by as many times as there are more of them.",
+        differ: "Capacity is not indexed here, because every task changes it. FIFO stops at the \
+                 first worker with a free slot. Least-loaded reads all workers of its key, so its \
+                 cost grows with their number.",
         unit: "tasks/s",
         x: Axis {
             label: "workers of the key",
@@ -74,18 +77,11 @@ fn conclude(results: &Results) -> Vec<Finding> {
         let all = results.spreads(&series(policy, &System::one(Fsync)), Metric::Value);
         let ends = all.first().zip(all.last());
         let measured = ends.map(|((few, a), (many, b))| {
-            (
-                format!(
-                    "{} with {few} worker(s), {} with {many}",
-                    show(*a),
-                    show(*b)
-                ),
-                None,
-            )
+            format!("{} tasks/s with {few}, {} with {many}", show(*a), show(*b))
         });
         Finding::new(
-            &format!("{policy}: tasks/s as the table grows, one key"),
-            "swept, no number",
+            &format!("Policy {policy} by number of workers, one key, fsync"),
+            NO_FIGURE,
             measured,
         )
     };

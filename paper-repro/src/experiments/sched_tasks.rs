@@ -1,7 +1,7 @@
 //! Tasks that really run on worker processes, from submitted to finished: what the papers left out.
 
 use super::tasks::{self, Work, Workers};
-use super::{Axis, AxisKind, Chart, Experiment, Finding, Point, list, show};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE, Point, list, show};
 use crate::action::{Action, Outcome};
 use crate::record::{Metric, Results, Row};
 use crate::scale::Scale;
@@ -73,17 +73,19 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "sched-tasks",
         title: "Real tasks on worker processes, submitted to finished",
-        claim: "None: the papers' experiments choose a worker and do not execute tasks.",
-        papers: "Capacity is never exhausted; nobody runs the task.",
+        claim: "Nothing: the papers' experiments choose a worker but do not run the task.",
+        papers: "Capacity is never exhausted, and tasks do not run.",
         ours: format!(
-            "tasks are submitted at {}/s, pulled by {} `dbos worker` processes with 8 slots each, run and finished: they do \
-             nothing, or are processes (`{}`), at most {PROCESSES_PER_S_MAX}/s; latency is from the moment a task was meant to be \
-             submitted to its finish in the task table, durable commits throughout.",
+            "Tasks are submitted at {} per second and run by {} `dbos worker` processes with 8 \
+             slots each. A task either does nothing or is a process (`{}`, at most \
+             {PROCESSES_PER_S_MAX}/s). Latency runs from a task's scheduled submission to its \
+             finish in the task table. All commits are durable.",
             list(&rates),
             WORK_KEYS * WORKERS_PER_KEY,
             PROCESSES.join("`, `")
         ),
-        differ: "Idle workers wait at the partition's leader and are woken by the submission; nobody polls.",
+        differ: "Idle workers do not poll. They wait at the partition's leader, and the \
+                 submission wakes them.",
         unit: "tasks finished/s",
         x: Axis {
             label: "tasks submitted/s",
@@ -104,14 +106,17 @@ fn conclude(results: &Results) -> Vec<Finding> {
         let all = results.spreads(&series(&System::three(Fsync), command), Metric::P50);
         let measured = all
             .first()
-            .map(|(rate, p50)| (format!("{} µs at {rate}/s", show(*p50)), None));
-        Finding::new(what, "not measured by the papers", measured)
+            .map(|(rate, p50)| format!("{} µs at {rate} tasks/s", show(*p50)));
+        Finding::new(what, NO_FIGURE, measured)
     };
     vec![
         median(
-            "real tasks, submitted to finished, three replicated nodes, median",
+            "Median time from submission to finish, empty task, three replicated nodes",
             "",
         ),
-        median("the same, each task a process that ends at once", "true"),
+        median(
+            "Median time from submission to finish, task runs `true`, three replicated nodes",
+            "true",
+        ),
     ]
 }

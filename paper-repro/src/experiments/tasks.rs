@@ -114,7 +114,7 @@ pub fn run(
             async move {
                 match scheduler.submit(key, n as i64, work.command).await {
                     Ok(true) => Ok(None),
-                    Ok(false) => Err("the task is there already".to_string()),
+                    Ok(false) => Err("the task already exists".to_string()),
                     Err(error) => Err(error.to_string()),
                 }
             }
@@ -205,7 +205,7 @@ fn done(all: &[Finished], start: SystemTime, rate: f64, acknowledged: u64) -> an
     // A submission whose outcome stayed unknown may be there, too.
     if (all.len() as u64) < acknowledged {
         bail!(
-            "{} tasks are there, {acknowledged} were acknowledged",
+            "{} tasks are stored, but {acknowledged} were acknowledged",
             all.len()
         );
     }

@@ -3,7 +3,7 @@
 use bench::Kind;
 
 use super::shares::{self, NONE};
-use super::{Axis, AxisKind, Chart, Experiment, Finding};
+use super::{Axis, AxisKind, Chart, Experiment, Finding, NO_FIGURE};
 use crate::action::Load;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -23,9 +23,6 @@ fn accounts(scale: Scale) -> u32 {
     }
 }
 const HOT: &str = "one hot account";
-
-/// Of the rate within partitions, with all transfers between them.
-const LEAST_LEFT: f64 = 0.2;
 
 fn series(system: &System, hot: bool) -> String {
     match hot {
@@ -72,17 +69,20 @@ pub fn experiment(scale: Scale) -> Experiment {
     Experiment {
         name: "transfers",
         title: "Transfers against their share between two partitions",
-        claim: "C12 on accounts: the papers' artifact moves money within a partition or between two; no number is known.",
+        claim: "The papers' artifact moves money within a partition or between two. No result is \
+                published.",
         papers: "1,000 accounts on one or more hosts of 10 partitions; the share of single-partition transfers from 0 to 1; \
                  60 s.",
         ours: format!(
-            "{} of the transfers go between two partitions of {}; {} accounts, {IN_FLIGHT} in flight; hot: one account is \
-             part of every transfer. After each run the money is counted.",
+            "A share of the transfers ({}) spans two of {} partitions; {} accounts, {IN_FLIGHT} \
+             calls in flight. In the hot series one account is part of every transfer. The sum of \
+             all balances is checked after each run.",
             shares::told(&swept),
             scale.partitions(),
             accounts(scale)
         ),
-        differ: "More accounts, but at full scale: PostgreSQL takes a second to find two transfers that wait for each other. It has no partitions.",
+        differ: "There are more accounts, except at full scale, because PostgreSQL waits a second \
+                 before it detects a deadlock. PostgreSQL has no partitions.",
         unit: "transfers/s",
         x: Axis {
             label: "share between two partitions",
@@ -103,40 +103,37 @@ fn conclude(results: &Results) -> Vec<Finding> {
             at(&System::one(Fsync), hot, x),
             at(&System::Postgres, hot, x),
         );
-        Finding::ratio(results.unit, what, "no number", pair, None)
+        Finding::ratio(results.unit, what, NO_FIGURE, pair)
     };
     let volatile = (at(&memory, true, NONE), at(&System::Postgres, true, NONE));
     vec![
         Finding::ratio(
             results.unit,
-            "transfers left when all go between partitions, one node, memory",
-            &format!("at least {LEAST_LEFT} × (target)"),
+            "Transfers between partitions vs within one, one node, memory",
+            NO_FIGURE,
             ends,
-            Some(LEAST_LEFT),
         )
-        .headline("transfers/s left when all go between two partitions")
         .of(&memory.name(), Some(1.0)),
         against(
-            "transfers within partitions, one node, fsync, against PostgreSQL",
+            "Transfers within partitions, one node, fsync, vs PostgreSQL",
             false,
             NONE,
         ),
         against(
-            "transfers between partitions, one node, fsync, against PostgreSQL",
+            "Transfers between partitions, one node, fsync, vs PostgreSQL",
             false,
             1.0,
         ),
         against(
-            "transfers that all use one account, one node, fsync, against PostgreSQL",
+            "Transfers on one hot account, one node, fsync, vs PostgreSQL",
             true,
             NONE,
         ),
         Finding::ratio(
             results.unit,
-            "the same in memory, so not durable, against PostgreSQL, which is",
-            "no number",
+            "Transfers on one hot account, one node, memory, vs durable PostgreSQL",
+            NO_FIGURE,
             volatile,
-            None,
         ),
     ]
 }

@@ -12,15 +12,8 @@ use crate::scale::Scale;
 use crate::systems::Durability::Memory;
 use crate::systems::System;
 
-/// The share of transfers between partitions, the least per cent of the rate that is to be left, and how a newcomer is told.
-const TARGETS: [(f64, f64, &str); 2] = [
-    (
-        papers::HALVED_AT,
-        95.0,
-        "transfers/s left when one in a thousand goes between two partitions",
-    ),
-    (0.01, 90.0, "the same with one in a hundred"),
-];
+/// Shares of transfers between partitions.
+const SHARES: [f64; 2] = [papers::HALVED_AT, 0.01];
 const LONGEST: Duration = Duration::from_millis(500);
 
 fn pairs(scale: Scale) -> u32 {
@@ -74,47 +67,41 @@ fn action(scale: Scale, share: f64) -> Action {
 pub fn experiment(scale: Scale) -> Experiment {
     let series = System::one(Memory).name();
     let time = LONGEST * pairs(scale) * 3;
-    let point = |(share, ..): (f64, f64, &str)| {
-        Point::new(&series, share, action(scale, share)).lasting(time)
-    };
+    let point = |share: f64| Point::new(&series, share, action(scale, share)).lasting(time);
     Experiment {
         name: "transfers-few",
         title: "What a few transfers between partitions cost",
-        claim: "C12: multi-partition transactions are poison: 0.1 % of them halves throughput.",
+        claim: "Multi-partition transactions are expensive: a share of 0.1 % halves throughput \
+                (CIDR).",
         papers: "VoltDB; 1,000 accounts on one or more hosts of 10 partitions.",
         ours: format!(
-            "one node with {} partitions, in memory. {} pairs of runs of {} s, with and without such transfers, one right after the other; the \
-             median of their ratios.",
+            "One node with {} partitions, in memory. Each value is the median ratio of {} pairs \
+             of consecutive runs of {} s, one with such transfers and one without.",
             scale.partitions(),
             pairs(scale),
             scale.duration().min(LONGEST).as_secs_f64()
         ),
-        differ: "The papers' number is of a scheduler's calls.",
+        differ: "The papers' figure is for scheduling calls, not transfers.",
         unit: "% of the rate without any",
         x: Axis {
             label: "share between two partitions",
             kind: AxisKind::Log,
         },
         charts: vec![Chart::new(Metric::Value).with(papers::at("papers", papers::HALVED_AT, 50.0))],
-        points: TARGETS.into_iter().map(point).collect(),
+        points: SHARES.into_iter().map(point).collect(),
         conclude,
     }
 }
 
 fn conclude(results: &Results) -> Vec<Finding> {
     let series = System::one(Memory).name();
-    let of_share = |(share, least, headline): (f64, f64, &'static str)| {
-        let left = results.at(&series, share, Metric::Value);
-        let measured = left.map(|left| (format!("{} %", show(left)), Some(left.median >= least)));
+    let of_share = |share: f64| {
+        let (left, percent) = (results.at(&series, share, Metric::Value), share * 100.0);
         Finding::new(
-            &format!(
-                "transfers left with {} % between partitions, one node, memory",
-                share * 100.0
-            ),
-            &format!("at least {least} % (target); papers 50 % at 0.1"),
-            measured,
+            &format!("Transfer rate left when {percent} % span two partitions, one node, memory"),
+            "50 % at a share of 0.1 %",
+            left.map(|left| format!("{} %", show(left))),
         )
-        .headline(headline)
     };
-    TARGETS.into_iter().map(of_share).collect()
+    SHARES.into_iter().map(of_share).collect()
 }

@@ -1,0 +1,198 @@
+//! The committed report in `docs/report`, and its headline figures in the README.
+//!
+//! The CSV files and `run.json` are the data. The page, the plots, the summary and the README's
+//! table are always rendered from them.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, bail};
+
+use crate::experiments::{self, Experiment};
+use crate::record::Results;
+use crate::report::Parts;
+use crate::run_info::{self, RunInfo};
+use crate::{csv, output, summary};
+
+/// Relative to the repository.
+pub const FOLDER: &str = "docs/report";
+const README: &str = "README.md";
+/// The README's table stands between these lines.
+const MARKS: [&str; 2] = [
+    "<!-- from docs/report: begin -->\n",
+    "<!-- from docs/report: end -->\n",
+];
+
+/// The data of a committed report.
+struct Data {
+    run: RunInfo,
+    experiments: Vec<Experiment>,
+    results: Vec<Results>,
+    /// Experiments that the run does not have.
+    missing: Vec<String>,
+}
+
+impl Data {
+    fn read(folder: &Path) -> anyhow::Result<Self> {
+        let path = folder.join(run_info::FILE);
+        let run: RunInfo = serde_json::from_str(&read(&path)?)
+            .with_context(|| format!("cannot parse {}", path.display()))?;
+        let all = experiments::all(run.scale).into_iter();
+        let (experiments, absent): (Vec<_>, Vec<_>) =
+            all.partition(|e| run.usage(e.name).is_some());
+        let mut records = Vec::new();
+        for experiment in &experiments {
+            let path = folder.join(format!("{}.csv", experiment.name));
+            let parsed = csv::records(experiment, &read(&path)?);
+            records.extend(parsed.with_context(|| format!("cannot parse {}", path.display()))?);
+        }
+        output::check(&experiments, run.repeats, &records)?;
+        Ok(Self {
+            results: output::results(&experiments, &records),
+            missing: absent.iter().map(|e| e.name.to_string()).collect(),
+            run,
+            experiments,
+        })
+    }
+
+    fn parts(&self) -> Parts<'_> {
+        Parts {
+            run: &self.run,
+            experiments: &self.experiments,
+            results: &self.results,
+            faults: &[],
+            missing: &self.missing,
+        }
+    }
+}
+
+/// Replaces the committed data with that of the results folder `out`, and renders it.
+pub fn publish(out: &Path, repository: &Path) -> anyhow::Result<()> {
+    // Fail before anything is removed.
+    between_marks(&read(&repository.join(README))?, "")?;
+    let tables = fs::read_dir(out.join(output::TABLES)).context("there is no report yet")?;
+    let folder = repository.join(FOLDER);
+    fs::create_dir_all(&folder)?;
+    for entry in fs::read_dir(&folder)? {
+        let path = entry?.path();
+        // An experiment may have been removed.
+        if path
+            .extension()
+            .is_some_and(|kind| kind == "svg" || kind == "csv")
+        {
+            fs::remove_file(path)?;
+        }
+    }
+    for table in tables {
+        let table = table?;
+        fs::copy(table.path(), folder.join(table.file_name()))?;
+    }
+    fs::copy(out.join(run_info::FILE), folder.join(run_info::FILE))?;
+    render(repository)
+}
+
+/// Writes the page, the plots, the summary and the README's table from the committed data.
+pub fn render(repository: &Path) -> anyhow::Result<()> {
+    let (folder, readme) = (repository.join(FOLDER), repository.join(README));
+    let data = Data::read(&folder)?;
+    let text = between_marks(&read(&readme)?, &summary::headlines(&data.parts()))?;
+    let unseen = output::render(&data.parts(), &folder, &folder)?;
+    if !unseen.is_empty() {
+        bail!("{}", unseen.join("; "));
+    }
+    fs::write(&readme, text).with_context(|| format!("cannot write {}", readme.display()))
+}
+
+fn read(path: &Path) -> anyhow::Result<String> {
+    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+fn between_marks(text: &str, table: &str) -> anyhow::Result<String> {
+    let [begin, end] = MARKS;
+    let around = text.split_once(begin).and_then(|(before, rest)| {
+        let (_, after) = rest.split_once(end)?;
+        Some((before, after))
+    });
+    let Some((before, after)) = around else {
+        bail!(
+            "{README} needs the lines {} and {}, in that order",
+            begin.trim(),
+            end.trim()
+        );
+    };
+    Ok(format!("{before}{begin}{table}{end}{after}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEADLINES_MAX: usize = 8;
+    const STALE: &str = "differs from the committed data: run `paper-repro --render`";
+
+    fn repository() -> &'static Path {
+        Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+    }
+
+    #[test]
+    fn the_readme_and_the_summary_agree_with_the_committed_data() {
+        let folder = repository().join(FOLDER);
+        let data = Data::read(&folder).unwrap();
+        let parts = data.parts();
+        let readme = read(&repository().join(README)).unwrap();
+        let rendered = between_marks(&readme, &summary::headlines(&parts)).unwrap();
+        assert!(rendered == readme, "the README's table {STALE}");
+        let committed = read(&folder.join(output::SUMMARY)).unwrap();
+        assert!(summary::whole(&parts) == committed, "summary.md {STALE}");
+        let findings = parts.findings();
+        let headlines = findings.iter().filter(|(_, f)| f.headline.is_some());
+        assert!((1..=HEADLINES_MAX).contains(&headlines.count()));
+    }
+
+    #[test]
+    fn publishing_replaces_the_data_and_renders_it() {
+        let temporary = tempfile::tempdir().unwrap();
+        let (root, out) = (temporary.path(), temporary.path().join("out"));
+        let mut data = Data::read(&repository().join(FOLDER)).unwrap();
+        // One experiment keeps the test short.
+        data.run.experiments.truncate(1);
+        data.experiments.truncate(1);
+        data.results.truncate(1);
+        output::write(&data.parts(), &out).unwrap();
+        let (folder, name) = (root.join(FOLDER), data.experiments[0].name);
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("old.csv"), "").unwrap();
+        fs::write(root.join(README), "no marks").unwrap();
+        assert!(publish(&out, root).is_err() && folder.join("old.csv").exists());
+
+        fs::write(root.join(README), MARKS.concat()).unwrap();
+        publish(&out, root).unwrap();
+        assert!(!folder.join("old.csv").exists());
+        let summary = |folder: &Path| read(&folder.join(output::SUMMARY)).unwrap();
+        assert_eq!(summary(&folder), summary(&out));
+        assert!(
+            read(&root.join(README))
+                .unwrap()
+                .contains(&data.run.machine.commit)
+        );
+
+        let table = folder.join(format!("{name}.csv"));
+        let text = read(&table).unwrap();
+        fs::write(&table, text.trim_end().rsplit_once('\n').unwrap().0).unwrap();
+        let error = render(root).unwrap_err().to_string();
+        assert!(
+            error.contains(&format!("runs of {name} are missing")),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn the_table_replaces_what_is_between_the_marks() {
+        let text = format!("a\n{}old\n{}b\n", MARKS[0], MARKS[1]);
+        let once = between_marks(&text, "new\n").unwrap();
+        assert_eq!(once, format!("a\n{}new\n{}b\n", MARKS[0], MARKS[1]));
+        assert_eq!(between_marks(&once, "new\n").unwrap(), once);
+        assert!(between_marks("no marks", "new").is_err());
+        assert!(between_marks(&[MARKS[1], MARKS[0]].concat(), "new").is_err());
+    }
+}

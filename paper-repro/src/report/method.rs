@@ -1,0 +1,102 @@
+//! The report's section on where and how its numbers were measured.
+
+use std::fmt::Write as _;
+
+use super::{Parts, escaped};
+
+/// Terms and their HTML; the same for every run.
+pub const RULES: [(&str, &str); 7] = [
+    (
+        "Terms",
+        "“fsync” means that every commit is on disk before its reply; “memory” means that replies \
+         do not wait for the disk. A ratio “A vs B” divides A's median by B's. A peer is a system \
+         that a user might choose instead.",
+    ),
+    (
+        "Order",
+        "Each repeat runs all systems at the first x, then at the next, so peers alternate with \
+         DBOS. One thread generates the load, with the same driver, SQL and pipelining for every \
+         database, on the same cores as the servers. An experiment's other systems stay up without \
+         load. A run starts when the machine is at least 90 % idle, or after ten seconds. A node \
+         may still compact files later; <code>dbos rocksdb</code> then appears in a peer's CPU \
+         time.",
+    ),
+    (
+        "Check",
+        "After each run the tables are compared with what was acknowledged, and a difference fails \
+         the run. Failed runs are left out of the medians and listed at the top, even if they were \
+         repeated.",
+    ),
+    (
+        "Disk",
+        "An fdatasync of 4 KiB is timed before and after each run. A run in which its median \
+         exceeds 0.5 ms is repeated, up to three times per point. Such runs are left out of the \
+         medians; if a point has no others, it is marked “slow disk”. The CSV files have all runs. \
+         The p99 at half load is divided by the worse of the disk's two p99 values, which favours \
+         DBOS.",
+    ),
+    (
+        "CPU time",
+        "The CPU time of every thread on the machine is read from /proc and divided by the number \
+         of operations. <code>dbos</code> is a node's event loop thread, <code>client</code> the \
+         load generator, and <code>Linux</code> the kernel's threads. For some points \
+         <code>perf</code> samples the nodes in an extra run that is not in the medians. A \
+         function's share excludes the functions that it calls.",
+    ),
+    (
+        "Papers",
+        "The papers are PVLDB 15(1) and CIDR 2022. Their values come from much larger machines, \
+         without replication or durability. Plots show them as dashed grey lines and crosses.",
+    ),
+    (
+        "Rerun",
+        "<code>make repro</code> runs everything, and <code>make repro ONLY=name AGAIN=1</code> \
+         one experiment. Raw histograms (HdrHistogram V2) are in <code>histograms/</code> in the \
+         results folder.",
+    ),
+];
+
+pub fn write(page: &mut String, parts: &Parts<'_>) {
+    let (machine, scale) = (&parts.run.machine, parts.run.scale);
+    let seconds: f64 = parts.run.experiments.iter().map(|of| of.seconds).sum();
+    let _ = write!(
+        page,
+        "<h2>Method</h2><dl><dt>Machine</dt><dd>{} × {}, {} GiB, {}, {}</dd>\
+         <dt>Commit</dt><dd><code>{}</code></dd><dt>Versions</dt><dd>{}</dd>\
+         <dt>Scale</dt><dd>{}: {} of {} s for each point, after a warm-up of a fifth of that, \
+         unless the experiment says otherwise. Runs last {} s where scheduling rates are compared, \
+         and at least 2 s where an operation reads 100,000 rows. The whole run took {:.0} minutes, \
+         with setup and checks. <code>FULL=1</code> uses the papers' sweeps and file sizes, except \
+         for smaller files in fs-clients, fs-sizes and fs-parallel, and only n = 20 in \
+         ipc-batch-sizes. The default scale uses fewer points of each sweep.</dd>",
+        machine.cores,
+        escaped(&machine.processor),
+        machine.memory_gib,
+        escaped(&machine.kernel),
+        escaped(&machine.file_system),
+        escaped(&machine.commit),
+        escaped(&versions(parts).join("; ")),
+        scale.name(),
+        parts.runs(),
+        scale.duration().as_secs_f64(),
+        scale.duration_compared().as_secs_f64(),
+        seconds / 60.0,
+    );
+    for (term, text) in RULES {
+        let _ = write!(page, "<dt>{term}</dt><dd>{text}</dd>");
+    }
+    *page += "</dl>";
+}
+
+fn versions<'a>(parts: &Parts<'a>) -> Vec<&'a str> {
+    let mut versions: Vec<&str> = Vec::new();
+    let all = parts.experiments.iter().zip(parts.results);
+    // Time lines use the field for a note on the run.
+    let versioned = all.filter(|(experiment, _)| !experiment.is_time_line());
+    for record in versioned.flat_map(|(_, results)| &results.records) {
+        if !record.version.is_empty() && !versions.contains(&record.version.as_str()) {
+            versions.push(&record.version);
+        }
+    }
+    versions
+}

@@ -1,0 +1,119 @@
+//! A report shows only what its own run measured.
+
+use bench::{Latency, Processors, Thread};
+
+use super::*;
+use crate::experiments::{self, NOT_MEASURED, Point, number};
+use crate::machine::tests::machine;
+use crate::record::tests::record;
+use crate::record::{Cache, Record, Timed};
+use crate::{output, summary};
+
+/// A run in which every rate, time and size is `value`.
+fn uniform(experiment: &Experiment, point: &Point, value: u64) -> Record {
+    let mut record = record(&point.series, point.x, 1, value as f64, 100);
+    record.experiment = experiment.name.into();
+    let timed = Some(Timed {
+        count: 1,
+        p50_ns: value * 1000,
+        p99_ns: value * 1000,
+    });
+    let row = &mut record.rows[0];
+    row.fdatasync_p99 = Some((100, 100));
+    row.latency = Some(Latency {
+        p50: value,
+        p95: value,
+        p99: value,
+        p999: value,
+        max: value,
+    });
+    row.cache = Some(Cache {
+        hits: timed,
+        misses: timed,
+    });
+    row.processors = Some(Processors {
+        busy: 0.5,
+        stolen: 0.0,
+        threads: vec![Thread {
+            name: "dbos".into(),
+            run_us: value as f64,
+            wait_us: value as f64,
+            turns: 1.0,
+        }],
+    });
+    record
+}
+
+/// The page and both summaries of such a run, and the descriptions of setups and papers in them.
+fn rendered(value: u64) -> (String, Vec<String>) {
+    let all = experiments::all(Scale::Default);
+    let mut records = Vec::new();
+    for experiment in &all {
+        let points = experiment.points.iter();
+        records.extend(points.map(|point| uniform(experiment, point, value)));
+    }
+    let results = output::results(&all, &records);
+    let parts = Parts {
+        run: &RunInfo::new((Scale::Default, 1), &machine(), &all, &results, Vec::new()),
+        experiments: &all,
+        results: &results,
+        faults: &[],
+        missing: &[],
+    };
+    let mut described = Vec::from(method::RULES.map(|(_, text)| text.to_string()));
+    for e in &all {
+        described.extend([e.claim, e.papers, &e.ours, e.differ].map(escaped));
+    }
+    for (_, finding) in parts.findings() {
+        described.extend([finding.what, finding.stated]);
+    }
+    let page = html(&parts, &vec![Vec::new(); all.len()]);
+    let text = page + &summary::whole(&parts) + &summary::headlines(&parts);
+    (text, described)
+}
+
+/// The numbers that stand before a unit of time, size or rate.
+fn figures(text: &str) -> Vec<&str> {
+    let words: Vec<&str> = text.split([' ', '>', '<', '(']).collect();
+    let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
+    let is_unit = |word: &str| {
+        let word = word.trim_end_matches([',', '.', ';', ':', ')']);
+        ["µs", "ms", "MiB", "MiB/s", "calls/s", "rounds/s"].contains(&word)
+    };
+    let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
+    let pairs = words.windows(2);
+    let pairs = pairs.filter(|pair| is_number(pair[0]) && is_unit(pair[1]));
+    pairs.map(|pair| pair[0]).collect()
+}
+
+#[test]
+fn every_figure_comes_from_the_run_on_a_slow_and_on_a_fast_machine() {
+    assert_eq!(figures("takes 8 to 17 µs, or (3 ms)"), ["17", "3"]);
+    for value in [7, 7_777_777] {
+        let (mut text, mut described) = rendered(value);
+        for word in ["target", "goal", "holds", "tried"] {
+            assert!(!text.to_lowercase().contains(word), "{word}");
+        }
+        described.retain(|description| !figures(description).is_empty());
+        described.sort_by_key(|description| std::cmp::Reverse(description.len()));
+        for description in described {
+            text = text.replace(&description, " ");
+        }
+        let found = figures(&text);
+        assert!(!found.is_empty());
+        let own = number(value as f64);
+        for figure in found {
+            assert_eq!(figure, own, "not measured by this run");
+        }
+    }
+}
+
+#[test]
+fn without_records_nothing_is_reported_as_measured() {
+    for experiment in experiments::all(Scale::Default) {
+        for finding in (experiment.conclude)(&Results::default()) {
+            assert_eq!(finding.measured, NOT_MEASURED, "{}", finding.what);
+            assert_eq!(finding.detail, None, "{}", finding.what);
+        }
+    }
+}
