@@ -27,7 +27,7 @@ use args::{Cli, Command};
 use exit::{Failure, Result};
 
 /// Transactions are made of small allocations that live for microseconds: this takes about a quarter off their time on the
-/// core, against the C library's allocator (docs/performance.md), whose `malloc` it replaces for Rust and C++ alike. As a
+/// core, against the C library's allocator, whose `malloc` it replaces for Rust and C++ alike. As a
 /// `#[global_allocator]` it would ask for alignments that it has anyway, which costs more and wastes memory.
 use mimalloc as _;
 
