@@ -9,8 +9,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use super::NodeConfig;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use kernel_replication::membership::Topology;
+use kernel_storage::format::wrong_directory;
 
 /// Version of the directory's layout; a directory with a higher one was written by a newer program.
 const FORMAT: u32 = 1;
@@ -46,7 +47,10 @@ impl DataDir {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
                 // It is written before anything else, so whose data these are is not known.
                 if path.join(LOG).exists() {
-                    return Err(damaged(&path).hint("it has a log, but its file NODE is gone"));
+                    let shown = path.display();
+                    return Err(wrong_directory(format!(
+                        "data directory {shown} has a log but no NODE file"
+                    )));
                 }
                 write_durably(&stamp, &own.text())?;
                 own.disk
@@ -79,9 +83,11 @@ impl DataDir {
         let lost = before != boot;
         if lost {
             tracing::warn!(
-                "the operating system went down while durability was memory, so acknowledged writes may be missing here: \
-                 no replica of this node votes before a leader of the others has filled it up. If a majority went down at \
-                 once nobody leads: to go on with what the disks hold, stop those nodes and remove {} of each",
+                "the operating system crashed while durability was memory, so this node may have lost \
+                 acknowledged writes. Its replicas do not vote until they have caught up with a leader. \
+                 If a majority of nodes crashed together, no leader can be elected. To accept the loss \
+                 and continue with the data on disk, stop those nodes, remove the file OPEN from each \
+                 data directory (here: {}) and start them again",
                 mark.display()
             );
         }
@@ -106,7 +112,10 @@ impl DataDir {
     pub fn topology(&self) -> Result<Option<Topology>> {
         let path = topology_path(&self.path);
         match std::fs::read(&path) {
-            Ok(bytes) => Topology::from_bytes(&bytes).map(Some),
+            Ok(bytes) => Topology::from_bytes(&bytes).map(Some).map_err(|error| {
+                let message = format!("{} is damaged: {}", path.display(), error.message());
+                Error::new(error.sqlstate(), message).hint(REPLACE_NODE_HINT)
+            }),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(e) => Err(io_error("read", &path, &e)),
         }
@@ -226,11 +235,11 @@ impl Stamp {
             return Err(Error::new(
                 "F0000",
                 format!(
-                    "data directory {} has format {format}, and this program knows {FORMAT} at most",
+                    "data directory {} has format {format}, but this version of dbos reads formats up to {FORMAT}",
                     path.display()
                 ),
             )
-            .hint("run the newer program that wrote it"));
+            .hint("run the version of dbos that wrote it, or a newer one"));
         }
         Ok(Self {
             format,
@@ -263,13 +272,11 @@ impl Stamp {
 }
 
 fn damaged(path: &Path) -> Error {
-    Error::new(
-        "F0000",
-        format!(
-            "{} is not a data directory of a node",
-            path.join("NODE").display()
-        ),
-    )
+    let stamp = path.join("NODE");
+    wrong_directory(format!(
+        "{} is damaged or was not written by dbos",
+        stamp.display()
+    ))
 }
 
 pub fn io_error(what: &str, path: &Path, error: &std::io::Error) -> Error {
@@ -284,6 +291,7 @@ pub fn io_error(what: &str, path: &Path, error: &std::io::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disks::Disks;
 
     fn config(dir: &Path) -> NodeConfig {
         NodeConfig {
@@ -318,6 +326,47 @@ mod tests {
         open.stopped_cleanly();
         assert!(!went_down(false));
         assert!(!dir.path().join(OPEN_MARK).exists());
+    }
+
+    #[test]
+    fn temporary_files_of_a_crash_are_ignored_and_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = config(dir.path());
+        let names = ["NODE", "TOPOLOGY", "DISKS", OPEN_MARK];
+        let temporaries = names.map(|name| dir.path().join(name).with_extension("new"));
+        for temporary in &temporaries {
+            std::fs::write(temporary, "torn ".repeat(1000)).unwrap();
+        }
+        let open = DataDir::open(&config).unwrap();
+        assert!(open.topology().unwrap().is_none());
+        assert!(!open.system_went_down(true).unwrap());
+        keep_topology(dir.path(), &config.first_topology()).unwrap();
+        Disks::open(dir.path()).unwrap().check(2, 7).unwrap();
+        assert!(!temporaries.iter().any(|temporary| temporary.exists()));
+
+        let disk = open.disk;
+        drop(open);
+        let open = DataDir::open(&config).unwrap();
+        assert_eq!(open.disk, disk);
+        assert!(open.topology().unwrap().is_some());
+        assert!(!open.system_went_down(true).unwrap());
+        assert!(Disks::open(dir.path()).unwrap().check(2, 8).is_err());
+    }
+
+    #[test]
+    fn damaged_files_have_the_hint_to_replace_the_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = DataDir::open(&config(dir.path())).unwrap();
+        for name in ["TOPOLOGY", "NODE"] {
+            std::fs::write(dir.path().join(name), "rubbish").unwrap();
+        }
+        let topology = open.topology().err();
+        drop(open);
+        let stamp = DataDir::open(&config(dir.path())).err();
+        for error in [topology.unwrap(), stamp.unwrap()] {
+            assert!(error.message().contains("is damaged"), "{error}");
+            assert!(error.get_hint().unwrap().ends_with(REPLACE_NODE_HINT));
+        }
     }
 
     /// The next crash of the system would not be noticed.

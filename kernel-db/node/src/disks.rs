@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::datadir::{io_error, write_durably};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 
 /// SQLSTATE for a node that lost its data.
 pub const LOST: &str = "DB006";
@@ -33,7 +33,7 @@ impl Disks {
         let known: Option<_> = text.lines().map(line).collect();
         let known = known.ok_or_else(|| {
             let text = format!("{} is damaged", path.display());
-            Error::new("XX001", text).hint("remove it if no node has lost its data since")
+            Error::new("XX001", text).hint("if every other node still has its original data directory, remove this file and start the node again")
         })?;
         Ok(Self {
             path,
@@ -49,11 +49,9 @@ impl Disks {
             Some(before) if before == disk => Ok(()),
             Some(_) => Err(Error::new(
                 LOST,
-                format!("node {node} has lost its data directory, and with it what it has promised the others"),
+                format!("node {node} has lost its data: it has a different data directory than before and cannot rejoin under this id"),
             )
-            .hint(format!(
-                "add a node under a new number, then remove node {node}"
-            ))),
+            .hint(REPLACE_NODE_HINT)),
             None => {
                 let mut known = self.known.borrow().clone();
                 known.insert(node, disk);

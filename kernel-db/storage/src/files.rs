@@ -2,14 +2,20 @@
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::format::io_error;
 use kernel_base::error::Result;
 
+/// Where [`replace_text`] writes before it renames. A crash can leave this file with any content.
+/// Readers ignore it, and the next write replaces it.
+pub fn temporary_path(path: &Path) -> PathBuf {
+    path.with_extension("new")
+}
+
 /// Writes `path` so that after a crash it holds the old text or the new one, whole.
 pub fn replace_text(path: &Path, text: &str) -> Result<()> {
-    let aside = path.with_extension("new");
+    let aside = temporary_path(path);
     let write = || -> std::io::Result<()> {
         let mut file = File::create(&aside)?;
         file.write_all(text.as_bytes())?;
@@ -48,8 +54,16 @@ pub fn remove_dir(dir: &Path) -> Result<()> {
     }
 }
 
+/// Removes the file `path`, which may be absent.
+pub fn remove_file(path: &Path) -> Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", path, &error)),
+        _ => Ok(()),
+    }
+}
+
 /// The directories in `dir`, which may be absent.
-pub fn directories(dir: &Path) -> Result<Vec<std::path::PathBuf>> {
+pub fn directories(dir: &Path) -> Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),

@@ -3,11 +3,13 @@
 //! What holds: a directory of another cluster, of another partition or of a newer program is refused before anything in it
 //! is opened; a directory is stamped before the first byte of data.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
+
+use super::files::{replace_text, sync_dir, temporary_path};
 
 /// Version of everything that this program writes below a stamp. 2: members of groups are numbered, so that a program that does not
 /// know that must not open it. 3: so may settlements name values in the log. 4: large values are in files
@@ -34,21 +36,21 @@ pub fn open_directory(dir: &Path, kind: &str, identity: Identity) -> Result<()> 
             check(dir, &text, kind, identity)?;
             let own = render(kind, FORMAT_VERSION, identity);
             if text != own {
-                stamp(dir, &own).map_err(|error| io_error("write", &path, &error))?;
+                replace_text(&path, &own)?;
             }
             Ok(())
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
+            // A crash during an earlier attempt can leave the stamp's temporary file.
+            let temporary = temporary_path(&path);
             let mut files = fs::read_dir(dir).map_err(|error| io_error("read", dir, &error))?;
-            if files.next().is_some() {
-                return Err(Error::new(
-                    "F0000",
-                    format!("directory {} holds files but no {FILE} file", dir.display()),
-                )
-                .hint("use an empty directory, or restore its FORMAT file"));
+            if files.any(|file| !file.is_ok_and(|file| file.path() == temporary)) {
+                let message = format!("directory {} holds files but no {FILE} file", dir.display());
+                return Err(wrong_directory(message));
             }
-            stamp(dir, &render(kind, FORMAT_VERSION, identity))
-                .map_err(|error| io_error("write", &path, &error))
+            replace_text(&path, &render(kind, FORMAT_VERSION, identity))?;
+            // The name of the directory itself may be new too.
+            sync_dir(&dir.join(".."))
         }
         Err(error) => Err(io_error("read", &path, &error)),
     }
@@ -74,29 +76,29 @@ fn check(dir: &Path, text: &str, kind: &str, identity: Identity) -> Result<()> {
     match version.and_then(|version| version.parse::<u32>().ok()) {
         Some(version) if version > FORMAT_VERSION => Err(Error::new(
             "F0000",
-            format!("directory {shown} has format {version}, this program knows formats up to {FORMAT_VERSION}"),
+            format!("directory {shown} has format {version}, but this version of dbos reads formats up to {FORMAT_VERSION}"),
         )
-        .hint("start the program that wrote it, or a newer one")),
+        .hint("run the version of dbos that wrote it, or a newer one")),
         Some(FORMAT_OLDEST..=FORMAT_VERSION) if found.len() == expected.len() => {
             let mut lines = found.iter().zip(&expected).skip(1);
             let differing = lines.find(|(found, expected)| found != expected);
             let (found, expected) = differing.unwrap_or((&"", &""));
-            Err(Error::new("F0000", format!("directory {shown} belongs to {found}, not to {expected}"))
-                .hint("start the node with its own data directory, or with an empty one"))
+            Err(wrong_directory(format!("directory {shown} belongs to {found}, not to {expected}")))
         }
-        _ => Err(Error::new("F0000", format!("directory {shown} does not hold this program's {kind} data"))
-            .hint("start the node with its own data directory, or with an empty one")),
+        _ => Err(wrong_directory(format!("directory {shown} is not a dbos {kind} directory"))),
     }
 }
 
-/// Written aside and renamed, so that a crash leaves either no stamp or a whole one.
-fn stamp(dir: &Path, text: &str) -> std::io::Result<()> {
-    let (aside, path) = (dir.join("FORMAT.new"), dir.join(FILE));
-    let mut file = File::create(&aside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&aside, &path)?;
-    File::open(dir)?.sync_all()
+/// F0000: a directory does not hold the data that the node expects in it.
+pub fn wrong_directory(message: String) -> Error {
+    Error::new("F0000", message).hint(format!(
+        "check data_dir in the node's configuration. If it is correct, {REPLACE_NODE_HINT}"
+    ))
+}
+
+/// 55006: another process has a store open.
+pub(super) fn in_use(message: &str) -> Error {
+    Error::new("55006", message).hint("another process uses this data directory: stop it first")
 }
 
 /// 53100 when the disk is full, 58030 for everything else.
@@ -114,15 +116,12 @@ pub(super) fn storage_error(message: &str) -> Error {
     }
     let damage = ["corrupt", "checksum", "decompress"];
     if damage.iter().any(|word| lower.contains(word)) {
-        return Error::new("XX001", message).hint(
-            "the data on this node's disk is damaged: remove the node from the cluster, and add one with an empty directory",
-        );
+        return Error::new("XX001", message).hint(REPLACE_NODE_HINT);
     }
     if lower.contains("lock")
         && (lower.contains("unavailable") || lower.contains("held") || lower.contains("hold"))
     {
-        return Error::new("55006", message)
-            .hint("another process uses this data directory: stop it first");
+        return in_use(message);
     }
     Error::new("58030", message).hint("the node's disk or file system failed; see the node's log")
 }
@@ -180,6 +179,36 @@ mod tests {
                 .message()
                 .contains("no FORMAT")
         );
+    }
+
+    #[test]
+    fn a_crash_while_stamping_does_not_block_the_next_start() {
+        let stamp = render("log", FORMAT_VERSION, OWN);
+        for left in ["", &stamp[..7], &stamp, &stamp.repeat(2)] {
+            let dir = tempfile::tempdir().unwrap();
+            let temporary = dir.path().join("FORMAT.new");
+            fs::write(&temporary, left).unwrap();
+            open_directory(dir.path(), "log", OWN).unwrap();
+            assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), stamp);
+            assert!(!temporary.exists());
+        }
+    }
+
+    #[test]
+    fn a_temporary_stamp_does_not_hide_foreign_files() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("FORMAT.new"), "").unwrap();
+        fs::write(dir.path().join("letter.new"), "not ours").unwrap();
+        let error = open_directory(dir.path(), "log", OWN).unwrap_err();
+        assert_eq!(error.sqlstate(), "F0000");
+        assert!(!dir.path().join(FILE).exists());
+    }
+
+    #[test]
+    fn damage_has_the_hint_to_replace_the_node() {
+        let error = storage_error("Corruption: block checksum mismatch");
+        assert_eq!(error.sqlstate(), "XX001");
+        assert_eq!(error.get_hint(), Some(REPLACE_NODE_HINT));
     }
 
     #[test]

@@ -15,14 +15,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use bytes::Bytes;
 
-use super::files::{directories, make_dir, remove_dir, replace_text, sync_dir};
+use super::files::{make_dir, remove_dir, remove_file, replace_text, sync_dir};
 use super::format::{Identity, io_error, open_directory};
 use super::rocks::{RocksShared, RocksState};
 use super::state::{
     AppliedEntry, Checkpoint, Ended, StateMeta, StateSnapshot, StateStore, Versioned,
 };
 use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgoing_dir};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 
 const CURRENT: &str = "CURRENT";
 const FIRST: &str = "rocksdb";
@@ -86,18 +86,11 @@ impl ReplaceableState {
     /// process has it open, XX001 if `CURRENT` is damaged.
     pub fn open(dir: &Path, shared: &RocksShared, identity: Identity) -> Result<Self> {
         // Left by a process that ended too early.
-        remove_dir(&dropped_dir(dir))?;
+        Self::remove_dropped(dir)?;
         open_directory(dir, "state", identity)?;
         let (name, origin) = current(dir)?;
         let wanted = dir.join(&name);
-        for found in directories(dir)? {
-            let is_database = found
-                .file_name()
-                .is_some_and(|n| n.to_string_lossy().starts_with(FIRST));
-            if is_database && found != wanted {
-                remove_dir(&found)?;
-            }
-        }
+        remove_other_databases(dir, &wanted)?;
         // Offers end with the process that made them; what was arriving may go on.
         remove_dir(&dir.join(OUTGOING))?;
         let state = RocksState::open_database(&wanted, shared)?;
@@ -105,13 +98,13 @@ impl ReplaceableState {
             return Err(Error::new(
                 "XX001",
                 format!(
-                    "{} holds entries up to {}, but began with a checkpoint at {}",
+                    "{} has applied entries up to {}, but was installed from a checkpoint at entry {}",
                     wanted.display(),
                     state.meta().applied_index,
                     origin.0
                 ),
             )
-            .hint("the data directory is damaged: remove this node and add it again with an empty one"));
+            .hint(REPLACE_NODE_HINT));
         }
         Ok(Self {
             dir: dir.to_path_buf(),
@@ -155,7 +148,7 @@ impl ReplaceableState {
         }
         let conf = raft::eraftpb::ConfState::from((voters.to_vec(), Vec::new()));
         let members = protobuf::Message::write_to_bytes(&conf)
-            .map_err(|e| Error::internal(format!("members: {e}")))?;
+            .map_err(|e| Error::internal(format!("cannot encode the group's members: {e}")))?;
         self.held().state.adopt_members(&members.into())
     }
 
@@ -179,6 +172,12 @@ impl ReplaceableState {
         dropped_dir(dir).exists()
     }
 
+    /// Removes what is left of a dropped replica in `dir`. Reset the replica's log first: the
+    /// leftover directory is the only sign that the log is stale.
+    pub fn remove_dropped(dir: &Path) -> Result<()> {
+        remove_dir(&dropped_dir(dir))
+    }
+
     /// Stops offering checkpoints.
     pub fn withdraw(&self) -> Result<()> {
         let mut offers = self.offering.lock().unwrap_or_else(PoisonError::into_inner);
@@ -190,6 +189,27 @@ impl ReplaceableState {
     pub fn offers(&self) -> bool {
         self.dir.join(OUTGOING).exists()
     }
+}
+
+/// Removes every database in `dir` but `wanted`, with their unfinished spill files.
+fn remove_other_databases(dir: &Path, wanted: &Path) -> Result<()> {
+    for entry in fs::read_dir(dir).map_err(|error| io_error("read", dir, &error))? {
+        let entry = entry.map_err(|error| io_error("read", dir, &error))?;
+        let path = entry.path();
+        if !entry.file_name().to_string_lossy().starts_with(FIRST) || path == wanted {
+            continue;
+        }
+        if path.is_dir() {
+            remove_dir(&path)?;
+        } else if path
+            .extension()
+            .is_some_and(|extension| extension == "spill")
+            && path.with_extension("") != wanted
+        {
+            remove_file(&path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Name of the database in use, and index and term of the checkpoint it began as.
@@ -208,11 +228,7 @@ fn current(dir: &Path) -> Result<(String, (u64, u64))> {
     {
         return Ok((name.into(), (index, term)));
     }
-    Err(
-        Error::new("XX001", format!("{} is damaged", path.display())).hint(
-            "remove this node from the cluster and add it again with an empty data directory",
-        ),
-    )
+    Err(Error::new("XX001", format!("{} is damaged", path.display())).hint(REPLACE_NODE_HINT))
 }
 
 impl StateSnapshot for ReplaceableState {
@@ -362,7 +378,7 @@ impl StateStore for ReplaceableState {
         let meta = state.meta();
         if (meta.applied_index, meta.applied_term) != (checkpoint.index, checkpoint.term) {
             return Err(damaged(format!(
-                "it holds entries up to {} of term {}, not {} of term {}",
+                "it ends at entry {} of term {}, but the leader announced entry {} of term {}",
                 meta.applied_index, meta.applied_term, checkpoint.index, checkpoint.term
             )));
         }

@@ -153,6 +153,28 @@ fn a_crash_before_the_last_rename_leaves_the_old_state() {
 }
 
 #[test]
+fn temporary_files_of_a_crash_block_neither_the_start_nor_an_install() {
+    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    fs::write(to.path().join("FORMAT.new"), "dbos-st").unwrap();
+    drop(open(to.path()).unwrap());
+    let removed = ["rocksdb.spill", "rocksdb-0123.spill"];
+    for name in removed.iter().chain(&["FORMAT.new", "CURRENT.new"]) {
+        fs::write(to.path().join(name), "torn ".repeat(100)).unwrap();
+    }
+    fs::create_dir_all(to.path().join("checkpoints/making.tmp")).unwrap();
+    let (source, target) = (open(from.path()).unwrap(), open(to.path()).unwrap());
+    for name in removed.iter().chain(&["checkpoints"]) {
+        assert!(!to.path().join(name).exists(), "{name}");
+    }
+    fill(&source, 1, 50);
+    let checkpoint = source.checkpoint(&Bytes::new()).unwrap();
+    bring(from.path(), to.path(), &checkpoint).unwrap();
+    target.install(&checkpoint).unwrap();
+    drop(target);
+    assert_eq!(rows(&open(to.path()).unwrap()), 50);
+}
+
+#[test]
 fn damage_is_refused_and_never_served() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (source, target) = (open(from.path()).unwrap(), open(to.path()).unwrap());
@@ -194,6 +216,10 @@ fn damage_is_refused_and_never_served() {
     fs::write(to.path().join("CURRENT"), "rocksdb-0123 x 3").unwrap();
     let error = open(to.path()).err().unwrap();
     assert_eq!(error.sqlstate(), "XX001", "{error}");
+    assert_eq!(
+        error.get_hint(),
+        Some(kernel_base::error::REPLACE_NODE_HINT)
+    );
 }
 
 #[test]

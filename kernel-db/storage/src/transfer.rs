@@ -78,15 +78,18 @@ impl Manifest {
     /// XX001 if it is damaged, of a newer format, or names something else than files of one folder.
     pub fn decode_checked(bytes: &Bytes) -> Result<Self> {
         let manifest = Self::decode(bytes.clone())
-            .map_err(|error| damaged(format!("its list of files does not decode: {error}")))?;
+            .map_err(|error| damaged(format!("cannot decode its manifest: {error}")))?;
         if manifest.format != MANIFEST_FORMAT {
             return Err(damaged(format!(
-                "it has format {}, this program knows {MANIFEST_FORMAT}",
+                "it has format {}, but this version of dbos reads format {MANIFEST_FORMAT}",
                 manifest.format
             )));
         }
         match manifest.files.iter().find(|file| !is_plain(&file.name)) {
-            Some(file) => Err(damaged(format!("it lists a file {:?}", file.name))),
+            Some(file) => Err(damaged(format!(
+                "its manifest has the invalid file name {:?}",
+                file.name
+            ))),
             None => Ok(manifest),
         }
     }
@@ -151,7 +154,7 @@ impl Incoming {
             let length = match fs::metadata(&path) {
                 Ok(metadata) => metadata.len(),
                 Err(error) if error.kind() == ErrorKind::NotFound => 0,
-                Err(error) => return Err(io_error("look at", &path, &error)),
+                Err(error) => return Err(io_error("stat", &path, &error)),
             };
             if length < entry.length {
                 return Ok(Some(Missing {
@@ -167,11 +170,14 @@ impl Incoming {
                 continue;
             }
             self.attempts[self.done] += 1;
-            tracing::warn!(file = entry.name, "a file of a checkpoint arrived damaged");
+            tracing::warn!(
+                file = entry.name,
+                "checksum mismatch in a received checkpoint file"
+            );
             fs::remove_file(&path).map_err(|error| io_error("remove", &path, &error))?;
             if self.attempts[self.done] >= ATTEMPTS_MAX {
                 return Err(damaged(format!(
-                    "file {} arrived damaged {ATTEMPTS_MAX} times",
+                    "file {} failed its checksum {ATTEMPTS_MAX} times",
                     entry.name
                 )));
             }
@@ -182,11 +188,13 @@ impl Incoming {
     /// Adds a piece that `missing` asked for.
     pub fn write(&self, piece: Missing, bytes: &[u8]) -> Result<()> {
         let Some(entry) = self.manifest.files.get(piece.file) else {
-            return Err(Error::internal("a piece of a file that is not listed"));
+            return Err(Error::internal(
+                "received a chunk of a file that is not in the checkpoint's manifest",
+            ));
         };
         if bytes.is_empty() || piece.offset + bytes.len() as u64 > entry.length {
             return Err(damaged(format!(
-                "a piece of {} at {} has {} bytes",
+                "the chunk of {} at offset {} has the invalid length {}",
                 entry.name,
                 piece.offset,
                 bytes.len()
@@ -205,8 +213,17 @@ impl Incoming {
         write().map_err(|error| io_error("write", &path, &error))
     }
 
-    /// Makes the verified files durable.
+    /// Makes the verified files durable. If that fails they are removed: after a failed fsync the
+    /// page cache can hold data that the disk lacks, and another attempt would verify and keep it.
     pub fn sync(&self) -> Result<()> {
+        self.sync_files().inspect_err(|_| {
+            if let Err(error) = remove_dir(&self.dir) {
+                tracing::warn!("{error}");
+            }
+        })
+    }
+
+    fn sync_files(&self) -> Result<()> {
         for entry in &self.manifest.files {
             let path = self.dir.join(&entry.name);
             File::open(&path)
@@ -230,7 +247,9 @@ pub fn outgoing_dir(state_dir: &Path, id: u64) -> PathBuf {
 /// At most `limit` bytes of a file of a checkpoint that is offered. Class Retry if it is not offered any more.
 pub fn read_piece(state_dir: &Path, id: u64, name: &str, offset: u64, limit: u64) -> Result<Bytes> {
     if !is_plain(name) {
-        return Err(damaged(format!("a file {name:?} was asked for")));
+        return Err(damaged(format!(
+            "the requested file name {name:?} is invalid"
+        )));
     }
     let path = outgoing_dir(state_dir, id).join(name);
     let read = || -> std::io::Result<Bytes> {
@@ -241,7 +260,7 @@ pub fn read_piece(state_dir: &Path, id: u64, name: &str, offset: u64, limit: u64
         Ok(bytes.into())
     };
     read().map_err(|error| match error.kind() {
-        ErrorKind::NotFound => Error::retry("DB004", "the checkpoint is not offered any more"),
+        ErrorKind::NotFound => Error::retry("DB004", "the sender no longer has this checkpoint"),
         _ => io_error("read", &path, &error),
     })
 }
@@ -276,7 +295,7 @@ fn checksum(path: &Path) -> Result<(u64, u64)> {
 
 pub(super) fn damaged(what: String) -> Error {
     Error::new("XX001", format!("checkpoint refused: {what}"))
-        .hint("another one is made and fetched by itself; if it happens again, look at the disks of both nodes")
+        .hint("the transfer restarts automatically with a new checkpoint; if the error repeats, check the disks of both nodes")
 }
 
 #[cfg(test)]
@@ -353,6 +372,18 @@ mod tests {
         })
         .unwrap_err();
         assert_eq!(error.sqlstate(), "XX001", "{error}");
+    }
+
+    #[test]
+    fn a_checkpoint_that_cannot_be_synced_is_fetched_again() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let manifest = offered(from.path());
+        let mut first = Incoming::open(to.path(), manifest.clone()).unwrap();
+        let pieces = fetch(from.path(), &mut first, |_, b| b).unwrap();
+        fs::remove_file(first.dir().join("empty")).unwrap();
+        assert_eq!(first.sync().unwrap_err().sqlstate(), "58030");
+        let mut second = Incoming::open(to.path(), manifest).unwrap();
+        assert_eq!(fetch(from.path(), &mut second, |_, b| b).unwrap(), pieces);
     }
 
     #[test]

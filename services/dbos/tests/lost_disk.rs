@@ -63,6 +63,31 @@ fn a_node_that_lost_its_data_does_not_vote_and_is_replaced() {
     assert_eq!(rows(&cluster, 4).trim(), r#"{"n":7}"#);
 }
 
+#[test]
+fn the_hint_of_a_damaged_node_works_when_followed() {
+    let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "1"]).unwrap();
+    let table = "CREATE TABLE t (k int4 PRIMARY KEY)";
+    cluster.dbos(&["sql", "-c", table]).unwrap();
+    insert(&cluster, 0);
+    cluster.dbos(&["cluster", "kill", "2"]).unwrap();
+    let node = cluster.data().join("node-2");
+    std::fs::write(node.join("data/state/1/CURRENT"), "rubbish").unwrap();
+    let config = node.join("config.toml");
+    let refused = cluster.dbos(&["node", "--config", &config.to_string_lossy()]);
+    let refused = refused.unwrap_err().to_string();
+    let hint = kernel_db::error::REPLACE_NODE_HINT;
+    assert!(refused.contains(hint), "{refused}");
+
+    for command in hint.split('`').skip(1).step_by(2) {
+        let command = command.strip_prefix("dbos ").unwrap().replace("ID", "2");
+        let words: Vec<&str> = command.split(' ').collect();
+        cluster.dbos(&words).unwrap();
+    }
+    assert!(!node.exists());
+    insert(&cluster, 1);
+    assert_eq!(rows(&cluster, 4).trim(), r#"{"n":2}"#);
+}
+
 /// As if the disk of a node that is stopped were not mounted. Returns the folder, and what was in it, elsewhere.
 fn unmount(cluster: &LocalCluster, node: u16) -> [PathBuf; 2] {
     let folder = cluster.data().join(format!("node-{node}"));

@@ -9,7 +9,7 @@ use rocksdb::{DB, ReadOptions};
 
 use crate::format::storage_error;
 use crate::state::{StateMeta, Versioned};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 
 pub(crate) const META: &[u8] = b"m";
 pub(crate) const WATERMARK: &[u8] = b"mw";
@@ -117,13 +117,7 @@ pub(crate) fn be_u128(bytes: &[u8], at: usize) -> Result<u128> {
 }
 
 pub(crate) fn corrupt() -> Error {
-    Error::new(
-        "XX001",
-        "a record of the state store is shorter than its fields",
-    )
-    .hint(
-        "the data directory is damaged: remove it and let the node copy the state from the others",
-    )
+    Error::new("XX001", "corrupt state store: a record is truncated").hint(REPLACE_NODE_HINT)
 }
 
 pub(crate) fn rocks_error(error: rocksdb::Error) -> Error {

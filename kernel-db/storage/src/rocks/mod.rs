@@ -41,7 +41,7 @@ use self::rows::{Merged, ended, page_bounds, read_row};
 use self::sessions::{complete_newest, note, read_newest};
 use self::shared::BLOB_BYTES_MIN;
 pub use self::shared::RocksShared;
-use self::write::{apply_rare, is_rare, remove_left_over, spill_as_batch, spill_as_file, write};
+use self::write::{apply_rare, is_rare, spill_as_batch, spill_as_file, write};
 use crate::format::{Identity, open_directory};
 use crate::recent::Recent;
 use crate::state::{
@@ -107,7 +107,8 @@ impl RocksState {
     pub(crate) fn open_database(path: &Path, shared: &RocksShared) -> Result<Self> {
         let db = shared.open(path)?;
         let spill_path = path.with_extension("spill");
-        remove_left_over(&spill_path)?;
+        // Left by a crash before RocksDB ingested it.
+        crate::files::remove_file(&spill_path)?;
         let meta = read_meta(&db)?;
         complete_newest(&db, meta.applied_index)?;
         let watermark = match db.get(WATERMARK).map_err(rocks_error)? {
@@ -146,7 +147,9 @@ impl RocksState {
     /// Gives the recent changes to RocksDB; they are then durable if they went as a file.
     fn spill(&self, writer: &mut Writer) -> Result<()> {
         if writer.broken {
-            return Err(Error::internal("the state store has failed before"));
+            return Err(Error::internal(
+                "the state store cannot flush after a failed apply",
+            ));
         }
         if !writer.forgetful && self.forgotten.load(Ordering::SeqCst) > 0 {
             let mut batch = WriteBatch::default();
@@ -224,7 +227,9 @@ impl RocksState {
                     Op::Put { key, value, fresh } => (key, Some(value), *fresh),
                     Op::Delete { key } => (key, None, false),
                     Op::DeleteRange { .. } => {
-                        return Err(Error::internal("a dropped range among recent changes"));
+                        return Err(Error::internal(
+                            "a range deletion cannot be buffered with row changes",
+                        ));
                     }
                 };
                 let stored = match (fresh, history && has_history(key)) {

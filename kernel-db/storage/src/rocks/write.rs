@@ -20,7 +20,7 @@ use crate::recent::Recent;
 use crate::state::{
     AppliedEntry, Op, SESSION_RING, SessionRecord, StateMeta, Versioned, has_history,
 };
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 
 /// Writes a batch without RocksDB's own log: the Raft log is it.
 pub(crate) fn write(db: &DB, batch: WriteBatch) -> Result<()> {
@@ -111,17 +111,6 @@ pub(crate) fn spill_as_file(
     ingest.set_move_files(true);
     db.ingest_external_file_opts(&ingest, vec![path])
         .map_err(rocks_error)
-}
-
-/// Removes what a crash left of a file that was not taken in.
-pub(crate) fn remove_left_over(path: &Path) -> Result<()> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(Error::new(
-            "58030",
-            format!("cannot remove {}: {error}", path.display()),
-        )),
-        _ => Ok(()),
-    }
 }
 
 /// Entries that drop ranges, evict sessions or change the members go to RocksDB at once, where nothing is recent: with all others of their call.
