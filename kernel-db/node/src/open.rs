@@ -55,7 +55,12 @@ pub fn open(
         if dir.state(group).exists() || placed {
             let (replica, store) = opener(group)?;
             replicas.push((group, replica, store));
+        } else {
+            finish_drop(&*log, config.node_id, group, &dir.state(group))?;
         }
+    }
+    if let Err(error) = log.remove_orphans() {
+        tracing::warn!("unused log files stay on disk until the next start: {error}");
     }
     let (sender, reports) = unbounded_channel();
     let threads = Threads::start(Arc::clone(&log), config.commit_round(), sender)?;
@@ -91,9 +96,7 @@ fn opener(
             number: group,
         };
         let state_dir = states.join(group.to_string());
-        if State::was_dropped(&state_dir) {
-            reset(&*log, config.node_id, group)?;
-        }
+        finish_drop(&*log, config.node_id, group, &state_dir)?;
         let store = Arc::new(State::open(&state_dir, &shared, identity)?);
         let voters = match founds && is_new(&*log, group)? {
             true => founders(&config, group),
@@ -107,6 +110,15 @@ fn opener(
         let replica = Replica::new(replica_config, Arc::clone(&store), Arc::clone(&log))?;
         Ok((replica, store))
     })
+}
+
+/// Completes the drop of a replica if a crash interrupted it.
+fn finish_drop(log: &dyn LogStore, node: u64, group: u32, state_dir: &Path) -> Result<()> {
+    if State::was_dropped(state_dir) {
+        reset(log, node, group)?;
+        State::remove_dropped(state_dir)?;
+    }
+    Ok(())
 }
 
 /// The process ended when the state of a dropped replica was gone and its log was not. Term and vote stay, and which member
@@ -196,5 +208,49 @@ fn replica_config(
         log_tail_lost,
         seed: rand::random(),
         ..ReplicaConfig::new(config.node_id, group, voters)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Opens a node and closes it again.
+    fn restart(config: &Rc<NodeConfig>) {
+        let dir = DataDir::open(config).unwrap();
+        let log = |dir: &Path, identity| open_log(config, dir, identity);
+        let (core, _, _) = open(config, &dir, &shared(config), log).unwrap();
+        core.stop();
+    }
+
+    #[tokio::test]
+    async fn a_start_removes_orphaned_log_files_and_half_dropped_replicas() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = Rc::new(NodeConfig {
+            data_dir: dir.path().to_path_buf(),
+            partitions: 1,
+            log_prefill_bytes: 0,
+            // The configuration places no replica on a node that joins.
+            join: true,
+            ..NodeConfig::default()
+        });
+        restart(&config);
+        let log_file = |seq: u64| {
+            dir.path()
+                .join(format!("log/raft-engine/{seq:016}.raftlog"))
+        };
+        std::fs::copy(log_file(1), log_file(3)).unwrap();
+        let dropped = dir.path().join("state/dropped-1");
+        std::fs::create_dir_all(dropped.join("rocksdb")).unwrap();
+
+        restart(&config);
+        assert!(!log_file(1).exists() && log_file(3).exists());
+        assert!(!dropped.exists() && !dir.path().join("state/1").exists());
+        let identity = Identity {
+            cluster: config.cluster_number(),
+            number: 1,
+        };
+        let log = open_log(&config, &dir.path().join("log"), identity).unwrap();
+        assert_eq!(log.member(1).unwrap(), Some(member_id::dropped(1)));
     }
 }

@@ -8,19 +8,22 @@
 //!
 //! raft-engine panics when fdatasync fails, on purpose: what the log then holds is unknown, and the node must stop.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crossbeam::atomic::AtomicCell;
 use raft::eraftpb::{Entry, HardState};
 use raft_engine::env::FileSystem;
-use raft_engine::internals::FilePipeLog;
+use raft_engine::internals::{FileNameExt, FilePipeLog};
 use raft_engine::{Command, Config, Engine, LogBatch, MessageExt, ReadableSize};
 
+use super::files::{remove_file, sync_dir};
 use super::filled::{self, FilledFiles, Filler};
 use super::format::{Identity, io_error, open_directory, storage_error};
 use super::log::{LogStore, LogWrite, check_contiguous};
+use super::log_file::{self, QUEUES};
 use super::memory_log::missing_entries;
+use super::recovery::recover;
 use super::synced::{self, Synced, SyncedFiles};
 use kernel_base::error::Result;
 
@@ -58,6 +61,8 @@ impl Default for EngineLogOptions {
 pub struct EngineLog<F: FileSystem = FilledFiles> {
     engine: Engine<SyncedFiles<F>, FilePipeLog<SyncedFiles<F>>>,
     synced: Arc<Synced>,
+    /// Files that raft-engine ignored when it opened the log: see `find_orphans`.
+    orphans: Vec<PathBuf>,
     /// Told what is appended.
     filler: Option<Arc<Filler>>,
     /// The last append's, empty: its buffer, of which raft-engine keeps 8 MiB, need not grow again for each large entry.
@@ -84,13 +89,13 @@ impl EngineLog {
         };
         let filler = filler
             .transpose()
-            .map_err(|e| io_error("make", &next, &e))?;
+            .map_err(|e| io_error("start preallocating", &next, &e))?;
         let filler = filler.map(Arc::new);
         let files = FilledFiles(filler.clone());
-        Ok(Self {
-            filler,
-            ..Self::open_on(dir, options, identity, Arc::new(files))?
-        })
+        let log = Self::open_on(dir, options, identity, Arc::new(files))?;
+        // Left by a crash. The filler does not write before the first append.
+        remove_file(&next)?;
+        Ok(Self { filler, ..log })
     }
 
     /// The next file is filled.
@@ -116,8 +121,9 @@ impl<F: FileSystem> EngineLog<F> {
         files: Arc<F>,
     ) -> Result<Self> {
         open_directory(dir, "log", identity)?;
+        let files_dir = dir.join("raft-engine");
         let config = Config {
-            dir: dir.join("raft-engine").to_string_lossy().into_owned(),
+            dir: files_dir.to_string_lossy().into_owned(),
             target_file_size: ReadableSize(options.file_bytes),
             purge_threshold: ReadableSize(options.purge_bytes),
             // Batches are short and compressing them would be on the way to every commit.
@@ -126,22 +132,32 @@ impl<F: FileSystem> EngineLog<F> {
             prefill_limit: Some(ReadableSize(options.prefill_bytes)),
             ..Config::default()
         };
-        let synced = Synced::open(&dir.join("synced"), &dir.join("raft-engine"), identity)?;
-        let synced = Arc::new(synced);
+        let synced = Arc::new(Synced::open(&dir.join("synced"), identity)?);
         let files = Arc::new(SyncedFiles {
             files,
             synced: Arc::clone(&synced),
         });
+        recover(&files, &files_dir)?;
         let engine = Engine::open_with_file_system(config, files).map_err(engine_error)?;
+        // raft-engine does not sync the name of the first file of a queue.
+        sync_dir(&files_dir)?;
+        sync_dir(dir)?;
         if options.prefill_bytes > 0 {
-            fill_files(&dir.join("raft-engine"), options.file_bytes)?;
+            fill_files(&files_dir, options.file_bytes)?;
         }
+        let orphans = find_orphans(&files_dir, QUEUES.map(|queue| engine.file_span(queue).0))?;
         Ok(Self {
             engine,
             synced,
+            orphans,
             filler: None,
             batch: AtomicCell::default(),
         })
+    }
+
+    /// The sequence number of the oldest file of each queue. Only a purge changes it.
+    fn oldest_files(&self) -> [u64; 2] {
+        QUEUES.map(|queue| self.engine.file_span(queue).0)
     }
 
     fn bounds(&self, group: u32) -> (u64, u64) {
@@ -230,9 +246,9 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
             return Ok(None);
         };
         let Ok(bytes) = <[u8; 8]>::try_from(bytes.as_slice()) else {
-            return Err(engine_error(raft_engine::Error::Corruption(
-                "a member's number".to_owned(),
-            )));
+            return Err(engine_error(raft_engine::Error::Corruption(format!(
+                "the member id of group {group} is not 8 bytes long"
+            ))));
         };
         Ok(Some(u64::from_be_bytes(bytes)))
     }
@@ -245,12 +261,22 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
         if low < first || high > last + 1 {
             return Err(missing_entries(group, low, high, first, last));
         }
-        let mut entries = Vec::new();
-        let max = usize::try_from(max_bytes).unwrap_or(usize::MAX);
-        self.engine
-            .fetch_entries_to::<Entries>(u64::from(group), low, high, Some(max), &mut entries)
-            .map_err(engine_error)?;
-        Ok(entries)
+        let region = u64::from(group);
+        let max = Some(usize::try_from(max_bytes).unwrap_or(usize::MAX));
+        loop {
+            let oldest = self.oldest_files();
+            let mut entries = Vec::new();
+            let fetched =
+                self.engine
+                    .fetch_entries_to::<Entries>(region, low, high, max, &mut entries);
+            match fetched {
+                Ok(_) => return Ok(entries),
+                // raft-engine looks up all positions first and reads without a lock. A concurrent
+                // purge may have moved the entries and dropped their file (tikv/raft-engine#370).
+                Err(_) if self.oldest_files() != oldest => {}
+                Err(error) => return Err(engine_error(error)),
+            }
+        }
     }
 
     fn truncate(&self, group: u32, index: u64) -> Result<()> {
@@ -266,6 +292,25 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
     fn size_bytes(&self) -> u64 {
         self.engine.get_used_size() as u64
     }
+
+    fn remove_orphans(&self) -> Result<()> {
+        self.orphans.iter().try_for_each(|path| remove_file(path))
+    }
+}
+
+/// The files in `dir` that precede the `oldest` file in use of their queue.
+///
+/// A purged file that waits to be recycled keeps its name until a clean stop. If later files were
+/// deleted and the process is killed, raft-engine finds a gap in the sequence numbers. It then
+/// ignores the files before the gap, but never deletes them (tikv/raft-engine#407).
+fn find_orphans(dir: &Path, oldest: [u64; 2]) -> Result<Vec<PathBuf>> {
+    let mut orphans = Vec::new();
+    for (queue, oldest) in QUEUES.into_iter().zip(oldest) {
+        let ids = log_file::list(dir, queue)?;
+        let ignored = ids.iter().filter(|id| id.seq < oldest);
+        orphans.extend(ignored.map(|id| id.build_file_path(dir)));
+    }
+    Ok(orphans)
 }
 
 /// Log files that are to be used next are filled and on the disk. raft-engine leaves the disk to the first fdatasync of each, which is on the way

@@ -8,13 +8,19 @@ mod files;
 mod filled;
 pub mod format;
 mod log;
+mod log_file;
 #[cfg(test)]
 mod log_tests;
 pub mod memory;
 mod memory_image;
 mod memory_log;
 mod padded;
+#[cfg(test)]
+mod purge_tests;
 mod recent;
+mod recovery;
+#[cfg(test)]
+mod recovery_tests;
 pub mod replaceable;
 #[cfg(test)]
 mod replaceable_tests;

@@ -32,6 +32,11 @@ pub trait LogStore: Send + Sync + 'static {
     fn truncate(&self, group: u32, index: u64) -> Result<()>;
     /// Bytes on disk held by all groups.
     fn size_bytes(&self) -> u64;
+    /// Removes files that an earlier process left and that are no longer part of the log. Call it
+    /// after the replicas have opened: if one misses entries, these files may be needed for repair.
+    fn remove_orphans(&self) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// Entries must follow each other and what the group holds: a hole would be read as corruption after a restart.
@@ -49,7 +54,7 @@ pub(super) fn check_contiguous(write: &LogWrite, (first, last): (u64, u64)) -> R
         return Ok(());
     }
     Err(Error::internal(format!(
-        "group {}: appending {} entries from {start} to a log of {first}..={last}",
+        "group {}: {} entries from index {start} are not contiguous with the log ({first}..={last})",
         write.group,
         write.entries.len()
     )))

@@ -17,7 +17,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
@@ -25,6 +25,7 @@ use raft_engine::internals::{FileId, FileNameExt, LogQueue};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::format::{Identity, io_error, storage_error};
+use super::log_file::{HEADER_BYTES_MAX, Header};
 use kernel_base::error::Result;
 
 /// Key of the places in the log's own records.
@@ -33,8 +34,6 @@ pub const KEY: &[u8] = b"synced";
 const PLACE_BYTES: usize = 24;
 /// How raft-engine writes `KEY` and the length of a place.
 pub(super) const RECORDED: &[u8; 8] = b"\x06synced\x18";
-/// Header of a log file: a magic text, its version, and an alignment, which is 0.
-const HEADER_BYTES: usize = 53 + 8 + 8;
 
 /// An end within the log's files of one queue; later is greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,8 +80,8 @@ struct Places {
 }
 
 impl Synced {
-    /// Reads the places from `path`, which may be absent, and checks that the log files in `dir` reach as far: XX001.
-    pub fn open(path: &Path, dir: &Path, identity: Identity) -> Result<Self> {
+    /// Reads the places from `path`, which may be absent.
+    pub fn open(path: &Path, identity: Identity) -> Result<Self> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let mut file = options.open(path).map_err(|e| io_error("open", path, &e))?;
@@ -96,18 +95,36 @@ impl Synced {
             let bytes = &bytes[..bytes.len().min(PLACE_BYTES)];
             *place = Place::decode(bytes, seed).unwrap_or_default();
         }
-        for queue in [LogQueue::Append, LogQueue::Rewrite] {
-            let reached = places.reached[queue as usize];
-            if newest_end(dir, queue)? < reached {
-                let path = FileId::new(queue, reached.file).build_file_path(dir);
-                return Err(storage_error(&lost(&path, reached.offset).to_string()));
-            }
-        }
         Ok(Self {
             file,
             seed,
             places: Mutex::new(places),
         })
+    }
+
+    /// XX001 if `queue`, whose newest file in `dir` is `newest`, ends before its synced position.
+    pub fn check_present(&self, dir: &Path, queue: LogQueue, newest: Option<FileId>) -> Result<()> {
+        let mut end = Place::default();
+        if let Some(id) = newest {
+            let path = id.build_file_path(dir);
+            let metadata = path.metadata().map_err(|e| io_error("read", &path, &e))?;
+            (end.file, end.offset) = (id.seq, metadata.len());
+        }
+        let reached = self.reached(queue);
+        if end < reached {
+            let path = FileId::new(queue, reached.file).build_file_path(dir);
+            return Err(storage_error(&lost(&path, reached.offset).to_string()));
+        }
+        Ok(())
+    }
+
+    /// How many bytes of `newest`, the newest file of its queue, are known to be synced.
+    pub fn bytes_of(&self, newest: FileId) -> usize {
+        let reached = self.reached(newest.queue);
+        match reached.file == newest.seq {
+            true => reached.offset as usize,
+            false => 0,
+        }
     }
 
     /// What the next record is to hold under `KEY`, if fdatasync has come further since the last call.
@@ -135,7 +152,7 @@ impl Synced {
     /// fdatasync has returned for the first `offset` bytes of `id`.
     fn reach(&self, id: FileId, offset: u64) -> io::Result<()> {
         // The name of a file is synced after its header, so that the file may be gone as long as it holds nothing else.
-        if offset <= HEADER_BYTES as u64 {
+        if offset <= HEADER_BYTES_MAX as u64 {
             return Ok(());
         }
         let place = Place {
@@ -164,32 +181,9 @@ impl Synced {
     }
 }
 
-/// Where the newest file of `queue` in `dir` ends.
-fn newest_end(dir: &Path, queue: LogQueue) -> Result<Place> {
-    let mut newest = Place::default();
-    let files = match std::fs::read_dir(dir) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(newest),
-        files => files.map_err(|e| io_error("read", dir, &e))?,
-    };
-    for file in files {
-        let file = file.map_err(|e| io_error("read", dir, &e))?;
-        let id = file.file_name().to_str().and_then(FileId::parse_file_name);
-        if let Some(id) = id.filter(|id| id.queue == queue) {
-            let data = file
-                .metadata()
-                .map_err(|e| io_error("read", &file.path(), &e))?;
-            newest = newest.max(Place {
-                file: id.seq,
-                offset: data.len(),
-            });
-        }
-    }
-    Ok(newest)
-}
-
 fn lost(path: &Path, offset: u64) -> io::Error {
     let message = format!(
-        "corrupt log: {} lacks or has damaged what was synced before byte {offset}",
+        "corrupt log: synced data before byte {offset} of {} is missing or damaged",
         path.display()
     );
     io::Error::new(ErrorKind::InvalidData, message)
@@ -211,6 +205,8 @@ pub struct SyncedHandle<F: FileSystem> {
     finished: bool,
     /// Where the writer is.
     written: AtomicU64,
+    /// An fdatasync has failed. A later one could succeed without writing the same pages.
+    sync_failed: AtomicBool,
 }
 
 impl<F: FileSystem> Handle for SyncedHandle<F> {
@@ -243,12 +239,17 @@ impl<F: FileSystem> Handle for SyncedHandle<F> {
 
     fn sync(&self) -> io::Result<()> {
         let written = self.written.load(Ordering::Acquire);
-        self.real.sync()?;
+        if self.sync_failed.load(Ordering::Acquire) {
+            return Err(io::Error::other("an earlier fdatasync of this file failed"));
+        }
+        self.real
+            .sync()
+            .inspect_err(|_| self.sync_failed.store(true, Ordering::Release))?;
         if let Some(id) = self.id
             && let Err(error) = self.synced.reach(id, written)
         {
             // What is noted is less than what holds: damage may pass for a torn write.
-            tracing::warn!("cannot note how far the log is synced: {error}");
+            tracing::warn!("cannot record the synced position of the log: {error}");
         }
         Ok(())
     }
@@ -264,6 +265,7 @@ impl<F: FileSystem> SyncedFiles<F> {
             id: name.and_then(FileId::parse_file_name),
             finished,
             written: AtomicU64::new(0),
+            sync_failed: AtomicBool::new(false),
         }
     }
 }
@@ -286,13 +288,8 @@ impl<F: FileSystem> FileSystem for SyncedFiles<F> {
             permission == Permission::ReadOnly,
         );
         // raft-engine would skip as many zeroes as a damaged alignment says, in memory.
-        let mut header = [0; HEADER_BYTES];
-        let whole = File::open(path)?.read_exact(&mut header).is_ok();
-        if whole
-            && header.starts_with(b"RAFT-LOG-FILE-HEADER")
-            && header[HEADER_BYTES - 8..] != [0; 8]
-        {
-            return Err(lost(path, HEADER_BYTES as u64));
+        if matches!(Header::read(path)?, Some(Header::V2 { alignment: 1.. })) {
+            return Err(lost(path, HEADER_BYTES_MAX as u64));
         }
         Ok(handle)
     }

@@ -43,7 +43,9 @@ fn append(log: &dyn LogStore, group: u32, size: u16, sync: bool) {
 
 impl Killed {
     fn new(fill: impl FnOnce(&EngineLog)) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        // These tests open a log thousands of times, and gain nothing from real fsyncs.
+        let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+        let dir = dir.unwrap();
         let log = EngineLog::open(&dir.path().join("live"), &SMALL_FILES, IDENTITY).unwrap();
         fill(&log);
         let held = [1, 2].map(|group| held(&log, group).unwrap()).into();
@@ -163,7 +165,10 @@ fn a_later_record_tells_damage_from_a_torn_write() {
 #[test]
 fn writes_that_were_not_synced_may_be_torn_in_any_order() {
     let killed = Killed::new(|log| {
-        (1..=5).for_each(|size| append(log, 1, size, size <= 2));
+        // The unsynced entries are longer than a tear, which can then spare header and footer.
+        for size in [1, 2, 43, 44, 45] {
+            append(log, 1, size, size <= 2);
+        }
     });
     let file = killed.newest(LogQueue::Append);
     let bytes = std::fs::read(&file).unwrap();
@@ -175,8 +180,8 @@ fn writes_that_were_not_synced_may_be_torn_in_any_order() {
         let log = killed.open_with(&file, &torn, synced).unwrap();
         let (first, last, _) = log.load(1).unwrap();
         assert!(first == 1 && last >= 2, "{first}..={last}, torn at {from}");
-        let kept = log.entries(1, 1, 3, u64::MAX).unwrap();
-        assert_eq!(kept, killed.held[0].entries[..2]);
+        let kept = log.entries(1, 1, last + 1, u64::MAX).unwrap();
+        assert_eq!(kept, killed.held[0].entries[..last as usize]);
         append(&log, 1, 9, true);
     }
 }

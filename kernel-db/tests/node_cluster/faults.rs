@@ -161,6 +161,19 @@ impl SmallDisk {
         .to_vec()
     }
 
+    /// Takes all free space with a file at `path`.
+    fn fill(&self, path: &std::path::Path) {
+        let runner = self.runner();
+        let filled = Command::new(&runner[0])
+            .args(&runner[1..])
+            .args(["cp", "/dev/zero", "--sparse=never"])
+            .arg(path)
+            .env("LC_ALL", "C")
+            .output();
+        let error = String::from_utf8(filled.unwrap().stderr).unwrap();
+        assert!(error.contains("No space left"), "{error}");
+    }
+
     fn grow(&self, at: &std::path::Path, bytes: u64) {
         let runner = self.runner();
         let grown = Command::new(&runner[0])
@@ -196,8 +209,22 @@ async fn a_full_disk_stops_the_node_and_loses_nothing() {
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
     query(&client, "CREATE TABLE t (k int4 PRIMARY KEY, v text)").await;
-    let (acknowledged, error) = insert_until_failure(&client, 0, 200_000).await;
-    assert!(acknowledged > 10, "{acknowledged} rows fit: {error:?}");
+    // With a disk that another file fills and rows smaller than a page, the failed write frees
+    // nothing. The log then cannot even write the header of its next file.
+    const BEFORE: i32 = 9;
+    for k in 0..BEFORE {
+        let sql = format!("INSERT INTO t VALUES ({k}, repeat('x', 200000))");
+        query(&client, &sql).await;
+    }
+    let row_bytes = match &disk {
+        Some(disk) => {
+            disk.fill(&data.join("ballast"));
+            1000
+        }
+        None => 200_000,
+    };
+    let (inserted, error) = insert_until_failure(&client, BEFORE, row_bytes).await;
+    let acknowledged = BEFORE + inserted;
     assert!(
         ["connection", "08007", "53100"].contains(&code(&error)),
         "{error:?}"
@@ -218,6 +245,15 @@ async fn a_full_disk_stops_the_node_and_loses_nothing() {
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
     assert_rows(&client, acknowledged).await;
+    let again = format!("INSERT INTO t VALUES ({acknowledged}, '') ON CONFLICT DO NOTHING");
+    query(&client, &again).await;
+    // The second start reads what the first one has written after the fault.
+    drop(client);
+    assert_eq!(cluster.stop(1), Some(0), "{}", cluster.logs());
+    cluster.spawn(1);
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    assert_rows(&client, acknowledged + 1).await;
     query(&client, "INSERT INTO t VALUES (-1, 'there is room again')").await;
 }
 
