@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompactionStyle, DBCompressionType,
+    BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompactionStyle, DBCompressionType, Env,
     LogLevel, Options, WriteBufferManager,
 };
 
@@ -23,6 +23,12 @@ const MERGES_APART: usize = 4;
 pub(crate) const BLOB_BYTES_MIN: u64 = 4 << 10;
 /// What RocksDB leaves to the page cache before it asks for it to be written.
 const WRITE_BEHIND_BYTES: u64 = 512 << 10;
+/// Threads in each of RocksDB's two pools, for compactions and for flushes. All databases of the
+/// process share these pools. With a single thread, one long compaction would delay those of all
+/// other partitions until their writes stall.
+const BACKGROUND_THREADS_MIN: usize = 2;
+/// More concurrent compactions would compete with the log for the disk.
+const BACKGROUND_THREADS_MAX: usize = 8;
 
 /// What the databases of one node share.
 #[derive(Clone)]
@@ -76,6 +82,7 @@ impl RocksShared {
 
     /// Opens the database at `path`, making it if there is none.
     pub(crate) fn open(&self, path: &Path) -> Result<DB> {
+        size_thread_pools()?;
         let mut options = self.options();
         let later = self.opened.fetch_add(1, Ordering::Relaxed) % MERGES_APART;
         options.set_level_zero_file_num_compaction_trigger((FILES_MERGED + later) as i32);
@@ -109,6 +116,7 @@ impl RocksShared {
         options.set_enable_blob_files(true);
         options.set_min_blob_size(BLOB_BYTES_MIN);
         options.set_enable_blob_gc(true);
+        // One compaction and one flush per database, so that none occupies a whole pool.
         options.set_max_background_jobs(2);
         // Files go to the disk as they are written: all at once they would keep the log's fdatasyncs waiting.
         options.set_bytes_per_sync(WRITE_BEHIND_BYTES);
@@ -117,5 +125,66 @@ impl RocksShared {
         options.set_max_log_file_size(1 << 20);
         options.set_stats_dump_period_sec(0);
         options
+    }
+}
+
+/// Gives each pool of the default environment one thread per two processors, within the bounds.
+/// RocksDB itself sizes the pools for a single database.
+fn size_thread_pools() -> Result<()> {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = (processors / 2).clamp(BACKGROUND_THREADS_MIN, BACKGROUND_THREADS_MAX) as i32;
+    let mut env = Env::new().map_err(rocks_error)?;
+    env.set_low_priority_background_threads(threads);
+    env.set_high_priority_background_threads(threads);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crossbeam::channel::bounded;
+    use rocksdb::compaction_filter::Decision;
+
+    use super::*;
+
+    const DEADLINE: Duration = Duration::from_secs(60);
+
+    /// Writes two overlapping files and merges them.
+    fn compact(db: &DB) {
+        for value in ["old", "new"] {
+            db.put("key", value).unwrap();
+            db.flush().unwrap();
+        }
+        db.compact_range(None::<&[u8]>, None::<&[u8]>);
+    }
+
+    #[test]
+    fn a_long_compaction_does_not_delay_another_database() {
+        let dir = tempfile::tempdir().unwrap();
+        let shared = RocksShared::new(8 << 20, 8 << 20);
+        let other = shared.open(&dir.path().join("other")).unwrap();
+        let (start, started) = bounded(1);
+        let (release, released) = bounded::<()>(0);
+        let mut options = shared.options();
+        options.set_compaction_filter("blocks", move |_: u32, _: &[u8], _: &[u8]| {
+            let _ = start.try_send(());
+            let _ = released.recv();
+            Decision::Keep
+        });
+        let slow = DB::open(&options, dir.path().join("slow")).unwrap();
+        let (finish, finished) = bounded(1);
+        std::thread::scope(|scope| {
+            scope.spawn(|| compact(&slow));
+            let began = started.recv_timeout(DEADLINE);
+            scope.spawn(|| {
+                compact(&other);
+                finish.send(()).unwrap();
+            });
+            let ended = finished.recv_timeout(DEADLINE);
+            drop(release);
+            assert_eq!((began, ended), (Ok(()), Ok(())));
+        });
+        assert_eq!(other.live_files().unwrap().len(), 1);
     }
 }
