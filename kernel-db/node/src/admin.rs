@@ -68,8 +68,11 @@ impl Administration<'_> {
     pub async fn hand_over(&self) -> Result<usize> {
         let left = self.ask(admin::Work::HandOver(true)).await?;
         let text = String::from_utf8_lossy(&left);
-        text.parse()
-            .map_err(|_| Error::internal(format!("a node answered {text:?}")))
+        text.parse().map_err(|_| {
+            Error::internal(format!(
+                "invalid response to a leadership handover: {text:?}"
+            ))
+        })
     }
 
     /// Begins to bring all tables back to `time`, as AS OF SYSTEM TIME takes it; the node asked does the work.
@@ -82,7 +85,7 @@ impl Administration<'_> {
     pub async fn rollback_progress(&self) -> Result<RollbackProgress> {
         let told = self.ask(admin::Work::RollbackProgress(true)).await?;
         serde_json::from_slice(&told)
-            .map_err(|e| Error::internal(format!("a node's answer about a rollback: {e}")))
+            .map_err(|e| Error::internal(format!("cannot decode the rollback progress: {e}")))
     }
 
     async fn ask(&self, work: admin::Work) -> Result<Bytes> {
@@ -90,7 +93,7 @@ impl Administration<'_> {
         asked.unwrap_or_else(|_| {
             Err(
                 Error::unknown(format!("node {} does not answer", self.node))
-                    .hint("look at `cluster status` and the node's log"),
+                    .hint("check `dbos cluster status` and the node's log"),
             )
         })
     }
@@ -125,10 +128,17 @@ impl Administration<'_> {
             Some(frame::Body::Answer(Answer { body, .. })) => match body {
                 Some(answer::Body::Reply(bytes)) => Ok(bytes),
                 Some(answer::Body::Failure(failure)) => Err(from_failure(failure)),
-                _ => Err(Error::internal("the node answered something else")),
+                _ => Err(Error::internal(
+                    "unexpected response to an administration request",
+                )),
             },
-            Some(_) => Err(Error::internal("the node answered something else")),
-            None => Err(Error::unknown(format!("node {} hung up", self.node))),
+            Some(_) => Err(Error::internal(
+                "unexpected response to an administration request",
+            )),
+            None => Err(Error::unknown(format!(
+                "node {} closed the connection before it responded",
+                self.node
+            ))),
         }
     }
 }

@@ -126,14 +126,14 @@ impl Arrivals {
         };
         tokio::select! {
             biased;
-            () = over => Err(Error::retry("DB004", "the leader, or the replica here, is another by now")),
+            () = over => Err(Error::retry("DB004", "checkpoint transfer cancelled: the leader or the replica changed")),
             done = work => Ok(done),
         }
     }
 
     async fn bring(self: Rc<Self>, group: u32, store: Arc<State>, message: Message) {
         let (from, index) = (node_of(message.from), index_of(&message));
-        tracing::info!(group, from, index, "a checkpoint is on its way");
+        tracing::info!(group, from, index, "receiving a checkpoint");
         let started = Instant::now();
         let arrived = match self.fetch(group, &store, &message).await {
             Ok(bytes) => {
@@ -143,7 +143,7 @@ impl Arrivals {
                 installed
             }
             Err(error) => {
-                tracing::warn!(group, from, "checkpoint not fetched: {error}");
+                tracing::warn!(group, from, "checkpoint transfer failed: {error}");
                 false
             }
         };
@@ -229,7 +229,10 @@ impl Arrivals {
             let error = match tokio::time::timeout(PIECE_TIMEOUT, answer).await {
                 Ok(Ok(Ok(answer::Body::Reply(bytes)))) => return Ok(bytes),
                 Ok(Ok(Err(error))) => error,
-                _ => Error::retry("08006", format!("node {from} sent no piece in time")),
+                _ => Error::retry(
+                    "08006",
+                    format!("timed out waiting for checkpoint data from node {from}"),
+                ),
             };
             let final_word = error.class() != Class::Retry || error.sqlstate() == "DB004";
             if final_word || Instant::now() > until {
@@ -252,7 +255,11 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|e| Err(Error::internal(format!("checkpoint: {e}"))))
+    done.unwrap_or_else(|e| {
+        Err(Error::internal(format!(
+            "the checkpoint transfer task failed: {e}"
+        )))
+    })
 }
 
 /// The last entry that the checkpoint holds.

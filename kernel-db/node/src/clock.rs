@@ -62,7 +62,9 @@ impl NodeClock {
             let warned = self.warned.get();
             if warned.is_none_or(|at| at.elapsed() > QUIET) {
                 self.warned.set(Some(Instant::now()));
-                tracing::warn!("an answer's time is not kept, so causality is not either: {error}");
+                tracing::warn!(
+                    "ignoring the timestamp of a response, so causal order is not guaranteed: {error}"
+                );
             }
         }
     }

@@ -553,7 +553,7 @@ impl Core {
                         },
                     );
                 }
-                Err(e) => tracing::error!(group, "message does not encode: {e}"),
+                Err(e) => tracing::error!(group, "cannot encode a Raft message: {e}"),
             }
         }
     }
@@ -569,11 +569,12 @@ impl Core {
         tokio::task::spawn_local(async move {
             match work.await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::error!(group, index, "log not truncated: {error}"),
+                Ok(Err(error)) => tracing::error!(group, index, "cannot truncate the log: {error}"),
                 // The log engine panics when it cannot sync: what it holds is unknown.
-                Err(panic) if panic.is_panic() => {
-                    fatal(&Error::new("58030", format!("truncating the log: {panic}")))
-                }
+                Err(panic) if panic.is_panic() => fatal(&Error::new(
+                    "58030",
+                    format!("log truncation panicked: {panic}"),
+                )),
                 Err(_) => {}
             }
         });

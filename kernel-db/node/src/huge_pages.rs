@@ -5,6 +5,8 @@
 pub fn do_without_huge_pages() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::warn!("huge pages stay in use, and may delay commits by milliseconds: {error}");
+        tracing::warn!(
+            "cannot disable transparent huge pages, which may delay commits by milliseconds: {error}"
+        );
     }
 }

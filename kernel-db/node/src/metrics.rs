@@ -30,15 +30,15 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// What happened since the node started.
 #[derive(Debug, Default)]
 pub struct Counters {
-    /// Transactions given to replicas here.
+    /// Transactions submitted to local replicas.
     pub requests: Cell<u64>,
     /// Replies that are errors, and those of them that say *busy* (53xxx).
     pub errors: Cell<u64>,
     pub busy: Cell<u64>,
-    /// Writes given to the log writer, and their bytes.
+    /// Writes submitted to the log writer, and their bytes.
     pub log_writes: Cell<u64>,
     pub log_bytes: Cell<u64>,
-    /// Jobs given to apply.
+    /// Jobs submitted to the apply thread.
     pub applies: Cell<u64>,
     /// Raft messages, before they are put together per node.
     pub raft_messages: Cell<u64>,
@@ -99,7 +99,7 @@ const GROUP_GAUGES: [(&str, &str, GroupValue); 15] = [
     }),
     (
         "follower_lag_max",
-        "Entries the slowest member is behind, at the leader",
+        "Lag of the slowest follower in entries, reported by the leader",
         |(s, _)| s.followers.iter().map(|f| f.lag).max().unwrap_or(0),
     ),
     (
@@ -199,26 +199,30 @@ impl Metrics {
         for (name, help, count) in [
             (
                 "requests_total",
-                "Transactions given to replicas here",
+                "Transactions submitted to local replicas",
                 &counters.requests,
             ),
             ("errors_total", "Replies that are errors", &counters.errors),
             (
                 "busy_total",
-                "Replies that say busy (53xxx)",
+                "Replies that report overload (53xxx)",
                 &counters.busy,
             ),
             (
                 "log_writes_total",
-                "Writes given to the log writer",
+                "Writes submitted to the log writer",
                 &counters.log_writes,
             ),
             (
                 "log_written_bytes_total",
-                "Bytes given to the log writer",
+                "Bytes submitted to the log writer",
                 &counters.log_bytes,
             ),
-            ("applies_total", "Jobs given to apply", &counters.applies),
+            (
+                "applies_total",
+                "Jobs submitted to the apply thread",
+                &counters.applies,
+            ),
             (
                 "raft_messages_total",
                 "Raft messages to other nodes",
@@ -241,12 +245,12 @@ impl Metrics {
         for (name, help, value) in [
             (
                 "requests_open",
-                "Requests that wait for their answer",
+                "Requests waiting for a response",
                 Some(self.core.waiting() as u64),
             ),
             (
                 "request_bytes",
-                "Bytes of clients' messages that arrive or are not answered",
+                "Bytes of client messages being received or processed",
                 Some(self.requests.used() as u64),
             ),
             (
@@ -256,12 +260,12 @@ impl Metrics {
             ),
             (
                 "state_cache_bytes",
-                "Bytes of blocks, indexes and filters of state files in memory, and of what RocksDB has not written",
+                "Bytes in RocksDB's block cache and memtables",
                 Some(self.shared.cache_bytes() as u64),
             ),
             (
                 "state_recent_bytes",
-                "Bytes of changes that RocksDB was not given yet",
+                "Bytes of applied changes not yet written to RocksDB",
                 Some(self.shared.recent_bytes() as u64),
             ),
             (
@@ -314,7 +318,7 @@ impl Metrics {
 
     fn links(&self, registry: &Registry) -> Result<()> {
         let vector = |name, help| IntGaugeVec::new(options(name, help), &["node"]).map_err(broken);
-        let connected = vector("peer_connected", "1 if the node is reached")?;
+        let connected = vector("peer_connected", "1 if the peer is reachable")?;
         let queued = vector("peer_queued_bytes", "Bytes queued for the node")?;
         let calls = vector("peer_calls", "Calls that the node has not answered")?;
         for link in self.peers.loads() {

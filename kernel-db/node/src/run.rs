@@ -123,7 +123,7 @@ where
     tracing::info!("stopping");
     stop.cancel();
     if serving.await.is_err() {
-        tracing::warn!("the listener ended early");
+        tracing::warn!("the SQL listener stopped unexpectedly");
     }
     let complete = core.is_complete();
     upkeep::hand_over(&core, &links).await;
@@ -143,7 +143,7 @@ pub(super) fn shorten_slices(thread: &str) {
     if let Err(error) = timeslice::shorten_own() {
         tracing::warn!(
             thread,
-            "no short time slices: a busy machine delays commits by milliseconds: {error}"
+            "cannot shorten the scheduler time slice, so a busy machine may delay commits by milliseconds: {error}"
         );
     }
 }
@@ -171,7 +171,7 @@ async fn bind(address: std::net::SocketAddr, what: &str) -> Result<TcpListener> 
             _ => "58000",
         };
         Error::new(code, format!("cannot listen on {address} ({what}): {e}"))
-            .hint("another process has the port: stop it, or choose other ports")
+            .hint("if another process uses the port, stop it or choose another port")
     })
 }
 
@@ -188,7 +188,7 @@ async fn flush(core: &Rc<Core>) -> Result<()> {
     for group in core.groups().values() {
         let store = Arc::clone(&group.store);
         let flushed = tokio::task::spawn_blocking(move || store.flush()).await;
-        flushed.unwrap_or_else(|e| Err(Error::internal(format!("flush: {e}"))))?;
+        flushed.unwrap_or_else(|e| Err(Error::internal(format!("the flush task failed: {e}"))))?;
     }
     Ok(())
 }

@@ -71,13 +71,13 @@ impl PeerServer {
                     let server = Rc::clone(&self);
                     connections.spawn_local(async move {
                         if let Err(error) = server.serve(stream).await {
-                            tracing::info!("connection of a peer ended: {error}");
+                            tracing::info!("peer connection closed: {error}");
                         }
                     });
                 }
                 // Out of file descriptors: it may pass.
                 Err(error) => {
-                    tracing::warn!("cannot accept a peer: {error}");
+                    tracing::warn!("cannot accept a peer connection: {error}");
                     tokio::time::sleep(std::time::Duration::from_millis(100)).await;
                 }
             }
@@ -88,7 +88,10 @@ impl PeerServer {
         let (read, write) = stream.into_split();
         let mut frames = FrameReader::new(read);
         let Some(frame::Body::Hello(hello)) = frames.next().await? else {
-            return Err(Error::retry("08P01", "a peer did not say hello"));
+            return Err(Error::retry(
+                "08P01",
+                "the peer did not begin with a handshake",
+            ));
         };
         let from = match self.check(&hello) {
             Ok(from) => from,
@@ -115,17 +118,17 @@ impl PeerServer {
             return Err(Error::new(
                 "08P01",
                 format!(
-                    "node {} speaks version {} of the protocol between nodes, node {} version {PROTOCOL}",
+                    "node {} uses peer protocol version {}, but node {} uses version {PROTOCOL}",
                     hello.from, hello.protocol, self.own
                 ),
             )
-            .hint("run versions of the program that speak the same protocol on all nodes"));
+            .hint("run the same version of dbos on all nodes"));
         }
         if hello.cluster[..] != self.cluster.to_be_bytes() || hello.to != self.own {
             return Err(Error::new(
                 "08004",
                 format!(
-                    "node {} of another cluster, or one that takes this for node {}",
+                    "node {} belongs to another cluster, or wrongly expects node {} at this address",
                     hello.from, hello.to
                 ),
             )
@@ -145,7 +148,7 @@ impl PeerServer {
             match body {
                 frame::Body::Raft(batch) => self.raft(batch)?,
                 frame::Body::Call(call) => self.start(from, call, answers),
-                _ => return Err(Error::retry("08P01", "unexpected frame")),
+                _ => return Err(Error::retry("08P01", "unexpected frame from a peer")),
             }
         }
         Ok(())
@@ -155,7 +158,7 @@ impl PeerServer {
         let frame: usize = batch.messages.iter().map(|m| m.message.len()).sum();
         for message in batch.messages {
             let mut decoded = Message::parse_from_carllerche_bytes(&message.message)
-                .map_err(|e| Error::retry("08P01", format!("Raft message: {e}")))?;
+                .map_err(|e| Error::retry("08P01", format!("cannot decode a Raft message: {e}")))?;
             for entry in decoded.mut_entries().iter_mut() {
                 if entry.data.len() < SHARED_BYTES_MIN.max(frame / 4) {
                     entry.data = Bytes::copy_from_slice(&entry.data);
@@ -168,7 +171,7 @@ impl PeerServer {
             );
             if fills && let Err(error) = self.core.join(message.group) {
                 // The leader says it again.
-                tracing::warn!(group = message.group, "no replica made: {error}");
+                tracing::warn!(group = message.group, "cannot create a replica: {error}");
             }
             if decoded.get_msg_type() == MessageType::MsgSnapshot {
                 self.arrivals.arrive(message.group, decoded);
@@ -182,7 +185,7 @@ impl PeerServer {
     /// A piece of a checkpoint that is offered here.
     fn piece(&self, from: u64, ask: FetchPiece) -> LocalBoxFuture<'static, Result<answer::Body>> {
         let Some(group) = self.core.group(ask.group) else {
-            let error = Error::retry("DB004", "no replica of this partition is here");
+            let error = Error::retry("DB004", "this node has no replica of the partition");
             return std::future::ready(Err(error)).boxed_local();
         };
         self.core
@@ -193,9 +196,11 @@ impl PeerServer {
             read_piece(store.dir(), ask.checkpoint, &ask.file, ask.offset, limit)
         });
         async move {
-            let piece = work
-                .await
-                .unwrap_or_else(|e| Err(Error::internal(format!("checkpoint: {e}"))));
+            let piece = work.await.unwrap_or_else(|e| {
+                Err(Error::internal(format!(
+                    "the checkpoint read task failed: {e}"
+                )))
+            });
             piece.map(answer::Body::Reply)
         }
         .boxed_local()
@@ -204,11 +209,14 @@ impl PeerServer {
     fn start(&self, from: u64, call: Call, answers: &Rc<Answers>) {
         let id = call.id;
         let Some(body) = call.body else {
-            answers.push(id, Err(Error::unsupported("this call between nodes")));
+            answers.push(id, Err(Error::unsupported("this kind of peer request")));
             return;
         };
         if answers.open.get() >= CALLS_MAX {
-            answers.push(id, Err(Error::busy("too many calls of one node")));
+            answers.push(
+                id,
+                Err(Error::busy("too many concurrent requests from one peer")),
+            );
             return;
         }
         if let Err(error) = self.core.clock().observe(call.seen)

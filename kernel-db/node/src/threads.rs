@@ -218,7 +218,7 @@ impl Threads {
         self.wake_writer();
         for join in self.joins.drain(..) {
             if join.join().is_err() {
-                tracing::error!("a thread beside the core panicked");
+                tracing::error!("a background thread panicked");
             }
         }
     }

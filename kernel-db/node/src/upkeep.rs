@@ -93,7 +93,9 @@ impl Upkeep {
         let memory = self.config.durability == Durability::Memory;
         let noted = tokio::task::spawn_blocking(move || datadir::recovered(&dir, memory)).await;
         if let Ok(Err(error)) = noted {
-            tracing::warn!("the next start will ask for what is here already: {error}");
+            tracing::warn!(
+                "cannot record that crash recovery is complete, so the next start repeats it: {error}"
+            );
         }
     }
 
@@ -168,7 +170,7 @@ impl Upkeep {
                 tracing::info!(
                     group,
                     to = preferred,
-                    "leadership goes back to its preferred node"
+                    "transferring leadership to the preferred node"
                 );
                 self.core.send(group, Input::TransferLeader(preferred));
                 // Not again at once, should it fail.
@@ -212,7 +214,7 @@ impl Upkeep {
             // A replica that was dropped meanwhile has nothing to keep.
             Ok(Err(_)) if self.core.group(number).is_none() => {}
             Ok(Err(error)) => super::core::fatal(&error),
-            Err(error) => tracing::error!(group = number, "flush: {error}"),
+            Err(error) => tracing::error!(group = number, "the flush task failed: {error}"),
         }
     }
 
@@ -293,7 +295,7 @@ impl Upkeep {
             tokio::task::spawn_local(async move {
                 if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.withdraw()).await
                 {
-                    tracing::warn!(group = number, "checkpoint not removed: {error}");
+                    tracing::warn!(group = number, "cannot remove a checkpoint: {error}");
                 }
                 core.send(number, Input::CheckpointGone);
             });
@@ -319,7 +321,7 @@ impl Upkeep {
                 if before > 0
                     && let Err(error) = store.drop_history(before)
                 {
-                    tracing::error!("history not dropped: {error}");
+                    tracing::error!("cannot remove expired history: {error}");
                 }
             });
         }

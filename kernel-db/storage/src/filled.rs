@@ -100,7 +100,10 @@ impl Filler {
         }
         let given = fs::rename(&shared.path, path);
         if let Err(error) = &given {
-            tracing::warn!("{} is filled and not used: {error}", shared.path.display());
+            tracing::warn!(
+                "cannot use the preallocated log file {}: {error}",
+                shared.path.display()
+            );
         }
         given.is_ok()
     }
@@ -123,7 +126,10 @@ impl Shared {
             match self.fill() {
                 Ok(whole) => self.ready.store(whole, Ordering::Release),
                 // Such as a full disk. Log files grow then, as far as they can.
-                Err(error) => tracing::warn!("filling {} ahead: {error}", self.path.display()),
+                Err(error) => tracing::warn!(
+                    "cannot preallocate the log file {}: {error}",
+                    self.path.display()
+                ),
             }
             if !self.ready.load(Ordering::Relaxed) {
                 fs::remove_file(&self.path).ok();

@@ -111,7 +111,7 @@ fn row(from: &mut Bytes) -> Result<Versioned> {
 }
 
 fn cut_off() -> Error {
-    Error::internal("an image of the state is cut off")
+    Error::internal("the state image is truncated")
 }
 
 #[cfg(test)]

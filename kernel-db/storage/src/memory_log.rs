@@ -238,6 +238,6 @@ impl LogStore for MemLog {
 /// A read of the log outside what it holds: a broken promise of the caller's.
 pub(super) fn missing_entries(group: u32, low: u64, high: u64, first: u64, last: u64) -> Error {
     Error::internal(format!(
-        "group {group}: log entries {low}..{high} were asked for, it holds {first}..={last}"
+        "group {group}: cannot read entries {low}..{high} from a log that holds {first}..={last}"
     ))
 }

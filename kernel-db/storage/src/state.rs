@@ -238,13 +238,17 @@ pub trait StateStore: StateSnapshot + 'static {
     /// the state itself knows none.
     fn checkpoint(&self, members: &Bytes) -> Result<Checkpoint> {
         let _ = members;
-        Err(Error::internal("this store offers no checkpoint"))
+        Err(Error::internal(
+            "this state store cannot create checkpoints",
+        ))
     }
     /// Puts `checkpoint`, which has arrived and was verified, in the place of this state, durably and as a whole: after a
     /// crash at any point it is the old state or the new one. Called by the thread that applies.
     fn install(&self, checkpoint: &Checkpoint) -> Result<()> {
         let _ = checkpoint;
-        Err(Error::internal("this store takes no checkpoint"))
+        Err(Error::internal(
+            "this state store cannot install checkpoints",
+        ))
     }
     /// Index and term of the checkpoint that this state began with; (0, 0) if it began empty.
     fn origin(&self) -> (u64, u64) {

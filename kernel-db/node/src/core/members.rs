@@ -34,7 +34,7 @@ impl Core {
             return Ok(());
         }
         let (replica, store) = (self.opener)(group)?;
-        tracing::info!(group, "a replica is made here");
+        tracing::info!(group, "created a replica");
         let mut groups = Groups::clone(&self.groups());
         groups.insert(group, Rc::new(Group::new(replica, store)));
         *self.groups.borrow_mut() = Rc::new(groups);
@@ -47,14 +47,14 @@ impl Core {
         let Some(gone) = groups.remove(&group) else {
             return;
         };
-        tracing::info!(group, "the replica here is dropped");
+        tracing::info!(group, "dropped a replica");
         *self.groups.borrow_mut() = Rc::new(groups);
         // The state goes first: one that is there without its log would not open.
         match gone.store.doom() {
             Ok(()) => self.end_log(group, &gone),
             Err(error) => tracing::error!(
                 group,
-                "the replica stays on disk until the next start: {error}"
+                "the dropped replica stays on disk until the next start: {error}"
             ),
         }
         let leaving = Leaving {
@@ -105,10 +105,16 @@ impl Core {
         let (store, this) = (Arc::clone(&group.store), Weak::clone(&self.this));
         tokio::task::spawn_local(async move {
             let made = tokio::task::spawn_blocking(move || store.checkpoint(&members)).await;
-            let made = made.unwrap_or_else(|e| Err(Error::internal(format!("checkpoint: {e}"))));
+            let made = made.unwrap_or_else(|e| {
+                Err(Error::internal(format!("the checkpoint task failed: {e}")))
+            });
             match &made {
-                Ok(made) => tracing::info!(group = number, index = made.index, "checkpoint made"),
-                Err(error) => tracing::error!(group = number, "checkpoint: {error}"),
+                Ok(made) => {
+                    tracing::info!(group = number, index = made.index, "created a checkpoint")
+                }
+                Err(error) => {
+                    tracing::error!(group = number, "cannot create a checkpoint: {error}")
+                }
             }
             if let Some(core) = this.upgrade() {
                 core.send(number, Input::Checkpointed(made));

@@ -57,11 +57,11 @@ fn next_step(status: &ReplicaStatus, target: &[u64], planted: Planted) -> Step {
         nodes
     };
     if status.joint {
-        return Step::Wait("two majorities still decide".into());
+        return Step::Wait("joint consensus is still in progress".into());
     }
     // Of an earlier step, perhaps of another version of the topology: it must show before it can be said that nothing is left.
     if status.changing {
-        return Step::Wait("a change of members is not applied yet".into());
+        return Step::Wait("a membership change is not applied yet".into());
     }
     if sorted(&status.voters) == sorted(target) && status.learners.is_empty() {
         return Step::Done;

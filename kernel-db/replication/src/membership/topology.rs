@@ -94,11 +94,13 @@ impl Topology {
     }
 
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
-        serde_json::to_vec(self).map_err(|e| Error::internal(format!("topology: {e}")))
+        serde_json::to_vec(self)
+            .map_err(|e| Error::internal(format!("cannot encode the topology: {e}")))
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        serde_json::from_slice(bytes).map_err(|e| Error::internal(format!("topology: {e}")))
+        serde_json::from_slice(bytes)
+            .map_err(|e| Error::internal(format!("cannot decode the topology: {e}")))
     }
 
     pub fn voters(&self, group: u32) -> &[u64] {
@@ -136,7 +138,7 @@ impl Topology {
                 "42710",
                 format!("node {} is there already ({}, {})", there.id, there.sql, there.peer),
             )
-            .hint("a node needs an id and ports of its own; one that lost its disk comes back under a new id"));
+            .hint("every node needs its own id and ports; a node that lost its disk must be added under a new id"));
         }
         let mut next = self.next();
         next.nodes.push(node);
