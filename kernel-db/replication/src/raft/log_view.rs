@@ -116,7 +116,10 @@ impl LogView {
                 "group {group}: the state has applied entry {}, but the log ends at {last}",
                 applied.0
             ))
-            .hint("the log is damaged, lost its tail with the operating system, or is not the one of this state: remove this node and add it again with an empty data directory"));
+            .detail(
+                "The log is damaged, lost its end in a system crash, or belongs to another state.",
+            )
+            .hint(kernel_base::error::REPLACE_NODE_HINT));
         }
         // The entry that a log begins with may be there for its term alone (`follow_state`).
         if first <= last && first == end.origin.0 + 1 && applied.0 < first {
@@ -454,7 +457,7 @@ pub fn decode_members(bytes: &[u8]) -> Result<Option<ConfState>> {
             "XX001",
             format!("the group's members do not decode: {error}"),
         )
-        .hint("the data directory is damaged: remove this node and add it again with an empty one")
+        .hint(kernel_base::error::REPLACE_NODE_HINT)
     })
 }
 

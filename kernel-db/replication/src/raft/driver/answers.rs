@@ -55,7 +55,7 @@ impl Driver {
             return Err(Error::internal(format!(
                 "group {group}: entry {index} is committed here, and its leader lacks it after an accepted loss"
             ))
-            .hint("remove this node and add it again with an empty data directory"));
+            .hint(kernel_base::error::REPLACE_NODE_HINT));
         }
         Ok((index < log.committed).then_some(index.min(log.persisted)))
     }
