@@ -1,5 +1,5 @@
-//! A node does without transparent huge pages. The first touch of one clears 2 MiB, which a hypervisor may have to find first: up to 5 ms
-//! in which that processor does nothing else, some twenty times a second while rows come in.
+//! A node disables transparent huge pages. The first access to one clears 2 MiB, which a hypervisor
+//! may have to map first. That stalls the thread for milliseconds and raises the tail latency.
 
 /// For all memory that this process touches from now on, whatever the system's setting and the allocator's advice.
 pub fn do_without_huge_pages() {

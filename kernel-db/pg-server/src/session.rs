@@ -14,7 +14,8 @@ use kernel_sql::DataType;
 pub const SEEN: &str = "dbos.seen";
 /// Setting that is the session's next request number (I11); the request may have been sent before.
 pub const REQUEST: &str = "dbos.request";
-/// The same for a request that is sent for the first time: nobody looks whether it has run.
+/// The same for a request that is sent for the first time. The server can then skip the search for
+/// an earlier outcome, which asks every partition.
 pub const NEW_REQUEST: &str = "dbos.new_request";
 /// Setting that shows the client's session (I11); given by startup options only.
 pub const SESSION: &str = "dbos.session";

@@ -1,4 +1,5 @@
 //! Changes and replies as the log payload has them (`proto/log.proto`), written without an intermediate message.
+//! This saves allocations and a copy of every change on the event loop thread.
 //!
 //! What holds: `LogPayload::decode` gives back what was written here.
 

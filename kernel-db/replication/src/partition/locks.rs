@@ -8,6 +8,9 @@
 //! but for a range that was locked, and read, before a key in it was locked for a prepare that then is refused, and for what a
 //! prepare has read although somebody not prepared holds it, who is refused in his turn; an owner not
 //! prepared that was silent for its lease is gone with all its locks; a prepared one stays until it is settled (I12).
+//!
+//! Adjacent ranges are merged because every key access checks the range locks. With one lock per
+//! page, the cost of a large statement would grow quadratically.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Included};

@@ -148,6 +148,8 @@ impl Waits {
 
     /// `txn` holds nothing any more: who waited for it, in order. But those who would only meet the oldest of them wait for that one
     /// now: a wait for somebody who holds nothing yet is always for an older one, so no circle closes.
+    ///
+    /// If all waiters for a contended row ran again, all but one would only block again.
     pub fn freed(&mut self, txn: TxnId) -> Vec<Request> {
         let freed = numbers(&self.behind, |behind| behind.on == txn);
         let wanted = |number: &u64| self.behind.get(number)?.want.as_ref();

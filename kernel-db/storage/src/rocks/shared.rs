@@ -19,7 +19,7 @@ const FILES_MERGED: usize = 8;
 /// Databases opened one after the other begin to merge one file apart, in turns of so many: partitions grow alike, and would merge at the
 /// same time.
 const MERGES_APART: usize = 4;
-/// Values from this size on have files of their own.
+/// Values of this size or more go to blob files, so that compactions do not copy them each time.
 pub(crate) const BLOB_BYTES_MIN: u64 = 4 << 10;
 /// What RocksDB leaves to the page cache before it asks for it to be written.
 const WRITE_BEHIND_BYTES: u64 = 512 << 10;

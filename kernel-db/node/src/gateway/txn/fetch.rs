@@ -18,7 +18,8 @@ use kernel_base::error::{Error, Result};
 use kernel_replication::partition::too_many_locks;
 use kernel_replication::txn::messages::{Answer, Lock, LockedRow, Read, WaitPolicy, Work};
 
-/// Keys of one request for locks. The leader reads their rows on its core, some 5 µs for each that is not in its memory.
+/// Keys of one lock request. The leader reads their rows on its event loop thread, so an unbounded
+/// request could delay heartbeats past the election timeout.
 const LOCK_KEYS_MAX: usize = 2048;
 
 /// READ COMMITTED looks again, now that it has the lock.

@@ -25,6 +25,9 @@ pub(crate) struct Eviction {
 impl<S: StateStore> Tip<S> {
     /// Once over the bound, evicts the oldest third of the largest table, which is partial from then on, or as much of it as gives a
     /// third of the memory back. Tables that were left go first, and whole. `written`: rows of the transaction that ends.
+    ///
+    /// A pass visits the whole table, so it frees a large share to make passes rare. It evicts the
+    /// oldest rows because recent ones are the most likely to be read again.
     pub(crate) fn evict(&mut self, written: usize) {
         let max = self.limits.tip_bytes_max;
         let pass = match self.eviction.take() {
