@@ -38,12 +38,13 @@ pub const FILES: [(&str, &str); 4] = [
 /// Block size of a user's new files in bytes, unless said otherwise.
 pub const BLOCK_SIZE_DEFAULT: i32 = 65_536;
 
-/// Creates the tables and procedures; harmless if they are there. 42703 if the tables are of an older version.
+/// Creates the tables and procedures; harmless if they are there. 42703 if an existing table `directory` has other columns.
 pub async fn install(client: &Client) -> Result<()> {
     let installed = client.install_schema(&FILES).await;
     installed.map_err(|error| match error.sqlstate() {
         Some("42703") => error.hint(
-            "the table `directory` is of an older version: see \"New versions of the program\" in docs/operations.md",
+            "an existing table `directory` lacks columns that the file system needs: copy its rows \
+             to another table, drop it, and install again",
         ),
         _ => error,
     })
