@@ -1,0 +1,166 @@
+//! The manual agrees with the repository: its links resolve, and it names every table and
+//! procedure of the services.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+use tidy::root;
+
+/// The folders that hold the services' SQL files.
+const SERVICE_SQL: [&str; 4] = [
+    "scheduler/sql",
+    "ipc/sql",
+    "dbfs/sql",
+    "services/client/sql",
+];
+
+/// All files below `folder` with this extension, outside build output and hidden folders.
+fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(folder).expect("a readable folder") {
+        let path = entry.expect("a folder entry").path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if name.starts_with('.') || name == "target" {
+            continue;
+        }
+        if path.is_dir() {
+            found.extend(files(&path, extension));
+        } else if path.extension().is_some_and(|own| own == extension) {
+            found.push(path);
+        }
+    }
+    found
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn parse(markdown: &str) -> Parser<'_> {
+    Parser::new_ext(markdown, Options::ENABLE_TABLES)
+}
+
+/// The targets of all links and images, except those to other sites.
+fn relative_links(markdown: &str) -> Vec<String> {
+    let target = |event| match event {
+        Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
+            Some(dest_url.to_string())
+        }
+        _ => None,
+    };
+    let targets = parse(markdown).filter_map(target);
+    targets.filter(|target| !target.contains(':')).collect()
+}
+
+/// The anchors that GitHub gives to the headings. A repeated heading gets `-1`, `-2` and so on.
+fn anchors(markdown: &str) -> BTreeSet<String> {
+    let mut anchors = BTreeSet::new();
+    let mut heading = String::new();
+    for event in parse(markdown) {
+        match event {
+            Event::Start(Tag::Heading { .. }) => heading.clear(),
+            Event::Text(text) | Event::Code(text) => heading.push_str(&text),
+            Event::End(TagEnd::Heading(_)) => {
+                let mut slug = heading.to_lowercase().replace(' ', "-");
+                slug.retain(|c| c.is_alphanumeric() || c == '-' || c == '_');
+                let mut anchor = slug.clone();
+                let mut repeats = 0;
+                while !anchors.insert(anchor) {
+                    repeats += 1;
+                    anchor = format!("{slug}-{repeats}");
+                }
+            }
+            _ => {}
+        }
+    }
+    anchors
+}
+
+/// Whether `link` on `page` leads to an existing file, and to an existing heading if it names one.
+fn resolves(page: &Path, link: &str) -> bool {
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = match file {
+        "" => page.to_path_buf(),
+        file => page.parent().expect("a page is in a folder").join(file),
+    };
+    let is_markdown = target.extension().is_some_and(|own| own == "md");
+    target.exists()
+        && (anchor.is_empty() || !is_markdown || anchors(&read(&target)).contains(anchor))
+}
+
+/// The names of the tables, views, functions and procedures that a SQL file creates.
+fn created_objects(sql: &str) -> Vec<&str> {
+    const KINDS: [&str; 4] = ["TABLE", "VIEW", "FUNCTION", "PROCEDURE"];
+    const FILLERS: [&str; 5] = ["OR", "REPLACE", "IF", "NOT", "EXISTS"];
+    let statements = sql.lines().filter_map(|line| line.strip_prefix("CREATE "));
+    statements
+        .filter_map(|statement| {
+            let words = statement.split([' ', '(']);
+            let mut words = words.filter(|word| !FILLERS.contains(word));
+            KINDS.contains(&words.next()?).then(|| words.next())?
+        })
+        .collect()
+}
+
+#[test]
+fn relative_links_and_anchors_resolve() {
+    let pages = files(&root(), "md");
+    assert!(pages.contains(&root().join("docs/tutorial.md")));
+    let mut broken = Vec::new();
+    for page in pages {
+        for link in relative_links(&read(&page)) {
+            if !resolves(&page, &link) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn the_service_reference_names_every_table_and_procedure() {
+    let reference = read(&root().join("docs/services.md"));
+    let documented = |name: &str| {
+        reference.contains(&format!("`{name}`")) || reference.contains(&format!("`{name}("))
+    };
+    let mut missing = Vec::new();
+    for folder in SERVICE_SQL {
+        let scripts = files(&root().join(folder), "sql");
+        let sql: String = scripts.iter().map(|path| read(path)).collect();
+        let objects = created_objects(&sql);
+        assert!(!objects.is_empty(), "found no object in {folder}");
+        let undocumented = objects.into_iter().filter(|name| !documented(name));
+        missing.extend(undocumented.map(|name| format!("{folder}: {name}")));
+    }
+    assert!(
+        missing.is_empty(),
+        "describe these in docs/services.md:\n{}",
+        missing.join("\n")
+    );
+}
+
+#[test]
+fn a_missing_file_or_heading_is_a_broken_link() {
+    let page = root().join("docs/sql.md");
+    assert!(resolves(&page, "#plpgsql"));
+    assert!(resolves(&page, "../README.md#install"));
+    assert!(!resolves(&page, "#no-such-heading"));
+    assert!(!resolves(&page, "../README.md#plpgsql"));
+    assert!(!resolves(&page, "README.md"));
+}
+
+#[test]
+fn links_and_headings_inside_code_do_not_count() {
+    let markdown =
+        "# A `b`, c\n# A `b`, c\n```\n# d [e](f)\n```\n[g](h#i) `[j](k)` [l](https://m)\n";
+    assert_eq!(relative_links(markdown), ["h#i"]);
+    assert_eq!(Vec::from_iter(anchors(markdown)), ["a-b-c", "a-b-c-1"]);
+}
+
+#[test]
+fn tables_and_functions_are_found_and_indexes_are_not() {
+    let sql = "CREATE TABLE IF NOT EXISTS a (\nCREATE INDEX b ON a (k);\n\
+               CREATE OR REPLACE FUNCTION c(k int4)\n-- CREATE TABLE d";
+    assert_eq!(created_objects(sql), ["a", "c"]);
+}
