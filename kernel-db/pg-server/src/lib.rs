@@ -23,7 +23,7 @@ mod reply;
 mod server;
 mod session;
 mod settings;
-mod split;
+pub mod split;
 mod startup;
 
 pub use backend::{

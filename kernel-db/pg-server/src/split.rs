@@ -38,7 +38,7 @@ pub fn blank(text: &str, at: usize) -> Option<usize> {
     if rest.starts_with(b"--") {
         return Some(
             rest.iter()
-                .position(|&b| b == b'\n')
+                .position(|&b| b == b'\n' || b == b'\r')
                 .map_or(text.len(), |n| at + n + 1),
         );
     }
@@ -146,6 +146,7 @@ mod tests {
             texts("-- a;b\nselect /* ; /* ; */ ; */ 1"),
             ["select /* ; /* ; */ ; */ 1"]
         );
+        assert_eq!(texts("-- a\rselect 1;\r-- b\rx"), ["select 1", "x"]);
         assert_eq!(texts(" ;; -- nothing\n ; "), Vec::<&str>::new());
         assert_eq!(texts("select 'open; "), ["select 'open;"]);
         assert_eq!(statements("  select 1;\nselect x")[1], (12, "select x"));

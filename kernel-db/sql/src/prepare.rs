@@ -17,6 +17,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 
 pub use super::bind::moment;
+pub use crate::ddl::is_ddl;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -72,7 +72,7 @@ impl Lexer<'_> {
             let trimmed = rest.trim_start();
             self.pos += rest.len() - trimmed.len();
             if self.rest().starts_with("--") {
-                self.pos += self.rest().find('\n').unwrap_or(self.rest().len());
+                self.pos += self.rest().find(['\n', '\r']).unwrap_or(self.rest().len());
             } else if self.rest().starts_with("/*") {
                 self.skip_comment()?;
             } else {
