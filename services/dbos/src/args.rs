@@ -1,16 +1,18 @@
 //! The command line: every command and flag, with the help that users see.
 
 use std::convert::Infallible;
+use std::ffi::OsString;
 use std::path::PathBuf;
 
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::cluster::{ClusterCommand, DownArgs, UpArgs};
 use crate::exit;
 
-/// DBOS in Rust: a cluster operating system whose state is rows of one replicated, transactional database.
+/// A cluster operating system that keeps all its state in one replicated SQL database
 #[derive(Parser)]
-#[command(name = "dbos", version, after_help = exit::CODES, disable_help_subcommand = true)]
+#[command(name = "dbos", version, after_help = exit::CODES)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
@@ -32,55 +34,47 @@ pub enum Command {
     },
     /// Run one node in the foreground until SIGTERM or Ctrl-C
     Node {
-        /// Configuration file; `dbos config --default` prints one
+        /// The node's configuration file; `dbos config --default` prints an example
         #[arg(long)]
         config: PathBuf,
     },
-    /// Print configuration: every setting with its unit and reason
+    /// Print a node configuration that explains every setting
     Config {
-        /// The defaults
+        /// Print the default values
         #[arg(long, required = true)]
         default: bool,
     },
-    /// Run SQL: with -c, from standard input, or in a shell
-    Sql {
-        /// Statements to run [default: those on standard input, or a shell on a terminal]
-        ///
-        /// They are one transaction, unless they say BEGIN and COMMIT. But a change of the schema is a transaction of its own, and
-        /// ends the one before it: what fails later takes neither back.
-        #[arg(short = 'c', long = "command")]
-        command: Option<String>,
-        #[command(flatten)]
-        target: TargetArgs,
-        /// One JSON object per row
-        ///
-        /// Numbers are JSON numbers with all their digits, int8 beyond 2^53 too, which some readers round; numeric has those of a
-        /// double. Of a script of several statements all values are strings.
-        #[arg(long)]
-        json: bool,
-    },
-    /// Submit, schedule and look at tasks
+    /// Run SQL from -c, from a file or from standard input, or open a SQL shell
+    ///
+    /// A script stops at its first error and names the line. It runs as one transaction, unless it
+    /// has its own BEGIN and COMMIT. Schema changes (CREATE, ALTER, DROP, TRUNCATE) are the
+    /// exception: they commit the statements before them and are committed separately.
+    ///
+    /// Scripts and the shell understand psql's \d, \d NAME, \dt, \df, \q and \?.
+    Sql(SqlArgs),
+    /// Submit tasks, and list tasks and workers
     Task {
         #[command(subcommand)]
         command: TaskCommand,
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Be a worker: take tasks and run them, until Ctrl-C
+    /// Run a worker in the foreground: it takes tasks and runs them until Ctrl-C
     ///
-    /// Then no more are taken, and those that run may end. A second Ctrl-C ends them: another worker runs them again.
+    /// After Ctrl-C the worker takes no new tasks and waits for the running ones. A second Ctrl-C
+    /// kills them, and another worker runs them again.
     Worker(WorkerArgs),
-    /// Files and directories
+    /// Store and read files and directories
     Fs {
         #[command(subcommand)]
         command: FsCommand,
         #[command(flatten)]
         target: TargetArgs,
-        /// The user whose files are meant
+        /// The owner of the files; each user has a separate directory tree
         #[arg(long, global = true, default_value = "dbos")]
         user: String,
     },
-    /// Messages between receivers
+    /// Send and receive messages through numbered mailboxes
     Msg {
         #[command(subcommand)]
         command: MsgCommand,
@@ -89,24 +83,32 @@ pub enum Command {
     },
     /// Measure throughput and latency
     Bench(BenchArgs),
-    /// Show it all: a three-node cluster of its own at work, the death of a leader, SQL over the state
+    /// Run a demo: a temporary three-node cluster under load, SQL over its state, and a failover
     Demo {
-        /// End with one line of JSON: acked, found, lost, doubled, unknown, leader_killed, failover_ms
+        /// End with a JSON line: acked, found, lost, doubled, unknown, leader_killed, failover_ms
         #[arg(long)]
         json: bool,
     },
     /// Print a completion script for a shell
-    Completions { shell: clap_complete::Shell },
+    Completions {
+        /// The shell that will load the script
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages of all commands into a directory
+    Man {
+        /// The directory, such as ~/.local/share/man/man1; it is created if needed
+        directory: PathBuf,
+    },
 }
 
 /// Which database a command talks to.
 #[derive(Args, Clone, Debug)]
 pub struct TargetArgs {
-    /// Local cluster [default: default]
+    /// Name of the local cluster [default: default]
     #[arg(long, global = true)]
     pub name: Option<String>,
-    /// Any postgres:// URL instead of a local cluster
-    #[arg(long, global = true)]
+    /// Connect to this postgres:// URL instead of a local cluster
+    #[arg(long, global = true, value_name = "URL")]
     pub target: Option<String>,
 }
 
@@ -121,43 +123,86 @@ impl TargetArgs {
     }
 }
 
+#[derive(Args)]
+pub struct SqlArgs {
+    /// Run these statements
+    #[arg(short = 'c', long, value_name = "SQL", allow_hyphen_values = true,
+          value_parser = OsStringValueParser::new().try_map(statements))]
+    pub command: Option<OsString>,
+    /// Run the script in this file (UTF-8 or UTF-16); - is standard input
+    ///
+    /// It is an error if the script ends inside a transaction.
+    #[arg(short = 'f', long, conflicts_with = "command")]
+    pub file: Option<PathBuf>,
+    /// Commit each statement separately, as psql does, except between BEGIN and COMMIT
+    ///
+    /// Use it for scripts that are too large for one transaction.
+    #[arg(long)]
+    pub autocommit: bool,
+    #[command(flatten)]
+    pub target: TargetArgs,
+    /// Print one JSON object per row
+    ///
+    /// Integers keep all their digits, although some JSON readers round them above 2^53. numeric
+    /// values have the precision of a double. In a script of several statements all values are
+    /// strings, unless --autocommit is given. Of columns that share a name, the last keeps the
+    /// name and the others get a suffix: _1, _2 and so on.
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// SQL may start with a `--` comment. In `-c --json`, however, the SQL is missing.
+fn statements(value: OsString) -> Result<OsString, &'static str> {
+    match value.as_encoded_bytes() {
+        [b'-', rest @ ..] if !rest.iter().any(u8::is_ascii_whitespace) => {
+            Err("expected SQL, but this looks like an option")
+        }
+        _ => Ok(value),
+    }
+}
+
 #[derive(Subcommand)]
 pub enum TaskCommand {
     /// Create the scheduler's tables and procedures
     Install,
-    /// Submit a command as a task, for the next free worker
+    /// Submit a command as a task; the next free worker runs it
     Submit {
-        /// Partition key of the task: workers of this key take it. Tasks and workers of several keys are spread over the partitions
+        /// Partition key of the task. Only workers with the same key take it. Different keys spread
+        /// tasks and workers over the partitions
         #[arg(long, default_value_t = 0)]
         key: i32,
-        /// Place it on a worker now, by this procedure, which you may have changed; without a free slot nothing is submitted
+        /// Assign the task to a worker now, with this scheduling procedure. If no worker has a free
+        /// slot, nothing is submitted
         #[arg(long, value_enum)]
         policy: Option<Placement>,
-        /// Shard of data that the task reads, for the policy locality [default: 0]
+        /// The data shard that the task reads, for --policy locality [default: 0]
         #[arg(long, requires = "policy")]
         shard: Option<i32>,
-        /// Program and arguments, behind all options
+        /// The program and its arguments, after all options. A single argument is run as a shell
+        /// command line. The task runs in the worker's directory and environment
         #[arg(required = true, trailing_var_arg = true)]
         command: Vec<String>,
-        /// Wait so long for its end, as in 500ms or 10s; exit code 1 if it has not ended, or not with exit code 0
+        /// Wait up to this long for the task to end, such as 500ms or 10s. The exit code is 1 if
+        /// the task fails or has not ended by then
         #[arg(long, value_parser = crate::bench::duration)]
         wait: Option<std::time::Duration>,
-        /// One line of JSON: task_id, key, with --policy worker_id, and with --wait exit_code, null if it has not ended
+        /// Print one line of JSON: task_id, key, worker_id (with --policy) and exit_code (with
+        /// --wait; null if the task has not ended)
         #[arg(long)]
         json: bool,
     },
-    /// Tasks and their states, those of a partition key newest first
+    /// List tasks and their states, by partition key and then newest first
     List {
-        /// At most this many; 0 for all
+        /// Show at most this many tasks; 0 shows all
         #[arg(long, default_value_t = 50, value_name = "N")]
         limit: u32,
-        /// One JSON object per task
+        /// Print one JSON object per task
         #[arg(long)]
         json: bool,
     },
-    /// Workers and their free capacity
+    /// List workers and their free slots
     Workers {
-        /// One JSON object per worker
+        /// Print one JSON object per worker
         #[arg(long)]
         json: bool,
     },
@@ -176,19 +221,19 @@ pub enum Placement {
 
 #[derive(Args, Clone, Debug)]
 pub struct WorkerArgs {
-    /// Worker number, unique within its partition key: a second process with the same is refused
+    /// Worker id, unique within its partition key; a second worker with the same id is refused
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
     pub id: i32,
-    /// Partition key whose tasks this worker takes; a key without a worker keeps its tasks waiting
+    /// Partition key whose tasks this worker takes; tasks wait until their key has a worker
     #[arg(long, default_value_t = 0)]
     pub key: i32,
-    /// Tasks that run at the same time
+    /// Number of tasks that may run at the same time
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(i32).range(1..))]
     pub capacity: i32,
-    /// Shard of data that this worker holds, for the locality-aware policy
+    /// The data shard that this worker holds, for `task submit --policy locality`
     #[arg(long, default_value_t = 0)]
     pub shard: i32,
-    /// End with one line of JSON: finished and lost
+    /// End with one line of JSON: the numbers of tasks finished and lost to another worker
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
@@ -207,81 +252,92 @@ fn directory(path: &str) -> Result<String, Infallible> {
 pub enum FsCommand {
     /// Create the file system's tables and procedures, and the user
     Install,
-    /// Make a directory
+    /// Create a directory
     Mkdir {
+        /// Absolute path of the new directory; its parent must exist
         #[arg(value_parser = directory)]
         path: String,
     },
     /// Copy a local file into the file system
     ///
-    /// It is written as .NAME.ID.part, which `ls --all` shows, and renamed at the end. Ctrl-C removes it. What a killed `put` has
-    /// left for an hour the next one into this directory removes.
+    /// The data goes to a partial file, .NAME.ID.part, which is renamed at the end. `ls --all`
+    /// shows partial files. Ctrl-C removes the partial file. If `put` is killed, the next `put`
+    /// into this directory removes partial files older than an hour.
     Put(PutArgs),
     /// Append a local file to a file
     ///
-    /// Up to 4 MiB are one step (1,023 blocks of a parallel file). More of it goes piece by piece, of which a command that is
-    /// interrupted leaves the first.
+    /// Up to 4 MiB (at most 1,023 blocks of a parallel file) are appended atomically. Larger input
+    /// is appended in pieces of that size. An interrupted command keeps the pieces already written.
     Append {
-        /// Local file; - is standard input
-        local: String,
+        /// The local file to read; - is standard input
+        local: PathBuf,
+        /// Absolute path of the file to append to, which must exist
         path: String,
     },
     /// Print a file
     Cat {
+        /// Absolute path of the file
         path: String,
-        /// First byte
+        /// Start at this byte, counted from 0
         #[arg(long, default_value_t = 0)]
         offset: u64,
-        /// Number of bytes
+        /// Print at most this many bytes
         #[arg(long)]
         length: Option<u64>,
     },
-    /// Entries of a directory, but those whose names begin with a dot
+    /// List a directory
     Ls {
+        /// Absolute path of a directory or a file
         #[arg(default_value = "/", value_parser = directory)]
         path: String,
-        /// These too
+        /// Include names that start with a dot
         #[arg(short = 'a', long)]
         all: bool,
-        /// One JSON object per entry
+        /// Print one JSON object per entry
         #[arg(long)]
         json: bool,
     },
-    /// Size, kind and times
+    /// Show the kind, size and times of a file or a directory
     Stat {
+        /// Absolute path of the file or directory
         #[arg(value_parser = directory)]
         path: String,
-        /// One line of JSON
+        /// Print one line of JSON
         #[arg(long)]
         json: bool,
     },
     /// Rename a file or a directory
     Mv {
+        /// Absolute path of the file or directory
         #[arg(value_parser = directory)]
         from: String,
+        /// The new absolute path, including the name
         to: String,
-        /// Give the file to this user, as TO in the user's tree
+        /// Move the file to this user's tree; TO is a path in that tree
         #[arg(long)]
         to_user: Option<String>,
-        /// Replace a file called TO, in one step
+        /// If TO is an existing file, replace it atomically
         #[arg(long, conflicts_with = "to_user")]
         force: bool,
     },
-    /// Cut a file's content into blocks of another size
+    /// Change the block size of a file
     Reblock {
+        /// Absolute path of the file
         path: String,
-        /// Bytes of a block
+        /// The new block size in bytes
         #[arg(long, value_parser = clap::value_parser!(i32).range(1..=dbfs::WRITE_MAX as i64))]
         block_size: i32,
     },
-    /// Cut or extend a file to a size
+    /// Shorten or extend a file
     Truncate {
+        /// Absolute path of the file
         path: String,
-        /// Bytes
+        /// The new size in bytes
         size: u64,
     },
     /// Delete a file or an empty directory
     Rm {
+        /// Absolute path of the file or directory
         #[arg(value_parser = directory)]
         path: String,
     },
@@ -289,16 +345,17 @@ pub enum FsCommand {
 
 #[derive(Args)]
 pub struct PutArgs {
-    /// Local file; - is standard input
-    pub local: String,
+    /// The local file to read; - is standard input
+    pub local: PathBuf,
+    /// Absolute path of the new file, including its name, such as /data/input.csv
     pub path: String,
-    /// Spread the blocks over all partitions
+    /// Create a parallel file, whose blocks are spread over all partitions
     #[arg(long)]
     pub parallel: bool,
-    /// Bytes of a block [default: the user's, 65536 unless changed]
+    /// Block size in bytes [default: the user's block size, initially 65536]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(i32).range(1..=dbfs::WRITE_MAX as i64))]
     pub block_size: Option<i32>,
-    /// Replace a file of that name, in one step at the end
+    /// If PATH is an existing file, replace it atomically when the copy is complete
     #[arg(long)]
     pub force: bool,
 }
@@ -307,39 +364,47 @@ pub struct PutArgs {
 pub enum MsgCommand {
     /// Create the message table and procedures
     Install,
-    /// Send one message to each receiver: to all or to none. Exit code 6 if a mailbox is full
+    /// Send a message to one or more receivers
+    ///
+    /// Either all receivers get it or none does. The exit code is 6 if a mailbox is full.
     Send {
-        /// Who sends
+        /// The sender's id, an integer
         #[arg(long, default_value_t = 0)]
         from: i64,
-        /// Receivers, separated by commas
+        /// The receivers' ids: integers, separated by commas
         #[arg(long, required = true, value_delimiter = ',')]
         to: Vec<i64>,
-        /// What it says
+        /// The text of the message
         text: String,
-        /// One JSON object per message: message_id and receiver_id
+        /// Print one JSON object per message: message_id and receiver_id
         #[arg(long)]
         json: bool,
     },
-    /// Print messages, then remove them
+    /// Print a receiver's messages, then remove them
     ///
-    /// What could not be printed stays. Of two that receive at once both may get the same.
+    /// Messages that cannot be printed stay in the mailbox. Two commands that receive at the same
+    /// time may both get the same message.
+    ///
+    /// Each message is one line. Binary data is printed as \x and hex digits. Text with line breaks
+    /// or other control characters is printed as an SQL escape string, such as E'one\ntwo'. So is
+    /// text that starts with \x or E'. Use --json for the exact text.
     #[command(alias = "recv")]
     Receive {
+        /// The receiver's id, an integer
         receiver: i64,
-        /// At most this many
+        /// Receive at most this many messages
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(i32).range(1..))]
         limit: i32,
-        /// Wait for a message so long, as in 500ms or 10s
+        /// If the mailbox is empty, wait up to this long for a message, such as 500ms or 10s
         #[arg(long, value_parser = crate::bench::duration)]
         wait: Option<std::time::Duration>,
-        /// One JSON object per message: message_id, sender_id, and text, or hex if it is none
+        /// Print one JSON object per message: message_id, sender_id, and text (hex for binary data)
         #[arg(long)]
         json: bool,
     },
-    /// Unread messages by receiver
+    /// Count the unread messages of each receiver
     Unread {
-        /// One JSON object per receiver
+        /// Print one JSON object per receiver
         #[arg(long)]
         json: bool,
     },
@@ -347,81 +412,97 @@ pub enum MsgCommand {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum BenchKind {
-    /// Scheduling: one call of the loaded procedure
+    /// Scheduling; an operation is one call of the scheduling procedure
     Sched,
-    /// Messages: one round
+    /// Messages; an operation is one round of the pattern chosen with --shape
     Ipc,
-    /// Files: one operation on a file
+    /// Files; an operation is the file access chosen with --shape
     Fs,
-    /// Transactions: one transfer between two accounts, some of them in different partitions
+    /// Transactions; an operation is one transfer between two accounts
     Txn,
-    /// Point reads: one row by its key
+    /// Point reads; an operation reads one row by its key
     Read,
 }
 
 #[derive(Args, Clone, Debug)]
 pub struct BenchArgs {
+    /// What to measure
     #[arg(value_enum)]
     pub kind: BenchKind,
-    /// Local cluster
+    /// Name of the local cluster
     #[arg(long, default_value = "default", conflicts_with = "target")]
     pub name: String,
-    /// postgres://... of any PostgreSQL, or local-postgres for a private one made and removed by this command.
-    /// ipc: also grpc, grpc-stream, tcp, redis, nats. sched: also etcd, etcd-one, slurm. fs: also ext4:DIR, ext4-fsync:DIR and,
-    /// mounted there by FUSE for the run, bindfs:DIR, bindfs-fsync:DIR
+    /// Measure another system instead of a local cluster; --help lists them
+    ///
+    /// For every benchmark: a postgres:// URL, or local-postgres for a temporary PostgreSQL server.
+    ///
+    /// For ipc: grpc, grpc-stream, tcp, redis, nats.
+    ///
+    /// For sched: etcd, etcd-one, slurm.
+    ///
+    /// For fs: ext4:DIR, ext4-fsync:DIR, and through a FUSE mount bindfs:DIR, bindfs-fsync:DIR.
     #[arg(long)]
     pub target: Option<String>,
-    /// sched, on a database: fifo, least-loaded, locality, push, pull
+    /// For sched on a database, the policy: fifo (default), least-loaded, locality, push, pull
     #[arg(long)]
     pub policy: Option<String>,
-    /// sched, on a database: its tasks stay in the tables, to be looked at with SQL, until the next such benchmark
+    /// For sched on a database: keep the tasks in the tables until the next sched benchmark
     #[arg(long)]
     pub keep_rows: bool,
-    /// ipc: ping-pong, batch, fan-out, all-to-all, send-receive. fs: create, delete, write, read (a random block),
-    /// write-1x20, write-20x1, read-1x20, read-20x1 (files x random blocks), seq-write, seq-read (parallel files), aggregate
+    /// For ipc and fs, the access pattern; --help lists them
+    ///
+    /// For ipc: ping-pong (default), batch, fan-out, all-to-all, send-receive.
+    ///
+    /// For fs: create (default), delete; write, read (one random block); write-1x20, write-20x1,
+    /// read-1x20, read-20x1 (files x random blocks); seq-write, seq-read (parallel files);
+    /// aggregate.
     #[arg(long)]
     pub shape: Option<String>,
-    /// ipc: bytes of a message [default: 64]. fs, where blocks are written or read: bytes of a block [default: the
-    /// shape's own]
+    /// For ipc, the message size in bytes [default: 64]. For fs shapes that read or write, the
+    /// block size in bytes [default: depends on the shape]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=16 << 20))]
     pub size: Option<u32>,
-    /// fs, on a cluster: reads go through the client's read cache, of so many bytes [without a number: 268435456]; it is
-    /// filled before a shape that reads random blocks, and hits and misses are timed apart
+    /// For fs on a cluster: read through a client cache of this size [without a value: 268435456]
+    ///
+    /// Shapes that read random blocks fill the cache first. Hits and misses are timed separately.
     #[arg(long, value_name = "BYTES", num_args = 0..=1, default_missing_value = "268435456",
           value_parser = clap::value_parser!(u32).range(1..=1 << 30))]
     pub cache: Option<u32>,
-    /// ipc batch: messages before their answers [default: 20]
+    /// For the ipc shape batch: messages sent before waiting for replies [default: 20]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub outstanding: Option<u32>,
-    /// ipc, except send-receive: rounds at the same time, each with mailboxes of its own; another name for --in-flight
+    /// For ipc, except send-receive: concurrent rounds, each with its own mailboxes (the same as
+    /// --in-flight)
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub pairs: Option<u32>,
-    /// ipc fan-out: receivers [default: 40]; all-to-all: participants [default: 8]
+    /// For ipc: receivers of fan-out [default: 40], or participants of all-to-all [default: 8]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub receivers: Option<u32>,
-    /// txn: fraction of transfers between two partitions, 0 to 1
+    /// For txn: the fraction of transfers that span two partitions, from 0 to 1 [default: 0]
     #[arg(long)]
     pub multi_partition: Option<f64>,
-    /// txn, read: number of accounts
+    /// For txn and read: the number of accounts [default: 100000]
     #[arg(long, value_parser = clap::value_parser!(u32).range(128..=1_000_000))]
     pub accounts: Option<u32>,
-    /// txn: every transfer has the same account on one side
+    /// For txn: make one account take part in every transfer
     #[arg(long)]
     pub hot: bool,
     /// Connections per node of a database or of etcd [default: 4]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub connections: Option<u32>,
-    /// Operations in flight in all. Without it 1, 4, 16 and 64 are tried and the best is reported; with --rate there are up to
-    /// 1024, or 64 rounds of messages
+    /// Total number of concurrent operations
+    ///
+    /// By default 1, 4, 16 and 64 are tried, and the best result is reported. With --rate the
+    /// default is up to 1024 operations, or 64 rounds of messages.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=65536))]
     pub in_flight: Option<u32>,
-    /// Open loop: operations offered per second, timed from the intended start
+    /// Start this many operations per second (open loop); latency counts from the planned start
     #[arg(long)]
     pub rate: Option<f64>,
     /// How long to measure, such as 10s, 500ms or 2m
     #[arg(long, default_value = "10s", value_parser = crate::bench::duration)]
     pub duration: std::time::Duration,
-    /// One line of JSON
+    /// Print one line of JSON
     #[arg(long)]
     pub json: bool,
 }

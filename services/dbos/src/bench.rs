@@ -11,6 +11,7 @@ use dbos_client::Class;
 use crate::args::{BenchArgs, BenchKind, TargetArgs};
 use crate::cluster::{ClusterSpec, home};
 use crate::db;
+use crate::escape;
 use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
 use crate::output::spinner;
@@ -36,7 +37,7 @@ pub async fn run(args: BenchArgs) -> Result<()> {
     };
     let show = |line: String| {
         if line.starts_with("errors") {
-            progress.suspend(|| eprintln!("{line}"));
+            progress.suspend(|| tell(line));
         } else {
             progress.set_message(line);
         }
@@ -44,12 +45,12 @@ pub async fn run(args: BenchArgs) -> Result<()> {
     let result = tokio::select! {
         result = bench::run(&target, &options, &show) => result.map_err(|error| failed(&args, &error)),
         _ = interrupts.recv() => {
-            progress.set_message("removing its files");
+            progress.set_message("removing the benchmark's files");
             // A second signal does not wait for that.
             tokio::select! {
                 removed = bench::clean_up(&target, &options) => match removed {
                     Ok(()) => Err(Failure::interrupted()),
-                    Err(error) => Err(Failure::interrupted().hint(format!("its files are still there: {error:#}"))),
+                    Err(error) => Err(Failure::interrupted().hint(format!("the benchmark's files were not removed: {error:#}"))),
                 },
                 _ = interrupts.recv() => Err(Failure::interrupted()),
             }
@@ -59,7 +60,7 @@ pub async fn run(args: BenchArgs) -> Result<()> {
     let report = result?;
     match args.json {
         true => println!("{}", serde_json::to_string(&report).map_err(Failure::new)?),
-        false => println!("{report}"),
+        false => println!("{}", escape::lines(&report.to_string())),
     }
     if report.errors > 0 {
         return Err(Failure::with_code(
@@ -134,7 +135,7 @@ fn kind(args: &BenchArgs) -> Result<Kind> {
             let size = args.size.map(|n| n as usize);
             let most = files::BLOCK_MAX / if shape.contains('x') { files::MIX } else { 1 };
             if size.is_some_and(|size| size > most) {
-                let why = format!("--size: a block of {shape} has 1 to {most} bytes");
+                let why = format!("--size must be from 1 to {most} bytes for the shape {shape}");
                 return Err(Failure::usage(why));
             }
             let shape = parsed(&shape)?;
@@ -160,12 +161,12 @@ fn refuse_other_peer(args: &BenchArgs) -> Result<()> {
         _ => return Ok(()),
     };
     if args.kind != does {
-        let why = format!("--target {target:?} does `dbos bench {name}` only");
+        let why = format!("--target {target:?} works only with `dbos bench {name}`");
         return Err(Failure::usage(why));
     }
     match args.shape.as_deref() {
         Some("send-receive") => Err(Failure::usage(
-            "--shape send-receive is for databases: use ping-pong",
+            "--shape send-receive needs a database as target: use ping-pong",
         )),
         _ => Ok(()),
     }
@@ -220,7 +221,9 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
     for (flag, given) in given {
         if given && !has_effect(flag) {
             let why = format!("--{flag} has no effect on this benchmark, shape or target");
-            return Err(Failure::usage(why).hint("`dbos bench --help` says where it has one"));
+            return Err(
+                Failure::usage(why).hint("`dbos bench --help` says which benchmarks take it")
+            );
         }
     }
     Ok(())
@@ -238,13 +241,15 @@ fn ipc(args: &BenchArgs, shape: messages::Shape) -> Result<Kind> {
     use messages::Shape;
     if shape != Shape::SendReceive && args.pairs.is_some() && args.in_flight.is_some() {
         return Err(Failure::usage(
-            "--pairs and --in-flight are the same number for this shape: give one",
+            "--pairs and --in-flight mean the same for this shape: give only one",
         ));
     }
     let default_receivers = if shape == Shape::AllToAll { 8 } else { 40 };
     let receivers = args.receivers.unwrap_or(default_receivers);
     if shape == Shape::AllToAll && receivers < 2 {
-        return Err(Failure::usage("--receivers: all-to-all needs two"));
+        return Err(Failure::usage(
+            "--receivers must be at least 2 for all-to-all",
+        ));
     }
     Ok(Kind::Ipc(messages::Spec {
         shape,
@@ -263,10 +268,12 @@ fn is_database(target: &str) -> bool {
 }
 
 fn target(args: &BenchArgs) -> Result<Target> {
-    let failed = |e: anyhow::Error| match e.downcast_ref::<NotInstalled>() {
+    let failed = |e: anyhow::Error| {
+        match e.downcast_ref::<NotInstalled>() {
         Some(missing) => Failure::new(missing)
-            .hint("install it, or let scripts/peers.sh fetch it and set DBOS_PEERS to its folder"),
+            .hint("install it with the system's package manager, or set DBOS_PEERS to a folder that scripts/peers.sh of the source tree has filled"),
         None => Failure::new(format!("{e:#}")),
+    }
     };
     match args.target.as_deref() {
         Some("local-postgres") => {
@@ -295,7 +302,7 @@ fn warn_of_another_file_system() {
         && device(&clusters) != device(&own)
     {
         tell(format!(
-            "PostgreSQL keeps its data in {}, clusters in {}, which is another file system: set TMPDIR to compare them",
+            "PostgreSQL's data ({}) and the clusters' data ({}) are on different file systems: for a fair comparison, set TMPDIR to a folder on the second",
             own.display(),
             clusters.display()
         ));
@@ -319,7 +326,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     match (Duration::from_millis(10)..=Duration::from_secs(86_400)).contains(&duration) {
         true => Ok(duration),
-        false => Err("use 10ms to 24h".to_owned()),
+        false => Err("the duration must be from 10ms to 24h".to_owned()),
     }
 }
 

@@ -4,19 +4,22 @@ use std::any::Any;
 use std::fmt::Display;
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::Path;
+
+use crate::escape;
 
 /// Documented exit codes; `--help` prints them.
 pub const CODES: &str = "Exit codes:
-  0  done
-  1  failed: the message says why and what to do
-  2  wrong arguments
-  3  a benchmark or the demo finished, but with errors
-  4  no such cluster, task, file or node
-  5  the outcome is unknown: the change may or may not have happened
-  6  nothing was changed, and the same may work later: a full mailbox, a busy cluster, a conflict
-  70  a node stopped itself: its disk is full or fails, say; its log tells
+  0    success
+  1    failure: the message gives the cause
+  2    invalid arguments
+  3    a benchmark or the demo finished with errors
+  4    no such cluster, task, file or node
+  5    outcome unknown: the change may or may not have been made
+  6    nothing was changed, and a retry may succeed (full mailbox, busy cluster, conflict)
+  70   a node stopped itself, for example on a full or failing disk: see its log
   130  interrupted by Ctrl-C, SIGTERM or SIGHUP
-  141  nobody reads the output any more";
+  141  standard output was closed by its reader (broken pipe)";
 
 /// It may or may not have happened.
 pub const UNKNOWN: u8 = 5;
@@ -63,6 +66,15 @@ impl Failure {
         Self::with_code(4, message)
     }
 
+    /// A local file cannot be opened or read.
+    pub fn of_file(path: &Path, error: &std::io::Error) -> Self {
+        let message = format!("{}: {error}", escape::path(path));
+        match error.kind() {
+            std::io::ErrorKind::NotFound => Self::not_found(message),
+            _ => Self::new(message),
+        }
+    }
+
     pub fn interrupted() -> Self {
         Self::with_code(INTERRUPTED, "interrupted")
     }
@@ -100,9 +112,9 @@ impl Failure {
     }
 }
 
-/// A line on standard error, if anybody reads it.
+/// Prints to standard error, with control characters escaped. Ignores write errors.
 pub fn tell(line: impl Display) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = writeln!(std::io::stderr(), "{}", escape::lines(&line.to_string()));
 }
 
 /// What writing to standard output gave. `dbos ... | head` closes it: that is no fault of anybody, and the command ends as others do.
@@ -118,8 +130,8 @@ fn unwritten(why: &str) -> Failure {
     Failure::with_code(code, format!("cannot write to standard output: {why}"))
 }
 
-/// Runs a command in which `println!`, which panics where it cannot write, gives what `written` gives. The command is left as by any
-/// other error: what it has started for itself is stopped and removed.
+/// Runs a command and flushes its output. A `println!` that cannot write panics, and this turns
+/// that panic into the failure of [`written`]. Unwinding runs the command's usual clean-up.
 pub fn end_where_output_ends(command: impl FnOnce() -> Result<()>) -> Result<()> {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -127,7 +139,11 @@ pub fn end_where_output_ends(command: impl FnOnce() -> Result<()>) -> Result<()>
             report(panic);
         }
     }));
-    let ended = catch_unwind(AssertUnwindSafe(command));
+    let ended = catch_unwind(AssertUnwindSafe(|| {
+        command()?;
+        // The flush at process exit ignores errors.
+        written(std::io::stdout().flush())
+    }));
     ended.unwrap_or_else(|panic| match unprinted(&*panic) {
         Some(why) => Err(unwritten(why)),
         None => resume_unwind(panic),

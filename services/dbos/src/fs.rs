@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use dbfs::{Entry, FileSystem, Kind, NewUser, Tree};
@@ -10,6 +11,7 @@ use tokio::fs::File;
 use tokio::io::AsyncReadExt;
 
 use crate::args::{FsCommand, PutArgs, TargetArgs};
+use crate::escape;
 use crate::exit::{Failure, Result, TRY_AGAIN, written};
 use crate::interrupts::Interrupts;
 use crate::output::{ColumnType, Rows, late_spinner, spinner};
@@ -37,8 +39,9 @@ pub async fn run(command: FsCommand, target: &TargetArgs, user: &str) -> Result<
             .map_err(failure)?;
         progress.finish_and_clear();
         println!(
-            "file system installed; user {user} {}",
-            if fresh { "made" } else { "was there" }
+            "file system installed; user {} {}",
+            escape::line(user),
+            if fresh { "created" } else { "already exists" }
         );
         return Ok(());
     }
@@ -84,7 +87,7 @@ async fn give(tree: &Tree, from: &str, other: &Tree, to: &str) -> Result<()> {
     given.map_err(|error| match error.sqlstate() {
         // A localized file takes its blocks along.
         Some("54000") => failure(error).hint(format!(
-            "copy a file of this size: `dbos fs cat {from} | dbos fs put --user NAME - {to}`"
+            "the file is too large to move between users; copy it: `dbos fs cat {from} | dbos fs put --user NAME - {to}`"
         )),
         _ => failure(error),
     })
@@ -99,7 +102,7 @@ async fn remove(tree: &Tree, path: &str) -> Result<()> {
         deleted = tree.delete(path).await;
     }
     deleted.map_err(|error| match error.sqlstate() == NOT_EMPTY {
-        true => failure(error).hint(format!("`dbos fs ls --all {path}` shows what is in it")),
+        true => failure(error).hint(format!("`dbos fs ls --all {path}` lists its entries")),
         false => failure(error),
     })
 }
@@ -111,7 +114,7 @@ async fn put(tree: &Tree, args: &PutArgs) -> Result<()> {
         Ok(stat) if args.force && stat.kind != Kind::Directory => {}
         Ok(_) => {
             return Err(Failure::new(format!("{path} exists already"))
-                .hint("`dbos fs rm` removes it first, and --force replaces a file"));
+                .hint("give the full path of a new file, or use --force to replace a file"));
         }
         Err(error) if error.sqlstate() == Some("58P01") => {}
         Err(error) => return Err(failure(error)),
@@ -169,21 +172,18 @@ async fn remove_abandoned(tree: &Tree, folder: &str) -> Result<()> {
     Ok(())
 }
 
-fn open(local: &str) -> Result<File> {
-    let file = match local {
-        "-" => std::fs::File::from(std::io::stdin().as_fd().try_clone_to_owned()?),
-        path => {
-            let file = std::fs::File::open(path).map_err(|e| match e.kind() {
-                std::io::ErrorKind::NotFound => Failure::not_found(format!("{path}: {e}")),
-                _ => Failure::new(format!("{path}: {e}")),
-            })?;
-            if file.metadata()?.is_dir() {
-                return Err(Failure::new(format!("{path} is a directory"))
-                    .hint("files are copied one by one"));
-            }
-            file
-        }
-    };
+fn open(local: &Path) -> Result<File> {
+    if local == Path::new("-") {
+        let input = std::io::stdin().as_fd().try_clone_to_owned()?;
+        return Ok(File::from_std(input.into()));
+    }
+    let file = std::fs::File::open(local).map_err(|error| Failure::of_file(local, &error))?;
+    if file.metadata()?.is_dir() {
+        let name = escape::path(local);
+        return Err(
+            Failure::new(format!("{name} is a directory")).hint("copy its files one by one")
+        );
+    }
     Ok(File::from_std(file))
 }
 
@@ -219,7 +219,7 @@ async fn copy(tree: &Tree, path: &str, mut input: File, done: &mut usize) -> Res
         // Another file may have the name by now: what is left of the input is not for that.
         if *done > 0 && tree.stat(path).await.map_err(failure)?.file_id != file.file_id {
             return Err(Failure::new(format!(
-                "{path} was replaced or emptied while it was written"
+                "{path} was replaced or truncated during the write"
             )));
         }
         tree.append(path, &chunk).await.map_err(failure)?;
@@ -245,9 +245,9 @@ async fn cat(tree: &Tree, path: &str, offset: u64, length: Option<u64>) -> Resul
         // A file that ends early has become shorter, or is another one.
         let goes_on = !data.is_empty() || at < before.size;
         if at > from && goes_on && tree.stat(path).await.map_err(failure)? != before {
-            let changed = format!("{path} was changed while it was read");
+            let changed = format!("{path} changed during the read");
             return Err(Failure::with_code(TRY_AGAIN, changed)
-                .hint("what was printed is a part of it as it was before"));
+                .hint("the output is only the start of the old content: run the command again"));
         }
         if data.is_empty() {
             break;
@@ -288,7 +288,12 @@ async fn list(tree: &Tree, path: &str, all: bool, json: bool) -> Result<()> {
     entries.retain(|entry| all || !entry.name.starts_with('.'));
     let row = |entry: Entry| {
         let cells = [
-            entry.name,
+            // A table would spread a name with a line feed over two rows.
+            if json {
+                entry.name
+            } else {
+                escape::line(&entry.name)
+            },
             entry.kind.to_string(),
             entry.size.to_string(),
             entry.block_size.to_string(),
@@ -330,7 +335,8 @@ async fn stat(tree: &Tree, path: &str, as_json: bool) -> Result<()> {
         return Ok(());
     }
     println!(
-        "{path}: {}, {} bytes in blocks of {}, version {}, created {}, modified {}",
+        "{}: {}, {} bytes in blocks of {}, version {}, created {}, modified {}",
+        escape::line(path),
         stat.kind,
         stat.size,
         stat.block_size,

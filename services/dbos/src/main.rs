@@ -5,8 +5,10 @@ mod bench;
 mod cluster;
 mod db;
 mod demo;
+mod escape;
 mod exit;
 mod fs;
+mod help;
 mod install;
 mod interrupts;
 mod msg;
@@ -18,10 +20,9 @@ mod task;
 mod worker;
 
 use std::future::Future;
-use std::io::Write;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::Parser;
 
 use args::{Cli, Command};
 use exit::{Failure, Result};
@@ -33,7 +34,13 @@ use mimalloc as _;
 
 fn main() -> ExitCode {
     ::bench::raise_open_files();
-    match exit::end_where_output_ends(|| run(Cli::parse().command)) {
+    let ended = match Cli::try_parse() {
+        Ok(cli) => exit::end_where_output_ends(|| run(cli.command)),
+        Err(error) if error.use_stderr() => return help::usage_error(&error),
+        // --help and --version.
+        Err(text) => exit::end_where_output_ends(|| exit::written(text.print())),
+    };
+    match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             failure.print();
@@ -51,18 +58,10 @@ fn run(command: Command) -> Result<()> {
             print!("{}", kernel_db::node::NodeConfig::default_toml());
             Ok(())
         }
-        Command::Completions { shell } => {
-            // Into memory first: it panics where it cannot write.
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "dbos", &mut script);
-            exit::written(std::io::stdout().write_all(&script))
-        }
+        Command::Completions { shell } => help::completions(shell),
+        Command::Man { directory } => help::man_pages(&directory),
         Command::Cluster { command } => block_on(cluster::run(command)),
-        Command::Sql {
-            command,
-            target,
-            json,
-        } => block_on(sql::run(command, &target, json)),
+        Command::Sql(args) => block_on(sql::run(args)),
         Command::Task { command, target } => block_on(task::run(command, &target)),
         Command::Worker(args) => block_on(worker::run(args)),
         Command::Fs {

@@ -7,6 +7,7 @@ use ipc::{Message, Messages};
 use serde_json::json;
 
 use crate::args::{MsgCommand, TargetArgs};
+use crate::escape;
 use crate::exit::{Result, written};
 use crate::output::{late_spinner, spinner};
 use crate::service::{client, failure};
@@ -80,25 +81,41 @@ async fn receive(
         return Ok(());
     };
     let removed = messages.acknowledge(receiver, last.message_id).await;
-    removed.map_err(|error| failure(error).hint("these messages may come once more"))
+    removed.map_err(|error| failure(error).hint("the printed messages may be delivered again"))
 }
 
 fn show(received: &[Message], as_json: bool) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     for message in received {
         let (id, sender) = (message.message_id, message.sender_id);
-        // It is removed behind this: nothing of it may get lost.
-        let (field, mark, content) = match str::from_utf8(&message.data) {
-            Ok(text) => ("text", "", text.to_owned()),
-            Err(_) => ("hex", r"\x", hex(&message.data)),
-        };
-        let line = match as_json {
-            true => json!({"message_id": id, "sender_id": sender, field: content}).to_string(),
-            false => format!("{id} from {sender}: {mark}{content}"),
+        let line = match (as_json, str::from_utf8(&message.data)) {
+            (true, Ok(text)) => {
+                json!({"message_id": id, "sender_id": sender, "text": text}).to_string()
+            }
+            (true, Err(_)) => {
+                let hex = hex(&message.data);
+                json!({"message_id": id, "sender_id": sender, "hex": hex}).to_string()
+            }
+            (false, _) => format!("{id} from {sender}: {}", one_line(&message.data)),
         };
         writeln!(out, "{line}")?;
     }
     out.flush()
+}
+
+/// A message as one line from which its bytes can be recovered, because it is removed once printed.
+///
+/// Binary data is `\x` and hex digits. Text is printed as it is, unless it has control characters
+/// or could be mistaken for another form. Such text becomes an SQL escape string: `E'one\ntwo'`.
+fn one_line(data: &[u8]) -> String {
+    let Ok(text) = str::from_utf8(data) else {
+        return format!(r"\x{}", hex(data));
+    };
+    if escape::line(text) == text && !text.starts_with(r"\x") && !text.starts_with("E'") {
+        return text.to_owned();
+    }
+    let quoted = text.replace('\\', r"\\").replace('\'', "''");
+    format!("E'{}'", escape::line(&quoted))
 }
 
 fn hex(bytes: &[u8]) -> String {

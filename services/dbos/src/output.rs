@@ -1,5 +1,6 @@
 //! What people and scripts see: tables, JSON rows, a spinner for anything over a second.
 
+use std::collections::HashSet;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Map, Value};
 
+use crate::escape;
 use crate::exit::{Result, written};
 
 /// What a column's values are in JSON.
@@ -38,17 +40,35 @@ impl Rows {
         }
     }
 
-    /// As a table for people.
+    /// As a table for people, with control characters escaped.
     pub fn table(&self) -> Table {
         let mut table = Table::new();
         table
             .load_preset(presets::UTF8_FULL_CONDENSED)
             .set_content_arrangement(ContentArrangement::Disabled);
-        table.set_header(&self.columns);
+        table.set_header(self.columns.iter().map(|name| escape::aligned(name)));
         for row in &self.rows {
-            table.add_row(row.iter().map(|cell| cell.as_deref().unwrap_or("NULL")));
+            let cells = row.iter().map(|cell| cell.as_deref().unwrap_or("NULL"));
+            table.add_row(cells.map(escape::aligned));
         }
         table
+    }
+
+    /// The JSON key of each column. Of columns that share a name, the last keeps it, as in most
+    /// drivers. The others get the first free suffix of `_1`, `_2` and so on.
+    pub fn json_keys(&self) -> Vec<String> {
+        let mut taken: HashSet<String> = self.columns.iter().cloned().collect();
+        let key = |(index, name): (usize, &String)| {
+            if !self.columns[index + 1..].contains(name) {
+                return name.clone();
+            }
+            let mut suffix = 1;
+            while !taken.insert(format!("{name}_{suffix}")) {
+                suffix += 1;
+            }
+            format!("{name}_{suffix}")
+        };
+        self.columns.iter().enumerate().map(key).collect()
     }
 
     /// One JSON object per row: numbers and booleans as such, anything else as PostgreSQL prints it.
@@ -58,19 +78,14 @@ impl Rows {
             .chain(std::iter::repeat(ColumnType::Text))
             .take(self.columns.len())
             .collect();
+        let keys = self.json_keys();
         let object = |row: &Vec<Option<String>>| {
             let cells = row.iter().zip(&types);
             let cells = cells.map(|(cell, column_type)| {
                 cell.as_deref()
                     .map_or(Value::Null, |text| column_type.json(text))
             });
-            Value::Object(
-                self.columns
-                    .iter()
-                    .cloned()
-                    .zip(cells)
-                    .collect::<Map<_, _>>(),
-            )
+            Value::Object(keys.iter().cloned().zip(cells).collect::<Map<_, _>>())
         };
         self.rows.iter().map(object).collect()
     }
@@ -105,7 +120,7 @@ impl ColumnType {
 
 /// Asks on standard error, for yes or no.
 pub fn confirmed(question: &str) -> Result<bool> {
-    eprint!("{question} [y/N] ");
+    eprint!("{} [y/N] ", escape::lines(question));
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
@@ -139,7 +154,7 @@ fn spinner_on(target: ProgressDrawTarget, text: String) -> ProgressBar {
         .unwrap_or(ProgressStyle::default_spinner());
     let bar = ProgressBar::with_draw_target(None, target)
         .with_style(style)
-        .with_message(text);
+        .with_message(escape::line(&text));
     bar.enable_steady_tick(Duration::from_millis(100));
     bar
 }
@@ -163,5 +178,12 @@ mod tests {
         rows.columns.push("other".to_owned());
         let line = r#"{"flag":true,"large":9007199254740993,"none":"NaN","other":"8","part":-1.5,"word":"7"}"#;
         assert_eq!(rows.json()[0].to_string(), line);
+    }
+
+    #[test]
+    fn columns_that_share_a_name_get_distinct_json_keys() {
+        let columns = ["a", "a", "a_1", "b", "a"].map(|name| (name, ColumnType::Text));
+        let keys = Rows::new(&columns, Vec::new()).json_keys();
+        assert_eq!(keys, ["a_2", "a_3", "a_1", "b", "a"]);
     }
 }

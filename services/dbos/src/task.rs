@@ -8,7 +8,7 @@ use tokio_postgres::error::SqlState;
 
 use crate::args::{Placement, TargetArgs, TaskCommand};
 use crate::db;
-use crate::exit::{Failure, Result, TRY_AGAIN};
+use crate::exit::{Failure, Result, TRY_AGAIN, tell};
 use crate::output::{Rows, late_spinner, spinner};
 use crate::service::{NOT_INSTALLED, client, failure};
 
@@ -43,7 +43,7 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
                     shard: shard.unwrap_or(0),
                 }),
                 (_, Some(_)) => {
-                    return Err(Failure::usage("--shard is for the policy locality only"));
+                    return Err(Failure::usage("--shard requires --policy locality"));
                 }
                 (Some(Placement::Fifo), None) => Some(Policy::Fifo),
                 (Some(Placement::LeastLoaded), None) => Some(Policy::LeastLoaded),
@@ -74,7 +74,9 @@ async fn list(target: &TargetArgs, limit: u32, json: bool) -> Result<()> {
         .and_then(|row| row[0].as_ref()?.parse().ok());
     let more = all.unwrap_or(0_usize).saturating_sub(shown.rows.len());
     if more > 0 {
-        eprintln!("and {more} more: --limit N shows the first N tasks, --limit 0 all");
+        tell(format!(
+            "and {more} more: use --limit N to show N tasks, or --limit 0 to show all"
+        ));
     }
     Ok(())
 }
@@ -103,9 +105,9 @@ async fn submit(
         Some(policy) => {
             let placed = scheduler.place(policy, key, task_id, &command).await;
             let Some(worker) = placed.map_err(failure)? else {
-                let message = format!("no worker of key {key} has a free slot for it");
+                let message = format!("no worker of key {key} has a free slot for the task");
                 return Err(Failure::with_code(TRY_AGAIN, message)
-                    .hint("nothing was submitted: start a `dbos worker` of this key, or leave --policy out to wait for one"));
+                    .hint("nothing was submitted: start a `dbos worker` with this --key, or omit --policy to queue the task"));
             };
             report["worker_id"] = worker.into();
             format!("task {task_id} placed on worker {worker} of key {key}")
@@ -120,7 +122,7 @@ async fn submit(
         }
         return Ok(());
     };
-    let progress = spinner(format!("waiting for the end of task {task_id}"));
+    let progress = spinner(format!("waiting for task {task_id}"));
     let ended = scheduler.wait(key, task_id, wait).await;
     progress.finish_and_clear();
     let exit_code = ended.as_ref().map_or(None, |exit_code| *exit_code);
@@ -144,7 +146,7 @@ async fn submit(
         ))),
         Ok(None) => Err(
             Failure::new(format!("task {task_id} has not ended in {wait:?}")).hint(format!(
-                "it is there and will run when a worker of its key is free: `dbos worker --key {key}{flags}` starts one"
+                "the task is still queued or running: `dbos task list{flags}` shows which, and `dbos worker --key {key}{flags}` starts a worker for it"
             )),
         ),
     }

@@ -26,6 +26,9 @@ fn text(bytes: &[u8]) -> String {
 fn every_command_has_help() {
     for args in [
         vec!["--help"],
+        vec!["help"],
+        vec!["help", "fs", "put"],
+        vec!["fs", "help", "put"],
         vec!["cluster", "--help"],
         vec!["cluster", "up", "--help"],
         vec!["cluster", "destroy", "--help"],
@@ -80,6 +83,8 @@ fn wrong_arguments_are_exit_code_2_and_go_to_standard_error() {
             "postgres://127.0.0.1",
         ],
         vec!["msg", "receive", "7", "--limit", "0"],
+        vec!["sql", "-c", "--json"],
+        vec!["sql", "-c", "SELECT 1", "-f", "script.sql"],
         vec!["config"],
     ] {
         let output = dbos(&args);

@@ -1,6 +1,6 @@
 //! The `cluster` commands but `up` and `status`.
 
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -10,6 +10,7 @@ use super::confirm::Confirmation;
 use super::home::ClusterSpec;
 use super::lock::Lock;
 use super::{background, members, ports, process, rollback, status, system, up};
+use crate::escape;
 use crate::exit::{Failure, Result, tell, written};
 use crate::interrupts::Interrupts;
 use crate::output::{ColumnType, Rows, spinner};
@@ -113,7 +114,7 @@ pub fn print_started(started: &up::Started) {
         println!(
             "  node {node}: {}   log {}{paused}",
             spec.url(node),
-            spec.log_path(node).display()
+            escape::path(&spec.log_path(node))
         );
     }
 }
@@ -124,20 +125,22 @@ async fn logs(spec: &ClusterSpec, source: LogSource, follow: bool) -> Result<()>
         LogSource::Worker => spec.worker_log_path(),
     };
     let mut file = std::fs::File::open(&path)
+        .map(BufReader::new)
         .map_err(|e| Failure::not_found(format!("{}: {e}", path.display())))?;
     let mut out = std::io::stdout();
-    let mut chunk = vec![0; 64 << 10];
+    let mut line = Vec::new();
     loop {
-        let n = file.read(&mut chunk)?;
-        if n > 0 {
-            written(out.write_all(&chunk[..n]))?;
+        line.clear();
+        if (&mut file).take(64 << 10).read_until(b'\n', &mut line)? > 0 {
+            // The worker's log holds the output of tasks.
+            written(out.write_all(escape::bytes(&line).as_bytes()))?;
             continue;
         }
         if !follow {
             return Ok(());
         }
         written(out.flush())?;
-        if file.metadata()?.len() < file.stream_position()? {
+        if file.get_ref().metadata()?.len() < file.stream_position()? {
             file.seek(SeekFrom::Start(0))?;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -259,7 +262,10 @@ async fn destroy_asking(name: &str, confirmation: &mut Confirmation) -> Result<(
         println!("nothing to destroy");
         return Ok(());
     };
-    let what = format!("cluster {name} and its data in {}", spec.data.display());
+    let what = format!(
+        "cluster {name} and its data in {}",
+        escape::path(&spec.data)
+    );
     if !confirmation.ask(&format!("destroy {what}?"))? {
         println!("cluster {name} kept");
         return Ok(());

@@ -69,7 +69,8 @@ impl Lock {
             if !fs::metadata(&path).is_ok_and(|found| found.ino() == ours.ino()) {
                 continue;
             }
-            let words: Vec<String> = std::env::args().skip(1).collect();
+            let args = std::env::args_os().skip(1);
+            let words: Vec<String> = args.map(|arg| arg.display().to_string()).collect();
             file.set_len(0).map_err(failed)?;
             write!(
                 file,

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::home::ClusterSpec;
 use super::{background, process};
 use crate::db;
+use crate::escape;
 use crate::exit::Result;
 use crate::output::{ColumnType, Rows};
 
@@ -28,13 +29,17 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
         spec.partitions,
         spec.replicas,
         spec.durability(),
-        spec.data.display()
+        escape::path(&spec.data)
     );
     println!("{}", processes(spec).table());
     if let Some(pid) = worker(spec) {
         let state = pid.map_or("stopped".into(), |pid| format!("pid {pid}"));
         let log = spec.worker_log_path();
-        println!("worker {}: {state}, log {}", background::ID, log.display());
+        println!(
+            "worker {}: {state}, log {}",
+            background::ID,
+            escape::path(&log)
+        );
     }
     match tables {
         Some(tables) => tables

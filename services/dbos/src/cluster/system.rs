@@ -11,6 +11,7 @@ use super::home::{ClusterSpec, check_name};
 use super::lock::Lock;
 use super::up::Started;
 use super::{background, commands, process, up};
+use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::install::{self, Outcome};
 use crate::interrupts::Interrupts;
@@ -92,7 +93,7 @@ fn print_text(nodes: &Started, services: &[Outcome], worker: &background::Runnin
         background::SLOTS
     );
     if let Some(directory) = process::working_directory(worker.pid) {
-        println!("  tasks run in {}", directory.display());
+        println!("  tasks run in {}", escape::path(&directory));
     }
     println!("  `dbos cluster logs worker{flag}` prints their output");
     println!("\nConnect:\n  dbos sql{flag}\n  psql {}", url(spec));
@@ -137,7 +138,7 @@ pub async fn down(args: DownArgs) -> Result<()> {
     println!(
         "cluster {}: {stopped} nodes stopped; data kept in {}",
         spec.name,
-        spec.data.display()
+        escape::path(&spec.data)
     );
     Ok(())
 }

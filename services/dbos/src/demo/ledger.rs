@@ -75,7 +75,7 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} operations acknowledged, {} of them found, {} lost, {} doubled; {} of unknown outcome; {} that nobody sent",
+            "{} operations acknowledged, {} of them found, {} lost, {} doubled; {} of unknown outcome; {} found but never sent",
             self.acked, self.found, self.lost, self.doubled, self.unknown, self.foreign
         )
     }

@@ -15,6 +15,7 @@ use crate::bench::of_cluster;
 use crate::cluster::UpArgs;
 use crate::cluster::{self, ClusterSpec};
 use crate::db;
+use crate::escape;
 use crate::exit::{Failure, INTERRUPTED, Result};
 use crate::interrupts::Interrupts;
 use crate::output::spinner;
@@ -76,7 +77,10 @@ fn judged(shown: Shown) -> Result<()> {
         true => Ok(()),
         false => Err(Failure::with_code(
             3,
-            format!("the count is wrong: {counts:?}, failover {failover_ms:?} ms"),
+            match failover_ms {
+                Some(_) => format!("the tables do not match the acknowledged operations: {counts}"),
+                None => format!("no failover within {FAILOVER_MAX:?}; {counts}"),
+            },
         )),
     }
 }
@@ -96,7 +100,7 @@ async fn show(name: &str) -> Result<Shown> {
         println!(
             "node {node}: psql {}   (log {})",
             spec.url(node),
-            spec.log_path(node).display()
+            escape::path(&spec.log_path(node))
         );
     }
     let sql = db::connect(&spec.urls()).await?;
@@ -131,7 +135,7 @@ async fn show(name: &str) -> Result<Shown> {
     cluster::wait_ready(&spec, &[victim]).await?;
     println!("node {victim} is back and catches up from its own disk and its peers' logs");
 
-    heading("6. The count: what was acknowledged, and what is there");
+    heading("6. Acknowledged operations, checked against the tables");
     let counts = load.stop_and_count(&client).await?;
     println!("{counts}");
     compare(&spec).await?;
@@ -147,7 +151,7 @@ async fn kill_a_leader(spec: &ClusterSpec, load: &Load) -> Result<(Option<u64>, 
         .leader(partition)
         .ok_or_else(|| Failure::new("partition 0 has no leader"))?;
     heading(&format!(
-        "5. kill -9 of node {leader}, the leader of partition {partition}, in the middle of the work"
+        "5. kill -9 of node {leader}, the leader of partition {partition}, under load"
     ));
     load.leader_dies(partition);
     cluster::kill(spec, leader)?;
@@ -161,9 +165,9 @@ async fn kill_a_leader(spec: &ClusterSpec, load: &Load) -> Result<(Option<u64>, 
 
 /// The same scheduling calls on a private PostgreSQL, if one is installed.
 async fn compare(spec: &ClusterSpec) -> Result<()> {
-    heading("7. The same scheduling procedure on PostgreSQL, beside it");
+    heading("7. The same scheduling procedure on this cluster and on PostgreSQL");
     if dbos_client::local_postgres::find_bin().is_err() {
-        println!("PostgreSQL is not installed here: left out (apt-get install postgresql)");
+        println!("skipped: PostgreSQL is not installed (apt-get install postgresql)");
         return Ok(());
     }
     let options = bench::Options {

@@ -25,7 +25,7 @@ impl Own {
             let free = !cluster::home()?.join(&name).exists();
             match ClusterSpec::load(&name) {
                 Ok(Some(old)) if old.demo => {
-                    println!("removing what an earlier demo left");
+                    println!("removing the cluster of an earlier demo");
                     cluster::destroy(&old)?;
                 }
                 Ok(None) if free => {}

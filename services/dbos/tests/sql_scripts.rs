@@ -1,0 +1,328 @@
+//! `dbos sql` with scripts and in the shell: failing lines, transactions, encodings and `\d`.
+
+use std::io::Write;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+use testkit::LocalCluster;
+
+#[derive(Debug)]
+struct Ended {
+    code: i32,
+    stdout: String,
+    stderr: String,
+}
+
+impl Ended {
+    #[track_caller]
+    fn expect(&self, code: i32, in_stderr: &[&str]) -> &Self {
+        assert_eq!(self.code, code, "{self:#?}");
+        for text in in_stderr {
+            assert!(self.stderr.contains(text), "no {text:?} in {self:#?}");
+        }
+        self
+    }
+}
+
+fn feed(command: &mut Command, input: &[u8]) -> Ended {
+    let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input).unwrap();
+    let output = child.wait_with_output().unwrap();
+    Ended {
+        code: output.status.code().unwrap(),
+        stdout: String::from_utf8(output.stdout).unwrap(),
+        stderr: String::from_utf8(output.stderr).unwrap(),
+    }
+}
+
+/// A server with a table `t`.
+struct Database {
+    url: String,
+    folder: tempfile::TempDir,
+}
+
+impl Database {
+    fn new(url: String) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let database = Self { url, folder };
+        let table =
+            "CREATE TABLE t (id int4 PRIMARY KEY, note text DEFAULT 'none', CHECK (id > 0))";
+        database.run(&["-c", table], "").expect(0, &[]);
+        database
+    }
+
+    fn run(&self, args: &[&str], input: impl AsRef<[u8]>) -> Ended {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dbos"));
+        command.args(["sql", "--target", &self.url]).args(args);
+        feed(command.current_dir(&self.folder), input.as_ref())
+    }
+
+    /// Runs a script from the file `s.sql`.
+    fn file(&self, flags: &[&str], script: impl AsRef<[u8]>) -> Ended {
+        std::fs::write(self.folder.path().join("s.sql"), script).unwrap();
+        self.run(&[&["-f", "s.sql"], flags].concat(), "")
+    }
+
+    /// Returns the ids in `t` and deletes them.
+    fn take_ids(&self) -> Vec<i64> {
+        let ended = self.run(&["--json", "-c", "DELETE FROM t RETURNING id"], "");
+        let id = |line| serde_json::from_str::<Value>(line).unwrap()["id"].as_i64();
+        let mut ids: Vec<_> = ended.expect(0, &[]).stdout.lines().filter_map(id).collect();
+        ids.sort();
+        ids
+    }
+}
+
+const NOTHING: [i64; 0] = [];
+const NO_EFFECT: &str = "rolled back: no statement took effect";
+
+fn check_all(database: &Database) {
+    an_error_names_its_line_and_rolls_the_script_back(database);
+    an_error_tells_which_transactions_are_kept(database);
+    a_transaction_left_open_is_reported(database);
+    common_encodings_and_line_ends_are_read(database);
+    json_keeps_columns_that_share_a_name(database);
+    backslash_commands_describe_the_schema(database);
+    the_shell_runs_statements_and_backslash_commands(database);
+}
+
+#[test]
+fn scripts_run_on_a_cluster() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "2"]).unwrap();
+    let database = Database::new(cluster.url(1));
+    check_all(&database);
+    schema_changes_commit_separately(&database);
+}
+
+#[test]
+fn scripts_run_on_postgresql() {
+    let server = testkit::postgres(&[]);
+    let database = Database::new(server.url());
+    check_all(&database);
+    let script = "INSERT INTO t VALUES (1);\nCREATE TABLE u (k int4);\nSELECT 1 / 0;";
+    database
+        .file(&[], script)
+        .expect(1, &["s.sql:3:", NO_EFFECT]);
+    assert_eq!(database.take_ids(), NOTHING);
+}
+
+fn an_error_names_its_line_and_rolls_the_script_back(database: &Database) {
+    let start = "-- é;\nINSERT INTO t VALUES (1, 'ü;\n'), (2, ''), (3, '');\n\n";
+    for (failing, line, cause) in [
+        ("INSERT INTO t\nVALUES (2)", 5, "23505"),
+        ("UPDATE t SET id = 1 / (id - id)", 5, "22012"),
+        ("SELECT id,\n  nonsense FROM t", 6, "42703"),
+        ("SELECT 1\nFROM t WHERE id = = 2", 6, "42601"),
+        ("SELECT 1\nFROM t WHERE", 6, "42601"),
+        ("SELEC 1", 5, "42601"),
+        ("SELECT\n'open", 6, "42601"),
+        ("SET nonsense = 1", 5, "42704"),
+        (r"\d nowhere", 5, "42P01"),
+    ] {
+        let script = format!("{start}{failing};\nINSERT INTO t VALUES (4);\n");
+        let (place, pointer) = (format!("dbos: s.sql:{line}: "), format!("\nline {line}: "));
+        let expected = [cause, &pointer, NO_EFFECT];
+        database
+            .file(&[], &script)
+            .expect(1, &expected)
+            .expect(1, &[&place]);
+        database.run(&[], &script).expect(1, &expected);
+        database.run(&["-c", &script], "").expect(1, &expected);
+        assert_eq!(database.take_ids(), NOTHING, "{failing}");
+    }
+    for (failing, cause) in [
+        (
+            r"\copy t FROM x",
+            r"s.sql:5: unknown backslash command \copy",
+        ),
+        ("SELECT 1 \\dt", "s.sql:5: a backslash command cannot be"),
+        ("/* open", "s.sql:5: unterminated /* comment"),
+    ] {
+        let ended = database.file(&["--autocommit"], format!("{start}{failing}\n;"));
+        assert_eq!(ended.expect(1, &[cause]).stdout, "");
+    }
+    database
+        .run(&["-f", "none.sql"], "")
+        .expect(4, &["none.sql"]);
+    database
+        .run(&["-f", "-"], "\nSELEC")
+        .expect(1, &["<stdin>:2: "]);
+}
+
+fn an_error_tells_which_transactions_are_kept(database: &Database) {
+    let script = "BEGIN;\nINSERT INTO t VALUES (1);\nCOMMIT;\n\
+                  INSERT INTO t VALUES (2);\nINSERT INTO t VALUES (1);\nINSERT INTO t VALUES (3);";
+    let ended = database.file(&[], script);
+    ended.expect(1, &["s.sql:5: ", "statement 4 (line 4) and all later"]);
+    assert_eq!(database.take_ids(), [1]);
+    let ended = database.file(&["--autocommit"], script);
+    ended.expect(1, &["s.sql:5: ", "statement 5 (line 5) and all later"]);
+    assert_eq!(database.take_ids(), [1, 2]);
+    let script = "INSERT INTO t VALUES (1);\nBEGIN;\nINSERT INTO t VALUES (2);\nSELECT nonsense;";
+    let ended = database.file(&["--autocommit", "--json"], script);
+    ended.expect(1, &["s.sql:4: ", "42703", "statement 2 (line 2) and"]);
+    assert_eq!(database.take_ids(), [1]);
+}
+
+fn schema_changes_commit_separately(database: &Database) {
+    let start = "INSERT INTO t VALUES (1), (2);\nCREATE TABLE a (k int4 PRIMARY KEY);\n";
+    for (failing, place, outcome, table_exists) in [
+        (
+            "CREATE TABLE t (k int4)",
+            "s.sql:3: ",
+            "statement 2 (line 2)",
+            false,
+        ),
+        (
+            "CREATE VIEW v AS SELECT 1",
+            "s.sql:3: ",
+            "statement 3 (line 3)",
+            true,
+        ),
+        (
+            "INSERT INTO t VALUES (3), (1)",
+            "s.sql:3: ",
+            "statement 3 (line 3)",
+            true,
+        ),
+        (
+            "SET nonsense = 1",
+            "from line 2 to line 3",
+            "statement 2 (line 2)",
+            false,
+        ),
+        (
+            "CREATE UNIQUE INDEX n ON t (note)",
+            "from line 2 to line 3",
+            "",
+            true,
+        ),
+    ] {
+        let ended = database.file(&[], format!("{start}{failing};"));
+        ended.expect(1, &[place, outcome]);
+        assert_eq!(database.take_ids(), [1, 2], "{failing}");
+        let dropped = database.run(&["-c", "DROP TABLE a"], "");
+        assert_eq!(dropped.code == 0, table_exists, "{failing}");
+    }
+}
+
+fn a_transaction_left_open_is_reported(database: &Database) {
+    let script = "\nBEGIN;\nINSERT INTO t VALUES (9);\n";
+    let message = "the transaction that starts on line 2 was rolled back";
+    database.run(&[], script).expect(0, &[message]);
+    database.run(&["-c", script], "").expect(0, &[message]);
+    database.file(&[], script).expect(1, &[message]);
+    database
+        .file(&["--autocommit"], script)
+        .expect(1, &[message]);
+    assert_eq!(database.take_ids(), NOTHING);
+    let ended = database.file(&[], format!("{script}COMMIT;"));
+    assert_eq!(ended.expect(0, &[]).stderr, "");
+    assert_eq!(database.take_ids(), [9]);
+}
+
+fn common_encodings_and_line_ends_are_read(database: &Database) {
+    let script = "-- note\nDO $$ BEGIN -- note\nPERFORM 1; END $$;\nSELECT -- note;\n'é\r' AS a;\n";
+    let marked = format!("\u{feff}{script}");
+    let scripts: [Vec<u8>; 6] = [
+        script.into(),
+        marked.clone().into(),
+        script.replace('\n', "\r\n").into(),
+        script.replace('\n', "\r").into(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ];
+    let row = "{\"a\":\"é\\r\"}\n";
+    for script in scripts {
+        assert_eq!(
+            database.file(&["--json"], &script).expect(0, &[]).stdout,
+            row
+        );
+        assert_eq!(
+            database.run(&["--json"], &script).expect(0, &[]).stdout,
+            row
+        );
+    }
+    for script in [script, &marked] {
+        assert_eq!(database.run(&["--json", "-c", script], "").stdout, row);
+    }
+    let latin1 = b"INSERT INTO t VALUES (1);\nSELECT 'caf\xe9';";
+    database
+        .run(&[], latin1)
+        .expect(1, &["0xE9", "line 2: SELECT 'caf", "iconv"]);
+    database
+        .file(&[], "SELECT 1;\r\rSELECT 1 / 0;\r")
+        .expect(1, &["s.sql:3: "]);
+    assert_eq!(database.take_ids(), NOTHING);
+}
+
+fn json_keeps_columns_that_share_a_name(database: &Database) {
+    let ended = database.run(&["--json", "-c", "SELECT 1 AS a, 2 AS a"], "");
+    assert_eq!(ended.expect(0, &["a_1, a"]).stdout, "{\"a\":2,\"a_1\":1}\n");
+}
+
+fn backslash_commands_describe_the_schema(database: &Database) {
+    let script = "CREATE SEQUENCE s;\nCREATE TABLE \"It's\" (k int4 PRIMARY KEY);\n\
+                  CREATE FUNCTION twice(n int4) RETURNS int4 LANGUAGE sql AS 'SELECT 2 * n';";
+    database.file(&[], script).expect(0, &[]);
+    let column = |command: &str, key: &str| -> Vec<String> {
+        let ended = database.run(&["--json", "-c", command], "");
+        let rows = ended.expect(0, &[]).stdout.lines();
+        let rows = rows.map(|line| serde_json::from_str::<Value>(line).unwrap());
+        rows.filter_map(|row| Some(row[key].as_str()?.to_owned()))
+            .collect()
+    };
+    assert_eq!(column(r"\d", "Name"), ["It's", "s", "t"]);
+    assert_eq!(column(r"\dt", "Name"), ["It's", "t"]);
+    assert_eq!(column(r"\dt public.T*", "Name"), ["t"]);
+    assert_eq!(column(r"\df", "Argument data types"), ["n integer"]);
+    assert_eq!(column(r"\df other*", "Name"), [""; 0]);
+    assert_eq!(column(r"\d t;", "Type"), ["integer", "text"]);
+    assert_eq!(column(r"\d t", "Index"), ["t_pkey"]);
+    assert_eq!(column(r"\d t", "Check"), ["t_id_check"]);
+    assert_eq!(column("\\d \"It's\"", "Column"), ["k"]);
+    let script =
+        "INSERT INTO t VALUES (1), (2);\n\\?\n\\d t\n\\dt\n\\df\n\\q\nINSERT INTO t VALUES (3);";
+    for flags in [&[][..], &["--autocommit"]] {
+        let ended = database.file(flags, script);
+        let places = [
+            "ok, 2 rows",
+            "list functions",
+            "Columns of t",
+            "t_pkey",
+            "twice",
+        ]
+        .map(|text| ended.expect(0, &[]).stdout.find(text).expect(text));
+        assert!(places.is_sorted(), "{ended:#?}");
+        assert_eq!(database.take_ids(), [1, 2]);
+    }
+}
+
+fn the_shell_runs_statements_and_backslash_commands(database: &Database) {
+    let input = "\\d t\n\\?\n\\x\nINSERT INTO t\nVALUES (1);\n\
+                 BEGIN;\nINSERT INTO t VALUES (2);\nSELECT 1 / 0;\nCOMMIT;\nDELETE FROM t\n\\q\n";
+    // `script` provides the terminal, and merges standard error into standard output.
+    let mut shell = Command::new("script");
+    shell.args(["-qec", r#""$DBOS" sql --target "$URL""#, "/dev/null"]);
+    shell
+        .env("DBOS", env!("CARGO_BIN_EXE_dbos"))
+        .env("URL", &database.url);
+    let ended = feed(
+        shell.env("TERM", "dumb").env("SHELL", "/bin/sh"),
+        input.as_bytes(),
+    );
+    for text in [
+        "t_pkey",
+        "list functions",
+        r"unknown backslash command \x",
+        "division by zero",
+        "the transaction was rolled back, because",
+    ] {
+        assert!(
+            ended.expect(0, &[]).stdout.contains(text),
+            "no {text:?} in {ended:#?}"
+        );
+    }
+    assert_eq!(database.take_ids(), [1]);
+}
