@@ -66,6 +66,7 @@ uninstall:
 	@scripts/install.sh --uninstall "$(PREFIX)"
 
 dist: build
+	@scripts/setup.sh dist
 	@scripts/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
 
 quick: rocksdb

@@ -2,9 +2,9 @@
 # Checks the Rust toolchain and installs the packages that a build, or the tests, lack.
 # On Debian and Ubuntu by apt (with sudo when not root); on another system it names what is missing and stops.
 #
-# usage: setup.sh build|test
+# usage: setup.sh build|test|dist
 set -euo pipefail
-goal=${1:?usage: setup.sh build|test}
+goal=${1:?usage: setup.sh build|test|dist}
 here=$(cd "$(dirname "$0")/.." && pwd)
 
 needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/Cargo.toml")
@@ -44,6 +44,8 @@ command -v g++ >/dev/null || missing+=(g++)
 command -v ar >/dev/null || missing+=(binutils)
 has_libclang || missing+=(libclang-dev)
 [ "$goal" != test ] || has_postgres || missing+=(postgresql)
+# dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
+[ "$goal" = build ] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get >/dev/null; then

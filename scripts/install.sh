@@ -1,0 +1,90 @@
+#!/usr/bin/env bash
+# Installs a built dbos binary, stripped, with its shell completions, man pages, licence and manual.
+# DESTDIR, if set, is put before PREFIX. The installed files are listed in
+# PREFIX/share/dbos/installed-files, and --uninstall removes exactly those. Clusters and their data
+# are never touched.
+#
+# usage: install.sh BINARY PREFIX
+#        install.sh --uninstall PREFIX
+set -euo pipefail
+umask 022
+
+fail() {
+  echo "install: $1" >&2
+  exit "${2:-1}"
+}
+
+if [ $# != 2 ] || [ -z "$1" ] || [ -z "$2" ]; then
+  fail "usage: install.sh BINARY PREFIX, or install.sh --uninstall PREFIX" 2
+fi
+source=$(cd "$(dirname "$0")/.." && pwd)
+prefix=$2
+# The shell does not always expand the tilde in `make install PREFIX=~/.local`.
+case $prefix in \~ | \~/*) prefix=$HOME${prefix#\~} ;; esac
+root=$(realpath -ms -- "${DESTDIR:+$DESTDIR/}$prefix")
+list=share/dbos/installed-files
+
+require_writable() {
+  local existing=$root
+  while [ ! -e "$existing" ]; do existing=$(dirname "$existing"); done
+  if [ ! -d "$existing" ] || [ ! -w "$existing" ]; then
+    fail "cannot write to $existing: run as root, or choose another prefix, such as PREFIX=\$HOME/.local"
+  fi
+}
+
+# Removes the files named on standard input, and the package's own folders once they are empty.
+remove() {
+  local file folder
+  while IFS= read -r file; do rm -f -- "$root/$file"; done
+  for folder in "$root/share/doc/dbos" "$root/share/dbos"; do
+    [ ! -d "$folder" ] || find "$folder" -type d -empty -delete
+  done
+}
+
+# Builds the complete tree in $2, so that a failure here leaves PREFIX unchanged.
+stage() {
+  local binary=$1 tree=$2 page
+  local share=$tree/share
+  mkdir -p "$tree/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,doc/dbos}
+  "${STRIP:-strip}" -o "$tree/bin/dbos" -- "$binary"
+  "$binary" completions bash >"$share/bash-completion/completions/dbos"
+  "$binary" completions zsh >"$share/zsh/site-functions/_dbos"
+  "$binary" completions fish >"$share/fish/vendor_completions.d/dbos.fish"
+  "$binary" man "$share/man/man1"
+  # The pages keep their relative paths, so the links between them work.
+  (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' \)) |
+    while IFS= read -r page; do install -D -m 644 "$source/$page" "$share/doc/dbos/$page"; done
+}
+
+if [ "$1" = --uninstall ]; then
+  if [ ! -f "$root/$list" ]; then
+    echo "install: nothing to remove, because $root/$list does not exist" >&2
+    exit 0
+  fi
+  require_writable
+  remove <"$root/$list"
+  remove <<<"$list"
+  echo "removed dbos from $root"
+  exit 0
+fi
+
+if [ ! -f "$1" ] || [ ! -x "$1" ]; then fail "$1 is not an executable file: run make build first"; fi
+require_writable
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+stage "$(realpath -- "$1")" "$work/tree"
+find "$work/tree" -type f -printf '%P\n' | sort >"$work/new"
+
+# The list names the old and the new files first, so an interrupted run can still be uninstalled.
+if [ -f "$root/$list" ]; then sort "$root/$list"; fi >"$work/old"
+sort -u "$work/old" "$work/new" >"$work/both"
+install -D -m 644 "$work/both" "$root/$list"
+while IFS= read -r file; do
+  mode=644
+  [ "$file" != bin/dbos ] || mode=755
+  # install replaces the file instead of overwriting it, so running nodes keep their binary.
+  install -D -m "$mode" "$work/tree/$file" "$root/$file"
+done <"$work/new"
+comm -23 "$work/old" "$work/new" | remove
+install -m 644 "$work/new" "$root/$list"
+echo "installed ${root%/}/bin/dbos"

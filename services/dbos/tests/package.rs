@@ -1,0 +1,175 @@
+//! `scripts/install.sh` and `scripts/dist.sh`, run on the binary under test.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+use testkit::Home;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
+
+/// Files that every installation has below its prefix.
+const COMMON_FILES: [&str; 6] = [
+    "bin/dbos",
+    "share/bash-completion/completions/dbos",
+    "share/fish/vendor_completions.d/dbos.fish",
+    "share/doc/dbos/LICENSE",
+    "share/doc/dbos/README.md",
+    "share/doc/dbos/docs/operations.md",
+];
+
+fn script(name: &str) -> Command {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
+    let mut command = Command::new(scripts.join(name));
+    command.env_remove("DESTDIR").env("DIST_FAST", "1");
+    command
+}
+
+#[track_caller]
+fn run(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn check_tree(prefix: &Path, more_files: &[&str]) {
+    for file in COMMON_FILES.iter().chain(more_files) {
+        let size = prefix.join(file).metadata().map_or(0, |found| found.len());
+        assert!(size > 0, "no {file} in {}", prefix.display());
+    }
+    let sections = run(Command::new("readelf")
+        .arg("-SW")
+        .arg(prefix.join("bin/dbos")));
+    assert!(
+        sections.contains(".text") && !sections.contains(".symtab"),
+        "{sections}"
+    );
+}
+
+fn check_local_tree(prefix: &Path) {
+    check_tree(
+        prefix,
+        &["share/zsh/site-functions/_dbos", "share/man/man1/dbos.1"],
+    );
+    let page = std::fs::read_to_string(prefix.join("share/man/man1/dbos-sql.1")).unwrap();
+    assert!(
+        page.contains(".TH dbos-sql 1") && page.contains("autocommit"),
+        "{page}"
+    );
+}
+
+#[test]
+fn uninstall_removes_exactly_what_install_added() {
+    let folder = tempfile::tempdir().unwrap();
+    let destdir = folder.path().join("a stage");
+    let prefix = destdir.join("opt/dbos");
+    // One page is of another package. The other one is of an earlier version of this one.
+    let foreign = prefix.join("share/man/man1/dbos-other.1");
+    let stale = "share/man/man1/dbos-old.1";
+    let list = prefix.join("share/dbos/installed-files");
+    for file in [&foreign, &prefix.join(stale), &list] {
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, format!("{stale}\n")).unwrap();
+    }
+    let install = |first| {
+        run(script("install.sh")
+            .args([first, "/opt/dbos"])
+            .env("DESTDIR", &destdir))
+    };
+    install(BINARY);
+    check_local_tree(&prefix);
+    assert!(!prefix.join(stale).exists());
+    for _ in 0..2 {
+        install("--uninstall");
+        let left = run(Command::new("find").arg(&destdir).args(["-type", "f"]));
+        assert_eq!(Path::new(left.trim()), foreign);
+    }
+    let missing = script("install.sh")
+        .arg("nowhere")
+        .arg(&prefix)
+        .output()
+        .unwrap();
+    assert_eq!(missing.status.code(), Some(1), "{missing:?}");
+}
+
+#[test]
+fn the_packages_are_complete_and_run_without_a_checkout() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("the dist");
+    let made = run(script("dist.sh").arg(BINARY).arg(&out));
+    let made: Vec<PathBuf> = made.lines().map(PathBuf::from).collect();
+    assert_eq!(std::fs::read_dir(&out).unwrap().count(), made.len());
+
+    run(Command::new("tar")
+        .arg("-xf")
+        .arg(&made[0])
+        .arg("-C")
+        .arg(folder.path()));
+    let name = format!(
+        "dbos-{}-linux-{}",
+        env!("CARGO_PKG_VERSION"),
+        std::env::consts::ARCH
+    );
+    let mut prefix = folder.path().join(name);
+    check_local_tree(&prefix);
+
+    // Other distributions get only the tarball.
+    if Command::new("dpkg-deb").arg("--version").output().is_ok() {
+        prefix = unpack_deb(&made[1], &folder.path().join("root"));
+    }
+    runs_a_task(&prefix.join("bin/dbos"));
+}
+
+/// Checks the .deb and returns the prefix of its unpacked files.
+fn unpack_deb(deb: &Path, root: &Path) -> PathBuf {
+    let field = |name| run(Command::new("dpkg-deb").arg("--field").arg(deb).arg(name));
+    assert_eq!(
+        field("Architecture"),
+        run(Command::new("dpkg").arg("--print-architecture"))
+    );
+    assert_eq!(
+        field("Version").trim(),
+        env!("CARGO_PKG_VERSION").replace('-', "~")
+    );
+    let depends = field("Depends");
+    assert!(
+        depends.contains("libc6 (>= ") && depends.contains("libstdc++6 (>= "),
+        "{depends}"
+    );
+    for entry in run(Command::new("dpkg-deb").arg("--contents").arg(deb)).lines() {
+        let modes = ["drwxr-xr-x root/root", "-rw-r--r-- root/root"];
+        let expected = match entry.ends_with("./usr/bin/dbos") {
+            true => entry.starts_with("-rwxr-xr-x root/root"),
+            false => modes.iter().any(|mode| entry.starts_with(mode)),
+        };
+        assert!(expected, "{entry}");
+    }
+    run(Command::new("dpkg-deb").arg("--extract").arg(deb).arg(root));
+    let debian_files = [
+        "share/zsh/vendor-completions/_dbos",
+        "share/man/man1/dbos.1.gz",
+        "share/doc/dbos/copyright",
+    ];
+    check_tree(&root.join("usr"), &debian_files);
+    root.join("usr")
+}
+
+fn runs_a_task(binary: &Path) {
+    let empty = tempfile::tempdir().unwrap();
+    let home = Home::new();
+    let dbos = |args: &[&str]| {
+        let mut command = Command::new(binary);
+        run(command
+            .args(args)
+            .envs(home.environment())
+            .current_dir(&empty))
+    };
+    dbos(&["up", "--nodes", "1", "--partitions", "1"]);
+    let task = dbos(&["task", "submit", "--wait", "2m", "--json", "true"]);
+    assert_eq!(
+        serde_json::from_str::<Value>(&task).unwrap()["exit_code"],
+        0
+    );
+    dbos(&["down"]);
+    assert_eq!(home.output(&["sql", "-c", "SELECT 1"]).code, Some(1));
+}
