@@ -217,6 +217,7 @@ impl Scheduler {
                 statements: vec![text.to_string()],
                 installed: 0,
                 history_s: 0,
+                user: None,
             });
             version = CatalogChange::decode(&reply).unwrap().version;
         }

@@ -46,6 +46,7 @@ fn env(seed: u64) -> TxnEnv {
         budget: Budget::new(1_000_000),
         wait: None,
         lease: None,
+        user: None,
     }
 }
 
@@ -140,6 +141,7 @@ fn scheduler() -> (Tip<MemState>, Arc<Catalog>) {
             statements: vec![text.to_string()],
             installed: 0,
             history_s: 0,
+            user: None,
         });
     }
     let stored = tip.begin().get(&catalog_key(), None).unwrap().unwrap();

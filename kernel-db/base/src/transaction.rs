@@ -274,6 +274,18 @@ pub struct TxnEnv {
     pub wait: Option<Wait>,
     /// None where nothing can be leased, as with `wait`.
     pub lease: Option<Lease>,
+    /// The user of the client's connection. None for work that no connection has requested.
+    pub user: Option<Arc<str>>,
+}
+
+/// The user of work that no connection has requested.
+pub const DEFAULT_USER: &str = "dbos";
+
+impl TxnEnv {
+    /// The name that `session_user` returns.
+    pub fn user(&self) -> &str {
+        self.user.as_deref().unwrap_or(DEFAULT_USER)
+    }
 }
 
 /// Read leases (see `leases.rs`): a transaction asks, is undone, and runs again with the answer.

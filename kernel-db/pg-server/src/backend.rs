@@ -21,6 +21,7 @@ use futures::future::LocalBoxFuture;
 
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
+use kernel_sql::plan::Origin;
 use kernel_sql::{DataType, Value};
 
 /// A result column.
@@ -28,6 +29,8 @@ use kernel_sql::{DataType, Value};
 pub struct Column {
     pub name: String,
     pub data_type: DataType,
+    /// The table column that it shows; none if it is computed.
+    pub origin: Option<Origin>,
 }
 
 /// What a statement does to the transaction it is in.
@@ -119,7 +122,7 @@ pub struct ConnInfo {
     pub pid: i32,
     /// Client address and port.
     pub peer: String,
-    pub user: String,
+    pub user: Arc<str>,
     pub database: String,
     /// The client's session (I11), if it named one in its startup options.
     pub session: Option<u128>,

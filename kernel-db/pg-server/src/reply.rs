@@ -119,11 +119,11 @@ pub fn row_description(out: &mut BytesMut, columns: &[Column], formats: &Formats
         let format = i16::from(formats.binary(n));
         FieldDescription::new(
             column.name.clone(),
-            0,
-            0,
+            column.origin.map_or(0, |origin| origin.table),
+            column.origin.map_or(0, |origin| origin.column),
             data_type.oid(),
             data_type.typlen(),
-            -1,
+            column.origin.map_or(-1, |origin| origin.type_modifier),
             format,
         )
     };

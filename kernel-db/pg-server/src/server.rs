@@ -226,7 +226,7 @@ impl Started {
         let info = Rc::new(ConnInfo {
             pid,
             peer,
-            user: hello.user,
+            user: hello.user.into(),
             database: hello.database,
             session: hello.session,
             given_request: Cell::new(hello.next_request),

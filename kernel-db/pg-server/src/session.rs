@@ -57,6 +57,7 @@ impl Command {
         let text = |name: &str| Column {
             name: name.to_owned(),
             data_type: DataType::Text,
+            origin: None,
         };
         match self {
             Command::Show { name } => Some(vec![text(Settings::shown_name(name).unwrap_or(name))]),

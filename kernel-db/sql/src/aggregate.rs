@@ -7,7 +7,7 @@ use bigdecimal::BigDecimal;
 
 use super::compare::compare;
 use super::functions::{check_size, does_not_exist};
-use super::{DataType, Value, interval, numeric};
+use super::{DataType, Value, array, interval, numeric};
 use kernel_base::error::{Error, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +21,7 @@ pub enum AggregateKind {
     BoolAnd,
     BoolOr,
     StringAgg,
+    ArrayAgg,
 }
 
 /// An aggregate chosen for its arguments' types.
@@ -47,6 +48,7 @@ fn kind_of(name: &str) -> Option<AggregateKind> {
         "bool_and" | "every" => AggregateKind::BoolAnd,
         "bool_or" => AggregateKind::BoolOr,
         "string_agg" => AggregateKind::StringAgg,
+        "array_agg" => AggregateKind::ArrayAgg,
         _ => return None,
     })
 }
@@ -102,10 +104,11 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         (AggregateKind::Avg, Int2 | Int4) => (one, Numeric),
         (AggregateKind::Sum | AggregateKind::Avg, Float8) => (Float8, Float8),
         (AggregateKind::Sum | AggregateKind::Avg, Interval) => (Interval, Interval),
-        (AggregateKind::Sum | AggregateKind::Avg, Unknown) => {
+        (AggregateKind::Sum | AggregateKind::Avg | AggregateKind::ArrayAgg, Unknown) => {
             return Err(Error::new("42725", format!("function {name}(unknown) is not unique"))
                 .hint("Could not choose a best candidate function. You might need to add explicit type casts."));
         }
+        (AggregateKind::ArrayAgg, element) => (element, element.array()?),
         (AggregateKind::Min | AggregateKind::Max, Unknown | Varchar) => (Text, Text),
         (AggregateKind::Min | AggregateKind::Max, Bool | Uuid | Bytea | Void | Record) => {
             return Err(missing());
@@ -122,6 +125,14 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
 }
 
 impl Aggregate {
+    /// Whether the result holds every input, in order.
+    pub fn keeps_inputs(&self) -> bool {
+        matches!(
+            self.kind,
+            AggregateKind::StringAgg | AggregateKind::ArrayAgg
+        )
+    }
+
     /// The state of one group before its first row.
     pub fn start(&self) -> State {
         match (self.kind, self.ret) {
@@ -132,6 +143,7 @@ impl Aggregate {
             (AggregateKind::BoolOr, _) => State::Bool(false, None),
             (AggregateKind::StringAgg, DataType::Bytea) => State::Bytes(None),
             (AggregateKind::StringAgg, _) => State::Text(None),
+            (AggregateKind::ArrayAgg, _) => State::Array(Vec::new()),
             (_, DataType::Float8) => State::Float { sum: 0.0, count: 0 },
             (_, DataType::Interval) => State::Interval {
                 sum: (0, 0, 0),
@@ -148,7 +160,8 @@ impl Aggregate {
         }
     }
 
-    /// Takes one row's arguments. NULLs are skipped, except that string_agg takes a NULL separator as none.
+    /// Takes one row's arguments. NULLs are skipped, except by array_agg; string_agg takes a NULL
+    /// separator as none.
     #[inline]
     pub fn update(&self, state: &mut State, args: &[Value]) -> Result<()> {
         if self.kind == AggregateKind::CountStar {
@@ -158,7 +171,8 @@ impl Aggregate {
             return Ok(());
         }
         match args.first() {
-            None | Some(Value::Null) => Ok(()),
+            None => Ok(()),
+            Some(Value::Null) if self.kind != AggregateKind::ArrayAgg => Ok(()),
             Some(value) => state.update(value, args.get(1)),
         }
     }
@@ -172,6 +186,8 @@ impl Aggregate {
             State::Bool(_, truth) => truth.into(),
             State::Text(text) => text.into(),
             State::Bytes(bytes) => bytes.into(),
+            State::Array(items) if items.is_empty() => Value::Null,
+            State::Array(items) => array::value(self.args[0], items)?,
             State::Int { count: 0, .. }
             | State::Float { count: 0, .. }
             | State::Interval { count: 0, .. }
@@ -235,6 +251,7 @@ pub enum State {
     Bool(bool, Option<bool>),
     Text(Option<String>),
     Bytes(Option<Vec<u8>>),
+    Array(Vec<Value>),
 }
 
 impl State {
@@ -293,6 +310,7 @@ impl State {
                 join_text(text, value, separator)?;
             }
             (State::Bytes(bytes), Value::Bytea(value)) => join_bytes(bytes, value, separator)?,
+            (State::Array(items), value) => items.push(value.clone()),
             _ => return Err(mismatch()),
         }
         Ok(())

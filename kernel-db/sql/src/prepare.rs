@@ -11,7 +11,7 @@ use sqlparser::ast;
 
 use super::catalog::Catalog;
 use super::exec::{Done, ExecCtx, Outcome, SystemTables};
-use super::plan::{Expr, Plan, Routing};
+use super::plan::{Expr, Origin, Plan, Routing};
 use super::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
@@ -164,7 +164,7 @@ pub fn parse_many(text: &str) -> Result<Vec<(ast::Statement, String)>> {
 
 /// 42601 if `text` cannot be parsed; what its names mean is not looked at.
 pub fn check_syntax(text: &str) -> Result<()> {
-    super::bind::parse::parse_timed(text).map(drop)
+    super::bind::parse::parse_request(text).map(drop)
 }
 
 /// Prepares the one statement in `text`. `param_types` may be shorter than the number of parameters.
@@ -227,6 +227,12 @@ impl Prepared {
     /// True if its result is rows.
     pub fn returns_rows(&self) -> bool {
         self.kind == Kind::Select || !self.columns.is_empty()
+    }
+
+    /// The table column behind each result column, where there is one.
+    pub fn origins(&self) -> impl Iterator<Item = Option<Origin>> {
+        let columns = self.columns.iter().enumerate();
+        columns.map(|(index, column)| self.plan.origin(index, column))
     }
 
     /// True if it has an AS OF SYSTEM TIME.

@@ -52,6 +52,8 @@ pub struct SqlTransaction {
     pub schema_version: u64,
     /// Text shown in dbos.statements.
     pub label: Arc<str>,
+    /// The user of the client's connection; becomes `TxnEnv::user`.
+    pub user: Option<Arc<str>>,
 }
 
 impl SqlTransaction {
@@ -61,12 +63,19 @@ impl SqlTransaction {
             statements,
             schema_version,
             label: label.into(),
+            user: None,
         }
+    }
+
+    /// The same transaction on behalf of `user`.
+    pub fn with_user(self, user: Option<Arc<str>>) -> Self {
+        Self { user, ..self }
     }
 }
 
 impl Transaction for SqlTransaction {
     fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
+        env.user.clone_from(&self.user);
         let result = self.run_all(store, env);
         if env.wait.as_ref().is_some_and(|w| w.until_us.is_some())
             && let Some((first, _)) = self.statements.first()
@@ -298,6 +307,8 @@ pub enum CatalogChange {
         statements: Vec<String>,
         installed: u64,
         history_s: u64,
+        /// The owner of new functions.
+        user: Option<String>,
     },
     /// Every partition has filled the index: it may be read.
     IndexReady { table: u32, index: u16 },
@@ -346,8 +357,10 @@ impl Transaction for CatalogChange {
             Self::Ddl {
                 statements,
                 history_s,
+                user,
                 ..
             } => {
+                change.user.clone_from(user);
                 change.keep_history(env.wall_us, *history_s);
                 for (n, text) in statements.iter().enumerate() {
                     let applied = change.apply(text);

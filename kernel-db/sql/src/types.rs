@@ -319,7 +319,10 @@ fn from_custom_name(name: &str) -> Result<(DataType, Option<u32>)> {
         .trim_matches('"');
     match DataType::from_name(bare) {
         Some(data_type) => Ok((data_type, None)),
-        None if KNOWN_BUT_NOT_BUILT.contains(&bare.to_ascii_lowercase().as_str()) => {
+        None if KNOWN_BUT_NOT_BUILT
+            .split(' ')
+            .any(|t| t.eq_ignore_ascii_case(bare)) =>
+        {
             Err(unsupported_type(bare))
         }
         None => Err(Error::new(
@@ -330,19 +333,11 @@ fn from_custom_name(name: &str) -> Result<(DataType, Option<u32>)> {
 }
 
 /// PostgreSQL's types that reach us as custom names.
-const KNOWN_BUT_NOT_BUILT: [&str; 11] = [
-    "money",
-    "cidr",
-    "inet",
-    "macaddr",
-    "xml",
-    "bpchar",
-    "timetz",
-    "int4range",
-    "int8range",
-    "hstore",
-    "citext",
-];
+const KNOWN_BUT_NOT_BUILT: &str = "aclitem bpchar cid cidr citext datemultirange daterange hstore \
+    inet int2vector int4multirange int4range int8multirange int8range jsonpath macaddr macaddr8 \
+    money nummultirange numrange oidvector pg_lsn pg_snapshot refcursor regcollation regconfig \
+    regdictionary regoper regoperator regrole tid timetz tsmultirange tsrange tstzmultirange \
+    tstzrange txid_snapshot xid xid8 xml";
 
 fn unsupported_type(name: &str) -> Error {
     let error = Error::unsupported(format!("type {name}"));

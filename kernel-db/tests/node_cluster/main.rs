@@ -19,4 +19,5 @@ mod rollback;
 mod schema;
 mod snapshots;
 mod strangers;
+mod users;
 mod waits;

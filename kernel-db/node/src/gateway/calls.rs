@@ -197,7 +197,8 @@ impl Gateway {
             .into_iter()
             .map(|(prepared, params, _)| (prepared, params))
             .collect();
-        let txn = Arc::new(SqlTransaction::new(statements, label));
+        let user = (!execute.user.is_empty()).then(|| execute.user.into());
+        let txn = Arc::new(SqlTransaction::new(statements, label).with_user(user));
         Ok(self.core.submit_placed(
             execute.group,
             txn,

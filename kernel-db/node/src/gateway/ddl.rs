@@ -115,15 +115,16 @@ impl Gateway {
         };
         let texts: Vec<String> = txn.plans.iter().map(text).collect();
         let (gateway, deadline, wait) = (self.own(), txn.deadline, txn.lock_wait);
+        let change = gateway.change(texts, txn.info.user.to_string(), wait, deadline);
         // A task of its own: a client that goes away must not leave the change half installed.
-        let work =
-            tokio::task::spawn_local(async move { gateway.change(texts, wait, deadline).await });
+        let work = tokio::task::spawn_local(change);
         async move { work.await.unwrap_or_else(|_| Err(super::leader::gone())) }.boxed_local()
     }
 
     async fn change(
         self: Rc<Self>,
         texts: Vec<String>,
+        user: String,
         wait: Option<Duration>,
         deadline: Instant,
     ) -> Result<Vec<Outcome>> {
@@ -147,11 +148,13 @@ impl Gateway {
                 statements: texts.clone(),
                 installed: *installed,
                 history_s,
+                user: user.clone(),
             }),
             txn: Arc::new(CatalogChange::Ddl {
                 statements: texts,
                 installed: *installed,
                 history_s,
+                user: Some(user),
             }),
         };
         let before = self.catalog();
@@ -414,6 +417,7 @@ pub(super) fn upkeep_transaction(work: maintain::Work) -> Result<Arc<dyn Transac
             statements: ddl.statements,
             installed: ddl.installed,
             history_s: ddl.history_s,
+            user: Some(ddl.user).filter(|user| !user.is_empty()),
         }),
         maintain::Work::CatalogRead(_) => Arc::new(ReadCatalog),
         maintain::Work::InstallSchema(catalog) => {

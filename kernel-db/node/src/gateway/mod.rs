@@ -39,6 +39,7 @@ use kernel_pg_server::{
     self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Effect, Failed, Lane, Outcome,
 };
 use kernel_sql::catalog::Catalog;
+use kernel_sql::functions::is_missing_built_in;
 use order::Order;
 use plans::{Plan, PlanCache};
 pub use txn::{Progress, Restored, Stages};
@@ -257,16 +258,18 @@ impl Backend for Gateway {
 }
 
 fn statement(plan: &Arc<Plan>) -> Result<pg::Statement> {
-    let column = |c: &kernel_sql::prepare::Column| pg::Column {
+    let column = |(c, origin): (&kernel_sql::prepare::Column, _)| pg::Column {
         name: c.name.clone(),
         data_type: c.data_type,
+        origin,
     };
+    let columns = plan.prepared.columns.iter().zip(plan.prepared.origins());
     Ok(pg::Statement {
         params: plan.prepared.params.clone(),
         columns: plan
             .prepared
             .returns_rows()
-            .then(|| plan.prepared.columns.iter().map(column).collect()),
+            .then(|| columns.map(column).collect()),
         effect: effect(plan),
         numbered: plan.numbered(),
         handle: Arc::clone(plan) as Arc<dyn std::any::Any + Send + Sync>,
@@ -294,5 +297,5 @@ fn unknown_yet(error: &Error, cause: &Error) -> Error {
 
 /// Undefined table, column or function.
 fn is_unknown_name(error: &Error) -> bool {
-    matches!(error.sqlstate(), "42P01" | "42703" | "42883")
+    matches!(error.sqlstate(), "42P01" | "42703" | "42883") || is_missing_built_in(error)
 }

@@ -80,13 +80,15 @@ impl Plan {
 pub(super) fn work_of(
     plans: &[Arc<Plan>],
     params: impl Iterator<Item = Vec<Value>>,
+    user: &Arc<str>,
 ) -> Arc<SqlTransaction> {
     let label = plans
         .first()
         .map_or_else(|| "".into(), |plan| Arc::clone(&plan.text));
     let statements = params.zip(plans);
     let statements = statements.map(|(params, plan)| (Arc::clone(&plan.prepared), params));
-    Arc::new(SqlTransaction::new(statements.collect(), label))
+    let work = SqlTransaction::new(statements.collect(), label);
+    Arc::new(work.with_user(Some(Arc::clone(user))))
 }
 
 /// Those that any of `plans` mentions.

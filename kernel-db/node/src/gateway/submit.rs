@@ -95,7 +95,7 @@ impl Gateway {
         let connection = self.connection(info);
         let began = Instant::now();
         let txn = Rc::new(Txn {
-            work: work_of(&plans, bound.into_iter().map(|b| b.params)),
+            work: work_of(&plans, bound.into_iter().map(|b| b.params), &info.user),
             plans,
             session,
             may_repeat: session.is_some_and(|(_, number)| number == info.given_request.get()),
@@ -254,7 +254,7 @@ impl Gateway {
             plan.succeed(&next);
             *plan = next;
         }
-        txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec));
+        txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), &txn.info.user);
         Ok(())
     }
 
@@ -318,7 +318,7 @@ impl Gateway {
 
     /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
     fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
-        let mut env = self.env();
+        let mut env = self.env(Some(&txn.info.user));
         match run_nowhere(&txn.work, env.clone(), &self.peers.unsent) {
             Err(error) if is_too_long(&error) => {
                 env.budget = Budget::until(Arc::clone(&txn.cancel))
@@ -332,7 +332,7 @@ impl Gateway {
     }
 
     /// Surroundings of work that runs in no partition.
-    pub(super) fn env(&self) -> TxnEnv {
+    pub(super) fn env(&self, user: Option<&Arc<str>>) -> TxnEnv {
         let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         TxnEnv {
             wall_us: wall.map_or(0, |d| d.as_micros() as i64),
@@ -343,6 +343,7 @@ impl Gateway {
                 .with_results(self.config.result_bytes_max),
             wait: None,
             lease: None,
+            user: user.cloned(),
         }
     }
 

@@ -265,6 +265,7 @@ fn plan(sql: &str, oids: &[u32]) -> Result<Statement> {
         vec![Column {
             name: format!("n{n}"),
             data_type: DataType::Int4,
+            origin: None,
         }]
     };
     let (params, columns) = match words.next().unwrap_or("") {
@@ -284,6 +285,7 @@ fn plan(sql: &str, oids: &[u32]) -> Result<Statement> {
             let column = |t: &DataType| Column {
                 name: t.name().to_owned(),
                 data_type: *t,
+                origin: None,
             };
             let columns = params.iter().map(column).collect();
             (params, Some(columns))

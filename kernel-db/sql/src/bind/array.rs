@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript};
 
 use super::expr::compare_op;
+use super::rows::{row_fields, unnested};
 use super::{Binder, Typed};
 use crate::cast::CastContext;
 use crate::plan::{AnyOf, CompareOp, Expr, InList, SubqueryKind};
@@ -49,14 +50,15 @@ impl Binder<'_> {
         let Some(op) = compare_op(op) else {
             return Err(Error::unsupported(format!("{op} ANY")));
         };
-        let mut inner = right;
-        while let ast::Expr::Nested(e) = inner {
-            inner = e;
-        }
+        let inner = unnested(right);
         if let ast::Expr::Subquery(query) = inner {
             match (op, all) {
                 (CompareOp::Eq, false) => return self.in_subquery(left, query, false),
                 (CompareOp::Ne, true) => return self.in_subquery(left, query, true),
+                _ if row_fields(left).is_some() => {
+                    let what = format!("comparing a row with {} ANY or ALL", op.symbol());
+                    return Err(Error::unsupported(what).hint("use EXISTS"));
+                }
                 _ => {}
             }
         }
@@ -121,7 +123,9 @@ impl Binder<'_> {
     /// `array[i]`.
     pub(super) fn subscript(&mut self, root: &ast::Expr, chain: &[AccessExpr]) -> Result<Typed> {
         let [AccessExpr::Subscript(Subscript::Index { index })] = chain else {
-            return Err(Error::unsupported("this kind of subscript"));
+            return Err(Error::unsupported(
+                "an array slice, or a chain of subscripts and fields",
+            ));
         };
         let root = self.expr(root)?;
         let Some(element) = root.data_type.element() else {

@@ -32,12 +32,8 @@ impl Binder<'_> {
     }
 
     fn within(&mut self, x: &ast::Expr, low: &ast::Expr, high: &ast::Expr) -> Result<Expr> {
-        let value = self.expr(x)?;
-        let low = self.expr(low)?;
-        let above = self.compare(CompareOp::Ge, value, low)?;
-        let value = self.expr(x)?;
-        let high = self.expr(high)?;
-        let below = self.compare(CompareOp::Le, value, high)?;
+        let above = self.comparison(CompareOp::Ge, x, low)?;
+        let below = self.comparison(CompareOp::Le, x, high)?;
         Ok(Expr::And(vec![above, below]))
     }
 }

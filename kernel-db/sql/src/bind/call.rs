@@ -1,4 +1,4 @@
-//! Calls: operators, built-in functions, aggregates, special forms, functions of the user's.
+//! Calls: operators, built-in functions, special forms, functions of the user's.
 
 use std::sync::Arc;
 
@@ -9,21 +9,27 @@ use sqlparser::ast::{
 use super::coerce::{cast_expr, compared_as};
 use super::inline::inlined;
 use super::names::column_parts;
+use super::set_call::misplaced;
 use super::window::check_has_over;
 use super::{Binder, Typed, name_span, object_name, parse};
-use crate::aggregate::{Aggregate, count_star, is_aggregate, resolve_aggregate};
+use crate::aggregate::is_aggregate;
 use crate::cast::CastContext;
 use crate::catalog::{FunctionDef, Lookup, Sequence};
 use crate::functions::{
-    Function, choose_own, does_not_exist, is_function, resolve_function, resolve_operator,
-    resolve_unary,
+    Function, choose_own, is_function, resolve_function, resolve_operator, resolve_unary,
+    unknown_function,
 };
-use crate::plan::{AggregateCall, CompareOp, Expr, RoutineCall, Source};
+use crate::plan::{Expr, RoutineCall, Source};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
-/// Where neither aggregates nor window functions stand.
-pub const IN_AGGREGATE: &str = "the arguments of an aggregate function";
+/// Where a call stands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Position {
+    Expression,
+    /// In FROM, where a function may return a set.
+    From,
+}
 
 /// The parts of a call that matter here.
 pub struct Call<'a> {
@@ -86,22 +92,8 @@ pub fn call_name(call: &ast::Function) -> String {
     object_name(&call.name).map_or_else(|_| "?column?".to_string(), |(_, n)| n)
 }
 
-/// With DISTINCT, ORDER BY can only say which of the arguments come first.
-fn check_distinct(args: &[Typed], order: &[(Expr, bool, bool)]) -> Result<()> {
-    let is_arg = |key: &Expr| {
-        let key = format!("{key:?}");
-        args.iter().any(|arg| format!("{:?}", arg.expr) == key)
-    };
-    if order.iter().all(|(key, ..)| is_arg(key)) {
-        return Ok(());
-    }
-    let message =
-        "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
-    Err(Error::new("42P10", message))
-}
-
 impl Binder<'_> {
-    pub(super) fn function(&mut self, call: &ast::Function) -> Result<Typed> {
+    pub(super) fn function(&mut self, call: &ast::Function, position: Position) -> Result<Typed> {
         if let FunctionArguments::Subquery(query) = &call.args
             && call_name(call) == "array"
         {
@@ -113,18 +105,17 @@ impl Binder<'_> {
         let call_parts = parts(call)?;
         let bound = match &call.over {
             Some(over) => self.window(&call_parts, over),
-            None => self.call(call_parts),
+            None => self.call(call_parts, position),
         };
         bound.map_err(|e| self.at(e, name_span(&call.name)))
     }
 
-    fn call(&mut self, call: Call<'_>) -> Result<Typed> {
+    fn call(&mut self, call: Call<'_>, position: Position) -> Result<Typed> {
         if is_aggregate(&call.name) {
             return self.aggregate(&call);
         }
         if call.star || call.distinct || call.filter.is_some() || !call.order.is_empty() {
-            let message = format!("{} is not an aggregate function", call.name);
-            return Err(Error::new("42809", message));
+            return Err(self.no_aggregate(&call)?);
         }
         match call.name.as_str() {
             "coalesce" => return self.without_set_call(|b| b.coalesce(&call)),
@@ -137,7 +128,7 @@ impl Binder<'_> {
                 ));
             }
             "dbos.partition_of" => return self.partition_of(&call),
-            "row" => return self.row(&call),
+            "row" => return self.row(call.args.iter().copied()),
             "generate_series" | "unnest" => {
                 let factor = match call.name.as_str() {
                     "unnest" => self.unnest(&call.args)?,
@@ -157,22 +148,51 @@ impl Binder<'_> {
         }
         if let Some(def) = self.overload(&call.name, &args)? {
             let made = self.routine(&def, args)?;
-            if !def.returns.set || made.data_type == DataType::Record || !self.in_select_list() {
+            if !def.returns.set || position == Position::From {
                 return Ok(made);
+            }
+            if made.data_type == DataType::Record {
+                return Err(misplaced());
             }
             let (call, columns) = (made.expr, 1);
             return self.set_call(Source::Routine { call, columns }, made.data_type);
         }
         if let Some(lookup) = Lookup::named(&call.name, args.len()) {
-            return self.lookup(lookup, args);
+            return self.lookup_call(lookup, args);
         }
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
         check_has_over(&call.name)?;
         if !is_function(&call.name) {
-            return Err(does_not_exist(&call.name, &types));
+            return Err(unknown_function(&call.name, &types));
         }
         let function = resolve_function(&call.name, &types)?;
         self.apply(function, args)
+    }
+
+    /// The error for `*`, DISTINCT, ORDER BY or FILTER in a call of what is not a known aggregate.
+    fn no_aggregate(&mut self, call: &Call<'_>) -> Result<Error> {
+        let name = &call.name;
+        if self.is_plain_function(name) {
+            let message = format!("{name} is not an aggregate function");
+            return Ok(Error::new("42809", message));
+        }
+        check_has_over(name)?;
+        self.unknown_call(call)
+    }
+
+    /// Whether a function of this name exists that is neither an aggregate nor a window function.
+    pub(super) fn is_plain_function(&self, name: &str) -> bool {
+        let gives_rows = ["generate_series", "unnest"].contains(&name);
+        gives_rows || is_function(name) || !self.catalog.functions_named(name).is_empty()
+    }
+
+    /// The error for a call of a function that does not exist here.
+    pub(super) fn unknown_call(&mut self, call: &Call<'_>) -> Result<Error> {
+        let mut types = Vec::with_capacity(call.args.len());
+        for arg in &call.args {
+            types.push(self.expr(arg)?.data_type);
+        }
+        Ok(unknown_function(&call.name, &types))
     }
 
     /// A built-in function or operator over arguments cast to its types.
@@ -227,7 +247,7 @@ impl Binder<'_> {
         self.apply(function, vec![operand])
     }
 
-    fn builtin(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+    pub(super) fn builtin(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
         let function = resolve_function(name, &types)?;
         self.apply(function, args)
@@ -355,15 +375,6 @@ impl Binder<'_> {
         ))
     }
 
-    fn row(&mut self, call: &Call<'_>) -> Result<Typed> {
-        let mut fields = Vec::with_capacity(call.args.len());
-        for arg in &call.args {
-            let bound = self.expr(arg)?;
-            fields.push(self.settle(bound)?.expr);
-        }
-        Ok(Typed::new(Expr::Row(fields), DataType::Record))
-    }
-
     fn sequence_call(&mut self, call: &Call<'_>) -> Result<Typed> {
         let [name] = call.args.as_slice() else {
             return Err(Error::new(
@@ -444,7 +455,7 @@ impl Binder<'_> {
         }
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
         match choose_own(name, &own, &types)? {
-            None if !is_function(name) => Err(does_not_exist(name, &types)),
+            None if !is_function(name) => Err(unknown_function(name, &types)),
             chosen => Ok(chosen.map(|at| Arc::clone(taking[at]))),
         }
     }
@@ -491,104 +502,5 @@ impl Binder<'_> {
             Some(_) => cast_expr(expr, to, false, max_len),
             None => Ok(expr),
         }
-    }
-
-    fn aggregate(&mut self, call: &Call<'_>) -> Result<Typed> {
-        let Some(level) = self.aggregates.last() else {
-            return Err(Error::new(
-                "42803",
-                "aggregate functions are not allowed here",
-            ));
-        };
-        if let Some(place) = level.forbidden {
-            return Err(Error::new(
-                "42803",
-                format!("aggregate functions are not allowed in {place}"),
-            ));
-        }
-        self.forbid(Some(IN_AGGREGATE));
-        let made = self.aggregate_call(call);
-        let Some(level) = self.aggregates.last_mut() else {
-            return Err(Error::internal("no query level"));
-        };
-        level.forbidden = None;
-        let made = made?;
-        if made.reads_outer_rows_only() {
-            return Err(Error::unsupported("an aggregate of an outer query's rows")
-                .hint("compute it in the outer query, in a FROM clause"));
-        }
-        let data_type = made.data_type;
-        // The same call twice is computed once.
-        let shown = format!("{made:?}");
-        let position = level.calls.iter().position(|c| format!("{c:?}") == shown);
-        let position = position.unwrap_or_else(|| {
-            level.calls.push(made);
-            level.calls.len() - 1
-        });
-        Ok(Typed::new(Expr::Aggregate(position), data_type))
-    }
-
-    pub(super) fn aggregate_call(&mut self, call: &Call<'_>) -> Result<AggregateCall> {
-        let mut args = Vec::with_capacity(call.args.len());
-        for arg in &call.args {
-            args.push(self.expr(arg)?);
-        }
-        let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
-        let aggregate: Aggregate = if call.star && call.name == "count" {
-            count_star()
-        } else {
-            resolve_aggregate(&call.name, &types)?
-                .ok_or_else(|| does_not_exist(&call.name, &types))?
-        };
-        let mut order = Vec::with_capacity(call.order.len());
-        for key in call.order {
-            let bound = self.expr(&key.expr)?;
-            let desc = key.options.asc == Some(false);
-            order.push((
-                self.settle(bound)?.expr,
-                desc,
-                key.options.nulls_first.unwrap_or(desc),
-            ));
-        }
-        if call.distinct {
-            check_distinct(&args, &order)?;
-        }
-        let mut cast = Vec::with_capacity(args.len());
-        for (arg, to) in args.into_iter().zip(aggregate.args.clone()) {
-            let from = arg.data_type;
-            let expr = self.coerce(arg, to, CastContext::Explicit)?;
-            cast.push(
-                expr.ok_or_else(|| {
-                    Error::new("42846", format!("cannot cast type {from} to {to}"))
-                })?,
-            );
-        }
-        let filter = match call.filter {
-            Some(filter) => {
-                let before = self.forbid(Some("FILTER"));
-                let bound = self.expr(filter);
-                self.forbid(before);
-                Some(self.condition(bound?, "FILTER")?)
-            }
-            None => None,
-        };
-        if call.distinct && call.name == "string_agg" && order.is_empty() {
-            // PostgreSQL finds what is distinct by sorting, which a text shows.
-            order.extend(cast.iter().map(|arg| (arg.clone(), false, false)));
-        }
-        let data_type = aggregate.ret;
-        Ok(AggregateCall {
-            aggregate,
-            args: cast,
-            distinct: call.distinct,
-            filter,
-            order,
-            data_type,
-        })
-    }
-
-    /// `left = ANY (subquery)` and the like are not built; equality of two bound values is.
-    pub(super) fn equal(&mut self, left: Typed, right: Typed) -> Result<Expr> {
-        self.compare(CompareOp::Eq, left, right)
     }
 }

@@ -58,6 +58,9 @@ impl Binder<'_> {
         if let Some(made) = self.name_cast(inner, to)? {
             return Ok(made);
         }
+        if let Some(modifier) = super::interval::modifier_of(to)? {
+            return self.interval_cast(inner, modifier);
+        }
         let (to, max_len) = DataType::from_sql(to)?;
         if let (ast::Expr::Array(list), Some(element)) = (inner, to.element())
             && list.elem.is_empty()

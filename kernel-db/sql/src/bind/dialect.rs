@@ -6,7 +6,7 @@
 
 use std::any::TypeId;
 
-use sqlparser::ast::{Expr, Ident, TrimWhereField, UnaryOperator};
+use sqlparser::ast::{CastKind, Expr, Ident, TrimWhereField, UnaryOperator};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -131,7 +131,10 @@ impl Dialect for Grammar {
                 UnaryOperator::BitwiseNot,
                 self.prec_value(Precedence::PgOther),
             ),
-            _ => return name(parser).or_else(|| trim(parser)),
+            _ => {
+                let found = name(parser).or_else(|| precise_interval(parser));
+                return found.or_else(|| trim(parser));
+            }
         };
         parser.next_token();
         let expr = parser.parse_subexpr(precedence).map(Box::new);
@@ -232,6 +235,28 @@ fn name(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
                 | Token::DollarQuotedString(_)
         );
     is_name.then(|| parser.parse_identifier().map(Expr::Identifier))
+}
+
+/// `interval(3) '...'`, as a cast. The parser would drop the precision.
+fn precise_interval(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+    let found = parser.peek_keyword(Keyword::INTERVAL)
+        && parser.peek_nth_token_ref(1).token == Token::LParen
+        && matches!(parser.peek_nth_token_ref(2).token, Token::Number(..))
+        && parser.peek_nth_token_ref(3).token == Token::RParen;
+    found.then(|| {
+        let data_type = parser.parse_data_type()?;
+        let text = parser.parse_value()?;
+        if parser.next_token_is_temporal_unit() {
+            return parser.expected("no fields after a precision", parser.peek_token());
+        }
+        Ok(Expr::Cast {
+            kind: CastKind::Cast,
+            expr: Box::new(Expr::Value(text)),
+            data_type,
+            array: false,
+            format: None,
+        })
+    })
 }
 
 /// `trim([BOTH | LEADING | TRAILING] FROM text)`.

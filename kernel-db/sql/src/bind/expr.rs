@@ -2,8 +2,10 @@
 
 use sqlparser::ast::{self, BinaryOperator, UnaryOperator};
 
+use super::call::Position;
 use super::coerce::{cast_expr, no_operator};
 use super::inline::is_plain;
+use super::rows::row_fields;
 use super::{Binder, Typed};
 use crate::cast::{self, CastContext};
 use crate::plan::{CompareOp, Expr, InList};
@@ -12,10 +14,7 @@ use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, e: &ast::Expr) -> Result<Typed> {
-        self.enter()?;
-        let bound = self.expr_inner(e);
-        self.depth -= 1;
-        bound
+        self.nested(|binder| binder.expr_inner(e))
     }
 
     fn expr_inner(&mut self, e: &ast::Expr) -> Result<Typed> {
@@ -40,7 +39,7 @@ impl Binder<'_> {
                 let value = value.map_err(|e| self.at(e, typed.value.span))?;
                 Ok(Typed::new(value, to))
             }
-            E::Interval(interval) => self.interval(interval),
+            E::Interval(interval) => self.interval_literal(interval),
             E::Case {
                 operand,
                 conditions,
@@ -51,10 +50,13 @@ impl Binder<'_> {
             }),
             E::Exists { subquery, negated } => self.exists(subquery, *negated),
             E::Subquery(query) => self.scalar_subquery(query),
-            E::Function(call) => self.function(call),
-            E::Tuple(list) => self.tuple(list),
+            E::Function(call) => self.function(call, Position::Expression),
+            E::Tuple(list) => self.row(list.iter()),
             E::Array(list) => self.array(&list.elem),
-            E::CompoundFieldAccess { root, access_chain } => self.subscript(root, access_chain),
+            E::CompoundFieldAccess { root, access_chain } => match access_chain.as_slice() {
+                [ast::AccessExpr::Dot(E::Identifier(field))] => self.field(root, field),
+                chain => self.subscript(root, chain),
+            },
             E::AnyOp {
                 left,
                 compare_op,
@@ -180,21 +182,11 @@ impl Binder<'_> {
         if matches!(op, BinaryOperator::And | BinaryOperator::Or) {
             return self.connected(left, op, right);
         }
-        if let (ast::Expr::Tuple(l), ast::Expr::Tuple(r)) = (left, right)
-            && let Some(op) = compare_op(op)
-        {
-            return self.compare_rows(op, l, r);
-        }
-        let l = self.expr(left)?;
-        let r = match right {
-            ast::Expr::Subquery(query) => self.scalar_subquery(query)?,
-            other => self.expr(other)?,
-        };
         if let Some(op) = compare_op(op) {
-            let span = sqlparser::ast::Spanned::span(right);
-            let compared = self.compare(op, l, r).map_err(|e| self.at(e, span))?;
+            let compared = self.comparison(op, left, right)?;
             return Ok(Typed::new(compared, DataType::Bool));
         }
+        let (l, r) = (self.expr(left)?, self.expr(right)?);
         match op {
             BinaryOperator::PGLikeMatch => self.like_bound(l, r, None, false, false),
             BinaryOperator::PGNotLikeMatch => self.like_bound(l, r, None, false, true),
@@ -205,6 +197,21 @@ impl Binder<'_> {
                 made.map_err(|e| self.at(e, sqlparser::ast::Spanned::span(right)))
             }
         }
+    }
+
+    /// `left op right`.
+    pub(super) fn comparison(
+        &mut self,
+        op: CompareOp,
+        left: &ast::Expr,
+        right: &ast::Expr,
+    ) -> Result<Expr> {
+        if let Some(compared) = self.row_comparison(op, left, right)? {
+            return Ok(compared);
+        }
+        let (l, r) = (self.expr(left)?, self.expr(right)?);
+        let compared = self.compare(op, l, r);
+        compared.map_err(|e| self.at(e, ast::Spanned::span(right)))
     }
 
     /// A chain of ANDs, or of ORs, of any length: it is one level deep.
@@ -297,6 +304,9 @@ impl Binder<'_> {
     }
 
     fn distinct_from(&mut self, l: &ast::Expr, r: &ast::Expr, negated: bool) -> Result<Typed> {
+        if let (Some(l), Some(r)) = (row_fields(l), row_fields(r)) {
+            return self.rows_distinct(&l, &r, negated);
+        }
         let (l, r) = (self.expr(l)?, self.expr(r)?);
         let (left, right) = self.comparable("IS DISTINCT FROM", l, r)?;
         let expr = Expr::Distinct {
@@ -308,8 +318,8 @@ impl Binder<'_> {
     }
 
     fn in_list(&mut self, x: &ast::Expr, list: &[ast::Expr], negated: bool) -> Result<Typed> {
-        if let ast::Expr::Tuple(left) = x {
-            return self.tuple_in_list(left, list, negated);
+        if let Some(fields) = row_fields(x) {
+            return self.row_in_list(x, &fields, list, negated);
         }
         let x = self.expr(x)?;
         let mut all = vec![x];
@@ -332,86 +342,6 @@ impl Binder<'_> {
             negated,
         };
         Ok(Typed::new(Expr::In(Box::new(list)), DataType::Bool))
-    }
-
-    /// `(a, b) IN ((1, 2), ...)` is a chain of comparisons.
-    fn tuple_in_list(
-        &mut self,
-        left: &[ast::Expr],
-        list: &[ast::Expr],
-        negated: bool,
-    ) -> Result<Typed> {
-        let mut any = Vec::with_capacity(list.len());
-        for item in list {
-            let ast::Expr::Tuple(right) = item else {
-                return Err(Error::new(
-                    "42601",
-                    "IN needs a list of rows of the same length",
-                ));
-            };
-            any.push(self.compare_rows(CompareOp::Eq, left, right)?.expr);
-        }
-        let expr = Expr::Or(any);
-        Ok(Typed::new(
-            if negated {
-                Expr::Not(Box::new(expr))
-            } else {
-                expr
-            },
-            DataType::Bool,
-        ))
-    }
-
-    fn compare_rows(
-        &mut self,
-        op: CompareOp,
-        left: &[ast::Expr],
-        right: &[ast::Expr],
-    ) -> Result<Typed> {
-        if left.len() != right.len() {
-            return Err(Error::new(
-                "42601",
-                "unequal number of entries in row expressions",
-            ));
-        }
-        let before = self.nodes_left;
-        let mut sides = Vec::with_capacity(left.len());
-        for (l, r) in left.iter().zip(right) {
-            let (l, r) = (self.expr(l)?, self.expr(r)?);
-            sides.push(self.comparable(op.symbol(), l, r)?);
-        }
-        let pair = |op, (l, r): &(Expr, Expr)| Expr::Compare {
-            op,
-            left: Box::new(l.clone()),
-            right: Box::new(r.clone()),
-        };
-        let expr = match op {
-            CompareOp::Eq => Expr::And(sides.iter().map(|s| pair(CompareOp::Eq, s)).collect()),
-            CompareOp::Ne => Expr::Or(sides.iter().map(|s| pair(CompareOp::Ne, s)).collect()),
-            _ => {
-                // a < x OR (a = x AND (b < y OR ...)); only the last column decides on equality.
-                // So all sides stand there twice.
-                self.count(before - self.nodes_left)?;
-                let strict = if matches!(op, CompareOp::Lt | CompareOp::Le) {
-                    CompareOp::Lt
-                } else {
-                    CompareOp::Gt
-                };
-                let last = sides.len().saturating_sub(1);
-                let mut built: Option<Expr> = None;
-                for (i, side) in sides.iter().enumerate().rev() {
-                    built = Some(match built {
-                        None => pair(if i == last { op } else { strict }, side),
-                        Some(rest) => Expr::Or(vec![
-                            pair(strict, side),
-                            Expr::And(vec![pair(CompareOp::Eq, side), rest]),
-                        ]),
-                    });
-                }
-                built.ok_or_else(|| Error::new("42601", "cannot compare rows of zero length"))?
-            }
-        };
-        Ok(Typed::new(expr, DataType::Bool))
     }
 
     fn like(
@@ -474,26 +404,6 @@ impl Binder<'_> {
         Ok(Typed::new(expr, DataType::Bool))
     }
 
-    fn interval(&mut self, interval: &ast::Interval) -> Result<Typed> {
-        let text = match interval.value.as_ref() {
-            ast::Expr::Value(v) => self.literal(v)?,
-            other => return Err(Error::new("42601", format!("invalid interval {other}"))),
-        };
-        let Expr::Const(Value::Text(text)) = text.expr else {
-            return Err(Error::new("42601", "an interval is written as a string"));
-        };
-        let text = match &interval.leading_field {
-            Some(field) => format!("{text} {}", field.to_string().to_lowercase()),
-            None => text.to_string(),
-        };
-        let value = cast::cast(
-            &Value::text(text.as_str()),
-            DataType::Interval,
-            CastContext::Explicit,
-        )?;
-        Ok(Typed::new(Expr::Const(value), DataType::Interval))
-    }
-
     fn case(
         &mut self,
         operand: Option<&ast::Expr>,
@@ -525,15 +435,6 @@ impl Binder<'_> {
             None => case,
         };
         Ok(Typed::new(case, data_type))
-    }
-
-    fn tuple(&mut self, list: &[ast::Expr]) -> Result<Typed> {
-        let mut fields = Vec::with_capacity(list.len());
-        for item in list {
-            let bound = self.expr(item)?;
-            fields.push(self.settle(bound)?.expr);
-        }
-        Ok(Typed::new(Expr::Row(fields), DataType::Record))
     }
 }
 

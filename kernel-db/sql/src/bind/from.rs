@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor};
+use sqlparser::ast::{self, TableFactor};
 
+use super::call::Position;
 use super::recursive::CteOf;
 use super::scope::ScopeTable;
-use super::{Binder, Typed, ident, name_span, object_name};
+use super::{Binder, ident, name_span, object_name};
 use crate::DataType;
 use crate::cast::CastContext;
 use crate::catalog::Table;
@@ -43,14 +44,20 @@ impl Binder<'_> {
 
     fn table_with_joins(&mut self, item: &ast::TableWithJoins, from: &mut From) -> Result<()> {
         let first = self.scope()?.tables.is_empty();
+        let left = self.scope()?.columns.len();
         self.relation(&item.relation, JoinKind::Inner, from)?;
         for join in &item.joins {
-            self.join(join, first, from)?;
+            self.join(join, first, left, from)?;
         }
         Ok(())
     }
 
-    fn relation(&mut self, relation: &TableFactor, kind: JoinKind, from: &mut From) -> Result<()> {
+    pub(super) fn relation(
+        &mut self,
+        relation: &TableFactor,
+        kind: JoinKind,
+        from: &mut From,
+    ) -> Result<()> {
         if let TableFactor::NestedJoin {
             table_with_joins,
             alias: None,
@@ -85,7 +92,7 @@ impl Binder<'_> {
         }
         let offset = scope.width();
         let width = factor.columns.len();
-        scope.tables.push(ScopeTable {
+        scope.add(ScopeTable {
             alias: factor.alias,
             columns: factor.columns,
             visible: factor.visible,
@@ -94,112 +101,6 @@ impl Binder<'_> {
         from.steps
             .push(Step::new(factor.source, kind, offset, width));
         Ok(())
-    }
-
-    /// `first`: nothing stands before this chain of joins in FROM.
-    fn join(&mut self, join: &ast::Join, first: bool, from: &mut From) -> Result<()> {
-        let (kind, constraint) = match &join.join_operator {
-            JoinOperator::Join(c) | JoinOperator::Inner(c) | JoinOperator::CrossJoin(c) => {
-                (JoinKind::Inner, c)
-            }
-            JoinOperator::Left(c) | JoinOperator::LeftOuter(c) => (JoinKind::Left, c),
-            JoinOperator::Right(c) | JoinOperator::RightOuter(c) => (JoinKind::Right, c),
-            JoinOperator::FullOuter(c) => (JoinKind::Full, c),
-            _ => return Err(Error::unsupported("this kind of join")),
-        };
-        if kind.keeps_right() {
-            if !first {
-                return Err(
-                    Error::unsupported("RIGHT or FULL JOIN after another table of FROM")
-                        .hint("put it first, or into a subquery"),
-                );
-            }
-            if matches!(
-                constraint,
-                JoinConstraint::Using(_) | JoinConstraint::Natural
-            ) {
-                return Err(
-                    Error::unsupported("RIGHT or FULL JOIN with USING or NATURAL")
-                        .hint("write ON a.x = b.x, and COALESCE(a.x, b.x) for the column"),
-                );
-            }
-        }
-        let left_tables = self.scope()?.tables.len();
-        self.relation(&join.relation, kind, from)?;
-        let condition = match constraint {
-            JoinConstraint::On(on) => {
-                let bound = self.expr(on)?;
-                Some(self.condition(bound, "JOIN/ON")?)
-            }
-            JoinConstraint::Using(names) => {
-                let mut columns = Vec::with_capacity(names.len());
-                for name in names {
-                    columns.push(object_name(name)?.1);
-                }
-                Some(self.using(&columns, left_tables)?)
-            }
-            JoinConstraint::Natural => {
-                let columns = self.shared_columns(left_tables)?;
-                Some(self.using(&columns, left_tables)?)
-            }
-            JoinConstraint::None => None,
-        };
-        let Some(condition) = condition else {
-            return Ok(());
-        };
-        match (kind, from.steps.last_mut()) {
-            (JoinKind::Left, Some(step)) => step.on = Some(condition),
-            (JoinKind::Right | JoinKind::Full, Some(step)) => {
-                step.on = Some(condition);
-                step.early = std::mem::take(&mut from.conditions);
-            }
-            _ => from.conditions.extend(condition.conjuncts()),
-        }
-        Ok(())
-    }
-
-    fn shared_columns(&mut self, left_tables: usize) -> Result<Vec<String>> {
-        let scope = self.scope()?;
-        let right = scope.tables[left_tables..]
-            .iter()
-            .flat_map(|t| &t.columns[..t.visible]);
-        let has = |name: &String| {
-            scope.tables[..left_tables]
-                .iter()
-                .any(|t| t.columns.iter().any(|(n, _)| n == name))
-        };
-        Ok(right
-            .filter(|(n, _)| has(n))
-            .map(|(n, _)| n.clone())
-            .collect())
-    }
-
-    fn using(&mut self, columns: &[String], left_tables: usize) -> Result<Expr> {
-        let mut all = Vec::with_capacity(columns.len());
-        for name in columns {
-            let scope = self.scope()?;
-            let find = |tables: &[ScopeTable], merged: &[usize]| {
-                tables.iter().find_map(|t| {
-                    let i = t.columns.iter().position(|(n, _)| n == name)?;
-                    (!merged.contains(&(t.offset + i))).then(|| (t.offset + i, t.columns[i].1))
-                })
-            };
-            let missing = |side: &str| {
-                Error::new(
-                    "42703",
-                    format!(
-                        "column \"{name}\" specified in USING clause does not exist in {side} table"
-                    ),
-                )
-            };
-            let left =
-                find(&scope.tables[..left_tables], &scope.merged).ok_or_else(|| missing("left"))?;
-            let right = find(&scope.tables[left_tables..], &[]).ok_or_else(|| missing("right"))?;
-            scope.merged.push(right.0);
-            let typed = |(place, data_type)| Typed::new(Expr::Column(place), data_type);
-            all.push(self.equal(typed(left), typed(right))?);
-        }
-        Ok(Expr::all(all).unwrap_or(Expr::TRUE))
     }
 
     fn factor(&mut self, relation: &TableFactor) -> Result<Factor> {
@@ -289,9 +190,9 @@ impl Binder<'_> {
     }
 
     fn no_table(&self, name: &ast::ObjectName, schema: Option<&str>, plain: &str) -> Error {
-        if schema == Some("pg_catalog") || plain.starts_with("pg_") {
+        if matches!(schema, Some("pg_catalog" | "information_schema")) || plain.starts_with("pg_") {
             let error = Error::unsupported(format!("the system view {plain}")).hint(
-                "ask information_schema, dbos.sessions, dbos.statements, dbos.tables or SHOW ALL",
+                "query information_schema.tables or .columns, the tables of schema dbos, or SHOW ALL",
             );
             return self.at(error, name_span(name));
         }
@@ -422,6 +323,9 @@ impl Binder<'_> {
             bound.push(self.expr(arg)?);
         }
         let types: Vec<DataType> = bound.iter().map(|t| t.data_type).collect();
+        if types.contains(&DataType::Timestamptz) && args.len() == 2 {
+            return Err(crate::functions::does_not_exist("generate_series", &types));
+        }
         let data_type = if types.contains(&DataType::Timestamptz) {
             DataType::Timestamptz
         } else if types.contains(&DataType::Int8) {
@@ -496,7 +400,7 @@ impl Binder<'_> {
             over: None,
             within_group: Vec::new(),
         };
-        let bound = self.function(&call)?;
+        let bound = self.function(&call, Position::From)?;
         let (_, plain) = object_name(name)?;
         let mut columns = vec![(plain.clone(), bound.data_type)];
         if let Expr::Routine(call) = &bound.expr

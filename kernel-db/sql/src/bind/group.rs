@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast;
 use sqlparser::tokenizer::Span;
 
+use super::aggregate::AGGREGATE_PLACES;
 use super::{Binder, ident};
 use crate::plan::{Expr, Source, Step, SubqueryKind};
 use kernel_base::error::{Error, Result};
@@ -101,6 +102,9 @@ fn rewrite(expr: &mut Expr, keys: &[String], name: &dyn Fn(usize) -> String) -> 
                     let shown = format!("{:?}", Expr::Column(*column));
                     match keys.iter().position(|k| *k == shown) {
                         Some(place) => *column = place,
+                        None if *column >= AGGREGATE_PLACES => {
+                            *column = keys.len() + (*column - AGGREGATE_PLACES);
+                        }
                         None => failed = Some(*column),
                     }
                 }

@@ -3,10 +3,12 @@
 //! Types follow PostgreSQL: a string literal or an untyped parameter is `Unknown` until its surroundings say what it is.
 //! The binder keeps a stack of scopes, one per query level; a name found further out becomes an `Expr::Outer`.
 
+mod aggregate;
 mod array;
 mod as_of;
 mod between;
 mod call;
+mod clause_order;
 mod coerce;
 mod dialect;
 mod do_block;
@@ -14,6 +16,8 @@ mod expr;
 mod from;
 mod group;
 mod inline;
+mod interval;
+mod join;
 mod long_chains;
 mod named_windows;
 mod names;
@@ -22,6 +26,7 @@ mod query;
 mod recursive;
 mod rewrite;
 mod row_locks;
+mod rows;
 mod scope;
 mod select;
 mod session;
@@ -49,10 +54,14 @@ pub use as_of::{moment, stamp};
 use kernel_base::error::{Error, Result};
 use named_windows::NamedWindows;
 use recursive::Cte;
+pub use rewrite::{COST, ROWS};
 use scope::Scope;
 
 /// How deep queries and expressions may nest.
 const DEPTH_MAX: usize = 200;
+/// Free stack for binding one level. In an unoptimised build, `DEPTH_MAX` levels do not fit into
+/// the stack of a thread.
+const LEVEL_STACK_BYTES: usize = 256 << 10;
 
 /// Most nodes of a plan beside those that the text is long enough for. What BETWEEN, a comparison of rows and WITH hold is
 /// bound more than once, so that each of them within another makes twice as many.
@@ -120,7 +129,7 @@ pub fn prepare_text(
     text: &str,
     types: &[Option<DataType>],
 ) -> Result<Prepared> {
-    let mut statements = parse::parse_timed(text)?;
+    let mut statements = parse::parse_request(text)?;
     if statements.len() > 1 {
         return Err(Error::new(
             "42601",
@@ -181,7 +190,7 @@ pub fn prepare_expression(
     );
     binder.columns_win = scope.columns_win;
     let bound = binder.expr(expr)?;
-    let (expr, data_type) = match want {
+    let (mut expr, data_type) = match want {
         Some(want) => (binder.assign(bound, want, None)?, want),
         None => {
             let bound = binder.settle(bound)?;
@@ -191,6 +200,7 @@ pub fn prepare_expression(
     let mut found = sites::Found::new(binder.catalog);
     found.expr(&expr);
     let (routing, writes) = found.finish();
+    expr.fold();
     Ok(PreparedExpr {
         data_type,
         expr,
@@ -290,16 +300,19 @@ impl<'a> Binder<'a> {
         parse::locate(error, self.text, span)
     }
 
-    /// One level deeper into the statement; 54001 when it is nested too deeply.
-    fn enter(&mut self) -> Result<()> {
-        self.depth += 1;
-        if self.depth > DEPTH_MAX {
+    /// Binds one level deeper into the statement; 54001 when it is nested too deeply.
+    fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.depth >= DEPTH_MAX {
             return Err(Error::new(
                 "54001",
                 "stack depth limit exceeded: the statement is nested too deeply",
             ));
         }
-        self.count(1)
+        self.count(1)?;
+        self.depth += 1;
+        let bound = stacker::maybe_grow(LEVEL_STACK_BYTES, 8 * LEVEL_STACK_BYTES, || bind(self));
+        self.depth -= 1;
+        bound
     }
 
     /// 54001 when the plan has far more nodes than the text.
@@ -394,6 +407,7 @@ impl<'a> Binder<'a> {
         found.plan(&plan);
         let calls = found.calls;
         let (routing, writes) = found.finish();
+        plan.fold();
         match &mut plan {
             Plan::Query(query) | Plan::Do(query) => query.note_wanted(),
             Plan::Insert(Insert {

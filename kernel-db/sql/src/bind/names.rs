@@ -18,6 +18,9 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
         if let Some(name) = super::system::name_type(t) {
             return Some((name, false));
         }
+        if matches!(t, ast::DataType::Interval { .. }) {
+            return Some(("interval".to_string(), false));
+        }
         // An array's name is that of its elements, behind an underscore.
         DataType::from_sql(t)
             .ok()
@@ -43,7 +46,10 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
             inner.or_else(|| Some(("case".to_string(), false)))
         }
         E::Array(_) => strong("array"),
-        E::CompoundFieldAccess { root, .. } => named(root),
+        E::CompoundFieldAccess { root, access_chain } => match access_chain.last() {
+            Some(ast::AccessExpr::Dot(field)) => named(field),
+            _ => named(root),
+        },
         E::Exists { .. } => strong("exists"),
         E::Extract { .. } => strong("extract"),
         E::Ceil { .. } => strong("ceil"),

@@ -16,7 +16,7 @@ pub const TEXT_BYTES_MAX: usize = 16 << 20;
 /// The language of statements, functions and expressions.
 pub const DIALECT: Grammar = Grammar;
 
-/// Splits `text` into statements, each with its own text. A statement AS OF SYSTEM TIME is refused: see [`parse_timed`].
+/// Splits `text` into statements, each with its own text. A statement AS OF SYSTEM TIME is refused: see [`parse_request`].
 pub fn parse_many(text: &str) -> Result<Vec<(Statement, String)>> {
     let one = |parsed: Parsed| match parsed.as_of {
         None => Ok((parsed.statement, parsed.text)),
@@ -27,14 +27,56 @@ pub fn parse_many(text: &str) -> Result<Vec<(Statement, String)>> {
 }
 
 /// Splits `text` into statements, each with its own text and the time it reads at.
-pub fn parse_timed(text: &str) -> Result<Vec<Parsed>> {
-    if text.len() > TEXT_BYTES_MAX {
-        return Err(Error::new(
-            "54000",
-            format!("statement text is longer than {TEXT_BYTES_MAX} bytes"),
-        ));
+fn parse_timed(text: &str) -> Result<Vec<Parsed>> {
+    statements_of(text, tokens_of(text)?)
+}
+
+/// Splits a client's text into statements. Unlike a stored function body, it must not have junk
+/// after a number.
+pub fn parse_request(text: &str) -> Result<Vec<Parsed>> {
+    let tokens = tokens_of(text)?;
+    check_numbers(text, &tokens)?;
+    statements_of(text, tokens)
+}
+
+/// Applies the lexical checks of [`parse_request`] to the body of a new function.
+pub fn check_body(body: &str) -> Result<()> {
+    // Compiling the body reports other lexical errors.
+    tokens_of(body).map_or(Ok(()), |tokens| check_numbers(body, &tokens))
+}
+
+/// 42601 for `123abc`, `1_000` and `$1abc`. The tokenizer would read the first as `123 AS abc`.
+fn check_numbers(text: &str, tokens: &[TokenWithSpan]) -> Result<()> {
+    for (i, token) in tokens.iter().enumerate() {
+        let next = tokens.get(i + 1).map(|next| &next.token);
+        let word = matches!(next, Some(Token::Word(word)) if word.quote_style.is_none());
+        let what = match &token.token {
+            Token::Number(digits, long) if word || *long || digits.contains('_') => {
+                "numeric literal"
+            }
+            Token::HexStringLiteral(_)
+                if text[byte_offset(text, token.span.start)..].starts_with('0') =>
+            {
+                "numeric literal"
+            }
+            Token::Placeholder(name) if has_junk(name) => "parameter",
+            _ => continue,
+        };
+        let rest = &text[byte_offset(text, token.span.start)..];
+        let mut parts = rest.split(|c: char| !c.is_alphanumeric() && !"_.$".contains(c));
+        let junk = parts.next().unwrap_or(rest);
+        let message = format!("trailing junk after {what} at or near \"{junk}\"");
+        return Err(Error::new("42601", message).at(position(text, token.span.start)));
     }
-    let mut tokens = tokens_of(text)?;
+    Ok(())
+}
+
+fn has_junk(parameter: &str) -> bool {
+    let number = parameter.strip_prefix('$').unwrap_or_default();
+    number.starts_with(|c: char| c.is_ascii_digit()) && !number.bytes().all(|b| b.is_ascii_digit())
+}
+
+fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parsed>> {
     for token in &mut tokens {
         // Hive's INSERT INTO DIRECTORY is no PostgreSQL: there it is a table's name like any other.
         if let Token::Word(word) = &mut token.token
@@ -43,6 +85,7 @@ pub fn parse_timed(text: &str) -> Result<Vec<Parsed>> {
             word.keyword = Keyword::NoKeyword;
         }
     }
+    super::clause_order::rewrite(&mut tokens);
     super::row_locks::rewrite(&mut tokens);
     let mut statements = Vec::new();
     let mut start = 0;
@@ -83,6 +126,10 @@ pub fn parse_timed(text: &str) -> Result<Vec<Parsed>> {
 }
 
 fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
+    if text.len() > TEXT_BYTES_MAX {
+        let message = format!("statement text is longer than {TEXT_BYTES_MAX} bytes");
+        return Err(Error::new("54000", message));
+    }
     let tokens = Tokenizer::new(&DIALECT, text)
         .tokenize_with_location()
         .map_err(|e| syntax_error(text, &ParserError::TokenizerError(e.to_string())))?;

@@ -14,11 +14,9 @@ use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
     pub(super) fn query(&mut self, query: &ast::Query) -> Result<Query> {
-        self.enter()?;
         let ctes = self.ctes.len();
-        let bound = self.with(query).and_then(|()| self.query_body(query));
+        let bound = self.nested(|b| b.with(query).and_then(|()| b.query_body(query)));
         self.ctes.truncate(ctes);
-        self.depth -= 1;
         bound
     }
 
@@ -39,8 +37,9 @@ impl Binder<'_> {
         let mut bound = match query.body.as_ref() {
             SetExpr::Select(select) => self.select(select, order, limited)?,
             SetExpr::Query(inner) => {
-                let inner = self.query(inner)?;
+                let mut inner = self.query(inner)?;
                 if order.is_empty() && !limited {
+                    self.row_locks(query, &mut inner)?;
                     return Ok(inner);
                 }
                 if !inner.sort.is_empty() || inner.limit.is_some() || inner.offset.is_some() {
@@ -225,21 +224,18 @@ impl Binder<'_> {
     }
 
     pub(super) fn set_side(&mut self, side: &SetExpr) -> Result<Query> {
-        self.enter()?;
-        let made = match side {
-            SetExpr::Select(select) => self.select(select, &[], false),
-            SetExpr::Values(values) => self.values(&values.rows),
-            SetExpr::Query(query) => self.query(query),
+        self.nested(|binder| match side {
+            SetExpr::Select(select) => binder.select(select, &[], false),
+            SetExpr::Values(values) => binder.values(&values.rows),
+            SetExpr::Query(query) => binder.query(query),
             SetExpr::SetOperation {
                 left,
                 op,
                 set_quantifier,
                 right,
-            } => self.set_operation(left, *op, *set_quantifier, right),
+            } => binder.set_operation(left, *op, *set_quantifier, right),
             other => Err(Error::unsupported(format!("{other} as a query"))),
-        };
-        self.depth -= 1;
-        made
+        })
     }
 
     /// ORDER BY over a result's own columns: names and positions only.
@@ -285,6 +281,7 @@ pub(super) fn plain(body: QueryBody, columns: Vec<Column>) -> Query {
         distinct_on: Vec::new(),
         sort: Vec::new(),
         late: Vec::new(),
+        expands_late: false,
         limit: None,
         offset: None,
         locks: Vec::new(),

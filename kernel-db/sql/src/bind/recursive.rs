@@ -152,12 +152,12 @@ impl Binder<'_> {
             SetQuantifier::None | SetQuantifier::Distinct => false,
             other => return Err(Error::unsupported(format!("UNION {other}"))),
         };
-        self.enter()?;
         let ctes = self.ctes.len();
-        let bound = self.with(&cte.query);
-        let bound = bound.and_then(|()| self.recursive(cte, left, right, all));
+        let bound = self.nested(|binder| {
+            binder.with(&cte.query)?;
+            binder.recursive(cte, left, right, all)
+        });
         self.ctes.truncate(ctes);
-        self.depth -= 1;
         match bound? {
             Some(query) => Ok(query),
             None => self.query(&cte.query),

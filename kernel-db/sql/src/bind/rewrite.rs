@@ -2,7 +2,7 @@
 //!
 //! `TABLE t` becomes `SELECT * FROM t`; the options of CREATE SEQUENCE, which PostgreSQL takes in any order, are put into the one
 //! order that the parser knows; AS OF SYSTEM TIME is taken out and handed over beside the statement; COST and ROWS of CREATE
-//! FUNCTION, which nothing here asks for, are left out. DO: see `do_block`.
+//! FUNCTION become SET clauses. DO: see `do_block`.
 
 use sqlparser::ast::{self, Expr};
 use sqlparser::keywords::Keyword;
@@ -30,7 +30,7 @@ pub fn rewrite(tokens: &[TokenWithSpan]) -> Result<Rewritten> {
     Ok(Rewritten { tokens, as_of })
 }
 
-fn keyword(token: &TokenWithSpan) -> Option<Keyword> {
+pub(super) fn keyword(token: &TokenWithSpan) -> Option<Keyword> {
     match &token.token {
         Token::Word(word) if word.quote_style.is_none() => Some(word.keyword),
         _ => None,
@@ -175,7 +175,11 @@ fn sequence_options(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     copied(out.into_iter())
 }
 
-/// CREATE FUNCTION without COST and ROWS; 0A000 for CREATE PROCEDURE.
+/// Names under which COST and ROWS of CREATE FUNCTION become SET clauses. No text can contain them.
+pub const COST: &str = "\0cost";
+pub const ROWS: &str = "\0rows";
+
+/// CREATE FUNCTION with COST and ROWS as SET clauses; 0A000 for CREATE PROCEDURE.
 fn routine_options(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     let places = solid(&tokens);
     let word = |i: usize| places.get(i).and_then(|p| keyword(&tokens[*p]));
@@ -188,11 +192,21 @@ fn routine_options(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>>
         }
         _ => return Ok(tokens),
     }
+    let closes = |place: &usize| tokens[*place].token == Token::RParen;
+    let mut depth = i32::from(places.last().is_some_and(closes));
     for pair in places.windows(2).rev() {
-        let (name, number) = (&tokens[pair[0]], &tokens[pair[1]].token);
-        let is_option = is_word(name, "cost") || is_word(name, "rows");
-        if is_option && matches!(number, Token::Number(..)) {
-            tokens.drain(pair[0]..=pair[1]);
+        let (word, number) = (&tokens[pair[0]], &tokens[pair[1]].token);
+        depth += i32::from(word.token == Token::RParen) - i32::from(word.token == Token::LParen);
+        let mut options = [COST, ROWS].into_iter();
+        let option = options.find(|option| is_word(word, &option[1..]));
+        if let (0, Some(option), Token::Number(..)) = (depth, option, number) {
+            let span = word.span;
+            let name = Token::make_word(option, Some('"'));
+            let set = [Token::make_keyword("SET"), name, Token::Eq];
+            tokens.splice(
+                pair[0]..=pair[0],
+                set.map(|token| TokenWithSpan { token, span }),
+            );
         }
     }
     Ok(tokens)

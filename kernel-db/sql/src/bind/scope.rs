@@ -19,38 +19,95 @@ pub struct ScopeTable {
     pub offset: usize,
 }
 
+/// A column that an unqualified name or `*` can refer to.
+#[derive(Clone, Debug)]
+pub struct ScopeColumn {
+    pub name: String,
+    pub place: usize,
+    pub data_type: DataType,
+    /// A column of JOIN USING has the common type of both sides, which the row may not have.
+    pub needs_cast: bool,
+    /// Part of `*`.
+    pub visible: bool,
+}
+
+impl ScopeColumn {
+    /// The column's value, seen from `depth` query levels further in.
+    pub(super) fn value(&self, depth: usize) -> Typed {
+        let mut value = Binder::place(depth, self.place, self.data_type);
+        if self.needs_cast {
+            value.expr = Expr::Cast {
+                expr: Box::new(value.expr),
+                to: self.data_type,
+                explicit: false,
+                max_len: None,
+                keeps_slot: self.data_type.is_int(),
+            };
+        }
+        value
+    }
+}
+
 /// One query level.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {
     pub tables: Vec<ScopeTable>,
-    /// Columns of the right side of JOIN USING that an unqualified name or `*` does not mean.
-    pub merged: Vec<usize>,
+    /// In the order of `*`. JOIN USING merges and reorders them.
+    pub columns: Vec<ScopeColumn>,
+    /// How many names have resolved to this level, from subqueries too.
+    pub references: usize,
+    /// Of a SELECT, its index in `Binder::aggregates`.
+    pub aggregates: Option<usize>,
 }
 
 impl Scope {
+    /// A level with one table.
+    pub fn of(table: ScopeTable) -> Self {
+        let mut scope = Self::default();
+        scope.add(table);
+        scope
+    }
+
+    /// Adds a table whose columns need no qualifier.
+    pub fn add(&mut self, table: ScopeTable) {
+        for (i, (name, data_type)) in table.columns.iter().enumerate() {
+            self.columns.push(ScopeColumn {
+                name: name.clone(),
+                place: table.offset + i,
+                data_type: *data_type,
+                needs_cast: false,
+                visible: i < table.visible,
+            });
+        }
+        self.tables.push(table);
+    }
+
     pub fn width(&self) -> usize {
         self.tables.last().map_or(0, |t| t.offset + t.columns.len())
     }
 
-    /// Place and type of an unqualified column; an error text if it is ambiguous.
-    fn find(&self, name: &str) -> Result<Option<(usize, DataType)>> {
-        let mut found = None;
-        for table in &self.tables {
-            for (i, (column, data_type)) in table.columns.iter().enumerate() {
-                let place = table.offset + i;
-                if column != name || self.merged.contains(&place) {
-                    continue;
-                }
-                if found.is_some() {
-                    return Err(Error::new(
-                        "42702",
-                        format!("column reference \"{name}\" is ambiguous"),
-                    ));
-                }
-                found = Some((place, *data_type));
+    /// The column of an unqualified name; 42702 if there are several.
+    fn find(&self, name: &str) -> Result<Option<&ScopeColumn>> {
+        let mut named = self.columns.iter().filter(|c| c.name == name);
+        match (named.next(), named.next()) {
+            (found, None) => Ok(found),
+            (_, Some(_)) => {
+                let message = format!("column reference \"{name}\" is ambiguous");
+                Err(Error::new("42702", message))
             }
         }
-        Ok(found)
+    }
+
+    /// The table with this alias; 42P09 if there are two, as when a table is named `excluded`.
+    fn table(&self, alias: &str) -> Result<Option<&ScopeTable>> {
+        let mut named = self.tables.iter().filter(|t| t.alias == alias);
+        match (named.next(), named.next()) {
+            (found, None) => Ok(found),
+            (_, Some(_)) => {
+                let message = format!("table reference \"{alias}\" is ambiguous");
+                Err(Error::new("42P09", message))
+            }
+        }
     }
 }
 
@@ -90,36 +147,47 @@ impl Binder<'_> {
     /// An unqualified name: a column of the nearest level that has it, or a variable; both is 42702 as in PostgreSQL.
     pub(super) fn name(&mut self, id: &ast::Ident) -> Result<Typed> {
         let name = ident(id);
-        let mut column = None;
-        for (depth, scope) in self.scopes.iter().rev().enumerate() {
-            let found = scope.find(&name).map_err(|e| self.at(e, id.span))?;
-            if let Some((place, data_type)) = found {
-                column = Some(Self::place(depth, place, data_type));
-                break;
-            }
-        }
-        let column = column.or_else(|| self.whole_row(&name));
+        let column = self.column(&name).map_err(|e| self.at(e, id.span))?;
         match (column, self.variable(&name)) {
             (Some(found), Some(_)) if self.columns_win => Ok(found),
             (Some(_), Some(_)) => Err(self.at(either(&name), id.span)),
             (Some(found), None) | (None, Some(found)) => Ok(found),
-            (None, None) => {
-                let error = Error::new("42703", format!("column \"{name}\" does not exist"));
-                Err(self.at(error, id.span))
-            }
+            (None, None) => match (id.quote_style, name.as_str()) {
+                // The parser does not know these two as functions without parentheses.
+                (None, "current_role") => self.builtin("current_user", Vec::new()),
+                (None, "current_schema") => self.builtin("current_schema", Vec::new()),
+                _ => {
+                    let error = Error::new("42703", format!("column \"{name}\" does not exist"));
+                    Err(self.at(error, id.span))
+                }
+            },
         }
     }
 
-    /// A table's alias used as a value.
-    fn whole_row(&self, name: &str) -> Option<Typed> {
-        for (depth, scope) in self.scopes.iter().rev().enumerate() {
-            if let Some(table) = scope.tables.iter().find(|t| t.alias == name) {
-                let fields = (0..table.visible)
-                    .map(|i| Self::place(depth, table.offset + i, table.columns[i].1).expr);
-                return Some(Typed::new(Expr::Row(fields.collect()), DataType::Record));
+    /// The nearest column of this name, or else the whole row of the nearest table of this name.
+    fn column(&mut self, name: &str) -> Result<Option<Typed>> {
+        for (depth, scope) in self.scopes.iter_mut().rev().enumerate() {
+            if let Some(value) = scope.find(name)?.map(|column| column.value(depth)) {
+                scope.references += 1;
+                return Ok(Some(value));
             }
         }
-        None
+        Ok(self.nearest_table(name)?.map(|(depth, table)| {
+            let fields = (0..table.visible)
+                .map(|i| Self::place(depth, table.offset + i, table.columns[i].1).expr);
+            Typed::new(Expr::Row(fields.collect()), DataType::Record)
+        }))
+    }
+
+    /// The nearest table with this alias, and how many levels further out it is.
+    fn nearest_table(&mut self, alias: &str) -> Result<Option<(usize, &ScopeTable)>> {
+        for (depth, scope) in self.scopes.iter_mut().rev().enumerate() {
+            if scope.table(alias)?.is_some() {
+                scope.references += 1;
+                return Ok(scope.table(alias)?.map(|table| (depth, table)));
+            }
+        }
+        Ok(None)
     }
 
     /// `table.column`, `record.field` or `label.variable`; what two of them have is 42702 as in PostgreSQL.
@@ -131,6 +199,7 @@ impl Binder<'_> {
             return Err(Error::new("42601", "a name is missing"));
         };
         let place = self.column_of(table, column);
+        let place = place.map_err(|e| self.at(e, parts[0].span))?;
         let variable = self.variable(&names.join("."));
         let record = self.names.get(&names[..names.len() - 1].join("."));
         let error = match (place, variable, record) {
@@ -157,14 +226,11 @@ impl Binder<'_> {
     }
 
     /// The column of the nearest table of that name: none without such a table, none in it without such a column.
-    fn column_of(&self, table: &str, column: &str) -> Option<Option<Typed>> {
-        let mut levels = self.scopes.iter().rev().enumerate();
-        let (depth, found) = levels.find_map(|(depth, scope)| {
-            let found = scope.tables.iter().find(|t| t.alias == table)?;
-            Some((depth, found))
-        })?;
-        let at = found.columns.iter().position(|(n, _)| n == column);
-        Some(at.map(|i| Self::place(depth, found.offset + i, found.columns[i].1)))
+    fn column_of(&mut self, table: &str, column: &str) -> Result<Option<Option<Typed>>> {
+        Ok(self.nearest_table(table)?.map(|(depth, found)| {
+            let at = found.columns.iter().position(|(n, _)| n == column);
+            at.map(|i| Self::place(depth, found.offset + i, found.columns[i].1))
+        }))
     }
 
     /// 42702 for `name.*` where the name is a record's too.

@@ -2,12 +2,13 @@
 
 use sqlparser::ast::{self, SelectItem};
 
+use super::aggregate::has_aggregate;
 use super::from::From;
 use super::group::regroup;
 use super::named_windows::NamedWindows;
 use super::names::column_name;
 use super::scope::Scope;
-use super::{Aggregates, Binder, Typed, ident, object_name};
+use super::{Aggregates, Binder, Typed, ident, object_name, query};
 use crate::DataType;
 use crate::plan::choose::{self, Order};
 use crate::plan::{Expr, Grouping, Query, QueryBody, SortKey, Step, SubqueryKind, WindowCall};
@@ -49,7 +50,10 @@ impl Binder<'_> {
         }
         // Of this SELECT, and of none that it holds.
         let types = std::mem::take(&mut self.target_types);
-        self.scopes.push(Scope::default());
+        self.scopes.push(Scope {
+            aggregates: Some(self.aggregates.len()),
+            ..Scope::default()
+        });
         self.aggregates.push(Aggregates {
             named_windows: NamedWindows::new(&select.named_window),
             ..Aggregates::default()
@@ -125,6 +129,7 @@ impl Binder<'_> {
 
     /// Chooses access paths, then rewrites what stands above a grouping.
     fn plan_select(&mut self, bound: Bound, limited: bool) -> Result<Query> {
+        let late_set_call = self.late_set_call(&bound)?;
         let Bound {
             mut from,
             selected,
@@ -147,13 +152,9 @@ impl Binder<'_> {
         let wanted = wanted_order(&sort, &project).filter(|_| plain);
         let types = self.row_types()?;
         let limited = limited && plain;
-        let planned = choose::plan(
-            &mut from.steps,
-            from.conditions,
-            wanted.as_ref(),
-            limited,
-            &types,
-        );
+        let joined = from.steps.len() - usize::from(late_set_call.is_some());
+        let steps = &mut from.steps[..joined];
+        let planned = choose::plan(steps, from.conditions, wanted.as_ref(), limited, &types);
         if planned.sorted && wanted.is_some() {
             sort.clear();
         }
@@ -172,7 +173,7 @@ impl Binder<'_> {
         for expr in &mut project {
             window_places(expr, width);
         }
-        let late = late_places(&project, &sort, distinct, &distinct_on);
+        let late = late_places(&project, &sort, distinct, &distinct_on, late_set_call);
         let body = QueryBody::Select {
             steps: from.steps,
             filter: planned.filter,
@@ -182,17 +183,27 @@ impl Binder<'_> {
             known: planned.known,
         };
         Ok(Query {
-            body,
-            columns,
             distinct,
             distinct_on,
             sort,
             late,
-            limit: None,
-            offset: None,
-            locks: Vec::new(),
-            shared: None,
+            expands_late: late_set_call.is_some(),
+            ..query::plain(body, columns)
         })
+    }
+
+    /// The place of the select list's set-returning function, if it runs after DISTINCT ON.
+    /// PostgreSQL postpones it past ORDER BY unless the rows are sorted, grouped or made distinct
+    /// by its result.
+    fn late_set_call(&mut self, bound: &Bound) -> Result<Option<usize>> {
+        if bound.distinct_on.is_empty() || bound.sort.is_empty() || !bound.keys.is_empty() {
+            return Ok(None);
+        }
+        let sorted = bound.sort.iter().map(|key| &key.column);
+        let mut keys = sorted.chain(&bound.distinct_on);
+        let project = &bound.selected.project;
+        let place = self.set_call_place()?;
+        Ok(place.filter(|place| !keys.any(|key| project[*key].reads(*place))))
     }
 
     /// What stands above the grouping sees the group's row.
@@ -307,33 +318,26 @@ impl Binder<'_> {
             project: Vec::new(),
             columns: Vec::new(),
         };
-        let mut met = false;
-        for t in scope
-            .tables
-            .iter()
-            .filter(|t| table.is_none_or(|name| t.alias == name))
-        {
-            met = true;
-            for (i, (name, data_type)) in t.columns[..t.visible].iter().enumerate() {
-                let place = t.offset + i;
-                if table.is_none() && scope.merged.contains(&place) {
-                    continue;
-                }
-                selected.project.push(Expr::Column(place));
-                selected.columns.push(Column {
-                    name: name.clone(),
-                    data_type: *data_type,
-                });
-            }
+        let mut add = |name: &str, value: Typed| {
+            selected.project.push(value.expr);
+            selected.columns.push(Column {
+                name: name.to_string(),
+                data_type: value.data_type,
+            });
+        };
+        let Some(alias) = table else {
+            let visible = scope.columns.iter().filter(|c| c.visible);
+            visible.for_each(|column| add(&column.name, column.value(0)));
+            return Ok(selected);
+        };
+        let Some(table) = scope.tables.iter().find(|t| t.alias == alias) else {
+            let message = format!("missing FROM-clause entry for table \"{alias}\"");
+            return Err(Error::new("42P01", message));
+        };
+        for (i, (name, data_type)) in table.columns[..table.visible].iter().enumerate() {
+            add(name, Typed::new(Expr::Column(table.offset + i), *data_type));
         }
-        match table {
-            Some(name) if !met => Err(Error::new(
-                "42P01",
-                format!("missing FROM-clause entry for table \"{name}\""),
-            )),
-            Some(name) => self.check_is_no_record(name).map(|()| selected),
-            None => Ok(selected),
-        }
+        self.check_is_no_record(alias).map(|()| selected)
     }
 
     fn group_keys(&mut self, select: &ast::Select, selected: &Selected) -> Result<Vec<Expr>> {
@@ -369,16 +373,13 @@ impl Binder<'_> {
             keys.push(self.settle(bound)?.expr);
         }
         for key in &keys {
-            let (mut aggregate, mut window) = (false, false);
-            key.walk(&mut |e| {
-                aggregate |= matches!(e, Expr::Aggregate(_));
-                window |= matches!(e, Expr::Window(_));
-            });
+            let mut window = false;
+            key.walk(&mut |e| window |= matches!(e, Expr::Window(_)));
             if window {
                 let message = "window functions are not allowed in GROUP BY";
                 return Err(Error::new("42P20", message));
             }
-            if aggregate {
+            if has_aggregate(key) {
                 return Err(Error::new(
                     "42803",
                     "aggregate functions are not allowed in GROUP BY",
@@ -513,18 +514,21 @@ fn window_places(expr: &mut Expr, width: usize) {
     }
 }
 
-/// Volatile columns that nothing is sorted by.
+/// Columns that are computed after sorting: volatile ones that nothing is sorted by, and those
+/// that read the place of a postponed set-returning function.
 fn late_places(
     project: &[Expr],
     sort: &[SortKey],
     distinct: bool,
     distinct_on: &[usize],
+    late_set_call: Option<usize>,
 ) -> Vec<usize> {
-    if sort.is_empty() || distinct {
+    if (sort.is_empty() || distinct) && late_set_call.is_none() {
         return Vec::new();
     }
+    let is_late = |e: &Expr| e.is_volatile() || late_set_call.is_some_and(|place| e.reads(place));
     let sorted = |place: &usize| sort.iter().any(|key| key.column == *place);
-    let places = (0..project.len()).filter(|place| project[*place].is_volatile());
+    let places = (0..project.len()).filter(|place| is_late(&project[*place]));
     places
         .filter(|place| !sorted(place) && !distinct_on.contains(place))
         .collect()

@@ -1,5 +1,6 @@
 //! A function that returns rows in a select list: it is read as one that stands last in FROM.
 
+use super::aggregate::has_aggregate;
 use super::from::From;
 use super::scope::ScopeTable;
 use super::{Binder, Typed};
@@ -39,12 +40,6 @@ impl Binder<'_> {
         std::mem::replace(&mut level.set_call, now)
     }
 
-    /// True in a select list, outside of CASE and COALESCE.
-    pub(super) fn in_select_list(&self) -> bool {
-        let level = self.aggregates.last();
-        level.is_some_and(|l| l.set_call.is_some())
-    }
-
     /// The column of such a function, which is called for each row of FROM.
     pub(super) fn set_call(&mut self, source: Source, data_type: DataType) -> Result<Typed> {
         let level = self.aggregates.last_mut();
@@ -55,7 +50,14 @@ impl Binder<'_> {
         let scope = self.scopes.last_mut();
         let scope = scope.ok_or_else(|| Error::internal("no query level"))?;
         let offset = scope.width();
-        level.set_call = Some(Some(Step::new(source, JoinKind::Inner, offset, 1)));
+        let step = Step::new(source, JoinKind::Inner, offset, 1);
+        // A step runs before grouping, so its arguments cannot use an aggregate.
+        let mut aggregated = false;
+        step.expressions(&mut |arg| aggregated |= has_aggregate(arg));
+        if aggregated {
+            return Err(misplaced());
+        }
+        level.set_call = Some(Some(step));
         scope.tables.push(ScopeTable {
             alias: ALIAS.to_string(),
             columns: vec![(ALIAS.to_string(), data_type)],
@@ -65,16 +67,18 @@ impl Binder<'_> {
         Ok(Typed::new(Expr::Column(offset), data_type))
     }
 
+    /// The place of its result in the row, if the select list has one.
+    pub(super) fn set_call_place(&mut self) -> Result<Option<usize>> {
+        let mut tables = self.scope()?.tables.iter();
+        Ok(tables.find(|t| t.alias == ALIAS).map(|t| t.offset))
+    }
+
     /// PostgreSQL calls it after grouping and window functions, unless the rows are grouped by it. FROM comes before both.
     pub(super) fn check_set_call(&mut self, keys: &[Expr], having: bool) -> Result<()> {
-        let mut tables = self.scope()?.tables.iter();
-        let Some(place) = tables.find(|t| t.alias == ALIAS).map(|t| t.offset) else {
+        let Some(place) = self.set_call_place()? else {
             return Ok(());
         };
-        let mut grouped_by_it = false;
-        for key in keys {
-            key.columns(&mut |column| grouped_by_it |= column == place);
-        }
+        let grouped_by_it = keys.iter().any(|key| key.reads(place));
         let late = self.aggregates.last().is_some_and(|level| {
             let grouped = having || !keys.is_empty() || !level.calls.is_empty();
             !level.windows.is_empty() || grouped && !grouped_by_it
@@ -83,7 +87,7 @@ impl Binder<'_> {
     }
 }
 
-fn misplaced() -> Error {
-    Error::unsupported("a function that returns rows at this place")
+pub(super) fn misplaced() -> Error {
+    Error::unsupported("a set-returning function in this position")
         .hint("put it into FROM: SELECT g FROM generate_series(1, 3) AS g")
 }

@@ -1,7 +1,10 @@
 //! Subqueries inside of expressions.
 
+use std::cmp::Ordering;
+
 use sqlparser::ast;
 
+use super::rows::row_fields;
 use super::{Binder, Typed};
 use crate::DataType;
 use crate::plan::{Expr, Query, QueryBody, SubqueryKind};
@@ -41,23 +44,13 @@ impl Binder<'_> {
         query: &ast::Query,
         negated: bool,
     ) -> Result<Typed> {
-        let fields = match x {
-            ast::Expr::Tuple(fields) => fields.as_slice(),
-            one => std::slice::from_ref(one),
-        };
+        let fields = row_fields(x).unwrap_or_else(|| vec![x]);
         let mut left = Vec::with_capacity(fields.len());
         for field in fields {
             left.push(self.expr(field)?);
         }
         let query = self.query(query)?;
-        if query.columns.len() != left.len() {
-            let many = query.columns.len() > left.len();
-            let what = if many { "many" } else { "few" };
-            return Err(Error::new(
-                "42601",
-                format!("subquery has too {what} columns"),
-            ));
-        }
+        check_width(&query, left.len())?;
         let mut types = Vec::with_capacity(left.len());
         let mut exprs = Vec::with_capacity(left.len());
         for (field, column) in left.into_iter().zip(&query.columns) {
@@ -80,6 +73,19 @@ impl Binder<'_> {
         };
         Ok(Typed::new(Expr::subquery(kind, query), DataType::Bool))
     }
+}
+
+/// 42601 unless the subquery has one column for each field that it is compared with.
+pub(super) fn check_width(query: &Query, fields: usize) -> Result<()> {
+    let what = match query.columns.len().cmp(&fields) {
+        Ordering::Equal => return Ok(()),
+        Ordering::Greater => "many",
+        Ordering::Less => "few",
+    };
+    Err(Error::new(
+        "42601",
+        format!("subquery has too {what} columns"),
+    ))
 }
 
 /// EXISTS asks for rows, not for what is in them: as in PostgreSQL, `SELECT 1/0` does not fail there.

@@ -154,6 +154,11 @@ impl Binder<'_> {
         if bound.data_type.is_int() {
             return self.lookup(kind.name_of(), vec![bound]);
         }
+        self.number_of(kind, bound)
+    }
+
+    /// The number of the object that `bound` names.
+    fn number_of(&mut self, kind: Named, bound: Typed) -> Result<Typed> {
         if let (DataType::Unknown, Expr::Const(Value::Text(name))) = (bound.data_type, &bound.expr)
         {
             let name = name.clone();
@@ -171,8 +176,26 @@ impl Binder<'_> {
         self.lookup(kind.number_of(), vec![bound])
     }
 
+    /// A call of a catalogue function. PostgreSQL's `regclass` parameters take a relation's name.
+    pub(super) fn lookup_call(&mut self, lookup: Lookup, mut args: Vec<Typed>) -> Result<Typed> {
+        use Lookup::{IsPublishable, RelationSize, TableSize, TotalSize};
+        let is_size = matches!(lookup, RelationSize | TableSize | TotalSize);
+        let is_name = |arg: &mut Typed| {
+            let literal = matches!(arg.expr, Expr::Const(Value::Text(_)));
+            (is_size || lookup == IsPublishable) && (literal || arg.data_type.is_string())
+        };
+        if let Some(name) = args.pop_if(is_name) {
+            args.push(self.number_of(Named::Class, name)?);
+            if is_size {
+                let error = Error::unsupported("the size of a relation");
+                return Err(error.hint("sizes are not tracked; count the table's rows instead"));
+            }
+        }
+        self.lookup(lookup, args)
+    }
+
     /// A function that looks an object up.
-    pub(super) fn lookup(&mut self, lookup: Lookup, args: Vec<Typed>) -> Result<Typed> {
+    fn lookup(&mut self, lookup: Lookup, args: Vec<Typed>) -> Result<Typed> {
         let signature = lookup.args();
         let mut exprs = Vec::with_capacity(args.len());
         for (arg, to) in args.into_iter().zip(signature) {

@@ -7,7 +7,7 @@ use super::{Binder, Typed};
 use crate::DataType;
 use crate::aggregate::is_aggregate;
 use crate::cast::{CastContext, common_type};
-use crate::functions::{does_not_exist, is_function};
+use crate::functions::does_not_exist;
 use crate::plan::{Expr, FrameBound, WindowCall, WindowFrame, WindowFunction};
 use kernel_base::error::{Error, Result};
 
@@ -75,18 +75,13 @@ impl Binder<'_> {
 
     fn no_window_function(&mut self, call: &Call<'_>) -> Result<Error> {
         let name = &call.name;
-        let gives_rows = ["generate_series", "unnest"].contains(&name.as_str());
-        if gives_rows || is_function(name) || !self.catalog.functions_named(name).is_empty() {
+        if self.is_plain_function(name) {
             let message = format!(
                 "OVER specified, but {name} is not a window function nor an aggregate function"
             );
             return Ok(Error::new("42809", message));
         }
-        let mut types = Vec::with_capacity(call.args.len());
-        for arg in &call.args {
-            types.push(self.expr(arg)?.data_type);
-        }
-        Ok(does_not_exist(name, &types))
+        self.unknown_call(call)
     }
 
     fn check_window_place(&self) -> Result<()> {
@@ -94,7 +89,7 @@ impl Binder<'_> {
             return Err(windowing("window functions are not allowed here"));
         };
         match (level.forbidden, level.no_windows) {
-            (Some(super::call::IN_AGGREGATE), _) => Err(Error::new(
+            (Some(super::aggregate::IN_AGGREGATE), _) => Err(Error::new(
                 "42803",
                 "aggregate function calls cannot contain window function calls",
             )),

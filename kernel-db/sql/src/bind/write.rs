@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sqlparser::ast;
 
 use super::from::From;
+use super::rows::row_fields;
 use super::scope::Scope;
 use super::{Binder, ident, object_name, parse};
 use crate::catalog::Table;
@@ -40,10 +41,8 @@ impl Binder<'_> {
             // Variables of the procedure that writes have nothing to do with it.
             std::mem::replace(&mut self.columns_win, true),
         );
-        self.scopes.push(Scope {
-            tables: vec![Self::target_scope(table, table.name.clone(), 0)],
-            merged: Vec::new(),
-        });
+        let target = Self::target_scope(table, table.name.clone(), 0);
+        self.scopes.push(Scope::of(target));
         let bound = self.expr(&parsed).and_then(|b| self.condition(b, "CHECK"));
         (self.scopes, self.text, self.aggregates, self.columns_win) = outer;
         bound
@@ -110,10 +109,8 @@ impl Binder<'_> {
         let Some(items) = items else {
             return Ok((None, Vec::new()));
         };
-        self.scopes.push(Scope {
-            tables: vec![Self::target_scope(table, alias.to_string(), 0)],
-            merged: Vec::new(),
-        });
+        let target = Self::target_scope(table, alias.to_string(), 0);
+        self.scopes.push(Scope::of(target));
         let bound = self.without_aggregates("RETURNING", |b| b.returning(items));
         self.scopes.pop();
         let (exprs, columns) = bound?;
@@ -284,14 +281,11 @@ impl Binder<'_> {
                     )
                     .hint("For example, ON CONFLICT (column_name)."));
                 }
-                let width = table.columns.len();
-                let tables = vec![
-                    Self::target_scope(table, alias.to_string(), 0),
-                    Self::target_scope(table, "excluded".to_string(), width),
-                ];
                 // An unqualified column means the existing row's.
-                let merged = (width..width * 2).collect();
-                self.scopes.push(Scope { tables, merged });
+                let mut scope = Scope::of(Self::target_scope(table, alias.to_string(), 0));
+                let excluded = Self::target_scope(table, "excluded".to_string(), scope.width());
+                scope.tables.push(excluded);
+                self.scopes.push(scope);
                 let made = self.do_update(table, update);
                 self.scopes.pop();
                 made?
@@ -318,23 +312,24 @@ impl Binder<'_> {
     fn assignments(&mut self, table: &Table, list: &[ast::Assignment]) -> Result<Vec<Assignment>> {
         let mut made: Vec<Assignment> = Vec::with_capacity(list.len());
         for assignment in list {
-            let pairs: Vec<(&ast::ObjectName, &ast::Expr)> =
-                match (&assignment.target, &assignment.value) {
-                    (ast::AssignmentTarget::ColumnName(name), value) => vec![(name, value)],
-                    (ast::AssignmentTarget::Tuple(names), ast::Expr::Tuple(values))
-                        if names.len() == values.len() =>
-                    {
+            let pairs: Vec<(&ast::ObjectName, &ast::Expr)> = match &assignment.target {
+                ast::AssignmentTarget::ColumnName(name) => vec![(name, &assignment.value)],
+                ast::AssignmentTarget::Tuple(names) => match row_fields(&assignment.value) {
+                    Some(values) if names.len() == values.len() => {
                         names.iter().zip(values).collect()
                     }
-                    (ast::AssignmentTarget::Tuple(names), value) if names.len() == 1 => {
-                        vec![(&names[0], value)]
+                    Some(_) => {
+                        let message = "number of columns does not match number of values";
+                        return Err(Error::new("42601", message));
                     }
-                    _ => {
+                    None if names.len() == 1 => vec![(&names[0], &assignment.value)],
+                    None => {
                         return Err(Error::unsupported(
                             "assigning a subquery to several columns",
                         ));
                     }
-                };
+                },
+            };
             for (name, value) in pairs {
                 let (_, column) = object_name(name)?;
                 let Some(place) = table
@@ -376,10 +371,8 @@ impl Binder<'_> {
         others: &[ast::TableWithJoins],
         selection: Option<&ast::Expr>,
     ) -> Result<(Vec<Step>, Planned)> {
-        let scope = self.scope()?;
-        scope
-            .tables
-            .push(Self::target_scope(table, alias.clone(), 0));
+        self.scope()?
+            .add(Self::target_scope(table, alias.clone(), 0));
         let width = table.columns.len();
         let source = Source::Table {
             table: Arc::clone(table),

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, serial};
+use super::{Catalog, FunctionOptions, serial};
 use crate::exec::ExecCtx;
 use crate::plan::Expr;
 use crate::{DataType, Value};
@@ -64,6 +64,8 @@ pub struct FunctionDef {
     /// Text between the dollar quotes.
     pub body: String,
     pub strict: bool,
+    #[serde(default)]
+    pub options: FunctionOptions,
     /// Compiled on first use at this schema version; a body that does not compile says so at each call.
     #[serde(skip)]
     compiled: OnceLock<Result<Arc<dyn Procedure>>>,
@@ -123,6 +125,7 @@ impl FunctionDef {
             language,
             body,
             strict,
+            options: FunctionOptions::default(),
             compiled: OnceLock::new(),
         }
     }
@@ -149,6 +152,7 @@ impl FunctionDef {
             language: self.language,
             body: self.body.clone(),
             strict: self.strict,
+            options: self.options.clone(),
             compiled: OnceLock::new(),
         }
     }

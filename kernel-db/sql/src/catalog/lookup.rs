@@ -272,9 +272,9 @@ fn definition(f: &FunctionDef) -> String {
         Language::Sql => "sql",
         Language::Plpgsql => "plpgsql",
     };
-    let strict = if f.strict { "\n STRICT" } else { "" };
+    let options = f.options.definition(f.strict);
     format!(
-        "CREATE OR REPLACE FUNCTION public.{}({})\n RETURNS {}\n LANGUAGE {language}{strict}\nAS $function${}$function$\n",
+        "CREATE OR REPLACE FUNCTION public.{}({})\n RETURNS {}\n LANGUAGE {language}\n{options}AS $function${}$function$\n",
         quoted(&f.name),
         arguments(f, true),
         result_text(f),

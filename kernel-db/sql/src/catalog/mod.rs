@@ -6,6 +6,7 @@
 
 mod function;
 mod lookup;
+mod options;
 mod past;
 mod postgres;
 mod serial;
@@ -21,6 +22,7 @@ pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
 };
 pub use lookup::Lookup;
+pub use options::{FunctionOptions, Parallel};
 pub use past::Past;
 pub use postgres::oid;
 pub use system::{SystemTables, rows as system_rows};

@@ -142,6 +142,7 @@ pub fn rows(
     catalog: &Arc<Catalog>,
     node: Option<&dyn SystemTables>,
     table: &Table,
+    user: &str,
 ) -> Result<Vec<Vec<Value>>> {
     match (table.schema.as_str(), table.name.as_str()) {
         ("dbos", "tables") => Ok(catalog.tables().map(|t| dbos_table(t)).collect()),
@@ -170,7 +171,7 @@ pub fn rows(
             });
             Ok(rows.collect())
         }
-        _ => super::postgres::rows(catalog, table),
+        _ => super::postgres::rows(catalog, table, user),
     }
 }
 

@@ -20,6 +20,14 @@ pub struct ColumnDef {
     pub default: Option<String>,
 }
 
+impl ColumnDef {
+    /// PostgreSQL's `atttypmod`: n + 4 for varchar(n), else -1.
+    pub fn type_modifier(&self) -> i32 {
+        let length = self.max_len.and_then(|n| i32::try_from(n).ok());
+        length.map_or(-1, |n| n + 4)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckDef {
     pub name: String,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sqlparser::ast::{self, CreateFunctionBody, FunctionReturnType};
 
 use super::Change;
+use super::options::function_options;
 use crate::DataType;
 use crate::bind::{bind_default, ident, object_name, parse};
 use crate::catalog::{ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Returns};
@@ -18,29 +19,7 @@ impl Change {
         create: &ast::CreateFunction,
         text: &str,
     ) -> Result<()> {
-        if create.temporary || create.if_not_exists {
-            return Err(Error::new(
-                "42601",
-                "this form of CREATE FUNCTION is not PostgreSQL's",
-            ));
-        }
-        let name = Self::own_name(&create.name)?;
-        let mut args = Vec::new();
-        for arg in create.args.iter().flatten() {
-            args.push(self.argument(arg)?);
-        }
-        let returns = self.returns(create.return_type.as_ref(), &mut args)?;
-        let language = language(create)?;
-        let body = body(create.function_body.as_ref())?;
-        let strict = matches!(
-            create.called_on_null,
-            Some(
-                ast::FunctionCalledOnNull::Strict
-                    | ast::FunctionCalledOnNull::ReturnsNullOnNullInput
-            )
-        );
-        let id = self.catalog.take_id();
-        let def = FunctionDef::new(id, name, args, returns, language, body, strict);
+        let mut def = self.function_def(create, text)?;
         let types = def.arg_types();
         // As in PostgreSQL, whose own functions are found before those of schema public. So a script can bring a
         // function for servers that do not have it.
@@ -73,12 +52,43 @@ impl Change {
                         .hint(format!("Use DROP FUNCTION {} first.", def.name)),
                 );
             }
+            if existing.options.owner.is_some() {
+                def.options.owner.clone_from(&existing.options.owner);
+            }
         }
         let name = def.name.clone();
         self.catalog.put_function(def);
         self.check_body(&name, &types, text)?;
         self.changed = true;
         Ok(())
+    }
+
+    fn function_def(&mut self, create: &ast::CreateFunction, text: &str) -> Result<FunctionDef> {
+        if create.temporary || create.if_not_exists {
+            let message = "CREATE FUNCTION takes neither TEMPORARY nor IF NOT EXISTS";
+            return Err(Error::new("42601", message));
+        }
+        let name = Self::own_name(&create.name)?;
+        let mut args = Vec::new();
+        for arg in create.args.iter().flatten() {
+            args.push(self.argument(arg)?);
+        }
+        let returns = self.returns(create.return_type.as_ref(), &mut args)?;
+        let language = language(create)?;
+        let body = body(create.function_body.as_ref())?;
+        parse::check_body(&body).map_err(|e| parse::position_in(text, &body, e))?;
+        let strict = matches!(
+            create.called_on_null,
+            Some(
+                ast::FunctionCalledOnNull::Strict
+                    | ast::FunctionCalledOnNull::ReturnsNullOnNullInput
+            )
+        );
+        let id = self.catalog.take_id();
+        let mut def = FunctionDef::new(id, name, args, returns, language, body, strict);
+        def.options = function_options(create, def.returns.set)?;
+        def.options.owner.clone_from(&self.user);
+        Ok(def)
     }
 
     /// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.

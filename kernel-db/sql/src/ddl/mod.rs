@@ -6,6 +6,7 @@
 mod dependents;
 mod function;
 mod index;
+mod options;
 mod sequence;
 mod table;
 mod truncate;
@@ -47,6 +48,8 @@ pub struct Change {
     fresh: Vec<u32>,
     /// How long what TRUNCATE takes can be read, in microseconds since the epoch. None: not at all.
     kept_until_us: Option<i64>,
+    /// The owner of new functions.
+    pub user: Option<String>,
 }
 
 impl Change {
@@ -58,6 +61,7 @@ impl Change {
             notices: Vec::new(),
             fresh: Vec::new(),
             kept_until_us: None,
+            user: None,
         }
     }
 

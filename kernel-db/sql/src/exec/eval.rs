@@ -1,5 +1,7 @@
 //! Values of expressions.
 
+use std::sync::Arc;
+
 use super::kept::Kept;
 use super::truth::truth;
 use super::{ExecCtx, Frame, cost, query};
@@ -143,10 +145,7 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
         }
         Expr::Routine(call) => match routine(call, frame, ctx)? {
             Returned::One(value) => Ok(value),
-            Returned::Set(_) => Err(Error::unsupported(
-                "a function that returns a set outside of FROM",
-            )
-            .hint("write SELECT ... FROM f(...)")),
+            Returned::Set(_) => Err(Error::internal("a set was planned as one value")),
         },
         Expr::NextVal(sequence) => next_value(sequence, ctx),
         Expr::CurrVal(sequence) => current_value(sequence, ctx),
@@ -297,10 +296,10 @@ fn scalar(query: &Query, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Val
                 "more than one row returned by a subquery used as an expression",
             ));
         }
-        result = Some(if row.is_empty() {
-            Value::Null
-        } else {
-            row.swap_remove(0)
+        result = Some(match row.len() {
+            0 => Value::Null,
+            1 => row.swap_remove(0),
+            _ => Value::Record(row.into()),
         });
         Ok(true)
     })?;
@@ -388,8 +387,13 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     }
     let compiled = compiled?;
     ctx.depth += 1;
+    let is_definer = call.def.options.security_definer;
+    let outer_definer = is_definer.then(|| ctx.definer.replace(Arc::clone(&call.def)));
     let call = || compiled.call(ctx, args);
     let returned = stacker::maybe_grow(CALL_STACK_BYTES, 4 * CALL_STACK_BYTES, call);
+    if let Some(outer) = outer_definer {
+        ctx.definer = outer;
+    }
     ctx.depth -= 1;
     returned
 }

@@ -26,15 +26,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use super::Value;
-use super::catalog::Catalog;
 pub use super::catalog::SystemTables;
+use super::catalog::{Catalog, FunctionDef};
 use super::functions::FnCtx;
 use super::plan::{Expr, Plan};
 pub use backfill::{dropped_index, run as backfill};
 pub use counters::{count_of, rollback_to};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Store, TxnEnv};
+use kernel_base::transaction::{DEFAULT_USER, Store, TxnEnv};
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
@@ -66,6 +66,10 @@ pub struct ExecCtx<'a> {
     notice_bytes: u64,
     /// Functions being called.
     depth: u32,
+    /// The innermost SECURITY DEFINER function being called.
+    definer: Option<Arc<FunctionDef>>,
+    /// The error that is propagating comes from a RAISE statement, not from the kernel.
+    pub(super) raised: bool,
     /// How far `nextval` has counted in this transaction, by sequence id.
     counts: Vec<(u32, u64)>,
     /// Results of the statement's subqueries, and its long lists, that are the same for all rows, by their place in memory.
@@ -91,6 +95,8 @@ impl<'a> ExecCtx<'a> {
             notices: Vec::new(),
             notice_bytes: 0,
             depth: 0,
+            definer: None,
+            raised: false,
             counts: Vec::new(),
             subqueries: Vec::new(),
             operands: Vec::new(),
@@ -99,13 +105,20 @@ impl<'a> ExecCtx<'a> {
     }
 
     /// Surroundings of the built-in functions.
+    #[inline]
     pub fn functions(&mut self) -> FnCtx<'_> {
+        let session_user = self.env.user.as_deref().unwrap_or(DEFAULT_USER);
+        let owner = self
+            .definer
+            .as_ref()
+            .map(|def| def.options.owner.as_deref());
         FnCtx {
             wall_us: self.env.wall_us,
             seed: &mut self.env.seed,
             wait: self.env.wait.as_mut(),
             lease: self.env.lease.as_mut(),
-            user: "dbos",
+            session_user,
+            user: owner.map_or(session_user, |owner| owner.unwrap_or(DEFAULT_USER)),
             database: "dbos",
             application: "",
         }
@@ -308,6 +321,7 @@ pub fn eval_pure(expr: &Expr, params: &[Value]) -> Result<Value> {
         budget: kernel_base::transaction::Budget::new(1_000),
         wait: None,
         lease: None,
+        user: None,
     };
     let catalog = Arc::new(Catalog::default());
     let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
@@ -329,6 +343,7 @@ mod tests {
             budget,
             wait: None,
             lease: None,
+            user: None,
         };
         let (mut store, catalog) = (keys::NoStore, Arc::new(Catalog::default()));
         let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);

@@ -9,7 +9,7 @@ use super::kept::Kept;
 use super::truth::truth;
 use super::{ExecCtx, Frame, cost, recursive, row_locks, steps, window};
 use crate::Value;
-use crate::aggregate::State;
+use crate::aggregate::{AggregateKind, State};
 use crate::compare::{GroupKey, compare};
 use crate::plan::{AggregateCall, Expr, Grouping, Query, QueryBody, SetKind, SortKey};
 use kernel_base::error::{Error, Result};
@@ -47,15 +47,7 @@ fn run_own(
     let mut seen: Option<HashSet<GroupKey>> = query.distinct.then(HashSet::new);
     let mut firsts: HashSet<GroupKey> = HashSet::new();
     let (mut kept_firsts, mut kept_seen) = (Kept::new("DISTINCT ON"), Kept::new("DISTINCT"));
-    let mut last = |ctx: &mut ExecCtx<'_>, mut row: Vec<Value>| {
-        if !query.distinct_on.is_empty() {
-            let key = query.distinct_on.iter().map(|place| &row[*place]);
-            if !firsts.insert(GroupKey::new(key)) {
-                return Ok(true);
-            }
-            kept_firsts.add(ctx, &row)?;
-        }
-        complete(query, &mut row, frame, ctx)?;
+    let mut emit = |ctx: &mut ExecCtx<'_>, mut row: Vec<Value>| {
         if skip > 0 {
             skip -= 1;
             return Ok(true);
@@ -63,6 +55,19 @@ fn run_own(
         row.truncate(width);
         left -= 1;
         Ok(sink(ctx, row)? && left > 0)
+    };
+    let mut last = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
+        if !query.distinct_on.is_empty() {
+            let key = query.distinct_on.iter().map(|place| &row[*place]);
+            if !firsts.insert(GroupKey::new(key)) {
+                return Ok(true);
+            }
+            kept_firsts.add(ctx, &row)?;
+        }
+        match query.late.is_empty() {
+            true => emit(ctx, row),
+            false => complete(query, row, frame, ctx, &mut emit),
+        }
     };
     let mut distinct = |ctx: &mut ExecCtx<'_>, row: &[Value]| {
         let new = seen
@@ -174,22 +179,35 @@ pub(super) fn projected(
     Ok(made)
 }
 
-/// Evaluates the columns that come late.
+/// Evaluates the late columns of a projected row: once, or for each result of a postponed
+/// set-returning function. Returns false if the sink has stopped the query.
 fn complete(
     query: &Query,
-    made: &mut Vec<Value>,
+    mut made: Vec<Value>,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-) -> Result<()> {
-    if let QueryBody::Select { project, .. } = &query.body
-        && !query.late.is_empty()
-    {
-        let row = made.split_off(project.len());
+    sink: &mut Sink<'_>,
+) -> Result<bool> {
+    let QueryBody::Select { steps, project, .. } = &query.body else {
+        return Err(Error::internal("late columns outside of a SELECT"));
+    };
+    let row = made.split_off(project.len());
+    let mut finish = |ctx: &mut ExecCtx<'_>, mut made: Vec<Value>, row: &[Value]| {
         for place in &query.late {
-            made[*place] = eval(&project[*place], &frame.with_row(&row), ctx)?;
+            made[*place] = eval(&project[*place], &frame.with_row(row), ctx)?;
         }
-    }
-    Ok(())
+        sink(ctx, made)
+    };
+    let Some(set_call) = steps.last().filter(|_| query.expands_late) else {
+        return finish(ctx, made, &row);
+    };
+    let flow = steps::extend(set_call, &row, frame, ctx, &mut |ctx, row| {
+        Ok(match finish(ctx, made.clone(), row)? {
+            true => ControlFlow::Continue(()),
+            false => ControlFlow::Break(()),
+        })
+    })?;
+    Ok(flow.is_continue())
 }
 
 /// Projected rows.
@@ -238,6 +256,7 @@ fn body(
             if let Some(grouping) = grouping {
                 return grouped(query, steps, false, grouping, frame, ctx, sink);
             }
+            let steps = &steps[..steps.len() - usize::from(query.expands_late)];
             let _ = steps::run(steps, frame, ctx, &mut |ctx, row| {
                 let made = projected(query, row, frame, ctx)?;
                 Ok(if sink(ctx, made)? {
@@ -403,6 +422,9 @@ impl Group {
                 kept.add(ctx, &args)?;
             }
             if call.order.is_empty() {
+                if call.aggregate.kind == AggregateKind::ArrayAgg {
+                    kept.add(ctx, &args)?;
+                }
                 call.aggregate.update(&mut self.states[i], &args)?;
                 continue;
             }

@@ -192,7 +192,10 @@ impl Procedure for SqlFunction {
             rows = statement.run_quiet(ctx, &args)?.rows;
         }
         if self.returns.is_empty() {
-            return Ok(Returned::One(Value::Null));
+            return Ok(match self.set {
+                true => Returned::Set(Vec::new()),
+                false => Returned::One(Value::Null),
+            });
         }
         if !self.set {
             rows.truncate(1);

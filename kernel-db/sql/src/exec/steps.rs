@@ -12,7 +12,7 @@ use super::{ExecCtx, Frame, query, recursive, scan};
 use crate::catalog::Returned;
 use crate::compare::{GroupKey, compare};
 use crate::plan::{Each, Expr, Query, Source, Step};
-use crate::{Value, array};
+use crate::{Value, array, interval, time};
 use kernel_base::error::{Error, Result};
 
 /// Rows of a step that does not depend on the rows before it.
@@ -56,6 +56,21 @@ pub fn run(
         }
     }
     Ok(ControlFlow::Continue(()))
+}
+
+/// Extends `prefix` by each row of a step that has no conditions.
+pub fn extend(
+    step: &Step,
+    prefix: &[Value],
+    outer: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut RowSink<'_>,
+) -> Result<ControlFlow<()>> {
+    source_rows(step, &outer.with_row(prefix), ctx, &mut |ctx, fill| {
+        let mut row = prefix.to_vec();
+        fill(&mut row)?;
+        sink(ctx, &mut row)
+    })
 }
 
 struct Walk<'w> {
@@ -282,7 +297,7 @@ fn source_rows(
             Ok(ControlFlow::Continue(()))
         }
         Source::System { table } => {
-            let rows = crate::catalog::system_rows(ctx.catalog, ctx.system, table)?;
+            let rows = crate::catalog::system_rows(ctx.catalog, ctx.system, table, ctx.env.user())?;
             each(rows, ctx, f)
         }
         Source::Working { id, name } => {
@@ -400,13 +415,18 @@ fn series(
     if args.iter().any(Value::is_null) {
         return Ok(ControlFlow::Continue(()));
     }
+    if let [Value::Timestamptz(from), Value::Timestamptz(to), step] = &args[..] {
+        return time_series(*from, *to, step, ctx, f);
+    }
     let small = matches!(args[0], Value::Int4(_));
     let (Some(from), Some(to)) = (args[0].as_int(), args[1].as_int()) else {
-        return Err(Error::unsupported("generate_series over timestamps"));
+        return Err(Error::internal(
+            "generate_series got bounds of another type",
+        ));
     };
     let step = args.get(2).map_or(Some(1), Value::as_int).unwrap_or(1);
     if step == 0 {
-        return Err(Error::new("22023", "step size cannot equal zero"));
+        return Err(zero_step());
     }
     let mut at = from;
     while (step > 0 && at <= to) || (step < 0 && at >= to) {
@@ -429,4 +449,45 @@ fn series(
         }
     }
     Ok(ControlFlow::Continue(()))
+}
+
+/// `generate_series` over timestamps. Each value is the one before it plus the step.
+fn time_series(
+    from: i64,
+    to: i64,
+    step: &Value,
+    ctx: &mut ExecCtx<'_>,
+    f: &mut dyn FnMut(&mut ExecCtx<'_>, Fill<'_>) -> Result<ControlFlow<()>>,
+) -> Result<ControlFlow<()>> {
+    let &Value::Interval {
+        months,
+        days,
+        micros,
+    } = step
+    else {
+        return Err(Error::internal(
+            "generate_series got a step of another type",
+        ));
+    };
+    let direction = interval::length(months, days, micros).cmp(&0);
+    if direction.is_eq() {
+        return Err(zero_step());
+    }
+    let mut at = from;
+    while at.cmp(&to) != direction {
+        ctx.step()?;
+        let flow = f(ctx, &|row| {
+            row.push(Value::Timestamptz(at));
+            Ok(())
+        })?;
+        if flow.is_break() {
+            return Ok(flow);
+        }
+        at = time::add_interval(at, months, days, micros)?;
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+fn zero_step() -> Error {
+    Error::new("22023", "step size cannot equal zero")
 }

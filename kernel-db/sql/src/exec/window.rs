@@ -12,11 +12,11 @@ use super::query::compare_key;
 use super::truth::truth;
 use super::{ExecCtx, Frame};
 use crate::Value;
-use crate::aggregate::{Aggregate, AggregateKind};
+use crate::aggregate::Aggregate;
 use crate::plan::{FrameBound, WindowCall, WindowFunction};
 use kernel_base::error::{Error, Result};
 
-/// Most bytes that `string_agg` may make for the rows of one query: over a growing frame each row has a longer text. As much as
+/// Most bytes that `string_agg` and `array_agg` may make for the rows of one query: over a growing frame each row has a longer text. As much as
 /// a result may have (`result_bytes_max`) unless that is configured otherwise.
 const BYTES_MAX: usize = 256 << 20;
 
@@ -254,7 +254,7 @@ impl<'a> Partition<'a> {
             }
             done = frame;
             let value = aggregate.finish(state.clone())?;
-            if aggregate.kind == AggregateKind::StringAgg {
+            if aggregate.keeps_inputs() {
                 *left = left.checked_sub(size(&value)).ok_or_else(too_long)?;
             }
             last = Some(value.clone());
@@ -348,13 +348,13 @@ fn size(value: &Value) -> usize {
     match value {
         Value::Text(text) => text.len(),
         Value::Bytea(bytes) => bytes.len(),
+        Value::Array { items, .. } => value.bytes() + size_of_val(&items[..]),
         _ => 0,
     }
 }
 
 fn too_long() -> Error {
-    let message =
-        format!("string_agg would keep more than {BYTES_MAX} bytes for the rows of one query");
+    let message = format!("window aggregates would keep more than {BYTES_MAX} bytes for one query");
     Error::new("54000", message).hint("use a frame that does not grow, or fewer rows")
 }
 

@@ -1,6 +1,7 @@
 //! Functions of times and intervals. Every clock shows the transaction's time.
 
 use super::{Args, FnCtx, Function, Volatility, mismatch};
+use crate::interval::{Fields, Modifier};
 use crate::{DataType, Value, interval, numeric, time};
 use kernel_base::error::Result;
 
@@ -22,6 +23,33 @@ pub fn read_time() -> Function {
         eval: |args, context| {
             let micros = time::parse(args.text(0)?, Some(context.wall_us))?;
             Ok(Value::Timestamptz(micros))
+        },
+    }
+}
+
+/// Casts an interval to a type with fields or a precision. The arguments are the interval, an
+/// index into `Fields::ALL`, and the precision.
+pub fn restrict_interval() -> Function {
+    Function {
+        name: "interval",
+        args: vec![DataType::Interval, DataType::Int8, DataType::Int8],
+        ret: DataType::Interval,
+        strict: true,
+        volatility: Volatility::Immutable,
+        eval: |args, _| {
+            let fields = Fields::ALL.get(args.int(1)? as usize);
+            let precision = args.int(2)? as u32;
+            match (&args[0], fields) {
+                (
+                    &Value::Interval {
+                        months,
+                        days,
+                        micros,
+                    },
+                    Some(&fields),
+                ) => Modifier { fields, precision }.apply((months, days, micros)),
+                _ => Err(mismatch(args)),
+            }
         },
     }
 }

@@ -94,7 +94,7 @@ pub(super) fn power(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             "zero raised to a negative power is undefined",
         ));
     }
-    if a < 0.0 && a.is_finite() && b.is_finite() && b.fract() != 0.0 {
+    if a < 0.0 && b.is_finite() && b.fract() != 0.0 {
         let message = "a negative number raised to a non-integer power yields a complex result";
         return Err(Error::new("2201F", message));
     }

@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
-use super::{FnCtx, mismatch};
-use crate::Value;
+use super::{FnCtx, Function, Volatility, mismatch};
 use crate::compare::compare;
+use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LEASE_US_MAX, LeaseAsk};
 
@@ -159,6 +159,28 @@ pub(super) fn current_user(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value
     Ok(context.user.into())
 }
 
+pub(super) fn session_user(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(context.session_user.into())
+}
+
+/// Selects a field of type `ret`. The arguments are the record and the field's index from 0.
+pub fn record_field(ret: DataType) -> Function {
+    Function {
+        name: "field",
+        args: vec![DataType::Record, DataType::Int8],
+        ret,
+        strict: true,
+        volatility: Volatility::Immutable,
+        eval: |args, _| {
+            let [Value::Record(fields), Value::Int8(index)] = args else {
+                return Err(mismatch(args));
+            };
+            let field = usize::try_from(*index).ok().and_then(|i| fields.get(i));
+            field.cloned().ok_or_else(|| mismatch(args))
+        },
+    }
+}
+
 pub(super) fn current_database(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     Ok(context.database.into())
 }
@@ -212,7 +234,7 @@ type_names!(
 );
 
 /// pg_typeof knows its answer when it is resolved: a function per type, since a NULL does not tell its own.
-pub(super) fn pg_typeof(of: crate::DataType) -> super::Eval {
+pub(super) fn pg_typeof(of: DataType) -> super::Eval {
     use crate::DataType::*;
     match of {
         Bool => type_bool,

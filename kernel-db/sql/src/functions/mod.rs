@@ -12,6 +12,7 @@ mod datetime;
 mod format;
 mod math;
 mod misc;
+mod missing;
 mod operators;
 mod regex;
 mod resolve;
@@ -20,8 +21,10 @@ mod string;
 #[cfg(test)]
 mod tests;
 
-pub use datetime::{READ_TIME, read_time};
+pub use datetime::{READ_TIME, read_time, restrict_interval};
 pub use format::identifier as quoted_identifier;
+pub use misc::record_field;
+pub use missing::{is_missing_built_in, unknown_function};
 pub use operators::{resolve_operator, resolve_unary};
 pub use resolve::{choose_own, does_not_exist, is_built_in, is_function, resolve_function};
 pub(super) use string::check_size;
@@ -31,13 +34,14 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Lease, Wait};
 
 /// How much a function's result may change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Volatility {
     /// Depends on the arguments alone.
     Immutable,
     /// The same within a statement.
     Stable,
     /// May differ at every call.
+    #[default]
     Volatile,
 }
 
@@ -52,6 +56,9 @@ pub struct FnCtx<'a> {
     pub lease: Option<&'a mut Lease>,
     /// State of the random numbers; any value to start with.
     pub seed: &'a mut u64,
+    /// The connection's user.
+    pub session_user: &'a str,
+    /// The same, except inside a SECURITY DEFINER function, where it is the function's owner.
     pub user: &'a str,
     pub database: &'a str,
     pub application: &'a str,

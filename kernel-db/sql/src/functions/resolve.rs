@@ -219,7 +219,7 @@ static OVERLOADS: &[Overload] = &[
     with(Stable, f("version", &[], Text, misc::version)),
     with(Stable, f("current_schema", &[], Text, misc::current_schema)),
     with(Stable, f("current_user", &[], Text, misc::current_user)),
-    with(Stable, f("session_user", &[], Text, misc::current_user)),
+    with(Stable, f("session_user", &[], Text, misc::session_user)),
     with(Stable, f("user", &[], Text, misc::current_user)),
     with(
         Stable,
@@ -285,7 +285,7 @@ pub fn resolve_function(name: &str, args: &[DataType]) -> Result<Function> {
         .collect();
     let signatures: Vec<&[DataType]> = candidates.iter().map(|overload| overload.args).collect();
     let overload = match choose(&signatures, args)[..] {
-        [] => return Err(does_not_exist(name, args)),
+        [] => return Err(super::missing::unknown_overload(name, args)),
         [one] => candidates[one],
         _ => return Err(not_unique(name, args)),
     };
@@ -313,7 +313,7 @@ fn not_unique(name: &str, args: &[DataType]) -> Error {
     )
 }
 
-fn signature(name: &str, args: &[DataType]) -> String {
+pub(super) fn signature(name: &str, args: &[DataType]) -> String {
     let types: Vec<&str> = args.iter().map(|arg| arg.name()).collect();
     format!("{name}({})", types.join(", "))
 }

@@ -13,6 +13,7 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
         seed,
         wait: None,
         lease: None,
+        session_user: "me",
         user: "me",
         database: "db",
         application: "",

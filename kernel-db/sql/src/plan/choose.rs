@@ -10,8 +10,8 @@ use super::access::{Access, Bound, KeyPart, RangeAccess};
 use super::candidates::{Candidate, candidates, equalities_as_list, from_outside, list_condition};
 use super::expr::{CompareOp, Expr};
 use super::query::{Each, HashKeys, JoinKind, SiteKeys, Source, Step};
-use crate::DataType;
 use crate::catalog::{IndexState, Table};
+use crate::{DataType, Value};
 
 /// What the planner found out about a FROM.
 #[derive(Debug, Default)]
@@ -47,8 +47,11 @@ pub fn plan(
     }
     // What is volatile is asked for each row, even if it reads none.
     let each_row = |c: &Expr| c.max_column().is_some() || !steps.is_empty() && c.is_volatile();
-    let (with_row, without_row): (Vec<Expr>, Vec<Expr>) =
+    let (with_row, mut without_row): (Vec<Expr>, Vec<Expr>) =
         conditions.into_iter().partition(each_row);
+    if with_row.iter().any(Expr::never_holds) {
+        without_row.push(Expr::Const(Value::Bool(false)));
+    }
     for condition in with_row {
         give_place(steps, condition);
     }

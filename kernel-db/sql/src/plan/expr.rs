@@ -166,7 +166,7 @@ pub struct InList {
 
 #[derive(Clone, Debug)]
 pub enum SubqueryKind {
-    /// At most one row, one column.
+    /// At most one row. Several columns become a record.
     Scalar,
     Exists,
     /// All rows of one column, of this type.
@@ -195,18 +195,6 @@ pub struct AggregateCall {
     /// ORDER BY inside the call: (key, descending, nulls first).
     pub order: Vec<(Expr, bool, bool)>,
     pub data_type: DataType,
-}
-
-impl AggregateCall {
-    /// In SQL it then belongs to the query that has those rows.
-    pub fn reads_outer_rows_only(&self) -> bool {
-        let (mut outer, mut own) = (false, false);
-        for e in self.args.iter().chain(&self.filter) {
-            e.columns(&mut |_| own = true);
-            e.walk(&mut |e| outer |= matches!(e, Expr::Outer { .. }));
-        }
-        outer && !own
-    }
 }
 
 impl Expr {
@@ -408,6 +396,13 @@ impl Expr {
     pub fn max_column(&self) -> Option<usize> {
         let mut found: Option<usize> = None;
         self.columns(&mut |c| found = Some(found.map_or(c, |f| f.max(c))));
+        found
+    }
+
+    /// Whether it reads this place of the current row, subqueries included.
+    pub fn reads(&self, place: usize) -> bool {
+        let mut found = false;
+        self.columns(&mut |column| found |= column == place);
         found
     }
 

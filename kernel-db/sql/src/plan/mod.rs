@@ -7,6 +7,8 @@ mod access;
 mod candidates;
 pub mod choose;
 mod expr;
+mod fold;
+mod origin;
 mod query;
 mod route;
 pub mod sites;
@@ -16,6 +18,7 @@ mod write;
 
 pub use access::{Access, Bound, KeyPart, RangeAccess};
 pub use expr::{AggregateCall, AnyOf, CompareOp, Expr, InList, RoutineCall, SubqueryKind};
+pub use origin::Origin;
 pub use query::{
     Each, Grouping, HashKeys, JoinKind, Query, QueryBody, Recursive, SetKind, SiteKeys, SortKey,
     Source, Step, TableLock,

@@ -21,6 +21,9 @@ pub struct Query {
     pub sort: Vec<SortKey>,
     /// Places of the projected row that are evaluated for sorted rows only, up to LIMIT: they are volatile.
     pub late: Vec<usize>,
+    /// The last step is the select list's set-returning function. It runs after ORDER BY and
+    /// DISTINCT ON, and only `late` columns read its result.
+    pub expands_late: bool,
     pub limit: Option<Expr>,
     pub offset: Option<Expr>,
     /// FOR UPDATE and the like.
@@ -451,7 +454,7 @@ impl Step {
         }
     }
 
-    fn expressions_mut(&mut self, f: &mut dyn FnMut(&mut Expr)) {
+    pub(super) fn expressions_mut(&mut self, f: &mut dyn FnMut(&mut Expr)) {
         match &mut self.source {
             Source::Table { access, .. } => access.expressions_mut(f),
             Source::Series(args) => args.iter_mut().for_each(&mut *f),

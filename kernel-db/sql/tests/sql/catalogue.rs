@@ -20,6 +20,7 @@ fn change(texts: &[&str]) -> CatalogChange {
         statements: texts.iter().map(|text| text.to_string()).collect(),
         installed: 0,
         history_s: 0,
+        user: None,
     }
 }
 
@@ -197,6 +198,7 @@ fn what_every_partition_has_dropped_is_forgotten() {
         statements: vec!["DROP TABLE t".to_string()],
         installed: db.catalog.version - 1,
         history_s: 0,
+        user: None,
     };
     db.change(&behind).unwrap();
     assert_eq!(db.catalog.dropped.len(), 2);
@@ -208,6 +210,7 @@ fn truncate(db: &mut Database) {
         statements: vec!["TRUNCATE t".to_string()],
         installed: db.catalog.version,
         history_s: 300,
+        user: None,
     };
     db.change(&change).unwrap();
 }

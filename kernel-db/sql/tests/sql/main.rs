@@ -3,7 +3,9 @@
 mod catalogue;
 mod database;
 mod limits;
+mod origins;
 mod partition;
 mod plans;
 mod routes;
 mod scripts;
+mod users;

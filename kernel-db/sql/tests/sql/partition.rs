@@ -54,6 +54,7 @@ impl Database {
             budget: Budget::new(self.steps_max),
             wait: None,
             lease: None,
+            user: None,
         }
     }
 
@@ -127,6 +128,7 @@ impl Database {
                 statements: vec![text.clone()],
                 installed: self.catalog.version,
                 history_s: 0,
+                user: None,
             })?;
             self.fill_indexes()?;
             let outcome = outcomes.pop();

@@ -199,7 +199,6 @@ SELECT sum('a');
 SELECT sum(sum(1));
 SELECT g FROM generate_series(1, 3) g WHERE sum(g) > 1;
 SELECT g, count(*) FROM generate_series(1, 3) g;
--- differs: current_schema needs its parentheses
 SELECT current_schema, current_database() IS NOT NULL, current_user IS NOT NULL;
 SELECT random() >= 0 AND random() < 1, length(gen_random_uuid()::text);
 SELECT 'one'
@@ -214,7 +213,6 @@ SELECT 'one' -- and
 SELECT 'a' 'b';
 SELECT U&'\0041', E'a\tb\n', E'\'', 'a''b', $$dollar ' quoted$$, $t$x$t$;
 SELECT 1e3, 1.5e-2, .5, 5., 0.10, 1E5, 123456789.123456789;
--- differs: the parser takes underscores as part of a number
 SELECT 1_000;
 SELECT "a" FROM (SELECT 1 AS a) s;
 SELECT s.* FROM (SELECT 1 AS a, 2 AS b) s;

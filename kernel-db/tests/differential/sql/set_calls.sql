@@ -46,3 +46,18 @@ CREATE FUNCTION upto(n int) RETURNS TABLE (x int) LANGUAGE sql COST 10 ROWS 5 AS
 SELECT upto(2);
 SELECT upto(2) + 1 AS u, k FROM t ORDER BY k, u;
 SELECT count(squares(2));
+-- With ORDER BY, DISTINCT ON chooses its rows before the function runs, unless the function is one of the keys.
+CREATE TABLE d (g int, n int);
+INSERT INTO d VALUES (1, 2), (1, 3), (2, 0), (2, 1), (3, 1);
+SELECT DISTINCT ON (a) a, unnest(ARRAY[1, 2]) FROM (VALUES (7)) t (a) ORDER BY a;
+SELECT DISTINCT ON (g) g, generate_series(1, n) FROM d ORDER BY g, n;
+SELECT DISTINCT ON (g) g, n * generate_series(1, n) FROM d ORDER BY g DESC, n DESC LIMIT 3 OFFSET 1;
+SELECT DISTINCT ON (g) g, squares(n) FROM d ORDER BY g, n DESC;
+SELECT DISTINCT ON (k) k, unnest(ARRAY[k, n]) FROM t ORDER BY k;
+SELECT DISTINCT ON (1) 5, generate_series(1, 2) ORDER BY 1;
+SELECT DISTINCT ON (g) g, generate_series(1, n) AS s FROM d ORDER BY g, s DESC;
+SELECT DISTINCT ON (s) g, generate_series(1, n) AS s FROM d ORDER BY s, g;
+SELECT DISTINCT ON (g) g, unnest(ARRAY[1, 2]) FROM d;
+CREATE FUNCTION nothing() RETURNS SETOF void LANGUAGE sql AS 'SELECT 1';
+SELECT count(*) FROM nothing();
+SELECT count(*) FROM (SELECT nothing()) s;

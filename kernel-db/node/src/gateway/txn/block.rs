@@ -59,7 +59,7 @@ impl Gateway {
         info: &Rc<ConnInfo>,
         mode: BlockMode,
     ) -> Rc<dyn Block> {
-        let mut env = self.env();
+        let mut env = self.env(Some(&info.user));
         env.partition = self
             .any_group(info.session.map(|s| (s, 0)))
             .saturating_sub(1);
@@ -169,7 +169,7 @@ impl Gateway {
         }
         let plans = vec![plan];
         let past = Txn {
-            work: work_of(&plans, [params].into_iter()),
+            work: work_of(&plans, [params].into_iter(), &state.info.user),
             plans,
             session: None,
             may_repeat: false,

@@ -76,7 +76,7 @@ impl Gateway {
     }
 
     fn job(&self, home: u32, txn: &Txn) -> Result<Job> {
-        let mut env = self.env();
+        let mut env = self.env(Some(&txn.info.user));
         env.partition = home.saturating_sub(1);
         let statements: Arc<[_]> = txn.work.statements.as_slice().into();
         Ok(Job {
@@ -100,7 +100,7 @@ impl Gateway {
             version: step.catalog.version,
             job: Job {
                 body: Body::Backfill(Arc::new(step)),
-                env: self.env(),
+                env: self.env(None),
                 system: None,
                 read_only: false,
                 scope: [group].into(),

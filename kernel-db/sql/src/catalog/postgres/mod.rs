@@ -21,8 +21,10 @@ pub(super) const NAMESPACES: [(i64, &str); 4] = [
 ];
 
 const PG_CATALOG: i64 = 11;
-/// The one role and its number.
+/// The role that owns all objects.
 const OWNER: i64 = 10;
+/// The role of the connection's user, if that is another one.
+const SESSION_ROLE: i64 = 16_383;
 const DATABASE: i64 = 5;
 const TABLESPACE: i64 = 1663;
 const HEAP: i64 = 2;
@@ -204,7 +206,7 @@ fn row(table: &Table, set: Vec<(&str, Value)>) -> Result<Vec<Value>> {
 }
 
 /// Rows of a table of `pg_catalog`.
-pub(super) fn rows(catalog: &Catalog, table: &Table) -> Result<Vec<Vec<Value>>> {
+pub(super) fn rows(catalog: &Catalog, table: &Table, user: &str) -> Result<Vec<Vec<Value>>> {
     let made: Vec<Vec<(&str, Value)>> = match table.name.as_str() {
         "pg_class" => relations(catalog).map(|r| class(&r)).collect(),
         "pg_namespace" => NAMESPACES
@@ -227,6 +229,7 @@ pub(super) fn rows(catalog: &Catalog, table: &Table) -> Result<Vec<Vec<Value>>> 
             .map(|f| function(f))
             .collect::<Result<_>>()?,
         "pg_sequence" => catalog.sequences().map(|s| sequence(s)).collect(),
+        name @ ("pg_roles" | "pg_user") => tables::roles(name, user),
         name => tables::fixed(name),
     };
     made.into_iter().map(|set| row(table, set)).collect()
@@ -259,7 +262,6 @@ fn attribute(
     column: &super::ColumnDef,
     of_table: bool,
 ) -> Vec<(&'static str, Value)> {
-    let modifier = column.max_len.map_or(-1, |n| i64::from(n) + 4);
     let is_text = column.data_type.is_string();
     vec![
         ("attrelid", Value::Int8(relation)),
@@ -268,10 +270,7 @@ fn attribute(
         ("attstattarget", Value::Int4(-1)),
         ("attlen", Value::Int2(column.data_type.typlen())),
         ("attnum", small(number)),
-        (
-            "atttypmod",
-            Value::Int4(i32::try_from(modifier).unwrap_or(-1)),
-        ),
+        ("atttypmod", Value::Int4(column.type_modifier())),
         (
             "attbyval",
             Value::Bool((1..=8).contains(&column.data_type.typlen())),
@@ -447,16 +446,17 @@ fn function(f: &super::FunctionDef) -> Result<Vec<(&'static str, Value)>> {
         ("pronamespace", namespace("public")),
         ("proowner", Value::Int8(OWNER)),
         ("prolang", Value::Int8(language)),
-        ("procost", Value::Float8(100.0)),
+        ("procost", Value::Float8(f.options.cost())),
         (
             "prorows",
-            Value::Float8(if f.returns.set { 1000.0 } else { 0.0 }),
+            Value::Float8(if f.returns.set { f.options.rows() } else { 0.0 }),
         ),
         ("prokind", text("f")),
         ("proisstrict", Value::Bool(f.strict)),
         ("proretset", Value::Bool(f.returns.set)),
-        ("provolatile", text("v")),
-        ("proparallel", text("u")),
+        ("prosecdef", Value::Bool(f.options.security_definer)),
+        ("provolatile", text(f.options.volatility_code())),
+        ("proparallel", text(f.options.parallel_code())),
         ("pronargs", small(f.inputs().count())),
         ("pronargdefaults", small(defaults)),
         ("prorettype", Value::Int8(f.returns.data_type.oid().into())),

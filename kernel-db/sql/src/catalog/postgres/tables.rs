@@ -2,9 +2,11 @@
 
 use super::super::system::text;
 use super::{
-    BTREE, DATABASE, DEFAULT_COLLATION, HEAP, OWNER, PG_CATALOG, PLPGSQL, SQL, TABLESPACE,
+    BTREE, DATABASE, DEFAULT_COLLATION, HEAP, OWNER, PG_CATALOG, PLPGSQL, SESSION_ROLE, SQL,
+    TABLESPACE,
 };
 use crate::Value;
+use kernel_base::transaction::DEFAULT_USER;
 
 /// Name and columns, `name:type`, of each.
 pub(in crate::catalog) const TABLES: &[(&str, &str)] = &[
@@ -227,17 +229,17 @@ pub(super) fn fixed(name: &str) -> Vec<Vec<(&'static str, Value)>> {
             ("spcname", text("pg_default")),
             ("spcowner", int(OWNER)),
         ]],
-        other => roles(other),
+        _ => Vec::new(),
     }
 }
 
-/// The one role.
-fn roles(name: &str) -> Vec<Vec<(&'static str, Value)>> {
-    let int = |n: i64| Value::Int8(n);
+/// Rows of `pg_roles` or `pg_user`. Roles are not stored, so they list the owner of all objects
+/// and the connection's user.
+pub(super) fn roles(table: &str, user: &str) -> Vec<Vec<(&'static str, Value)>> {
     let yes = || Value::Bool(true);
-    match name {
-        "pg_roles" => vec![vec![
-            ("rolname", text("dbos")),
+    let row = |(oid, name): (i64, &str)| match table {
+        "pg_roles" => vec![
+            ("rolname", text(name)),
             ("rolsuper", yes()),
             ("rolinherit", yes()),
             ("rolcreaterole", yes()),
@@ -247,17 +249,19 @@ fn roles(name: &str) -> Vec<Vec<(&'static str, Value)>> {
             ("rolconnlimit", Value::Int4(-1)),
             ("rolpassword", text("********")),
             ("rolbypassrls", yes()),
-            ("oid", int(OWNER)),
-        ]],
-        "pg_user" => vec![vec![
-            ("usename", text("dbos")),
-            ("usesysid", int(OWNER)),
+            ("oid", Value::Int8(oid)),
+        ],
+        _ => vec![
+            ("usename", text(name)),
+            ("usesysid", Value::Int8(oid)),
             ("usecreatedb", yes()),
             ("usesuper", yes()),
             ("userepl", yes()),
             ("usebypassrls", yes()),
             ("passwd", text("********")),
-        ]],
-        _ => Vec::new(),
-    }
+        ],
+    };
+    let session = (user != DEFAULT_USER).then_some((SESSION_ROLE, user));
+    let all = [(OWNER, DEFAULT_USER)].into_iter().chain(session);
+    all.map(row).collect()
 }

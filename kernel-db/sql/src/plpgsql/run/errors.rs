@@ -75,9 +75,13 @@ impl Run<'_> {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
         };
-        let Some(handler) = block.handlers.iter().find(|h| catches(h, &error)) else {
+        // PostgreSQL would have run what the kernel refuses, so no handler is meant for that.
+        let refused = error.sqlstate() == "0A000" && !ctx.raised;
+        let handler = block.handlers.iter().find(|h| catches(h, &error));
+        let Some(handler) = handler.filter(|_| !refused) else {
             return Err(error);
         };
+        ctx.raised = false;
         rollback_to(savepoint, ctx)?;
         self.frame[block.state] = Value::text(error.sqlstate());
         self.frame[block.message] = Value::text(error.message());
@@ -89,6 +93,7 @@ impl Run<'_> {
 
     pub(super) fn raise(&mut self, ctx: &mut ExecCtx<'_>, raise: &RaiseCode) -> Result<()> {
         if raise.again {
+            ctx.raised = true;
             let error = self.handling.last().cloned();
             return Err(error.unwrap_or_else(|| Error::internal("RAISE outside of a handler")));
         }
@@ -120,6 +125,7 @@ impl Run<'_> {
             }
         }
         if raise.level == Level::Exception {
+            ctx.raised = true;
             return Err(raised.error());
         }
         match notice(raise.level, raised) {

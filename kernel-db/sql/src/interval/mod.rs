@@ -1,9 +1,14 @@
 //! Intervals: months, days and microseconds kept apart, since months and days have no fixed length.
 
+mod modifier;
+mod parse;
+
 use std::fmt::Write;
 
 use super::Value;
 use kernel_base::error::{Error, Result};
+pub use modifier::{Fields, Modifier};
+pub use parse::{parse, parse_as};
 
 pub const MICROS_PER_SECOND: i64 = 1_000_000;
 pub const MICROS_PER_DAY: i64 = 86_400 * MICROS_PER_SECOND;
@@ -140,193 +145,6 @@ pub fn write(out: &mut String, months: i32, days: i32, micros: i64) {
     super::time::write_fraction(out, (size % 1_000_000) as u32);
 }
 
-/// Parses `1 day 02:03:04`, `-5 s`, `1h30m`, `1-2` (years and months), `1.5 hours ago` and the like, where a bare number is
-/// seconds, and `P1Y2M3DT4H5M6S` of ISO 8601.
-pub fn parse(text: &str) -> Result<Value> {
-    let parsed = match text.strip_prefix('P') {
-        Some(designated) => Parser::default().run_iso(designated),
-        None => Parser::default().run(text),
-    };
-    parsed.unwrap_or_else(|| {
-        Err(Error::new(
-            "22007",
-            format!("invalid input syntax for type interval: \"{text}\""),
-        ))
-    })
-}
-
-/// Units of ISO 8601 before the T and behind it.
-const DATE_UNITS: &[(&str, &str)] = &[("Y", "year"), ("M", "mon"), ("W", "week"), ("D", "day")];
-const TIME_UNITS: &[(&str, &str)] = &[("H", "hour"), ("M", "minute"), ("S", "second")];
-
-#[derive(Default)]
-struct Parser {
-    months: f64,
-    days: f64,
-    micros: f64,
-    fields: usize,
-}
-
-impl Parser {
-    /// `None`: not an interval.
-    fn run(mut self, text: &str) -> Option<Result<Value>> {
-        let tokens = tokens(text);
-        let mut ago = false;
-        let mut at = 0;
-        while at < tokens.len() {
-            let token = tokens[at].as_str();
-            at += 1;
-            if token == "ago" && at == tokens.len() && self.fields > 0 {
-                ago = true;
-            } else if token == "@" && at == 1 {
-                continue;
-            } else if token.contains(':') {
-                self.micros += clock(token)?;
-                self.fields += 1;
-            } else if let Some(months) = years_and_months(token) {
-                self.months += months;
-                self.fields += 1;
-            } else {
-                let number = decimal(token)?;
-                let unit = match tokens.get(at) {
-                    Some(unit) if unit.starts_with(|c: char| c.is_ascii_alphabetic()) => {
-                        at += 1;
-                        unit.as_str()
-                    }
-                    // A number before a clock time is days, the last number seconds.
-                    Some(next) if next.contains(':') => "days",
-                    Some(_) => return None,
-                    None => "seconds",
-                };
-                self.add(number, unit)?;
-            }
-        }
-        if self.fields == 0 {
-            return None;
-        }
-        let sign = if ago { -1.0 } else { 1.0 };
-        Some(self.finish(sign))
-    }
-
-    /// What stands behind the P.
-    fn run_iso(mut self, text: &str) -> Option<Result<Value>> {
-        let (date, time) = text.split_once('T').unwrap_or((text, ""));
-        for (part, units) in [(date, DATE_UNITS), (time, TIME_UNITS)] {
-            for field in runs(part).chunks(2) {
-                let [number, letter] = field else {
-                    return None;
-                };
-                let (_, unit) = units.iter().find(|(known, _)| known == letter)?;
-                self.add(decimal(number)?, unit)?;
-            }
-        }
-        (!text.is_empty()).then(|| self.finish(1.0))
-    }
-
-    fn add(&mut self, number: f64, unit: &str) -> Option<()> {
-        self.fields += 1;
-        match unit {
-            "us" | "usec" | "usecs" | "microsecond" | "microseconds" => self.micros += number,
-            "ms" | "msec" | "msecs" | "millisecond" | "milliseconds" => self.micros += number * 1e3,
-            "s" | "sec" | "secs" | "second" | "seconds" => self.micros += number * 1e6,
-            "m" | "min" | "mins" | "minute" | "minutes" => self.micros += number * 6e7,
-            "h" | "hr" | "hrs" | "hour" | "hours" => self.micros += number * 3.6e9,
-            "d" | "day" | "days" => self.add_days(number),
-            "w" | "week" | "weeks" => self.add_days(number * 7.0),
-            "mon" | "mons" | "month" | "months" => {
-                self.months += number.trunc();
-                self.add_days(number.fract() * DAYS_PER_MONTH as f64);
-            }
-            "y" | "yr" | "yrs" | "year" | "years" => self.months += (number * 12.0).round(),
-            "decade" | "decades" => self.months += (number * 120.0).round(),
-            "c" | "century" | "centuries" => self.months += (number * 1200.0).round(),
-            _ => return None,
-        }
-        Some(())
-    }
-
-    fn add_days(&mut self, number: f64) {
-        self.days += number.trunc();
-        self.micros += number.fract() * MICROS_PER_DAY as f64;
-    }
-
-    fn finish(self, sign: f64) -> Result<Value> {
-        let micros = (self.micros * sign).round_ties_even();
-        if micros.abs() >= 9.2e18 || self.months.abs() > 4e9 || self.days.abs() > 4e9 {
-            return Err(Error::new("22015", "interval field value out of range"));
-        }
-        make(
-            (self.months * sign) as i64,
-            (self.days * sign) as i64,
-            micros as i64,
-        )
-    }
-}
-
-/// Splits at blanks, and between numbers and their units (`1h30m`).
-fn tokens(text: &str) -> Vec<String> {
-    let lower = text.to_ascii_lowercase();
-    let words = lower.split_ascii_whitespace();
-    words.flat_map(runs).map(str::to_string).collect()
-}
-
-/// Cuts a text where letters begin and end.
-fn runs(text: &str) -> Vec<&str> {
-    let mut runs = Vec::new();
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let letters = first.is_ascii_alphabetic();
-        let end = rest.find(|c: char| c.is_ascii_alphabetic() != letters);
-        let (run, behind) = rest.split_at(end.unwrap_or(rest.len()));
-        runs.push(run);
-        rest = behind;
-    }
-    runs
-}
-
-fn signed(token: &str) -> (f64, &str) {
-    match token.strip_prefix('-') {
-        Some(rest) => (-1.0, rest),
-        None => (1.0, token.strip_prefix('+').unwrap_or(token)),
-    }
-}
-
-/// `[-]years-months`, in months.
-fn years_and_months(token: &str) -> Option<f64> {
-    let (sign, rest) = signed(token);
-    let (years, months) = rest.split_once('-')?;
-    let whole = |text: &str| decimal(text).filter(|_| text.bytes().all(|b| b.is_ascii_digit()));
-    let months = whole(months).filter(|months| *months < 12.0)?;
-    Some(sign * (whole(years)? * 12.0 + months))
-}
-
-fn decimal(token: &str) -> Option<f64> {
-    let digits = token.strip_prefix(['+', '-']).unwrap_or(token);
-    let plain = digits
-        .bytes()
-        .all(|byte| byte.is_ascii_digit() || byte == b'.');
-    if !plain || digits.is_empty() {
-        None
-    } else {
-        token.parse().ok()
-    }
-}
-
-/// `[-]hh:mm[:ss[.ffffff]]` in microseconds.
-fn clock(token: &str) -> Option<f64> {
-    let (sign, rest) = signed(token);
-    let fields: Vec<f64> = rest.split(':').map(decimal).collect::<Option<_>>()?;
-    let (hours, minutes, seconds) = match fields[..] {
-        [hours, minutes] => (hours, minutes, 0.0),
-        [hours, minutes, seconds] => (hours, minutes, seconds),
-        _ => return None,
-    };
-    if minutes >= 60.0 || seconds >= 61.0 || hours.fract() != 0.0 || minutes.fract() != 0.0 {
-        return None;
-    }
-    Some(sign * (hours * 3.6e9 + minutes * 6e7 + seconds * 1e6))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -377,10 +195,21 @@ mod tests {
             assert_eq!(shown(input), output, "{input}");
         }
         for bad in [
-            "", "abc", "5 foo", "1 2 3", "ago", "1:99", "3 1-2", "1-2-3", "P", "p1d", "P1H",
+            "",
+            "abc",
+            "5 foo",
+            "1 2 3",
+            "ago",
+            "1 day 1 day",
+            "3 1-2",
+            "1-2-3",
+            "P",
+            "p1d",
+            "P1H",
         ] {
             assert_eq!(parse(bad).unwrap_err().sqlstate(), "22007", "{bad}");
         }
+        assert_eq!(parse("1:99").unwrap_err().sqlstate(), "22015");
     }
 
     #[test]

@@ -1,0 +1,89 @@
+//! The options of CREATE FUNCTION other than its language and strictness.
+
+use serde::{Deserialize, Serialize};
+
+use crate::functions::Volatility;
+
+/// Only `security_definer` changes how a function runs. The rest is kept for `pg_proc` and
+/// `pg_get_functiondef`. A function stored without options has the defaults.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FunctionOptions {
+    pub volatility: Volatility,
+    pub parallel: Parallel,
+    /// Inside the function, `current_user` is its owner.
+    pub security_definer: bool,
+    /// The user who created the function; none if that was not recorded.
+    pub owner: Option<String>,
+    pub cost: Option<f64>,
+    pub rows: Option<f64>,
+    /// SET clauses as SQL text: `search_path TO 'public'`.
+    pub settings: Vec<String>,
+}
+
+/// The PARALLEL option.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Parallel {
+    #[default]
+    Unsafe,
+    Restricted,
+    Safe,
+}
+
+const DEFAULT_COST: f64 = 100.0;
+const DEFAULT_ROWS: f64 = 1000.0;
+
+impl FunctionOptions {
+    /// `pg_proc.provolatile`.
+    pub(super) fn volatility_code(&self) -> &'static str {
+        match self.volatility {
+            Volatility::Immutable => "i",
+            Volatility::Stable => "s",
+            Volatility::Volatile => "v",
+        }
+    }
+
+    /// `pg_proc.proparallel`.
+    pub(super) fn parallel_code(&self) -> &'static str {
+        match self.parallel {
+            Parallel::Unsafe => "u",
+            Parallel::Restricted => "r",
+            Parallel::Safe => "s",
+        }
+    }
+
+    /// `pg_proc.procost`.
+    pub(super) fn cost(&self) -> f64 {
+        self.cost.unwrap_or(DEFAULT_COST)
+    }
+
+    /// `pg_proc.prorows` of a function that returns a set.
+    pub(super) fn rows(&self) -> f64 {
+        self.rows.unwrap_or(DEFAULT_ROWS)
+    }
+
+    /// The lines that `pg_get_functiondef` prints between the language and the body.
+    pub(super) fn definition(&self, strict: bool) -> String {
+        let (cost, rows) = (self.cost(), self.rows());
+        let clauses = [
+            (self.volatility == Volatility::Immutable, " IMMUTABLE"),
+            (self.volatility == Volatility::Stable, " STABLE"),
+            (self.parallel == Parallel::Safe, " PARALLEL SAFE"),
+            (
+                self.parallel == Parallel::Restricted,
+                " PARALLEL RESTRICTED",
+            ),
+            (strict, " STRICT"),
+            (self.security_definer, " SECURITY DEFINER"),
+            (cost != DEFAULT_COST, &format!(" COST {cost}")),
+            (rows != DEFAULT_ROWS, &format!(" ROWS {rows}")),
+        ];
+        let given = clauses.iter().filter(|(given, _)| *given);
+        let mut lines: String = given.map(|(_, clause)| *clause).collect();
+        if !lines.is_empty() {
+            lines.push('\n');
+        }
+        lines.extend(self.settings.iter().map(|s| format!(" SET {s}\n")));
+        lines
+    }
+}

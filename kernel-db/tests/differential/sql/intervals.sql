@@ -1,0 +1,38 @@
+-- Interval literals: fields, precision, and units that are given twice.
+SELECT interval '5' year, interval '5' month, interval '5' day, interval '5' hour, interval '5' minute, interval '5' second;
+SELECT interval '5' year to month, interval '5' day to hour, interval '5' day to minute, interval '5' day to second;
+SELECT interval '5' hour to minute, interval '5' hour to second, interval '5' minute to second;
+SELECT interval '1.9' hour, interval '-1.9' hour, interval '1.5' year, interval '1.5' month, interval '1.5' day, interval '90.9' minute;
+SELECT interval '1 year 5 months 3 days 04:05:06.7' year, interval '1 year 5 months 3 days 04:05:06.7' day;
+SELECT interval '1 day' hour, interval '1 2' day to hour, interval '1 2:03:04' day to minute, interval '1-5' year;
+SELECT interval '1:30' minute to second, interval '1:30' hour to second, interval '1:30.5', interval '1 2:03' minute to second;
+SELECT interval(0) '1.6 seconds', interval(0) '-1.5 seconds', interval(2) '1.555 seconds', interval(6) '1.5';
+SELECT interval '1.567' second(2), interval '1 2:03:04.56' day to second(1), interval '1:02.5' minute to second(0);
+SELECT interval 'P1Y2M3DT4H5M' hour;
+SELECT '5'::interval hour, '1.66 s'::interval(1), CAST('1:02:03' AS interval hour to minute);
+SELECT v::interval hour, v::interval(0), v::interval::interval day FROM (VALUES ('5'), ('1 day 1:30:00.5'), (NULL)) s (v);
+SELECT interval '1 2' day to minute;
+SELECT interval '1' hour to day;
+SELECT interval '1' hour(2);
+SELECT interval(1) '1.66 s' second;
+SELECT '1 day 1 day'::interval;
+SELECT '1 hour 1:00'::interval;
+SELECT '1:00 2:00'::interval;
+SELECT '1:00 5 ms'::interval;
+SELECT '1.5 s 1 ms'::interval;
+SELECT '1-2 1 mon'::interval;
+SELECT '1 s 2'::interval;
+SELECT '1:99'::interval;
+SELECT '1-12'::interval;
+SELECT '3000000000 days'::interval;
+SELECT '200000000 years'::interval;
+SELECT '1 week 1 day'::interval, '1 s 1 ms 1 us'::interval, '1 millennium 1 century 1 decade 1 year'::interval;
+SELECT '1 day 2'::interval, '1 2 hours'::interval, '1 day, 2 hours'::interval, '- 5 s'::interval, '@ 1 day ago'::interval;
+SELECT '1.5 weeks'::interval, '1.25 mons'::interval, '.5 days'::interval, '1.5 days 01:00'::interval, '9007199254740993 us'::interval;
+CREATE TABLE timed (k int PRIMARY KEY, span text DEFAULT (interval(0) '1.6 s')::text, other text DEFAULT (interval '5' hour to minute)::text);
+INSERT INTO timed (k) VALUES (1) RETURNING span, other;
+-- generate_series over timestamps.
+SELECT g FROM generate_series(timestamptz '2024-01-31 00:00+00', '2024-04-01 00:00+00', interval '1 month') g ORDER BY g;
+SELECT generate_series(timestamptz '2024-01-03 00:00+00', '2024-01-01 00:00+00', '-1 day') AS g ORDER BY g;
+SELECT generate_series(timestamptz '2024-01-03 00:00+00', '2024-01-01 00:00+00', '0 s');
+SELECT generate_series(now(), now());

@@ -1,0 +1,51 @@
+-- The columns of JOIN USING and NATURAL JOIN, and lateral references in outer joins.
+CREATE TABLE a (x int, y int);
+CREATE TABLE b (z int, y int);
+CREATE TABLE c (w int, y bigint, x int);
+CREATE TABLE r (y int, x int, z int);
+INSERT INTO a VALUES (1, 2), (5, 6);
+INSERT INTO b VALUES (3, 2);
+INSERT INTO c VALUES (9, 2, 1);
+SELECT * FROM a JOIN b USING (y);
+SELECT * FROM a LEFT JOIN b USING (y);
+SELECT * FROM a NATURAL JOIN b;
+SELECT * FROM a NATURAL LEFT JOIN c;
+SELECT * FROM c NATURAL JOIN a;
+SELECT * FROM a JOIN c USING (y, x);
+SELECT * FROM a JOIN c USING (x, y);
+SELECT * FROM a JOIN b USING (y) JOIN c USING (x, y);
+SELECT * FROM c JOIN (a JOIN b USING (y)) USING (x);
+SELECT * FROM a first, a JOIN b USING (y);
+SELECT * FROM a JOIN b USING (y), c;
+SELECT * FROM a JOIN b USING (y) RIGHT JOIN c ON c.x = a.x;
+SELECT a.*, b.* FROM a JOIN b USING (y);
+SELECT * FROM (SELECT * FROM a JOIN b USING (y)) s (p, q, r);
+SELECT * FROM a NATURAL JOIN (SELECT 7 AS other) s;
+SELECT y, count(*) FROM a LEFT JOIN c USING (y) GROUP BY y;
+INSERT INTO r SELECT * FROM a JOIN b USING (y);
+SELECT * FROM r;
+UPDATE r SET z = 4 FROM a JOIN b USING (y) WHERE a.x = r.x RETURNING *;
+-- The merged column has the common type.
+SELECT pg_typeof(y), y * 2147483647 FROM a JOIN c USING (y);
+SELECT pg_typeof(y), y * 2147483647 FROM a LEFT JOIN c USING (y) WHERE y = 6;
+SELECT y / 4, (SELECT y / 4) FROM a LEFT JOIN (SELECT 2::float8 AS y) f USING (y);
+SELECT * FROM a JOIN (SELECT 'two'::text AS y) s USING (y);
+SELECT * FROM a JOIN b USING (y, y);
+SELECT * FROM a JOIN b USING (x);
+SELECT * FROM a CROSS JOIN c JOIN b USING (y);
+SELECT * FROM a CROSS JOIN c NATURAL JOIN b;
+-- The right side of a RIGHT or FULL join cannot refer to the left side.
+SELECT * FROM a RIGHT JOIN LATERAL (SELECT a.x) g ON true;
+SELECT * FROM a FULL JOIN LATERAL (SELECT (SELECT x)) g ON true;
+SELECT * FROM a RIGHT JOIN generate_series(1, a.x) g ON true;
+SELECT * FROM a RIGHT JOIN unnest(ARRAY[x]) g ON true;
+SELECT * FROM a RIGHT JOIN LATERAL (SELECT 1 AS one) g ON g.one = a.x;
+SELECT * FROM a LEFT JOIN LATERAL (SELECT a.x + 1 AS next) g ON true;
+SELECT (SELECT g.z FROM a RIGHT JOIN LATERAL (SELECT b.z) g ON false) FROM b;
+-- A table named like the proposed row of ON CONFLICT.
+CREATE TABLE excluded (k int PRIMARY KEY, v text);
+INSERT INTO excluded VALUES (1, 'old');
+INSERT INTO excluded VALUES (1, 'new') ON CONFLICT (k) DO UPDATE SET v = excluded.v RETURNING v;
+INSERT INTO excluded VALUES (1, 'new') ON CONFLICT (k) DO UPDATE SET v = 'x' WHERE excluded IS NULL;
+INSERT INTO excluded VALUES (1, 'new') ON CONFLICT (k) DO UPDATE SET v = 'set' RETURNING excluded.v;
+INSERT INTO excluded AS e VALUES (1, 'new') ON CONFLICT (k) DO UPDATE SET v = e.v || excluded.v RETURNING v;

@@ -1,0 +1,47 @@
+-- What is not supported is refused with 0A000, and no exception handler catches that.
+CREATE TABLE a (k int PRIMARY KEY);
+CREATE FUNCTION pair(OUT p int, OUT q int) LANGUAGE plpgsql AS $$ BEGIN p := 1; q := 2; END $$;
+CREATE FUNCTION second_of() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN (pair()).q; EXCEPTION WHEN others THEN RETURN -1; END $$;
+SELECT second_of();
+CREATE FUNCTION sliced() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN (ARRAY[1, 2])[1:1]; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
+-- differs: not built: slices
+SELECT sliced();
+CREATE FUNCTION parsed(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN t::numeric; EXCEPTION WHEN feature_not_supported OR data_exception THEN RETURN 'hidden'; END $$;
+SELECT parsed('x');
+-- differs: not built: numeric NaN
+SELECT parsed('NaN');
+CREATE FUNCTION formatted() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN to_char(1, '9'); EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
+-- differs: not built: this function
+SELECT formatted();
+-- differs: not built: this overload
+SELECT log(2, 8);
+CREATE FUNCTION misspelt() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN no_such(); EXCEPTION WHEN undefined_function THEN RETURN 'caught'; END $$;
+SELECT misspelt();
+SELECT log(true);
+-- A procedure's own 0A000 is caught.
+CREATE FUNCTION raises() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RAISE feature_not_supported; EXCEPTION WHEN others THEN RAISE; END $$;
+CREATE FUNCTION catches(more bool) RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+    BEGIN
+        PERFORM raises();
+    EXCEPTION WHEN feature_not_supported THEN
+        IF NOT more THEN RETURN 'caught'; END IF;
+    END;
+    RETURN sliced();
+EXCEPTION WHEN others THEN RETURN 'hidden';
+END $$;
+SELECT catches(false);
+-- differs: not built: slices
+SELECT catches(true);
+-- The refusal does not wait for a row.
+CREATE FUNCTION pairs() RETURNS TABLE (p int, q int) LANGUAGE sql AS 'SELECT 1, 2';
+-- differs: not built: a set of records in a select list
+SELECT pairs() FROM a;
+-- A user's function may have the name of a built-in function that is missing here.
+CREATE FUNCTION age(n int, m int, o int) RETURNS int LANGUAGE sql AS 'SELECT n + m + o';
+SELECT age(1, 2, 3);
+-- Functions that take the name of a relation.
+-- differs: not built: sizes
+SELECT pg_total_relation_size('a') > 0;
+SELECT pg_total_relation_size('no_such');
+SELECT pg_relation_is_publishable('pg_class');
