@@ -58,7 +58,7 @@ impl Share {
     pub fn busy(&self, bytes: usize) -> Error {
         let max = self.budget.max;
         let message = format!(
-            "busy: no memory for a message of {bytes} bytes beside the requests under way; the bound is {max} bytes per node"
+            "busy: no memory for a message of {bytes} bytes; requests in progress may use {max} bytes per node"
         );
         Error::retry("53200", message).hint("try again later, or raise request_bytes_max")
     }
@@ -80,13 +80,12 @@ impl Share {
         let max = self.budget.max;
         let what = "prepared statements, transaction blocks and results that are fetched in parts";
         if bytes > max {
-            let message =
-                format!("{bytes} bytes to be kept for one client; the bound is {max} for {what}");
+            let message = format!("one client needs {bytes} bytes; the limit is {max} for {what}");
             return Error::new("54000", message)
                 .hint("write or fetch less at once, or raise kept_bytes_max");
         }
         let message =
-            format!("busy: no memory for another {bytes} bytes; the bound is {max} for {what}");
+            format!("busy: no memory for another {bytes} bytes; the limit is {max} for {what}");
         Error::retry("53200", message).hint(
             "end transactions, close portals and DEALLOCATE statements that are not needed, or raise kept_bytes_max",
         )

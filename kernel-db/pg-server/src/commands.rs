@@ -38,7 +38,7 @@ impl Reader {
             Command::Set { name, .. } | Command::Reset { name } if name == SESSION => {
                 return Err(
                     Error::new("55P02", "parameter \"dbos.session\" cannot be changed")
-                        .hint("give it in the startup options: -c dbos.session=<32 hex digits>"),
+                        .hint("set it in the startup options: -c dbos.session=<32 hex digits>"),
                 );
             }
             Command::Set { name, value, local } => {
@@ -110,8 +110,10 @@ impl Reader {
     /// I11: a retry of an unknown outcome runs under the number it had.
     fn set_request(&mut self, value: Option<&str>) -> Result<u64> {
         if self.info.session.is_none() {
-            return Err(Error::new("55000", "the connection has no session")
-                .hint("give one in the startup options: -c dbos.session=<32 hex digits>"));
+            return Err(
+                Error::new("55000", "dbos.session is not set for this connection")
+                    .hint("set it in the startup options: -c dbos.session=<32 hex digits>"),
+            );
         }
         let number = parse_request(value.unwrap_or_default())?;
         self.next_request = Some(number);
@@ -202,7 +204,8 @@ impl Reader {
 fn parse_seen(value: &str) -> Result<u64> {
     value.parse().map_err(|_| {
         let message = format!("invalid value for parameter \"{SEEN}\": \"{value}\"");
-        Error::new("22023", message).hint("give what SHOW dbos.seen tells on another node")
+        Error::new("22023", message)
+            .hint("use the value that SHOW dbos.seen returns on another node")
     })
 }
 
@@ -214,6 +217,6 @@ pub fn parse_request(value: &str) -> Result<u64> {
             "22023",
             format!("invalid value for parameter \"{REQUEST}\": \"{value}\""),
         )
-        .hint("use a number from 1")),
+        .hint("use a positive integer")),
     }
 }

@@ -80,7 +80,7 @@ pub fn head(input: &[u8], max_bytes: usize) -> Result<Option<Head>> {
     if body > max_bytes {
         return Err(Error::new(
             "54000",
-            format!("message of {body} bytes is longer than the bound of {max_bytes} bytes"),
+            format!("message of {body} bytes exceeds the limit of {max_bytes} bytes"),
         )
         .hint("split the work into smaller statements"));
     }

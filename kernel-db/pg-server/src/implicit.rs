@@ -132,8 +132,8 @@ impl Reader {
                 let numbered = all.iter().any(|bound| bound.statement.numbered);
                 if self.info.session.is_some() && numbered {
                     // I11: what is shown before it is committed cannot be the reply that is kept.
-                    return Err(Error::unsupported("Flush under a session number").hint(
-                        "send Sync: statements are committed there and their results follow",
+                    return Err(Error::unsupported("Flush on a connection with dbos.session").hint(
+                        "send Sync instead: it commits the statements and returns their results",
                     ));
                 }
                 self.open_implicit().await?;
@@ -298,7 +298,7 @@ impl Reader {
 fn not_counted() -> Error {
     Error::retry(
         "40001",
-        "the request's number is not known, since an earlier message was refused",
+        "the request id is unknown because an earlier message was refused",
     )
-    .hint("SET dbos.request TO its number, and send it again")
+    .hint("set dbos.request to the request's id, then send the request again")
 }

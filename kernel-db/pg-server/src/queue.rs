@@ -185,7 +185,7 @@ impl Part {
         if !self.partly_committed || error.get_detail().is_some() {
             return error;
         }
-        error.detail("The statements up to the last change of the schema before it are committed.")
+        error.detail("The statements up to and including the last schema change were committed.")
     }
 
     /// Names that a failure after `done` statements takes back.

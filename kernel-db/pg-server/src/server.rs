@@ -174,7 +174,7 @@ async fn start(
 ) -> Result<Option<Started>> {
     if shared.secrets.borrow().len() >= shared.limits.connections {
         let message = format!(
-            "sorry, too many clients already: the bound is {} per node",
+            "sorry, too many clients already: the limit is {} per node",
             shared.limits.connections
         );
         return Err(Error::retry("53300", message)

@@ -286,7 +286,7 @@ impl Transaction for Backfill {
             // A gateway of an earlier version would have all entries here.
             return Err(Error::retry(
                 "0A000",
-                "this index is filled by transactions over several partitions",
+                "this index must be built by multi-partition transactions",
             ));
         }
         let next = super::exec::backfill(self, store, env)?;

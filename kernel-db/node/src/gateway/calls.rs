@@ -123,7 +123,7 @@ impl Gateway {
                 if Instant::now() >= end {
                     return Err(Error::retry(
                         "40001",
-                        "the node that is read was restarted, and has not caught up",
+                        "the node serving this read has restarted and has not caught up yet",
                     )
                     .hint("run the transaction again"));
                 }

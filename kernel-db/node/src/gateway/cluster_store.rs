@@ -327,10 +327,9 @@ impl ClusterStore {
     fn check_table(&self, key: &[u8]) -> Result<()> {
         let table = key.first_chunk().copied().map(u32::from_be_bytes);
         if table.is_some_and(|table| self.without.contains(&table)) {
-            let message = "AS OF SYSTEM TIME before the history of a table begins";
-            return Err(Error::new("0A000", message).hint(
-                "made or emptied since, its rows of then are not whole: read at a later time",
-            ));
+            let message = "AS OF SYSTEM TIME is earlier than the start of a table's history";
+            return Err(Error::new("0A000", message)
+                .hint("the table was created or truncated after that time: read at a later time"));
         }
         Ok(())
     }
@@ -349,7 +348,7 @@ impl ClusterStore {
         let Some(left) = self.rows_left.checked_sub(rows as u64) else {
             return Err(Error::new(
                 "54000",
-                format!("a read of more than {} rows", self.rows_max),
+                format!("the statement reads more than {} rows", self.rows_max),
             )
             .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"));
         };

@@ -335,7 +335,7 @@ impl Gateway {
             .await
         {
             Ok(()) => *swept = over,
-            Err(error) => tracing::debug!("rows of emptied tables are still there: {error}"),
+            Err(error) => tracing::debug!("could not remove the rows of truncated tables: {error}"),
         }
     }
 
@@ -345,7 +345,7 @@ impl Gateway {
         let mut swept = BTreeSet::new();
         loop {
             if let Err(error) = self.refresh_catalog(Instant::now() + UPKEEP_TIMEOUT).await {
-                tracing::debug!("catalogue not read: {error}");
+                tracing::debug!("could not read the catalogue: {error}");
             }
             tokio::time::sleep(KEEP_INTERVAL).await;
             if !self.core.role(SYSTEM).is_some_and(|r| r.open) {
@@ -402,7 +402,7 @@ fn state(catalog: &Catalog, table: u32, index: u16) -> Option<IndexState> {
 fn half_installed(error: Error) -> Error {
     match error.class() {
         Class::Retry => Error::unknown(format!(
-            "the schema is changed, but some partition has not taken it over yet: {error}"
+            "the schema change is committed, but a partition has not installed it yet: {error}"
         )),
         _ => error,
     }

@@ -266,7 +266,7 @@ fn reply_of(group: u32, node: u64, answer: Result<answer::Body>) -> Result<Bytes
     match answer? {
         answer::Body::Reply(reply) => Ok(reply),
         _ => Err(Error::unknown(format!(
-            "node {node} answered something else for group {group}"
+            "node {node} sent an unexpected response for group {group}"
         ))),
     }
 }

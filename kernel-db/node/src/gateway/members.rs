@@ -72,7 +72,7 @@ impl Transaction for WriteTopology {
             return Err(Error::retry(
                 "40001",
                 format!(
-                    "the topology has version {before}, not the one before {}",
+                    "the topology has version {before}, which does not directly precede version {}",
                     self.0.version
                 ),
             ));
@@ -149,7 +149,7 @@ impl Gateway {
             .borrow_mut()
             .retain(|group, _| self.core.role(*group).is_none());
         if let Err(error) = datadir::keep_topology(&self.config.data_dir, &topology) {
-            tracing::warn!("topology not kept: {error}");
+            tracing::warn!("could not save the topology: {error}");
         }
     }
 
@@ -176,7 +176,7 @@ impl Gateway {
                     self.drop_replicas(&here);
                 }
                 Err(error) => {
-                    tracing::debug!("topology not read: {error}");
+                    tracing::debug!("could not read the topology: {error}");
                     self.ask_for_topology().await;
                 }
             }
@@ -185,7 +185,7 @@ impl Gateway {
                     Ok(true) => {}
                     Ok(false) => break,
                     Err(error) => {
-                        tracing::warn!("replicas not moved: {error}");
+                        tracing::warn!("could not move replicas: {error}");
                         break;
                     }
                 }
@@ -295,7 +295,7 @@ impl Gateway {
                 Step::Wait(why) => why,
                 Step::Transfer(to) => {
                     gateway.core.send(advance.group, Input::TransferLeader(to));
-                    format!("node {to} is to lead first")
+                    format!("leadership must move to node {to} first")
                 }
                 Step::Change(change) => {
                     let text = format!("{change:?}");
@@ -319,8 +319,9 @@ impl Gateway {
             let text = match ask.work {
                 Some(admin::Work::Add(add)) => {
                     let address = |text: &str| -> Result<SocketAddr> {
-                        text.parse()
-                            .map_err(|_| Error::new("22023", format!("{text:?} is no address")))
+                        text.parse().map_err(|_| {
+                            Error::new("22023", format!("{text:?} is not a valid address"))
+                        })
                     };
                     let node = NodeAddress {
                         id: add.id,

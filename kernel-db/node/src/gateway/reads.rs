@@ -138,7 +138,10 @@ impl Gateway {
     /// Another leader than the one that was asked for its timestamp has kept nothing for this read.
     fn fresh_again(&self, error: Error) -> Error {
         match error.sqlstate() == "72000" && self.config.history_window_s == 0 {
-            true => Error::retry("DB002", "not leader: it changed while a read began"),
+            true => Error::retry(
+                "DB002",
+                "not leader: the leader changed at the start of a read",
+            ),
             false => error,
         }
     }
@@ -194,7 +197,7 @@ impl Gateway {
         let groups: Vec<u32> = self.placement.partition_groups().collect();
         if ts > self.newest_of(&groups, deadline).await? {
             return Err(Error::new("22023", "AS OF SYSTEM TIME is in the future")
-                .hint("read without it for what is newest, or at an earlier time"));
+                .hint("omit the clause to read current data, or give an earlier time"));
         }
         Ok(())
     }
@@ -301,7 +304,7 @@ impl ClusterStore {
         match wall_us() > until_us {
             true => Err(Error::new(
                 "72000",
-                "snapshot too old: the table was emptied since, and its rows are gone by now",
+                "snapshot too old: the table was truncated, and its earlier rows are no longer retained",
             )
             .hint("read at a later time")),
             false => Ok(()),

@@ -27,7 +27,7 @@ impl Gateway {
                 let shown = format!("{chore:?}");
                 match gateway.finish_transaction(chore).await {
                     Ok(()) => tracing::info!("finished: {shown}"),
-                    Err(error) => tracing::info!("not finished yet: {shown}: {error}"),
+                    Err(error) => tracing::info!("could not finish {shown} yet: {error}"),
                 }
             });
         }

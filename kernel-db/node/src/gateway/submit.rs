@@ -364,9 +364,9 @@ impl Gateway {
         let timed = plans.iter().any(|p| p.prepared.is_timed());
         if timed && (plans.len() > 1 || plans.iter().any(|p| p.reads_system())) {
             return Err(Error::unsupported(
-                "AS OF SYSTEM TIME beside other statements or tables of schema dbos",
+                "AS OF SYSTEM TIME together with other statements or with tables of schema dbos",
             )
-            .hint("send the SELECT over tables of your own alone"));
+            .hint("send the SELECT on its own, and read only user tables in it"));
         }
         let mut groups = Vec::new();
         let (mut writes, mut anywhere, mut system) = (false, false, false);
@@ -393,7 +393,7 @@ impl Gateway {
                     groups.extend(self.placement.partition_groups())
                 }
                 Route::Ddl | Route::Session => {
-                    return Err(Error::unsupported("this statement at this place"));
+                    return Err(Error::unsupported("a session command in this position"));
                 }
             }
         }
@@ -576,9 +576,9 @@ fn mixed() -> Error {
 fn overtaken() -> Error {
     Error::retry(
         "40001",
-        "the partition's leader changed, and statements behind this one may have run already",
+        "the partition's leader changed, and later pipelined statements may have run already",
     )
-    .hint("nothing of this one has been done: send it again")
+    .hint("this statement had no effect: send it again")
 }
 
 fn timed_out(writes: bool) -> Error {

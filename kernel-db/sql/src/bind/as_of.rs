@@ -68,7 +68,11 @@ pub fn stamp(expr: &Expr, params: &[Value], wall_us: i64) -> Result<u64> {
 pub fn moment(value: &Value, wall_us: i64) -> Result<u64> {
     let invalid = || {
         let shown = text::to_text(value).unwrap_or_else(|| "NULL".to_string());
-        Error::new("22023", format!("AS OF SYSTEM TIME: no time: {shown}")).hint(HINT)
+        Error::new(
+            "22023",
+            format!("invalid time for AS OF SYSTEM TIME: {shown}"),
+        )
+        .hint(HINT)
     };
     let back = |interval: &Value| match interval {
         Value::Interval {

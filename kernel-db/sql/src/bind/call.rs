@@ -124,7 +124,7 @@ impl Binder<'_> {
             "nextval" | "currval" => return self.sequence_call(&call),
             "setval" | "lastval" => {
                 return Err(Error::unsupported(call.name).hint(
-                    "each partition counts for itself: only nextval and currval can be right",
+                    "each partition has its own counter for a sequence; use nextval and currval",
                 ));
             }
             "dbos.partition_of" => return self.partition_of(&call),

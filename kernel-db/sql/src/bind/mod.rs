@@ -151,7 +151,7 @@ pub fn prepare_text(
             if as_of.is_some() && !reads {
                 return Err(Error::new(
                     "42601",
-                    "AS OF SYSTEM TIME stands in a SELECT that reads only",
+                    "AS OF SYSTEM TIME is only allowed in a read-only SELECT",
                 ));
             }
             prepared.as_of = as_of;
@@ -240,7 +240,7 @@ fn lasting(expr: Expr, place: &str) -> Result<Expr> {
         names_time |= matches!(e, Expr::Function { function, .. } if function.name == READ_TIME);
     });
     if names_time {
-        let what = format!("a text such as 'now' as a time in a {place}");
+        let what = format!("a relative time such as 'now' in a {place}");
         return Err(Error::unsupported(what).hint("write now()"));
     }
     match expr.has_subquery() {
@@ -319,7 +319,8 @@ impl<'a> Binder<'a> {
     fn count(&mut self, nodes: usize) -> Result<()> {
         let left = self.nodes_left.checked_sub(nodes);
         self.nodes_left = left.ok_or_else(|| {
-            let message = "the statement is too complex: its parts repeat what is nested in them";
+            let message =
+                "statement is too complex: its nested expressions expand to too many nodes";
             Error::new("54001", message)
         })?;
         Ok(())

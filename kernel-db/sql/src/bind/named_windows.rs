@@ -106,7 +106,7 @@ impl Binder<'_> {
                 return Err(located(windowing(message)));
             }
             let NamedWindowExpr::WindowSpec(spec) = made else {
-                let error = Error::new("42601", "a window is defined in parentheses");
+                let error = Error::new("42601", "a window definition must be in parentheses");
                 return Err(located(error));
             };
             let mut has_order = !spec.order_by.is_empty();

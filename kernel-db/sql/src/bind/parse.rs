@@ -20,7 +20,7 @@ pub const DIALECT: Grammar = Grammar;
 pub fn parse_many(text: &str) -> Result<Vec<(Statement, String)>> {
     let one = |parsed: Parsed| match parsed.as_of {
         None => Ok((parsed.statement, parsed.text)),
-        Some(_) => Err(Error::unsupported("AS OF SYSTEM TIME at this place")
+        Some(_) => Err(Error::unsupported("AS OF SYSTEM TIME in this position")
             .hint("send the SELECT on its own, outside of functions")),
     };
     parse_timed(text)?.into_iter().map(one).collect()

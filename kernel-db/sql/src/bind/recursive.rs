@@ -71,7 +71,7 @@ impl Binder<'_> {
                     | SetExpr::Query(_)
                     | SetExpr::SetOperation { .. }
             ) {
-                return Err(Error::unsupported("a statement that writes inside of WITH"));
+                return Err(Error::unsupported("a data-modifying statement in WITH"));
             }
             let name = ident(&cte.alias.name);
             let count = |uses: &HashMap<String, usize>| uses.get(&name).copied().unwrap_or(0);
@@ -103,7 +103,8 @@ impl Binder<'_> {
         let mut alone = true;
         query.outside(1, &mut |_, _| alone = false);
         if !alone {
-            let what = "a query of WITH that calls functions, reads rows from outside and is used more than once";
+            let what =
+                "repeated use of a WITH query that calls functions and refers to an outer query";
             return Err(Error::unsupported(what).hint("use it once, in a subquery of FROM"));
         }
         query.shared = Some(place);
@@ -124,7 +125,7 @@ impl Binder<'_> {
         for (place, cte) in hidden.iter().take_while(same).enumerate() {
             let error = match place {
                 0 => refused(&cte.name, "within its non-recursive term"),
-                _ => Error::unsupported("a query of WITH RECURSIVE that is used before it"),
+                _ => Error::unsupported("a forward reference in WITH RECURSIVE"),
             };
             self.ctes.push(Cte {
                 name: cte.name.clone(),

@@ -127,7 +127,7 @@ impl Binder<'_> {
             Some(function) => {
                 if call.filter.is_some() {
                     return Err(Error::unsupported(
-                        "FILTER of a window function that is no aggregate",
+                        "FILTER for a non-aggregate window function",
                     ));
                 }
                 let (args, data_type) = self.own_arguments(&function, call)?;

@@ -59,7 +59,7 @@ impl Binder<'_> {
         {
             return Err(Error::new(
                 "42601",
-                "this form of INSERT is not PostgreSQL's",
+                "this form of INSERT is not valid PostgreSQL syntax",
             ));
         }
         let table = self.target(name)?;
@@ -78,8 +78,10 @@ impl Binder<'_> {
             None => None,
             Some(ast::OnInsert::OnConflict(on)) => Some(self.on_conflict(&table, &alias, on)?),
             Some(_) => {
-                return Err(Error::new("42601", "ON DUPLICATE KEY is not PostgreSQL's")
-                    .hint("use ON CONFLICT"));
+                return Err(
+                    Error::new("42601", "ON DUPLICATE KEY is not valid PostgreSQL syntax")
+                        .hint("use ON CONFLICT"),
+                );
             }
         };
         let rules = self.rules(&table)?;
@@ -408,7 +410,7 @@ impl Binder<'_> {
         if !update.table.joins.is_empty() || !update.order_by.is_empty() || update.limit.is_some() {
             return Err(Error::new(
                 "42601",
-                "this form of UPDATE is not PostgreSQL's",
+                "UPDATE takes no JOIN on its target, ORDER BY or LIMIT",
             ));
         }
         let (table, alias) = self.written_table(&update.table.relation)?;
@@ -462,7 +464,7 @@ impl Binder<'_> {
         {
             return Err(Error::new(
                 "42601",
-                "this form of DELETE is not PostgreSQL's",
+                "DELETE takes one target table, and no JOIN, ORDER BY or LIMIT",
             ));
         }
         let (table, alias) = self.written_table(&target.relation)?;

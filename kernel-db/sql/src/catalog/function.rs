@@ -230,8 +230,8 @@ mod compiling {
     }
 
     fn too_deep() -> Error {
-        let message = format!("more than {CALL_DEPTH_MAX} functions call each other in a row");
-        Error::new("54001", message).hint("put some of them together")
+        let message = format!("a chain of function calls is more than {CALL_DEPTH_MAX} deep");
+        Error::new("54001", message).hint("merge some of the functions")
     }
 
     pub fn contains(id: u32) -> bool {

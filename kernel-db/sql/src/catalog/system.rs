@@ -150,8 +150,10 @@ pub fn rows(
         ("dbos", "functions") => Ok(dbos_functions(catalog)),
         ("dbos", name) => match node {
             Some(node) => node.rows(name),
-            None => Err(Error::unsupported(format!("reading dbos.{name} here"))
-                .hint("it is answered by a node: query it on its own, outside of procedures")),
+            None => Err(
+                Error::unsupported(format!("reading dbos.{name} in this context"))
+                    .hint("query the table in a statement of its own, outside of functions"),
+            ),
         },
         ("information_schema", "tables") => {
             Ok(all_tables(catalog).map(|t| information_table(t)).collect())

@@ -92,7 +92,10 @@ fn check_form(create: &ast::CreateIndex) -> Result<()> {
     }
     match &create.using {
         None | Some(ast::IndexType::BTree) => Ok(()),
-        Some(other) => Err(Error::unsupported(format!("USING {other}")).hint("indexes are btree")),
+        Some(other) => {
+            Err(Error::unsupported(format!("USING {other}"))
+                .hint("only btree indexes are supported"))
+        }
     }
 }
 
@@ -119,7 +122,9 @@ fn columns(table: &Table, list: &[ast::IndexColumn]) -> Result<Vec<IndexColumn>>
             .nulls_first
             .is_some_and(|first| first != desc)
         {
-            return Err(Error::unsupported("an index with nulls at the other end"));
+            return Err(Error::unsupported(
+                "an index with a non-default NULLS FIRST or NULLS LAST",
+            ));
         }
         if item.operator_class.is_some() {
             return Err(Error::unsupported("an operator class"));

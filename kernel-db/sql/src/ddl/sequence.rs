@@ -119,7 +119,8 @@ impl Change {
                 // sqlparser says true for NO CYCLE.
                 SequenceOptions::Cycle(no) if *no => {}
                 SequenceOptions::Cycle(_) => {
-                    return Err(Error::unsupported("CYCLE").hint("a sequence ends at its MAXVALUE"));
+                    return Err(Error::unsupported("CYCLE")
+                        .hint("omit CYCLE: nextval fails when the sequence reaches its limit"));
                 }
             }
         }

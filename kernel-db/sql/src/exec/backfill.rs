@@ -81,7 +81,7 @@ fn read(
 }
 
 pub fn dropped_index() -> Error {
-    Error::new("42704", "the index was dropped while it was being filled")
+    Error::new("42704", "the index was dropped while it was being built")
 }
 
 /// Two rows have the same values.

@@ -380,7 +380,7 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
         return Err(Error::new(
             "54001",
             format!(
-                "stack depth limit exceeded: more than {} calls within calls",
+                "stack depth limit exceeded: more than {} nested function calls",
                 super::CALL_DEPTH_MAX
             ),
         ));

@@ -37,6 +37,6 @@ impl Kept {
         };
         let message = format!("{} would keep more than {most} in memory", self.what);
         Err(Error::new("54000", message)
-            .hint("narrow the WHERE clause; result_bytes_max in the node's configuration bounds the bytes"))
+            .hint("narrow the WHERE clause, or raise result_bytes_max in the node's configuration"))
     }
 }

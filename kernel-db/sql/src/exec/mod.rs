@@ -132,9 +132,9 @@ impl<'a> ExecCtx<'a> {
         self.env.budget.step(1 + bytes / NOTICE_BYTES_PER_STEP)?;
         let most = self.env.budget.result_bytes_max();
         if self.notice_bytes + bytes > most {
-            let message = format!("notices of more than {most} bytes in a transaction");
+            let message = format!("the transaction's notices exceed {most} bytes");
             return Err(Error::new("54000", message).hint(
-                "raise fewer of them, or raise result_bytes_max in the node's configuration",
+                "emit fewer notices, or raise result_bytes_max in the node's configuration",
             ));
         }
         self.notice_bytes += bytes;

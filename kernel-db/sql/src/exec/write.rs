@@ -82,7 +82,10 @@ fn unique_row(
     row.map(Some).ok_or_else(|| {
         Error::new(
             "XX001",
-            format!("index \"{}\" names a row that is not there", index.name),
+            format!(
+                "index \"{}\" has an entry for a row that does not exist",
+                index.name
+            ),
         )
     })
 }

@@ -92,9 +92,9 @@ pub(super) fn wait_for_change(args: &[Value], context: &mut FnCtx<'_>) -> Result
         Some(wait) => Ok(Value::Bool(wait.until(until_us)?)),
         None if until_us == 0 => Ok(Value::Bool(false)),
         None => Err(Error::unsupported(
-            "waiting for a change in a transaction block, in more than one partition, or past the run limit",
+            "wait_for_change in a transaction block, across partitions, or after run_limit_steps",
         )
-        .hint("send the statement alone, with all partition keys equal, and large changes before it")),
+        .hint("send the statement on its own, keep it to one partition key, and do large changes separately")),
     }
 }
 
@@ -107,9 +107,8 @@ pub(super) fn lease_reads(args: &[Value], context: &mut FnCtx<'_>) -> Result<Val
         _ => return Err(mismatch(args)),
     };
     if length_us == 0 || length_us > LEASE_US_MAX {
-        return Err(
-            Error::new("22023", "no length of a lease").hint("from 1 to 10000 milliseconds")
-        );
+        return Err(Error::new("22023", "lease duration is out of range")
+            .hint("use 1 to 10000 milliseconds"));
     }
     Ok(ask(context, LeaseAsk::Reads { holder, length_us }))
 }

@@ -150,7 +150,7 @@ impl Scopes {
             return Ok(slot);
         }
         let what = format!(
-            "a second type of field \"{}\" of record \"{}\"",
+            "changing the type of field \"{}\" of record \"{}\"",
             column.name, self.records[record].name
         );
         Err(Error::unsupported(what).hint("use another record variable"))

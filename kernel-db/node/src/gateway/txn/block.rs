@@ -404,6 +404,6 @@ fn schema_changed() -> Error {
 fn over() -> Error {
     Error::retry(
         "40001",
-        "could not serialize access: the transaction was given up with its statement",
+        "could not serialize access: the transaction was aborted when its statement was canceled",
     )
 }

@@ -265,7 +265,7 @@ impl Gateway {
                     self.pause(group, &error).await;
                 }
                 Err(error) => {
-                    tracing::debug!(group, %error, "the end of a transaction was not delivered");
+                    tracing::debug!(group, %error, "could not deliver a transaction's outcome");
                     return false;
                 }
             }

@@ -420,7 +420,7 @@ impl Known {
             return Err(Error::new(
                 "54000",
                 format!(
-                    "a statement of a transaction that reads more than {} rows or {} bytes",
+                    "a statement in a transaction reads more than {} rows or {} bytes",
                     self.limits.rows, self.limits.bytes
                 ),
             )

@@ -262,7 +262,8 @@ impl Gateway {
     /// What a request is told that was executed before.
     fn repeated(&self, recorded: &Bytes) -> Result<Vec<Outcome>> {
         if recorded.is_empty() {
-            let message = "the request was executed before, and what it came to cannot be read";
+            let message =
+                "the request was already executed, but its recorded result cannot be read";
             return Err(Error::unknown(message));
         }
         let reply = decode_outcome(recorded)?;

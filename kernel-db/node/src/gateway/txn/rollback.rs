@@ -135,7 +135,7 @@ impl Gateway {
     pub(in super::super) fn rollback_progress(&self) -> Result<String> {
         let running = self.rollback.borrow();
         let Some(progress) = &*running else {
-            return Err(Error::new("42704", "this node runs no rollback"));
+            return Err(Error::new("42704", "no rollback is running on this node"));
         };
         serde_json::to_string(&*progress.borrow()).map_err(|e| Error::internal(e.to_string()))
     }
@@ -243,7 +243,7 @@ impl Gateway {
         });
         let locked = tokio::time::timeout(LOCK_WITHIN, try_join_all(locked)).await;
         locked.map_err(|_| {
-            let message = format!("transactions under way did not end within {LOCK_WITHIN:?}");
+            let message = format!("open transactions did not end within {LOCK_WITHIN:?}");
             Error::retry("55P03", message)
                 .hint("end open transaction blocks, then run the rollback again")
         })??;

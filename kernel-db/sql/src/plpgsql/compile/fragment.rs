@@ -29,7 +29,9 @@ impl Compiler<'_> {
             prepared.kind,
             Kind::Ddl(_) | Kind::Session(_) | Kind::Explain | Kind::Empty
         ) {
-            return Err(Error::unsupported("such a statement in a procedure"));
+            return Err(Error::unsupported(
+                "DDL, EXPLAIN or a session command in a function",
+            ));
         }
         self.note(prepared.routing(), prepared.writes());
         Ok(prepared)

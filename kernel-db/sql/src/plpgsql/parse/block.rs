@@ -20,7 +20,7 @@ impl Parser<'_> {
                 "use_column" => true,
                 "use_variable" => {
                     return Err(Error::unsupported("#variable_conflict use_variable")
-                        .hint("write function.variable where a column has the name too"));
+                        .hint("qualify the variable as function_name.variable where a column has the same name"));
                 }
                 _ => return Err(self.unexpected_at(&token)),
             };
