@@ -251,7 +251,14 @@ impl Target {
         if self.peer.is_some() {
             return Ok(self.own_version());
         }
-        let (client, connection) = tokio_postgres::connect(&self.urls[0], NoTls).await?;
+        // Any node will do: the first may be down or paused.
+        let attempts = self
+            .urls
+            .iter()
+            .map(|url| tokio_postgres::connect(url, NoTls));
+        let connected = dbos_client::first_success(attempts.collect()).await;
+        let (client, connection) = connected
+            .map_err(|error| error.map_or_else(|| anyhow::anyhow!("no URL given"), Into::into))?;
         let connection = tokio::spawn(connection);
         let row = client.query_one("SELECT version()", &[]).await?;
         drop(client);
