@@ -132,7 +132,7 @@ fn an_up_that_is_interrupted_early_leaves_nothing() {
     let mut said = String::new();
     let mut output = BufReader::new(up.stderr.take().unwrap());
     output.read_line(&mut said).unwrap();
-    assert!(said.contains("at work on .ports"), "{said}");
+    assert!(said.contains("the lock on .ports"), "{said}");
     kill_process(Pid::from_child(&up), Signal::TERM).unwrap();
     assert_eq!(up.wait().unwrap().code(), Some(130));
     let left = std::fs::read_dir(&folder).unwrap().count();

@@ -102,7 +102,7 @@ impl ClusterSpec {
         };
         let invalid = |cause: String| {
             Failure::new(format!("{}: {}", path.display(), cause.trim_end())).hint(format!(
-                "correct this line of the file; the cluster's data is not affected. \
+                "correct this in the file; the cluster's data is not affected. \
                  Only if you no longer need the data, {destroy} removes it"
             ))
         };
@@ -118,6 +118,13 @@ impl ClusterSpec {
             .hint("use the program that wrote it, or a newer one"));
         }
         let spec: Self = toml::from_str(&text).map_err(|e| invalid(e.to_string()))?;
+        // Commands find the description, the lock and the worker by this name.
+        if spec.name != name {
+            let found = &spec.name;
+            return Err(invalid(format!(
+                "name = {found:?} must be {name:?}, like its directory"
+            )));
+        }
         let highest = spec.added.iter().copied().fold(spec.nodes, u16::max);
         if spec.ids().is_empty() {
             return Err(invalid(format!("nodes = {} leaves no node", spec.nodes)));
@@ -431,7 +438,7 @@ impl ClusterSpec {
         }
         let name = &self.name;
         Err(Failure::new(format!(
-            "the data of node {node} is missing from {}: a node that has run before cannot start without it",
+            "node {node} has run before and cannot start without its data, which is missing from {}",
             self.data_dir(node).display()
         ))
         .hint(format!(

@@ -37,7 +37,9 @@ impl Lock {
             }
             if !told && began.elapsed() > TOLD_AFTER {
                 let holder = fs::read_to_string(path(name)?).unwrap_or_default();
-                tell(format!("waiting for {holder}, which is at work on {name}"));
+                tell(format!(
+                    "waiting for {holder}, which holds the lock on {name}"
+                ));
                 told = true;
             }
             tokio::time::sleep(LOOK).await;
