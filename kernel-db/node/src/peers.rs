@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::channel::oneshot;
+use prost::Message as _;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
@@ -27,8 +28,8 @@ use super::core::fatal;
 use super::disks::LOST;
 use super::{NodeAddress, NodeConfig};
 use crate::protocol::{
-    Answer, Call, Cancel, FrameReader, GroupMessage, Hello, PROTOCOL, Ping, REFUSAL_ID, RaftBatch,
-    answer, call, encode_frame, frame, from_failure, write_frames,
+    Answer, Call, Cancel, FrameReader, GroupMessage, Hello, PROTOCOL, Ping, REFUSAL_ID, answer,
+    call, encode_frame, frame, from_failure, raft_batches, write_frames,
 };
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::Unsent;
@@ -231,13 +232,15 @@ impl Peers {
         }
     }
 
-    /// Sends the batches of this turn.
+    /// Sends the Raft messages of this turn, in frames of bounded size. A frame that does not fit
+    /// into the queue is dropped; smaller ones behind it, such as heartbeats, may still fit.
     pub fn flush(&self) {
         for link in self.links.borrow().values() {
             let messages = std::mem::take(&mut *link.batch.borrow_mut());
-            if !messages.is_empty() {
-                let frame = encode_frame(frame::Body::Raft(RaftBatch { messages }));
-                if !link.enqueue(frame) {
+            for batch in raft_batches(messages) {
+                // Checked first, so that a dropped batch is not copied into a frame.
+                let fits = link.has_room(batch.encoded_len());
+                if !(fits && link.enqueue(encode_frame(frame::Body::Raft(batch)))) {
                     tracing::debug!(node = link.node, "queue full, messages dropped");
                 }
             }
@@ -339,13 +342,18 @@ impl Link {
         }
     }
 
+    /// A frame larger than the bound travels alone: refused, it would be sent again for ever.
+    fn has_room(&self, bytes: usize) -> bool {
+        let queued = self.queued_bytes.get();
+        queued == 0 || queued + bytes as u64 <= self.bytes_max
+    }
+
     fn enqueue(&self, frame: Bytes) -> bool {
-        let bytes = self.queued_bytes.get() + frame.len() as u64;
-        // A frame larger than the bound travels alone: refused, it would be sent again for ever.
-        if bytes > self.bytes_max && self.queued_bytes.get() > 0 {
+        if !self.has_room(frame.len()) {
             return false;
         }
-        self.queued_bytes.set(bytes);
+        self.queued_bytes
+            .set(self.queued_bytes.get() + frame.len() as u64);
         self.queue.borrow_mut().push(frame);
         self.wake.notify_one();
         true
@@ -520,69 +528,4 @@ impl Waiting {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_messages_of_all_groups_for_a_node_travel_in_one_frame() {
-        let config = NodeConfig::default();
-        let node = NodeAddress {
-            id: 2,
-            ..config.nodes[0].clone()
-        };
-        let peers = Peers::new(&config, 0, &[node]);
-        let link = peers.link(2).unwrap();
-        link.connected.set(true);
-        for group in 0..50 {
-            let message = Bytes::from_static(b"heartbeat");
-            peers.send(2, GroupMessage { group, message });
-        }
-        peers.flush();
-        assert_eq!(link.queue.borrow().len(), 1);
-        // A node that is gone, and one that was never there, get nothing.
-        peers.know(&[]);
-        peers.send(2, GroupMessage::default());
-        assert!(peers.nodes().is_empty() && !peers.connected(2));
-    }
-
-    #[test]
-    fn calls_to_a_leader_that_was_replaced_end_and_others_wait_on() {
-        let config = NodeConfig::default();
-        let node = NodeAddress {
-            id: 2,
-            ..config.nodes[0].clone()
-        };
-        let peers = Peers::new(&config, 0, &[node]);
-        let link = peers.link(2).unwrap();
-        link.connected.set(true);
-        let call = |group, on_loss| {
-            peers
-                .call_leader(group, 2, call::Body::Ping(Ping {}), on_loss)
-                .1
-        };
-        let mut write = call(Some(1), OnLoss::Unknown);
-        let mut read = call(Some(1), OnLoss::Retry);
-        let mut led_there = call(Some(2), OnLoss::Unknown);
-        let mut of_no_group = call(None, OnLoss::Unknown);
-        peers.set_leader(1, Some(2));
-        peers.set_leader(2, Some(2));
-        link.give_up_led_elsewhere();
-        assert_eq!(link.calls.borrow().len(), 4);
-
-        peers.set_leader(1, Some(3));
-        // Nobody leads for a moment: that tells nothing.
-        peers.set_leader(2, None);
-        link.give_up_led_elsewhere();
-        let class = |ended: Option<Result<answer::Body>>| ended.unwrap().unwrap_err().class();
-        assert_eq!(
-            class(write.try_recv().unwrap()),
-            kernel_base::error::Class::Unknown
-        );
-        assert_eq!(
-            class(read.try_recv().unwrap()),
-            kernel_base::error::Class::Retry
-        );
-        assert!(led_there.try_recv().unwrap().is_none());
-        assert!(of_no_group.try_recv().unwrap().is_none());
-    }
-}
+mod tests;

@@ -4,11 +4,15 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::proto::{Frame, frame};
+use super::proto::{Frame, GroupMessage, RaftBatch, frame};
 use kernel_base::error::{Error, Result};
 
 /// Bytes of one frame at most: a log entry's bound with room to spare; anything longer is a broken peer.
 const FRAME_BYTES_MAX: usize = 256 << 20;
+
+/// Bytes of Raft messages in one frame. A larger message gets a frame of its own; the Raft driver
+/// keeps each message far below `FRAME_BYTES_MAX`.
+const RAFT_BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Room made for every read.
 const READ_BYTES: usize = 64 << 10;
@@ -23,6 +27,20 @@ pub fn encode_frame(body: frame::Body) -> Bytes {
     out.put_u32(length as u32);
     frame.encode_raw(&mut out);
     out.freeze()
+}
+
+/// Splits messages into batches for one frame each, in order.
+pub fn raft_batches(mut messages: Vec<GroupMessage>) -> impl Iterator<Item = RaftBatch> {
+    std::iter::from_fn(move || {
+        let mut bytes = messages.first()?.encoded_len();
+        let fitting = messages[1..].iter().take_while(|message| {
+            bytes += message.encoded_len();
+            bytes <= RAFT_BATCH_BYTES_MAX
+        });
+        let rest = messages.split_off(1 + fitting.count());
+        let messages = std::mem::replace(&mut messages, rest);
+        Some(RaftBatch { messages })
+    })
 }
 
 /// Reads frames off a stream, many for each read(2).
@@ -60,7 +78,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         };
         let length = u32::from_be_bytes(*head) as usize;
         if length > FRAME_BYTES_MAX {
-            return Err(broken(format!("frame of {length} bytes")));
+            return Err(broken(format!(
+                "a frame of {length} bytes exceeds the limit of {FRAME_BYTES_MAX}"
+            )));
         }
         let missing = (4 + length).saturating_sub(self.buffer.len());
         if missing > 0 {
@@ -75,7 +95,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         frame
             .body
             .map(Some)
-            .ok_or_else(|| broken("frame of unknown kind"))
+            .ok_or_else(|| broken("the peer sent a frame of an unknown type"))
     }
 }
 
@@ -102,7 +122,7 @@ fn broken(what: impl std::fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::super::proto::{Call, GroupMessage, RaftBatch, SnapshotTs, call};
+    use super::super::proto::{Call, SnapshotTs, call};
     use super::*;
 
     fn read_all(bytes: &[u8]) -> Result<Vec<frame::Body>> {

@@ -12,7 +12,7 @@ mod proto {
 }
 
 pub use error::{from_failure, to_failure};
-pub use framing::{FrameReader, encode_frame, write_frames};
+pub use framing::{FrameReader, encode_frame, raft_batches, write_frames};
 pub use proto::*;
 pub use value::{decode_values, encode_values};
 
