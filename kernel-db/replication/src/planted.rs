@@ -68,6 +68,8 @@ pub enum Mutation {
     LocksNotLookedAt,
     /// Committed entries are applied before they are written here (I9).
     AppliedUnwritten,
+    /// A follower votes while the leader's lease still counts on it. Was a bug once.
+    VoteInsideLease,
 }
 
 /// The fault planted in a replica, if any.
@@ -99,7 +101,7 @@ impl Planted {
 #[cfg(feature = "injected-bugs")]
 impl Mutation {
     /// Every mutation with its name on the command line.
-    pub const ALL: [(&'static str, Mutation); 31] = [
+    pub const ALL: [(&'static str, Mutation); 32] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -131,6 +133,7 @@ impl Mutation {
         ("back-to-lost-disk", Self::BackToLostDisk),
         ("locks-not-looked-at", Self::LocksNotLookedAt),
         ("applied-unwritten", Self::AppliedUnwritten),
+        ("vote-inside-lease", Self::VoteInsideLease),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

@@ -1,7 +1,7 @@
 //! Golden transcripts of the replica: one scenario a file, the file's name is the claim.
 //!
 //! A file holds commands (`> ...`, see `kernel_sim::Script`) and, below each, what the nodes put out.
-//! `UPDATE_GOLDEN=1 cargo test --release --test golden` writes the outputs anew: read the difference.
+//! `UPDATE_GOLDEN=1 cargo test -p kernel-sim --test golden` rewrites the outputs: review the diff.
 
 use std::fmt::Write as _;
 use std::path::Path;

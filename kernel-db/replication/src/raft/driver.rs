@@ -1,4 +1,4 @@
-//! The one file that calls raft-rs's `RawNode`: inputs in, effects out, in the order that raft-rs asks for.
+//! The one module that calls raft-rs's `RawNode`: inputs in, effects out, in the order that raft-rs asks for.
 //!
 //! The order within one ready: role, leader's messages, committed entries, then one write of entries and hard state; after
 //! that write is done, the messages that promise it (votes, acknowledgements). Nothing is stepped or proposed between
@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::io::{DriverConfig, Effect, Proposed};
 use super::log_view::{LogView, StateEnd};
-use super::member_id::node_of;
+use super::promise::Promise;
 use crate::planted::Mutation;
 use kernel_base::error::{Error, Result};
 use kernel_storage::{Checkpoint, LogStore, LogWrite};
@@ -62,6 +62,10 @@ pub struct Driver {
     installed: Option<(u64, u64)>,
     /// What is said beside raft-rs: `answers`, and a last word of a leader that has left.
     said: Vec<Message>,
+    /// The monotonic time of the current input.
+    now_us: u64,
+    promise: Promise,
+    paced: Vec<pacing::Paced>,
 }
 
 impl Driver {
@@ -118,6 +122,9 @@ impl Driver {
             drawn: (u64::MAX, StateRole::Follower, 0),
             draws: 0,
             timeout: config.election_ticks,
+            now_us: 0,
+            promise: Promise::new(config.tick_us, config.election_ticks),
+            paced: Vec::new(),
             config,
             no_vote_before,
             installing: None,
@@ -126,99 +133,6 @@ impl Driver {
         };
         driver.draw_timeout();
         Ok(driver)
-    }
-
-    pub fn tick(&mut self) {
-        let raft = &self.node.raft;
-        let would_campaign = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
-        if would_campaign && (self.takes_a_checkpoint() || self.would_lead_early()) {
-            return;
-        }
-        // A follower that must not vote must not ask for votes either.
-        if self.may_vote() || self.is_leader() {
-            self.node.tick();
-            self.draw_timeout();
-        }
-    }
-
-    /// A message from another member. `silent`: this voter just booted, and takes no part in elections. An error must stop the node.
-    pub fn receive(&mut self, mut message: Message, silent: bool) -> Result<()> {
-        if !self.is_for(&message) {
-            return Ok(());
-        }
-        // From here on it is this member, and holds nothing that it has acknowledged as such.
-        self.node.raft.id = message.to;
-        match message.get_msg_type() {
-            MessageType::MsgRequestVote
-            | MessageType::MsgRequestPreVote
-            | MessageType::MsgTimeoutNow
-                if silent || !self.may_vote() || self.is_blank() =>
-            {
-                return Ok(());
-            }
-            MessageType::MsgTimeoutNow if self.has_left() || self.takes_a_checkpoint() => {
-                return Ok(());
-            }
-            MessageType::MsgTimeoutNow
-            | MessageType::MsgRequestPreVoteResponse
-            | MessageType::MsgRequestVoteResponse
-                if self.would_lead_early() =>
-            {
-                return Ok(());
-            }
-            MessageType::MsgHeartbeat if self.commits_nothing() => message.commit = 0,
-            // I1: proposals come from this node's executor only; transfers from its shell only.
-            MessageType::MsgPropose
-            | MessageType::MsgTransferLeader
-            | MessageType::MsgReadIndex => return Ok(()),
-            // Of an earlier term than this node's, it is raft-rs's to answer.
-            MessageType::MsgAppend if self.is_blank() && message.term >= self.node.raft.term => {
-                self.ask_for_checkpoint(&message);
-                return Ok(());
-            }
-            MessageType::MsgAppend | MessageType::MsgSnapshot if self.answers(&message)? => {
-                return Ok(());
-            }
-            MessageType::MsgAppendResponse if !message.reject => {
-                if self.config.planted.is(Mutation::LateAckCounts) {
-                    let next = self.member_at(node_of(message.from));
-                    message.from = next.unwrap_or(message.from);
-                }
-                // It has what it asked for: raft-rs would offer a checkpoint again and again.
-                if let Some(progress) = self.node.raft.mut_prs().get_mut(message.from) {
-                    progress.pending_request_snapshot = 0;
-                }
-            }
-            _ => {}
-        }
-        // An error means a message that raft-rs does not want; the sender repeats what matters.
-        let _ = self.node.step(message);
-        self.draw_timeout();
-        Ok(())
-    }
-
-    /// False for what was sent to another member, as a replica was that is gone. A leader that speaks to a newer member at this
-    /// node knows of a change of members which this replica has not seen: it is that member from then on.
-    pub fn is_for(&self, message: &Message) -> bool {
-        let own = self.node.raft.id;
-        let leads = matches!(
-            message.get_msg_type(),
-            MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
-        );
-        let earlier_too = self.config.planted.is(Mutation::LateHeartbeat);
-        let is_here = node_of(message.to) == self.config.node;
-        let newer = is_here && (message.to > own || earlier_too);
-        // A leader is not renamed; one that is deposed by the message may be.
-        let renames = !self.is_leader() || message.term > self.node.raft.term;
-        message.to == own || leads && newer && renames
-    }
-
-    pub fn campaign(&mut self) {
-        let ready = self.may_vote() && !self.takes_a_checkpoint() && !self.would_lead_early();
-        if ready && self.node.raft.promotable() && !self.has_left() {
-            let _ = self.node.campaign();
-            self.draw_timeout();
-        }
     }
 
     /// Hands leadership to the member at node `to`; nothing happens if there is none.
@@ -348,6 +262,16 @@ impl Driver {
         if self.node.store().take_wanted() {
             effects.push(Effect::WantCheckpoint);
         }
+        self.drain_readies(effects);
+        while self.installing.is_none() && self.pace() {
+            self.drain_readies(effects);
+        }
+        if !self.said.is_empty() {
+            effects.push(Effect::Send(std::mem::take(&mut self.said)));
+        }
+    }
+
+    fn drain_readies(&mut self, effects: &mut Vec<Effect>) {
         // What comes behind a checkpoint is written behind it.
         while self.installing.is_none() && self.node.has_ready() {
             let mut ready = self.node.ready();
@@ -396,9 +320,6 @@ impl Driver {
             if !committed.is_empty() {
                 self.commit(committed, effects);
             }
-        }
-        if !self.said.is_empty() {
-            effects.push(Effect::Send(std::mem::take(&mut self.said)));
         }
     }
 
@@ -562,6 +483,8 @@ fn encode_members(conf: &ConfState) -> bytes::Bytes {
 }
 
 mod answers;
+mod inputs;
+mod pacing;
 #[cfg(test)]
 mod tests;
 mod view;

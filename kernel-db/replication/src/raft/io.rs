@@ -11,8 +11,12 @@ pub struct DriverConfig {
     pub group: u32,
     /// The nodes of the first members.
     pub voters: Vec<u64>,
+    /// Length of a tick in microseconds.
+    pub tick_us: u64,
     pub election_ticks: usize,
     pub heartbeat_ticks: usize,
+    /// See `ReplicaConfig::in_flight_bytes_max`.
+    pub in_flight_bytes_max: u64,
     /// Followers hear of each commit at once; otherwise with the next entry or heartbeat, which halves the messages.
     pub tells_commits: bool,
     /// Sync every write; otherwise only changes of term and vote.

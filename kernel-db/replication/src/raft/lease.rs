@@ -1,12 +1,13 @@
 //! The leader's lease: until when no other leader can have been elected.
 //!
-//! A follower that accepted an entry, or answered a heartbeat, votes for nobody during the election timeout that follows
-//! (raft-rs with `check_quorum`; a voter that just booted stays silent as long). So from the time at which such an entry
-//! was proposed, or such a round was started, the leader is alone for that time less a margin. Times are CLOCK_MONOTONIC's,
-//! which may be slewed: the margin covers that. raft-rs's own LeaseBased reads are not used.
+//! A follower that accepted an entry, or answered a heartbeat, does not vote for one tick less than
+//! an election timeout (its [promise](super::promise); a restarted voter stays silent instead). So
+//! no other leader exists for that time, less a margin, from when the entry was proposed or the
+//! round was started. Times are CLOCK_MONOTONIC's, which may be slewed: the margin covers that.
+//! raft-rs's own LeaseBased reads are not used.
 
-/// Ticks by which the lease ends before the earliest election: one for the first tick of a follower, which may come at
-/// once, and one for clocks that run at different speed.
+/// Ticks by which the lease is shorter than the election timeout: one by which the promise is
+/// shorter, and one for clocks that run at different speeds.
 const MARGIN_TICKS: u64 = 2;
 
 /// The lease of one term.

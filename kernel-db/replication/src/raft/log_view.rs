@@ -11,6 +11,7 @@ use std::sync::Arc;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
+use super::log_index::{LogIndex, entry_bytes};
 use super::member_id::node_of;
 use kernel_base::error::{Error, Result};
 use kernel_storage::{Checkpoint, LogStore, LogWrite, StateMeta};
@@ -33,15 +34,16 @@ pub struct LogView {
     /// The newest entries up to `last`, without gap.
     cache: VecDeque<Entry>,
     cache_bytes: usize,
-    /// Sizes of the entries boundary + 1 ..= last.
-    sizes: VecDeque<u32>,
-    bytes: u64,
+    /// Sizes and terms of the entries boundary + 1 ..= last.
+    index: LogIndex,
     /// Entries up to here are on disk.
     written: u64,
     /// What a member that needs older entries than these can have instead.
     offer: Option<Snapshot>,
     /// A member needs a checkpoint, and there is none that would do.
     wanted: Cell<bool>,
+    /// Reads of entries for followers are refused.
+    sends_deferred: bool,
 }
 
 /// What the state store says of itself when the log is opened.
@@ -105,11 +107,11 @@ impl LogView {
             last,
             cache: VecDeque::new(),
             cache_bytes: 0,
-            sizes: VecDeque::new(),
-            bytes: 0,
+            index: LogIndex::default(),
             written: last,
             offer: None,
             wanted: Cell::new(false),
+            sends_deferred: false,
         };
         if applied.0 > last {
             return Err(Error::internal(format!(
@@ -166,7 +168,7 @@ impl LogView {
                 return Err(self.missing(next));
             }
             for entry in &entries {
-                self.note_size(entry);
+                self.index.push(entry);
             }
             next += entries.len() as u64;
         }
@@ -207,8 +209,8 @@ impl LogView {
         self.boundary = (metadata.index, metadata.term);
         (self.last, self.written) = (metadata.index, metadata.index);
         self.cache.clear();
-        self.sizes.clear();
-        (self.cache_bytes, self.bytes) = (0, 0);
+        self.index = LogIndex::default();
+        self.cache_bytes = 0;
         self.conf = metadata.get_conf_state().clone();
         self.offer = None;
     }
@@ -239,6 +241,11 @@ impl LogView {
         self.wanted.take()
     }
 
+    /// While set, raft-rs gets no stored entries to send. It sends nothing in their place.
+    pub fn defer_sends(&mut self, deferred: bool) {
+        self.sends_deferred = deferred;
+    }
+
     pub fn set_members(&mut self, conf: &ConfState) {
         self.conf = conf.clone();
     }
@@ -262,28 +269,19 @@ impl LogView {
             return;
         };
         while self.last >= first.index {
-            let size = self.sizes.pop_back().unwrap_or(0);
-            self.bytes -= u64::from(size);
-            if self.cache.pop_back().is_some() {
-                self.cache_bytes -= size as usize;
+            self.index.pop(self.last);
+            if let Some(entry) = self.cache.pop_back() {
+                self.cache_bytes -= entry_bytes(&entry);
             }
             self.last -= 1;
         }
         self.written = self.written.min(self.last);
         for entry in entries {
             self.last = entry.index;
-            self.cache_bytes += self.note_size(entry);
+            self.index.push(entry);
+            self.cache_bytes += entry_bytes(entry);
             self.cache.push_back(entry.clone());
         }
-    }
-
-    fn note_size(&mut self, entry: &Entry) -> usize {
-        // Index, term and framing are counted too, so that a log of empty entries is not free.
-        let size = entry.data.len() + 32;
-        self.sizes
-            .push_back(u32::try_from(size).unwrap_or(u32::MAX));
-        self.bytes += size as u64;
-        size
     }
 
     /// Everything up to `index` is on disk and may leave the cache.
@@ -292,7 +290,7 @@ impl LogView {
         while self.cache_bytes > CACHE_BYTES_MAX {
             match self.cache.front() {
                 Some(entry) if entry.index <= self.written => {
-                    self.cache_bytes -= entry.data.len() + 32;
+                    self.cache_bytes -= entry_bytes(entry);
                     self.cache.pop_front();
                 }
                 _ => break,
@@ -307,12 +305,10 @@ impl LogView {
             return Ok(());
         }
         let term = self.term_of(index)?;
-        for _ in self.boundary.0..index {
-            self.bytes -= u64::from(self.sizes.pop_front().unwrap_or(0));
-        }
+        self.index.drop_front(index - self.boundary.0, index);
         while self.cache.front().is_some_and(|entry| entry.index <= index) {
             if let Some(entry) = self.cache.pop_front() {
-                self.cache_bytes -= entry.data.len() + 32;
+                self.cache_bytes -= entry_bytes(&entry);
             }
         }
         self.boundary = (index, term);
@@ -325,24 +321,18 @@ impl LogView {
 
     /// Bytes between the boundary and the last entry.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.index.bytes()
     }
 
     /// Bytes of the entries up to `index`, which a truncation there would free.
     pub fn bytes_to(&self, index: u64) -> u64 {
-        let count = index.saturating_sub(self.boundary.0) as usize;
-        self.sizes.iter().take(count).map(|s| u64::from(*s)).sum()
+        self.index
+            .bytes_of_first(index.saturating_sub(self.boundary.0))
     }
 
     /// The first index at which a truncation would free `wanted` bytes.
     pub fn index_after(&self, wanted: u64) -> u64 {
-        let mut freed = 0;
-        let enough = |size: &u32| {
-            freed += u64::from(*size);
-            freed >= wanted
-        };
-        let count = self.sizes.iter().position(enough);
-        self.boundary.0 + count.map_or(self.sizes.len(), |count| count + 1) as u64
+        self.boundary.0 + self.index.count_reaching(wanted)
     }
 
     fn cache_first(&self) -> u64 {
@@ -353,10 +343,7 @@ impl LogView {
         if index == self.boundary.0 {
             return Ok(self.boundary.1);
         }
-        if index >= self.cache_first() {
-            return Ok(self.cache[(index - self.cache_first()) as usize].term);
-        }
-        Ok(self.read_one(index)?.term)
+        self.index.term(index).ok_or_else(|| self.missing(index))
     }
 
     fn read_one(&self, index: u64) -> Result<Entry> {
@@ -482,7 +469,7 @@ impl Storage for LogView {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _context: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
         if low <= self.boundary.0 {
             return Err(raft::Error::Store(StorageError::Compacted));
@@ -490,20 +477,27 @@ impl Storage for LogView {
         if high > self.last + 1 {
             return Err(raft::Error::Store(StorageError::Unavailable));
         }
+        if self.sends_deferred && context.can_async() {
+            return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
+        }
         let max_size = max_size.into().unwrap_or(u64::MAX);
         let cached_from = self.cache_first();
-        if low < cached_from {
-            let high = high.min(cached_from);
-            return self
-                .log
-                .entries(self.group, low, high, max_size)
-                .map_err(store_error);
-        }
         let mut entries = Vec::new();
+        if low < cached_from {
+            entries = self
+                .log
+                .entries(self.group, low, high.min(cached_from), max_size)
+                .map_err(store_error)?;
+            // A caller with a size limit asks again for the rest. One without takes the result for
+            // the whole range.
+            if max_size != u64::MAX {
+                return Ok(entries);
+            }
+        }
         let mut bytes = 0;
-        for index in low..high {
+        for index in low.max(cached_from)..high {
             let entry = &self.cache[(index - cached_from) as usize];
-            bytes += entry.data.len() as u64 + 32;
+            bytes += entry_bytes(entry) as u64;
             if bytes > max_size && !entries.is_empty() {
                 break;
             }

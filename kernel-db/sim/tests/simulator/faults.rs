@@ -33,6 +33,10 @@ impl World {
 
     fn strike(&mut self) -> Result<(), Error> {
         let node = self.any_node();
+        if self.plan.stalls_links() && self.rng.permille(300) {
+            self.stall_links_to(node);
+            return Ok(());
+        }
         match self.rng.range(0, 20) {
             0..3 => self.crash(node, false),
             3..5 => self.crash(node, true),

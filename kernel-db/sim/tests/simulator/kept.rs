@@ -61,17 +61,7 @@ fn all() -> Vec<Kept> {
 fn of_members() -> Vec<Kept> {
     vec![
         kept("late-step-taken", 77, false, false, 60000, &[]),
-        kept(
-            "leader-stays",
-            1,
-            false,
-            false,
-            45000,
-            &[
-                0, 1, 2, 3, 4, 5, 6, 8, 9, 10, 11, 12, 13, 14, 15, 20, 21, 23, 25, 26, 27, 28, 29,
-                31, 32,
-            ],
-        ),
+        kept("leader-stays", 13, false, true, 5625, &[]),
         kept(
             "campaign-amid-checkpoint",
             9,
@@ -129,13 +119,14 @@ fn of_groups() -> Vec<Kept> {
             11250,
             &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9],
         ),
-        kept("lease-not-awaited", 0, false, true, 5625, &[6]),
+        kept("lease-not-awaited", 0, false, false, 1407, &[]),
         kept("seen-forgotten", 13, true, false, 16875, &[0, 1, 3, 12]),
         kept("lost-wake-up", 0, false, true, 4219, &[]),
-        kept("rollback-before-decided", 0, false, true, 200, &[]),
+        kept("rollback-before-decided", 0, false, false, 4747, &[]),
         kept("leases-forgotten", 62, false, false, 45000, LEASES),
         kept("range-not-locked", 22, false, false, 9493, &[4, 5]),
         kept("rows-left-early", 0, true, true, 334, &[]),
+        kept("vote-inside-lease", 1, true, true, 5625, &[2, 3]),
         kept("applied-unwritten", 0, true, true, 200, &[]),
         kept(
             "locks-not-looked-at",
@@ -148,10 +139,13 @@ fn of_groups() -> Vec<Kept> {
     ]
 }
 
-#[test]
-fn the_smallest_runs_are_right_and_find_their_faults() {
+/// Runs of at most this length belong to the quick tier.
+const QUICK_US: u64 = 2_000_000;
+
+/// Each chosen run must pass without its bug, and fail with it.
+fn check(chosen: impl Fn(&Small) -> bool) {
     let mut lost = Vec::new();
-    for Kept { fault, run } in all() {
+    for Kept { fault, run } in all().into_iter().filter(|kept| chosen(&kept.run)) {
         let plan = |mutation| {
             run.plan(&Plan {
                 mutation,
@@ -161,7 +155,9 @@ fn the_smallest_runs_are_right_and_find_their_faults() {
         };
         let right = run_all(run.seed, 1, |_| plan(None));
         assert!(right.is_ok(), "{fault}: {}", right.unwrap_err().error);
-        if run_all(run.seed, SEEDS, |_| plan(Mutation::named(fault))).is_ok() {
+        // The run's own seed first, so that no other is started in vain.
+        let finds = |first, runs| run_all(first, runs, |_| plan(Mutation::named(fault))).is_err();
+        if !finds(run.seed, 1) && !finds(run.seed + 1, SEEDS - 1) {
             lost.push(fault);
         }
     }
@@ -172,7 +168,17 @@ fn the_smallest_runs_are_right_and_find_their_faults() {
 }
 
 #[test]
-fn every_fault_has_its_run() {
+fn quick_short_kept_runs_pass_and_find_their_bugs() {
+    check(|run| run.length_us <= QUICK_US);
+}
+
+#[test]
+fn other_kept_runs_pass_and_find_their_bugs() {
+    check(|run| run.length_us > QUICK_US);
+}
+
+#[test]
+fn quick_every_fault_has_its_run() {
     for (name, _) in Mutation::ALL {
         assert!(all().iter().any(|kept| kept.fault == name), "{name}");
     }

@@ -14,6 +14,10 @@
 //!   go. * `machine`, `member`: one node.
 //! * `clients`: sessions that work and retry, and keep rows under read leases (`recalls`). * `gateway`, `chores`: two-phase commit as a gateway drives it. * `load`, `ranks`: their
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.
+//! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
+//!
+//! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
+//! and are ignored unless `make test-long` runs them.
 //!
 //! Left out: the SQL layer, and the row that holds the topology.
 
@@ -33,8 +37,10 @@ mod recalls;
 mod rng;
 mod runs;
 mod shrink;
+mod stalls;
 mod totals;
 mod verdict;
+mod votes;
 mod watch;
 mod world;
 

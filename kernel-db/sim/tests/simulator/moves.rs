@@ -151,6 +151,9 @@ impl World {
                 Ok(())
             }
             Step::Wait(_) => Ok(()),
+            Step::Transfer(_) if self.plan.leaders_remove_themselves() => {
+                self.change_members(node, group, MemberChange::SetVoters(moving.voters))
+            }
             Step::Transfer(to) => self.input(node, group, Input::TransferLeader(to)),
             Step::Change(change) => self.change_members(node, group, change),
         }

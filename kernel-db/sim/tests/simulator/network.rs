@@ -7,6 +7,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::clients::{Ask, Heard, Want, What};
 use super::load::{Row, rows_at};
+use super::stalls::Stall;
 use super::world::{Event, World};
 use kernel_base::error::Error;
 use kernel_replication::partition::{Input, Request, Task, Waited};
@@ -32,6 +33,7 @@ pub struct Links {
     cut: BTreeMap<(u64, u64), u64>,
     /// Extra time on a link, in microseconds, and until when.
     slow: BTreeMap<(u64, u64), (u64, u64)>,
+    pub stall: Option<Stall>,
     sent: u64,
     /// The newest message that has arrived on a link.
     arrived: BTreeMap<(u64, u64), u64>,
@@ -49,6 +51,7 @@ impl Links {
         Self {
             cut: BTreeMap::new(),
             slow: BTreeMap::new(),
+            stall: None,
             sent: 0,
             arrived: BTreeMap::new(),
             asked: vec![0; lanes],
@@ -87,6 +90,21 @@ impl Links {
 }
 
 impl World {
+    pub fn change_links(&mut self, event: &Event) {
+        match event {
+            Event::Cut(cut) if !self.calm => {
+                self.links.cut(cut);
+                self.note(0, 0, || format!("cut: {cut:?}"));
+            }
+            Event::Join(cut) => {
+                self.links.join(cut);
+                self.note(0, 0, || "the cut is over".into());
+            }
+            Event::Release => self.release(),
+            _ => {}
+        }
+    }
+
     pub fn send(&mut self, group: u32, message: Message) {
         if message.get_msg_type() == MessageType::MsgSnapshot {
             return self.ship(group, message);
@@ -98,6 +116,9 @@ impl World {
             self.totals.add("messages cut off", 1);
             return;
         }
+        let Some(message) = self.hold(group, number, message) else {
+            return;
+        };
         if self.calm {
             return self.after(50, 2_000, Event::Deliver(group, number, message));
         }
@@ -151,7 +172,16 @@ impl World {
         *newest = number.max(*newest);
         self.totals
             .add("fault: message overtaken", u64::from(overtaken));
-        self.input(node_of(message.to), group, Input::Message(message))
+        let node = node_of(message.to);
+        let replica = self.nodes[node as usize - 1]
+            .machine
+            .member(group)
+            .replica();
+        if let Some(replica) = replica.filter(|replica| replica.is_for(&message)) {
+            let term = replica.status().term;
+            self.watch.votes.receives(self.now, group, &message, term);
+        }
+        self.input(node, group, Input::Message(message))
     }
 
     /// A client's question arrives.

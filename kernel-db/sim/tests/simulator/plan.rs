@@ -148,6 +148,26 @@ impl Plan {
         self.disasters % 8 == 3 || self.sought == Some(Mutation::LocksNotLookedAt)
     }
 
+    /// A leader that leaves its group does not transfer leadership first. Otherwise a leader is
+    /// removed only if it was elected during the change, which is rare.
+    pub fn leaders_remove_themselves(&self) -> bool {
+        self.sought == Some(Mutation::LeaderStays)
+    }
+
+    /// Links stall during elections. In one run of eight, so that the others in `kept.rs` keep
+    /// their disasters.
+    pub fn stalls_links(&self) -> bool {
+        self.disasters % 8 == 7 || self.sought == Some(Mutation::VoteInsideLease)
+    }
+
+    /// In one run of eight the window is so small that the leader paces followers all the time.
+    fn in_flight_bytes_max(&self) -> u64 {
+        match self.disasters % 16 {
+            7 | 10 => 500,
+            _ => u64::MAX,
+        }
+    }
+
     /// Those with rows, and perhaps the one that decides about rollbacks.
     pub fn all_groups(&self) -> u32 {
         self.groups + u32::from(self.rollbacks)
@@ -173,6 +193,7 @@ impl Plan {
             snapshot_patience_ticks: 60,
             election_ticks: self.election_ticks,
             batch_bytes_max: 4_000,
+            in_flight_bytes_max: self.in_flight_bytes_max(),
             durability: self.durability,
             planted: Planted::new(self.mutation),
             seed,

@@ -1,7 +1,9 @@
 //! Many seeds on all processors, their totals, and planted faults.
 //!
-//! `make sim SEED=n RUNS=m [MUTATION=name]` and `make sim-mutations` call the two ignored tests below.
+//! `make sim SEED=n RUNS=m [MUTATION=name]` and `make sim-mutations` call the ignored tests
+//! `make_sim*` below.
 
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Once, PoisonError};
@@ -14,7 +16,7 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_replication::planted::Mutation;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 35] = [
+const EXPECTED: [&str; 36] = [
     "acknowledged",
     "conflicts",
     "decisions told again",
@@ -35,6 +37,7 @@ const EXPECTED: [&str; 35] = [
     "fault: request doubled",
     "fault: slow disk",
     "fault: slow link",
+    "fault: stalled links",
     "fault: torn write",
     "fault: unsynced writes lost",
     "fault: wall clock jumps",
@@ -131,8 +134,8 @@ pub fn run_all(
     };
     quiet_panics();
     std::thread::scope(|scope| {
-        let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        for _ in 0..threads {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        for _ in 0..runs.min(processors as u64) {
             let named = std::thread::Builder::new().name(THREAD.into());
             named.spawn_scoped(scope, work).unwrap();
         }
@@ -300,41 +303,44 @@ fn make_sim_mutations() {
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
 
-/// What `make test` runs of it.
-const RUNS: u64 = 200;
-/// And of runs that are not plain.
-const RUNS_BESIDE: u64 = 100;
 /// Seeds tried for each planted fault: most take one or two, the rarest some hundreds.
 const HUNT_RUNS: u64 = 1_600;
 
-#[test]
-fn the_history_is_right_whatever_fails() {
-    let plan = plan_with(None, true, Plan::plain);
-    let totals = match run_all(0, RUNS, &plan) {
-        Ok(totals) => totals,
-        Err(failure) => {
-            show(&failure, &plan(failure.seed));
-            panic!("seed {} failed", failure.seed);
-        }
-    };
-    complete(&totals, &[]).unwrap();
+/// Runs these seeds without an injected bug, and shows the first that fails.
+fn check_seeds(seeds: Range<u64>, plan: fn(u64) -> Plan) -> Totals {
+    let plan = plan_with(None, true, plan);
+    run_all(seeds.start, seeds.end - seeds.start, &plan).unwrap_or_else(|failure| {
+        show(&failure, &plan(failure.seed));
+        panic!("seed {} failed", failure.seed);
+    })
 }
 
 #[test]
-fn the_history_is_right_while_nodes_come_and_go() {
-    let plan = plan_with(None, true, Plan::of_seed);
-    let totals = match run_all(0, RUNS_BESIDE, &plan) {
-        Ok(totals) => totals,
-        Err(failure) => {
-            show(&failure, &plan(failure.seed));
-            panic!("seed {} failed", failure.seed);
-        }
-    };
-    complete(&totals, &EXPECTED_BESIDE).unwrap();
+fn quick_a_few_seeds_give_correct_histories() {
+    assert!(check_seeds(0..2, Plan::of_seed).get("acknowledged") > 0);
 }
 
 #[test]
-fn every_planted_fault_is_found() {
+fn more_seeds_give_correct_histories() {
+    let totals = check_seeds(2..24, Plan::of_seed);
+    assert!(totals.get("fault: stalled links") > 0);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_the_history_is_right_whatever_fails() {
+    complete(&check_seeds(0..200, Plan::plain), &[]).unwrap();
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_the_history_is_right_while_nodes_come_and_go() {
+    complete(&check_seeds(0..100, Plan::of_seed), &EXPECTED_BESIDE).unwrap();
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_every_planted_fault_is_found() {
     // The rarest take hundreds of seeds: one that found it comes first.
     let missed = hunt(HUNT_RUNS, true, seed_of);
     assert!(
@@ -367,7 +373,7 @@ fn make_sim_small() {
 }
 
 #[test]
-fn a_mutation_has_a_name() {
+fn quick_a_mutation_has_a_name() {
     for (name, mutation) in Mutation::ALL {
         assert_eq!(Mutation::named(name), Some(mutation));
     }

@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::load::MAIL;
 use super::machine::Machine;
 use super::plan::Plan;
+use super::votes::Votes;
 use super::world::World;
 use kernel_replication::partition::apply::{ApplyJob, payload::LogPayload};
 use kernel_replication::partition::{Durability, Output, RoleChange};
@@ -32,6 +33,7 @@ pub struct Watch {
     /// The latest time at which a reader was promised that no commit comes there any more.
     promised: BTreeMap<u32, u64>,
     asked_at: BTreeMap<u64, u64>,
+    pub votes: Votes,
 }
 
 impl Watch {
@@ -45,6 +47,7 @@ impl Watch {
             last_ts: BTreeMap::new(),
             promised: BTreeMap::new(),
             asked_at: BTreeMap::new(),
+            votes: Votes::new(plan),
         }
     }
 
@@ -60,6 +63,7 @@ impl Watch {
     /// An output about to be carried out; `read` is the request that it answers if that only reads and came just now.
     pub fn output(
         &mut self,
+        now_us: u64,
         node: u64,
         group: u32,
         machine: &Machine,
@@ -67,9 +71,10 @@ impl Watch {
         read: Option<u64>,
     ) -> Result<(), String> {
         match output {
-            Output::Send(messages) => messages
-                .iter()
-                .try_for_each(|message| self.promise(group, machine, message)),
+            Output::Send(messages) => messages.iter().try_for_each(|message| {
+                self.votes.sends(now_us, group, message)?;
+                self.promise(group, machine, message)
+            }),
             Output::Role(role) => self.role(node, group, machine, role),
             Output::Apply(job) => self.apply(group, machine, job),
             Output::Reply {
@@ -142,6 +147,7 @@ impl Watch {
     ) -> Result<(), String> {
         self.open.remove(&(node, group));
         if role.is_leader {
+            self.votes.end_leases_before(group, role.term);
             let first = *self.leaders.entry((group, role.term)).or_insert(node);
             if first != node {
                 return Err(format!("n{first} leads term {} too", role.term));

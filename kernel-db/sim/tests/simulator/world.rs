@@ -79,7 +79,10 @@ pub enum Event {
     Direct,
     /// A step of an earlier version of the topology, at what may be the group's leader.
     LateStep(u32, u64, MemberChange),
+    Cut(BTreeSet<(u64, u64)>),
     Join(BTreeSet<(u64, u64)>),
+    /// Stalled links recover.
+    Release,
     Restart(u64),
     Ask(u64, Ask),
     Hear(Owner, u64, Heard),
@@ -106,7 +109,7 @@ impl Event {
             Event::Deliver(_, _, message) => Some(node_of(message.to)),
             Event::Ask(_, ask) => Some(ask.node),
             Event::Fault | Event::Direct | Event::LateStep(..) => None,
-            Event::Join(_) | Event::Restart(_) => None,
+            Event::Cut(_) | Event::Join(_) | Event::Release | Event::Restart(_) => None,
             Event::Hear(..) | Event::Wake(..) | Event::Chore(_) | Event::Listen(..) => None,
         }
     }
@@ -325,9 +328,8 @@ impl World {
             Event::Fault => self.disaster(),
             Event::Direct => self.direct(),
             Event::LateStep(group, version, change) => self.late_step(group, version, change),
-            Event::Join(cut) => {
-                self.links.join(&cut);
-                self.note(0, 0, || "the cut is over".into());
+            Event::Cut(_) | Event::Join(_) | Event::Release => {
+                self.change_links(&event);
                 Ok(())
             }
             Event::Restart(node) => self.restart(node),
@@ -477,7 +479,7 @@ impl World {
         }
         let machine = &self.nodes[node as usize - 1].machine;
         self.watch
-            .output(node, group, machine, output, asked)
+            .output(self.now, node, group, machine, output, asked)
             .map_err(|broken| Error::internal(format!("n{node} g{group}: {broken}")))
     }
 

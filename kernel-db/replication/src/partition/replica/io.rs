@@ -56,6 +56,9 @@ pub struct ReplicaConfig {
     pub batch_bytes_max: usize,
     /// Proposed batches that are not committed yet; later requests collect in the next batch.
     pub batches_in_flight_max: usize,
+    /// The leader sends a follower no further entries while this many bytes are unacknowledged.
+    /// It also bounds what one step reads from the log for that follower, give or take one message.
+    pub in_flight_bytes_max: u64,
     /// Requests that are waiting for execution, commit or a lease; busy past it.
     pub queue_max: usize,
     /// Bytes of log: past half of it the log is cut although a member still needs it, which then gets a checkpoint; past
@@ -110,6 +113,7 @@ impl ReplicaConfig {
             write_set_bytes_max: 8 << 20,
             batch_bytes_max: 1 << 20,
             batches_in_flight_max: 3,
+            in_flight_bytes_max: 8 << 20,
             queue_max: 10_000,
             log_bytes_max: 256 << 20,
             apply_backlog_bytes_max: 64 << 20,

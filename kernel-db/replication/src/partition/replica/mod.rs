@@ -76,8 +76,10 @@ impl<S: StateStore> Replica<S> {
                 node: config.node,
                 group: config.group,
                 voters: config.voters.clone(),
+                tick_us: config.tick_ms * 1000,
                 election_ticks: config.election_ticks,
                 heartbeat_ticks: config.heartbeat_ticks,
+                in_flight_bytes_max: config.in_flight_bytes_max,
                 // Nodes read the system group's state where they are.
                 tells_commits: config.group == 0,
                 sync: config.durability == Durability::Fsync,
@@ -123,6 +125,7 @@ impl<S: StateStore> Replica<S> {
             mono_us: now.mono_us.max(self.now.mono_us),
             wall_us: now.wall_us,
         };
+        self.driver.set_time(self.now.mono_us);
         self.begin_silence();
         if let Some(executor) = &mut self.executor {
             executor.begin_input();
@@ -401,6 +404,11 @@ impl<S: StateStore> Replica<S> {
             if let (Some(executor), Some(tip)) = (&mut self.executor, self.kept.take()) {
                 executor.put_tip(tip);
             }
+        }
+        if let Some(executor) = &mut self.executor
+            && self.driver.leaves_a_single_voter()
+        {
+            executor.reads().lease().suspend();
         }
         Ok(())
     }

@@ -130,6 +130,12 @@ impl Driver {
         conf.voters == [self.member()] && conf.voters_outgoing.is_empty()
     }
 
+    /// The group is changing to a single voter at another node. That voter campaigns as soon as it
+    /// learns that the change is committed, which may be before this leader has applied it.
+    pub fn leaves_a_single_voter(&self) -> bool {
+        matches!(self.conf().voters[..], [voter] if voter != self.member())
+    }
+
     /// This replica is no voter, or no more.
     pub fn has_left(&self) -> bool {
         let conf = self.conf();

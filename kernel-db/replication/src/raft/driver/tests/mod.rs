@@ -5,24 +5,45 @@ use super::*;
 use kernel_storage::memory::MemLog;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, HardState};
 
+mod log_reads;
+mod pacing;
+mod promise;
+
+const TICK_US: u64 = 50_000;
+const IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
+
 fn driver(node: u64, voters: &[u64]) -> Driver {
     driver_on(Arc::new(MemLog::new()), node, voters)
 }
 
-fn driver_on(log: Arc<MemLog>, node: u64, voters: &[u64]) -> Driver {
-    let config = DriverConfig {
+fn config(node: u64, voters: &[u64]) -> DriverConfig {
+    DriverConfig {
         node,
         group: 1,
         voters: voters.to_vec(),
+        tick_us: TICK_US,
         election_ticks: 10,
         heartbeat_ticks: 2,
+        in_flight_bytes_max: IN_FLIGHT_BYTES_MAX,
         tells_commits: true,
         sync: true,
         tail_lost: false,
         seed: 1,
         planted: crate::planted::Planted::default(),
-    };
-    Driver::new(config, log, &StateEnd::default()).unwrap()
+    }
+}
+
+fn driver_on(log: Arc<dyn LogStore>, node: u64, voters: &[u64]) -> Driver {
+    Driver::new(config(node, voters), log, &StateEnd::default()).unwrap()
+}
+
+/// The messages among these effects.
+fn sent(effects: Vec<Effect>) -> Vec<Message> {
+    let messages = effects.into_iter().filter_map(|effect| match effect {
+        Effect::Send(messages) => Some(messages),
+        _ => None,
+    });
+    messages.flatten().collect()
 }
 
 /// Writes are done at once.
@@ -309,16 +330,9 @@ fn an_acknowledgement_of_a_dropped_replica_does_not_count_for_its_successor() {
 fn a_member_that_lost_acknowledged_entries_enters_a_later_term_and_does_not_vote() {
     let log = Arc::new(MemLog::new());
     let config = |tail_lost| DriverConfig {
-        node: 1,
-        group: 1,
-        voters: vec![1, 2, 3],
-        election_ticks: 10,
-        heartbeat_ticks: 2,
-        tells_commits: true,
         sync: false,
         tail_lost,
-        seed: 1,
-        planted: crate::planted::Planted::default(),
+        ..config(1, &[1, 2, 3])
     };
     let mut before = Driver::new(config(false), log.clone(), &StateEnd::default()).unwrap();
     for effect in hear(&mut before, from_peer(MessageType::MsgHeartbeat, 3)) {

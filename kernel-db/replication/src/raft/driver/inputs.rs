@@ -1,0 +1,129 @@
+//! Time, ticks and messages: which of them reach raft-rs, and when this member may campaign.
+
+use kernel_base::error::Result;
+use raft::eraftpb::{Message, MessageType};
+
+use super::super::member_id::node_of;
+use super::Driver;
+use crate::planted::Mutation;
+
+impl Driver {
+    /// Sets the monotonic time of the inputs that follow.
+    pub fn set_time(&mut self, now_us: u64) {
+        self.now_us = now_us;
+    }
+
+    pub fn tick(&mut self) {
+        let raft = &self.node.raft;
+        let would_campaign = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
+        if would_campaign && self.must_delay_campaign() {
+            return;
+        }
+        // A follower that must not vote must not ask for votes either.
+        if self.may_vote() || self.is_leader() {
+            self.node.tick();
+            self.draw_timeout();
+        }
+    }
+
+    /// A message from another member. `silent`: this voter just booted, and takes no part in elections. An error must stop the node.
+    pub fn receive(&mut self, mut message: Message, silent: bool) -> Result<()> {
+        if !self.is_for(&message) || !self.promise_admits(&message) {
+            return Ok(());
+        }
+        // From here on it is this member, and holds nothing that it has acknowledged as such.
+        self.node.raft.id = message.to;
+        match message.get_msg_type() {
+            MessageType::MsgRequestVote
+            | MessageType::MsgRequestPreVote
+            | MessageType::MsgTimeoutNow
+                if silent || !self.may_vote() || self.is_blank() =>
+            {
+                return Ok(());
+            }
+            MessageType::MsgTimeoutNow if self.has_left() || self.takes_a_checkpoint() => {
+                return Ok(());
+            }
+            MessageType::MsgTimeoutNow
+            | MessageType::MsgRequestPreVoteResponse
+            | MessageType::MsgRequestVoteResponse
+                if self.would_lead_early() =>
+            {
+                return Ok(());
+            }
+            MessageType::MsgHeartbeat if self.commits_nothing() => message.commit = 0,
+            // I1: proposals come from this node's executor only; transfers from its shell only.
+            MessageType::MsgPropose
+            | MessageType::MsgTransferLeader
+            | MessageType::MsgReadIndex => return Ok(()),
+            // Of an earlier term than this node's, it is raft-rs's to answer.
+            MessageType::MsgAppend if self.is_blank() && message.term >= self.node.raft.term => {
+                self.ask_for_checkpoint(&message);
+                return Ok(());
+            }
+            MessageType::MsgAppend | MessageType::MsgSnapshot if self.answers(&message)? => {
+                return Ok(());
+            }
+            MessageType::MsgAppendResponse if !message.reject => {
+                if self.config.planted.is(Mutation::LateAckCounts) {
+                    let next = self.member_at(node_of(message.from));
+                    message.from = next.unwrap_or(message.from);
+                }
+                // It has what it asked for: raft-rs would offer a checkpoint again and again.
+                if let Some(progress) = self.node.raft.mut_prs().get_mut(message.from) {
+                    progress.pending_request_snapshot = 0;
+                }
+            }
+            _ => {}
+        }
+        self.step(message);
+        self.draw_timeout();
+        Ok(())
+    }
+
+    /// False for what was sent to another member, as a replica was that is gone. A leader that speaks to a newer member at this
+    /// node knows of a change of members which this replica has not seen: it is that member from then on.
+    pub fn is_for(&self, message: &Message) -> bool {
+        let own = self.node.raft.id;
+        let leads = matches!(
+            message.get_msg_type(),
+            MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
+        );
+        let earlier_too = self.config.planted.is(Mutation::LateHeartbeat);
+        let is_here = node_of(message.to) == self.config.node;
+        let newer = is_here && (message.to > own || earlier_too);
+        // A leader is not renamed; one that is deposed by the message may be.
+        let renames = !self.is_leader() || message.term > self.node.raft.term;
+        message.to == own || leads && newer && renames
+    }
+
+    pub fn campaign(&mut self) {
+        let ready = self.may_vote() && !self.must_delay_campaign();
+        if ready && self.node.raft.promotable() && !self.has_left() {
+            let _ = self.node.campaign();
+            self.draw_timeout();
+        }
+    }
+
+    fn step(&mut self, message: Message) {
+        if message.get_msg_type() == MessageType::MsgHeartbeatResponse {
+            return self.step_heartbeat_response(message);
+        }
+        // An error means a message that raft-rs does not want; the sender repeats what matters.
+        let _ = self.node.step(message);
+    }
+
+    fn promise_admits(&mut self, message: &Message) -> bool {
+        self.config.planted.is(Mutation::VoteInsideLease)
+            || self
+                .promise
+                .admits(message, self.node.raft.term, self.now_us)
+    }
+
+    fn must_delay_campaign(&self) -> bool {
+        // A candidate votes for itself. The only voter need not wait: its predecessor has given up
+        // the lease (`leaves_a_single_voter`).
+        let promised = self.promise.holds(self.now_us) && !self.is_leader() && !self.is_alone();
+        promised || self.takes_a_checkpoint() || self.would_lead_early()
+    }
+}
