@@ -449,7 +449,7 @@ impl Link {
             let frame::Body::Answer(Answer { id, seen, body }) = body else {
                 return Err(Error::retry(
                     "08P01",
-                    "the peer sent something else than an answer",
+                    "the peer sent a frame that is not a response",
                 ));
             };
             // Before the caller goes on.
@@ -499,7 +499,10 @@ impl Link {
             let leader = waiting.group.and_then(|group| leaders.get(&group));
             leader.is_some_and(|leader| *leader != self.node)
         };
-        let message = format!("node {} is silent and leads no longer", self.node);
+        let message = format!(
+            "node {} does not respond and is no longer the leader",
+            self.node
+        );
         for (_, waiting) in self.calls.borrow_mut().extract_if(elsewhere) {
             waiting.lose(&message);
         }

@@ -525,7 +525,7 @@ impl<S: StateStore> Executor<S> {
     /// I6: leadership is lost. What was proposed may or may not come true; what was not never will.
     pub fn close(mut self, not_leader: &Error, out: &mut Vec<Output>) {
         let unknown = Error::unknown("leadership was lost before the commit was confirmed").hint(
-            "the effect may or may not be there; a retry under the same session and number tells",
+            "the transaction may or may not have committed; a retry with the same session and request number returns its outcome",
         );
         let mut reply = |id, error: &Error| {
             out.push(refusal(id, error.clone()));

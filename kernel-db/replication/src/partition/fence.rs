@@ -53,6 +53,8 @@ pub fn read(store: &mut dyn Store) -> Result<u64> {
 
 /// 40001: the step is of another version of the topology than the group goes by.
 pub fn late(version: u64, known: u64) -> Error {
-    let text = format!("a step of version {version} of the topology, the group goes by {known}");
+    let text = format!(
+        "the membership change is for topology version {version}, but the partition is at version {known}"
+    );
     Error::retry("40001", text)
 }

@@ -75,5 +75,5 @@ impl<'a, S: StateStore> NamedValues<'a, S> {
 }
 
 fn missing() -> Error {
-    Error::internal("an entry settles what was not prepared")
+    Error::internal("a log entry resolves a transaction that was not prepared")
 }

@@ -46,9 +46,9 @@ impl Pipelines {
 pub fn out_of_turn() -> Error {
     Error::retry(
         OUT_OF_TURN,
-        "the request ahead of this one on its connection has not run here",
+        "the previous request of this pipeline has not run on this leader",
     )
-    .hint("send it again when that is answered")
+    .hint("send this request again after the previous one has completed")
 }
 
 #[cfg(test)]

@@ -98,11 +98,11 @@ impl<S: StateStore> Sessions<S> {
                 Ok(false) => Seen::New,
                 Ok(true) => Seen::Refused(
                     Error::new("08P01", "the session was evicted: too many newer sessions").hint(
-                        "open a new session; of requests without a reply the outcome is unknown",
+                        "open a new session; requests that got no reply may or may not have been executed",
                     ),
                 ),
                 Err(error) => Seen::Refused(Error::unknown(format!(
-                    "whether this session was evicted cannot be read: {error}"
+                    "could not read the session's eviction record: {error}"
                 ))),
             };
         };
@@ -301,7 +301,7 @@ impl Outcome {
         match record.first() {
             Some(&OK) => Ok(Self::Reply(record.slice(1..))),
             Some(&FAILED) => Ok(Self::Failed(record.slice(1..))),
-            _ => Err(Error::internal("a kept outcome is malformed")),
+            _ => Err(Error::internal("a stored request result is malformed")),
         }
     }
 
@@ -311,8 +311,9 @@ impl Outcome {
             Self::Reply(reply) => return Ok(reply),
             Self::Failed(encoded) => encoded,
         };
-        let reply = ErrorReply::decode(encoded)
-            .map_err(|error| Error::internal(format!("kept outcome: {error}")))?;
+        let reply = ErrorReply::decode(encoded).map_err(|error| {
+            Error::internal(format!("a stored request result does not decode: {error}"))
+        })?;
         let mut error = Error::new(&reply.sqlstate, reply.message);
         if let Some(detail) = reply.detail {
             error = error.detail(detail);

@@ -101,7 +101,7 @@ pub fn still_there(answer: Result<Answer>) -> Result<()> {
 pub fn lost() -> Error {
     Error::retry(
         "40001",
-        "could not serialize access: locks were lost because a leader changed, or their owner was silent for too long",
+        "could not serialize access: locks were lost because a leader changed, or the transaction did not renew them in time",
     )
     .hint("run the transaction again")
 }

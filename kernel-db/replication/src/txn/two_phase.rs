@@ -166,13 +166,13 @@ impl TwoPhase {
 fn given_up() -> Error {
     Error::retry(
         "40001",
-        "could not serialize access: an answer was lost, and the transaction was given up",
+        "could not serialize access: a partition's response was lost, and the transaction was aborted",
     )
     .hint("run the transaction again")
 }
 
 fn unexpected(answer: &Answer) -> Error {
-    Error::internal(format!("a partition answered something else: {answer:?}"))
+    Error::internal(format!("unexpected response from a partition: {answer:?}"))
 }
 
 #[cfg(test)]

@@ -237,7 +237,10 @@ impl<S: StateStore> Executor<S> {
 
     pub(super) fn look_up(&mut self, ask: &LookUp) -> Result<Step> {
         let Some((session, number)) = session_of(&ask.session, ask.number)? else {
-            return Err(Error::new("22023", "a look-up names a session"));
+            return Err(Error::new(
+                "22023",
+                "a request to look up a result must name a session",
+            ));
         };
         match self.sessions.look_up(session, number) {
             Seen::New => Ok(Step::Answer(Answer::Known(Outcome { recorded: None }))),
@@ -259,10 +262,11 @@ impl<S: StateStore> Executor<S> {
         let wall = u64::try_from(now.wall_us).unwrap_or(0);
         let now = wall.max(self.clock.last());
         if now > deadline_ts {
-            return Err(
-                Error::retry("40001", "the transaction's commit came too late")
-                    .hint("run the transaction again"),
-            );
+            return Err(Error::retry(
+                "40001",
+                "the transaction's commit arrived after its deadline",
+            )
+            .hint("run the transaction again"));
         }
         if deadline_ts > now + ahead_max {
             return Err(Error::new(
@@ -287,7 +291,7 @@ impl<S: StateStore> Executor<S> {
         if part.term.is_some_and(is_other) {
             return Err(Error::retry(
                 "40001",
-                "the transaction's locks are gone: the leader changed, or their owner was silent for too long",
+                "the transaction lost its locks: the leader changed, or the transaction did not renew them in time",
             )
             .hint("run the transaction again"));
         }
@@ -328,7 +332,7 @@ impl<S: StateStore> Executor<S> {
             let Some(since) = part.since else {
                 return Err(Error::new(
                     "22023",
-                    "reads without the timestamp they were made at",
+                    "the transaction's read set has no read timestamp",
                 ));
             };
             self.refuse_read(txn, span, mode)?;
@@ -454,7 +458,7 @@ fn session_of(session: &Bytes, number: u64) -> Result<Option<(u128, u64)>> {
     }
     let bytes: [u8; 16] = session[..]
         .try_into()
-        .map_err(|_| Error::internal("a session's name has 16 bytes"))?;
+        .map_err(|_| Error::internal("a session id must be 16 bytes long"))?;
     Ok(Some((u128::from_be_bytes(bytes), number)))
 }
 
@@ -465,7 +469,7 @@ fn session_outcome(recorded: &Bytes) -> Result<sessions::Outcome> {
 fn owner_silent() -> Error {
     Error::retry(
         "40001",
-        "the transaction was silent for too long while it waited for a lock",
+        "the transaction's gateway stopped responding while it waited for a lock",
     )
     .hint("run the transaction again")
 }
@@ -473,7 +477,7 @@ fn owner_silent() -> Error {
 fn decided_against() -> Error {
     Error::retry(
         "40001",
-        "the transaction was aborted: a participant asked before it was committed",
+        "the transaction was aborted: a partition timed out waiting for the commit decision",
     )
     .hint("run the transaction again")
 }

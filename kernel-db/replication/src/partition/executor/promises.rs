@@ -19,7 +19,9 @@ impl<S: StateStore> Executor<S> {
     /// so that the timestamp is above it.
     pub fn snapshot_ts(&mut self, config: &ReplicaConfig, id: u64, out: &mut Vec<Output>) {
         if self.fresh.len() >= config.queue_max {
-            let error = Error::busy("many wait for a transaction that is not decided (queue_max)");
+            let error = Error::busy(
+                "too many reads are waiting for prepared transactions to finish (queue_max)",
+            );
             out.push(Output::SnapshotTs {
                 id,
                 result: Err(error),

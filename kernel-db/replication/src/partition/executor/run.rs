@@ -110,7 +110,7 @@ impl<S: StateStore> Executor<S> {
         (!self.waits.has_room()).then(|| {
             Error::retry(
                 "53200",
-                "busy: those who wait for a change on this partition watch too many keys for another one",
+                "busy: wait_for_change calls on this partition already watch too many keys",
             )
             .hint("try again later, or wait for a change of fewer rows")
         })
@@ -187,7 +187,7 @@ fn finish<S: StateStore>(
         Err(error) if planted.is(Mutation::FailureKept) => (Err(error), view.commit()),
         Ok(_) if txn.read_only() && view.wrote() => {
             view.rollback();
-            let error = Error::internal("a transaction that claims to read only has written");
+            let error = Error::internal("a read-only transaction has written rows");
             (Err(error), false)
         }
         Ok(reply) => (Ok(reply), view.commit()),

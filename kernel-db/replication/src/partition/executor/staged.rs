@@ -96,10 +96,11 @@ impl<S: StateStore> Executor<S> {
         self.keep(txn, now)?;
         let prepared = self.doubt.prepared(txn);
         let Some(prepared) = prepared.filter(|p| p.record.staged && p.settled_to.is_none()) else {
-            return Err(
-                Error::retry("40001", "going back in time was given up at this partition")
-                    .hint("run it again"),
-            );
+            return Err(Error::retry(
+                "40001",
+                "the rollback to an earlier time was aborted on this partition",
+            )
+            .hint("run the rollback again"));
         };
         // The store knows everything before the prepare; behind that nothing of the range changes.
         let applied = self.tip.store.meta().last_ts;
@@ -275,7 +276,10 @@ impl<S: StateStore> Executor<S> {
 fn place_of(after: &Bytes) -> Result<(u64, Bytes)> {
     let mut rest = after.clone();
     if rest.len() < 8 {
-        return Err(Error::new("22023", "no place in the history"));
+        return Err(Error::new(
+            "22023",
+            "invalid history position in a rollback request",
+        ));
     }
     Ok((rest.get_u64(), rest))
 }

@@ -337,7 +337,7 @@ impl<S: StateStore> Executor<S> {
                 "40001",
                 "could not serialize access: the transaction began too long ago, or under another leader",
             )
-            .hint("run the transaction again; changes_bytes_max bounds how long changes are kept")),
+            .hint("run the transaction again; changes_bytes_max limits how long changes are retained")),
         }
     }
 

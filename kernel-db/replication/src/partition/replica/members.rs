@@ -52,9 +52,9 @@ impl<S: StateStore> Replica<S> {
         let under_way = || {
             Error::retry(
                 "55006",
-                "the members of this partition are changing already",
+                "a membership change of this partition is already in progress",
             )
-            .hint("wait until that is done")
+            .hint("try again when it has finished")
         };
         if self.changing.is_some() || !self.driver.conf().voters_outgoing.is_empty() {
             return Err(under_way());
@@ -82,7 +82,7 @@ impl<S: StateStore> Replica<S> {
         let result = if !leads || view.term != term {
             Err(
                 Error::unknown("leadership was lost before the change of members was confirmed")
-                    .hint("look at the members, and try again"),
+                    .hint("check the partition's members, and try again"),
             )
         } else if self.applied >= index && !joint {
             Ok(())
@@ -120,7 +120,7 @@ fn conf_change(change: &MemberChange, conf: &ConfState, next: u64) -> Result<Opt
                 let Some(learner) = conf.learners.iter().find(|m| node_of(**m) == *node) else {
                     return Err(Error::new(
                         "55000",
-                        format!("node {node} is no learner of this partition yet"),
+                        format!("node {node} is not a learner of this partition yet"),
                     ));
                 };
                 add(ConfChangeType::AddNode, *learner);
