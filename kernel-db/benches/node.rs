@@ -1,14 +1,12 @@
 //! What a client sees of one node over loopback, durability memory: the protocol, the gateway, and a wait that ends.
 
 use std::hint::black_box;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::time::Duration;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use futures::future::try_join_all;
-use kernel_db::node::{Durability, NodeAddress, NodeConfig};
+use kernel_db::node::NodeConfig;
+use testkit::{Configs, NodeThread};
 use tokio::runtime::Runtime;
-use tokio_postgres::{Client, NoTls};
 
 /// As in the `dbos` binary.
 use mimalloc as _;
@@ -20,52 +18,14 @@ const SCHEMA: [&str; 3] = [
 ];
 const PIPELINED: usize = 64;
 
-/// A port that is free now.
-fn free() -> SocketAddr {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    listener.local_addr().unwrap()
-}
-
-/// Starts a node on a thread of its own; it ends with the process.
-fn start(data: &std::path::Path) -> SocketAddr {
-    let own = NodeAddress {
-        id: 1,
-        sql: free(),
-        peer: free(),
-    };
-    let config = NodeConfig {
-        nodes: vec![own.clone()],
-        durability: Durability::Memory,
-        data_dir: data.to_owned(),
-        partitions: 1,
-        replicas: 1,
-        ..NodeConfig::default()
-    };
-    std::thread::spawn(move || kernel_db::node::run(config, std::future::pending()).unwrap());
-    own.sql
-}
-
-async fn connect(address: SocketAddr) -> Client {
-    let target = format!(
-        "host=127.0.0.1 port={} user=bench dbname=dbos",
-        address.port()
-    );
-    for _ in 0..200 {
-        if let Ok((client, connection)) = tokio_postgres::connect(&target, NoTls).await {
-            tokio::spawn(connection);
-            return client;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    panic!("the node does not answer");
-}
-
 fn calls(criterion: &mut Criterion) {
-    let data = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let address = start(data.path());
+    let configs = Configs::new(1, 1, 1).with("durability = 'memory'");
+    let node = NodeThread::start(configs, |path, stop| {
+        kernel_db::node::run(NodeConfig::load(path)?, stop)
+    });
     let runtime = Runtime::new().unwrap();
     let on = |future| runtime.block_on(future);
-    let (client, other) = (on(connect(address)), on(connect(address)));
+    let (client, other) = (on(node.connect()), on(node.connect()));
     runtime.block_on(async {
         for text in SCHEMA {
             client.batch_execute(text).await.unwrap();

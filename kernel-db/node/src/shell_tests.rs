@@ -1,8 +1,5 @@
 //! The shell around the state machines, without SQL: three nodes in one thread, real sockets, logs and stores.
 
-#[path = "../../../services/client/src/ports.rs"]
-mod ports;
-
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
+use testkit::Configs;
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, LocalSet};
 
@@ -24,7 +22,7 @@ use super::open::{open, open_log, shared};
 use super::peers::Peers;
 use super::server::{Calls, PeerServer};
 use super::upkeep::Upkeep;
-use super::{Durability, NodeAddress, NodeConfig};
+use super::{Durability, NodeConfig};
 use crate::protocol::{answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{Input, Store, Transaction, TxnEnv};
@@ -125,29 +123,18 @@ fn alone<F: Future>(work: F) -> F::Output {
     LocalSet::new().block_on(&runtime, work)
 }
 
-fn configs(dir: &Path) -> Vec<NodeConfig> {
-    let first = ports::free(6);
-    let address = |p: u16| std::net::SocketAddr::from(([127, 0, 0, 1], p));
-    let nodes: Vec<NodeAddress> = (0..3)
-        .map(|i| NodeAddress {
-            id: u64::from(i) + 1,
-            sql: address(first + i),
-            peer: address(first + 3 + i),
-        })
-        .collect();
-    let one = |node: &NodeAddress| NodeConfig {
-        node_id: node.id,
-        nodes: nodes.clone(),
-        data_dir: dir.join(node.id.to_string()),
-        partitions: 2,
-        replicas: 3,
+/// Three nodes. Their data is removed when the first value is dropped.
+fn configs() -> (Configs, Vec<NodeConfig>) {
+    let files = Configs::new(3, 2, 3);
+    let one = |id| NodeConfig {
         tick_ms: 20,
         // A machine that stands still for a moment deposes nobody.
         election_ticks: 25,
         tip_bytes_max: 1 << 20,
-        ..NodeConfig::default()
+        ..NodeConfig::load(&files.path(id)).unwrap()
     };
-    nodes.iter().map(one).collect()
+    let configs = files.ids().map(one).collect();
+    (files, configs)
 }
 
 /// The open leader of `group` among `nodes`.
@@ -187,8 +174,7 @@ fn three_nodes_whose_log_is_written_in_place_do_the_same() {
 }
 
 fn three_nodes_lose_a_leader(durability: Durability) {
-    let dir = tempfile::tempdir().unwrap();
-    let mut configs = configs(dir.path());
+    let (_files, mut configs) = configs();
     configs.iter_mut().for_each(|c| c.durability = durability);
     alone(async {
         let mut nodes = Vec::new();
@@ -224,8 +210,7 @@ fn three_nodes_lose_a_leader(durability: Durability) {
 /// Or every killed process after it would be one more loss.
 #[test]
 fn what_went_with_the_system_is_missed_until_it_is_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut configs = configs(dir.path());
+    let (_files, mut configs) = configs();
     let mark = configs[2].data_dir.join("OPEN");
     alone(async {
         let mut nodes = Vec::new();
@@ -251,8 +236,7 @@ fn what_went_with_the_system_is_missed_until_it_is_back() {
 /// It does not hold what the one before it had acknowledged: as a voter it would help a leader without it to power.
 #[test]
 fn a_replica_made_anew_is_a_member_of_nothing_on_a_founder_too() {
-    let dir = tempfile::tempdir().unwrap();
-    let configs = configs(dir.path());
+    let (_files, configs) = configs();
     alone(async {
         let mut nodes = Vec::new();
         for config in &configs {
@@ -287,8 +271,8 @@ fn a_replica_made_anew_is_a_member_of_nothing_on_a_founder_too() {
 
 #[test]
 fn a_dropped_replica_is_closed_beside_the_core() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = configs(dir.path()).remove(0);
+    let (_files, mut configs) = configs();
+    let config = configs.remove(0);
     let dropped = config.data_dir.join("state").join("dropped-1");
     alone(async {
         let node = Node::start(config).await;
@@ -353,8 +337,7 @@ fn now_us() -> u64 {
 
 #[test]
 fn i12_a_transaction_whose_gateway_died_is_finished_by_the_partitions() {
-    let dir = tempfile::tempdir().unwrap();
-    let configs = configs(dir.path());
+    let (_files, configs) = configs();
     alone(async {
         let (mut nodes, mut gateways) = (Vec::new(), Vec::new());
         for config in &configs {
@@ -445,8 +428,7 @@ fn is_arriving(config: &NodeConfig) -> bool {
 
 #[test]
 fn a_checkpoint_whose_leader_changes_is_left_for_that_of_the_next() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut configs = configs(dir.path());
+    let (_files, mut configs) = configs();
     // It takes some seconds.
     configs[2].snapshot_bytes_per_s = 8 << 10;
     alone(async {
@@ -474,8 +456,7 @@ fn a_checkpoint_whose_leader_changes_is_left_for_that_of_the_next() {
 
 #[test]
 fn a_replica_that_is_dropped_while_a_checkpoint_arrives_is_made_anew_at_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut configs = configs(dir.path());
+    let (_files, mut configs) = configs();
     // A piece takes minutes.
     configs[2].snapshot_bytes_per_s = 10;
     alone(async {
@@ -497,8 +478,7 @@ fn a_replica_that_is_dropped_while_a_checkpoint_arrives_is_made_anew_at_once() {
 
 #[test]
 fn a_node_that_the_log_no_longer_reaches_fetches_a_checkpoint() {
-    let dir = tempfile::tempdir().unwrap();
-    let configs = configs(dir.path());
+    let (_files, configs) = configs();
     alone(async {
         let (mut nodes, expected) = leave_behind(&configs).await;
         nodes.push(Node::start(configs[2].clone()).await);
@@ -554,8 +534,8 @@ impl Transaction for Awaiting {
 
 #[test]
 fn what_probably_waits_runs_once_before_it_is_parked() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut config = configs(dir.path()).remove(0);
+    let (_files, mut configs) = configs();
+    let mut config = configs.remove(0);
     (config.replicas, config.durability) = (1, Durability::Memory);
     config.nodes.truncate(1);
     alone(async {

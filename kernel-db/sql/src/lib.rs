@@ -21,6 +21,8 @@ pub mod numeric;
 pub mod plan;
 pub mod plpgsql;
 pub mod prepare;
+#[doc(hidden)]
+pub mod testing;
 pub mod text;
 pub mod time;
 pub mod transaction;

@@ -8,6 +8,7 @@
 //! | node processes to kill, pause and restart | [`NodeProcesses`] |
 //! | a node in the test's own process | [`NodeThread`] |
 //! | node configuration files | [`Configs`] |
+//! | exact protocol messages | [`raw`] |
 //! | PostgreSQL as an oracle | [`postgres()`] |
 //!
 //! Every value owns its directory and its loopback ports, so tests run in parallel. Dropping the
@@ -25,13 +26,14 @@ mod configs;
 mod home;
 mod postgres;
 mod processes;
+pub mod raw;
 pub mod sql;
 mod thread;
 mod wait;
 
 pub use configs::Configs;
 pub use dbos_client::local_postgres::LocalPostgres;
-pub use dbos_client::ports::free as free_ports;
+pub use dbos_client::ports::{self, free as free_ports};
 pub use dbos_client::testing::{Engine, LocalCluster, binary, engines, leader};
 pub use home::{Ended, Home};
 pub use postgres::postgres;

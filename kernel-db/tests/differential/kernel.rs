@@ -5,11 +5,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use kernel_db::Result;
 use kernel_db::sql::prepare::{Kind, prepare};
+use kernel_db::sql::testing::Database;
 use kernel_db::sql::text;
 
 use crate::Side;
 use crate::outcome::Outcome;
-use crate::partition::Database;
 
 /// Steps of one statement: more than any statement here should need.
 const STEPS_MAX: u64 = 5_000_000;

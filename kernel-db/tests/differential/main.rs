@@ -9,10 +9,6 @@
 
 mod kernel;
 mod outcome;
-#[path = "../../sql/tests/sql/partition.rs"]
-mod partition;
-#[path = "../../../services/client/src/ports.rs"]
-mod ports;
 mod postgres;
 mod random;
 mod script;

@@ -1,32 +1,26 @@
 //! PostgreSQL's side: a private one, removed when it goes out of scope.
 
-#[path = "../support/postgres.rs"]
-mod private;
-
-use std::path::Path;
-
-use private::PrivateServer;
+use testkit::LocalPostgres;
 use tokio::runtime::Runtime;
-use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::outcome::Outcome;
 
 pub struct Postgres {
     runtime: Runtime,
     client: Client,
-    _server: PrivateServer,
+    _server: LocalPostgres,
 }
 
 impl Postgres {
     pub fn start() -> Self {
-        let settings = "-c listen_addresses= -c timezone=UTC -c max_connections=5";
-        let server = PrivateServer::start("postgres", settings);
+        let server = testkit::postgres(&[("timezone", "UTC")]);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build();
         let runtime = runtime.expect("a runtime");
-        let client = runtime.block_on(connect(server.folder()));
+        let client = runtime.block_on(testkit::sql::connect(&server.url()));
         Self {
             runtime,
             client,
@@ -79,13 +73,4 @@ pub fn outcome_of(answer: Result<Vec<SimpleQueryMessage>, tokio_postgres::Error>
         Some(columns) => Outcome::rows(columns, rows),
         None => Outcome::Touched(touched),
     }
-}
-
-async fn connect(socket: &Path) -> Client {
-    let config = format!("host={} user=postgres dbname=postgres", socket.display());
-    let (client, connection) = tokio_postgres::connect(&config, NoTls)
-        .await
-        .expect("a connection to PostgreSQL");
-    tokio::spawn(connection);
-    client
 }

@@ -4,9 +4,10 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use testkit::NodeThread;
 use tokio_postgres::{Client, Error};
 
-use crate::systems::Node;
+use crate::systems;
 
 const ACCOUNTS: u64 = 8;
 const BALANCE: i64 = 1_000;
@@ -68,7 +69,7 @@ async fn in_block(client: &Client, level: &str, a: u64, b: u64, n: i64, who: usi
 }
 
 /// Transfers until the time is over; the number acknowledged.
-async fn writer(node: &Node, who: usize) -> i64 {
+async fn writer(node: &NodeThread, who: usize) -> i64 {
     let client = node.connect().await;
     let mut chance = Chance(who as u64);
     let end = Instant::now() + TIME;
@@ -95,7 +96,7 @@ async fn writer(node: &Node, who: usize) -> i64 {
 }
 
 /// Looks at the sum in every way there is.
-async fn reader(node: &Node) -> u64 {
+async fn reader(node: &NodeThread) -> u64 {
     let client = node.connect().await;
     let end = Instant::now() + TIME;
     let looked = Cell::new(0);
@@ -127,7 +128,7 @@ async fn reader(node: &Node) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn money_is_neither_made_nor_lost_nor_seen_on_its_way() {
-    let node = Node::start().await;
+    let node = systems::node().await;
     let client = node.connect().await;
     for sql in [
         "CREATE TABLE account (id int PRIMARY KEY, balance bigint)",
@@ -168,7 +169,7 @@ async fn money_is_neither_made_nor_lost_nor_seen_on_its_way() {
 // I11: over several partitions too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_repeated_number_gets_the_first_reply_and_runs_once() {
-    let node = Node::start().await;
+    let node = systems::node().await;
     let session = "-c dbos.session=0000000000000000000000000000002a";
     let client = node.connect_with(session).await;
     for sql in [

@@ -2,8 +2,9 @@
 //! middle. A node must answer exactly what PostgreSQL does, but for the one thing that is promised to differ: what fails
 //! after a change of the schema does not take it back.
 
-use crate::raw::{Client, Reply, rows};
-use crate::systems::{Node, Postgres};
+use testkit::raw::{Client, Reply, rows};
+
+use crate::systems;
 
 /// What is compared of a reply; of a setting only the name, because defaults differ.
 fn told(reply: &Reply) -> String {
@@ -120,10 +121,10 @@ const SAME: &[&str] = &[
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn implicit_transactions_answer_as_in_postgresql() {
-    let node = Node::start().await;
-    let postgres = Postgres::start().await;
+    let node = systems::node().await;
+    let postgres = systems::postgres();
     let mut here = Client::connect_with(node.port(), &[("user", "dbos"), ("database", "postgres")]);
-    let theirs = [("user", "dbos"), ("database", "postgres")];
+    let theirs = [("user", "postgres"), ("database", "postgres")];
     let mut there = Client::connect_with(postgres.port(), &theirs);
     for script in SAME {
         let (ours, theirs) = (play(&mut here, script), play(&mut there, script));

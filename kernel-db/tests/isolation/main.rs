@@ -9,20 +9,19 @@
 mod bank;
 mod implicit;
 mod play;
-#[path = "../../../services/client/src/ports.rs"]
-mod ports;
 mod queue;
-// Some of it is used by the protocol's own tests only.
-#[allow(dead_code)]
-#[path = "../../pg-server/tests/wire_pg/raw.rs"]
-mod raw;
 mod systems;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use futures::StreamExt;
 use play::{Level, Script};
-use systems::{Node, Postgres};
+use testkit::{LocalPostgres, NodeThread};
+use tokio::runtime::Handle;
+
+/// Scripts that are played at the same time. A script spends most of its time waiting for locks.
+const SCRIPTS_AT_ONCE: usize = 6;
 
 /// A scenario's golden text: comments and script, then a section for each level.
 fn golden(script: &Script, told: &[(Level, String, String)]) -> String {
@@ -47,38 +46,56 @@ fn scripts() -> Vec<PathBuf> {
 }
 
 /// The script at every level on both systems, as a golden file has it.
-async fn play_all(script: &Script, name: &str, node: &Node, postgres: &Postgres) -> String {
+async fn play_all(
+    script: &Script,
+    name: &str,
+    node: &NodeThread,
+    postgres: &LocalPostgres,
+) -> String {
+    let url = postgres.url();
     let mut told = Vec::new();
     for level in Level::ALL {
         let table = format!("{name}_{}", level.short());
         let (golden, expected) = script.golden(level);
         let here = play::play(script, golden, level, &table, || node.connect());
-        let there = play::play(script, expected, level, &table, || postgres.connect());
+        let there = play::play(script, expected, level, &table, || {
+            testkit::sql::connect(&url)
+        });
         let (here, there) = tokio::join!(here, there);
         told.push((level, here, there));
     }
     golden(script, &told)
 }
 
+/// Plays one file on servers of its own, because a schema change on a node fails other scripts'
+/// open transactions. Returns a description of the difference, or an empty string.
+fn check(path: &Path) -> String {
+    let text = std::fs::read_to_string(path).unwrap();
+    let script = Script::parse(&text);
+    let name = path.file_stem().unwrap().to_str().unwrap();
+    let postgres = systems::postgres();
+    let played = Handle::current().block_on(async {
+        let node = systems::node().await;
+        play_all(&script, name, &node, &postgres).await
+    });
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        std::fs::write(path, &played).unwrap();
+    } else if played != text {
+        let at = played.lines().zip(text.lines()).find(|(a, b)| a != b);
+        return format!("{}: {at:?}\n{played}\n", path.display());
+    }
+    String::new()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn every_level_promises_what_it_says() {
-    let node = Node::start().await;
-    let postgres = Postgres::start().await;
-    let update = std::env::var_os("UPDATE_GOLDEN").is_some();
     let paths = scripts();
     assert!(paths.len() > 10);
-    let mut differing = String::new();
-    for path in paths {
-        let text = std::fs::read_to_string(&path).unwrap();
-        let script = Script::parse(&text);
-        let name = path.file_stem().unwrap().to_str().unwrap();
-        let played = play_all(&script, name, &node, &postgres).await;
-        if update {
-            std::fs::write(&path, &played).unwrap();
-        } else if played != text {
-            let at = played.lines().zip(text.lines()).find(|(a, b)| a != b);
-            writeln!(differing, "{}: {at:?}\n{played}", path.display()).unwrap();
-        }
-    }
+    let differing: String = futures::stream::iter(paths)
+        .map(|path| tokio::task::spawn_blocking(move || check(&path)))
+        .buffer_unordered(SCRIPTS_AT_ONCE)
+        .map(Result::unwrap)
+        .collect()
+        .await;
     assert!(differing.is_empty(), "\n{differing}");
 }

@@ -1,8 +1,9 @@
 //! Workers take rows of a queue over all partitions, SKIP LOCKED, and mark them: nobody takes what another has taken.
 
+use testkit::NodeThread;
 use tokio_postgres::Client;
 
-use crate::systems::Node;
+use crate::systems;
 
 const TASKS: i32 = 240;
 const WORKERS: usize = 6;
@@ -34,7 +35,7 @@ async fn worker(client: Client) -> Vec<i32> {
 }
 
 /// All tasks are waiting; then each is taken once.
-async fn take_all(node: &Node, client: &Client) {
+async fn take_all(node: &NodeThread, client: &Client) {
     let fill = format!(
         "DELETE FROM queue; INSERT INTO queue SELECT g, 'waiting' FROM generate_series(1, {TASKS}) g"
     );
@@ -50,7 +51,7 @@ async fn take_all(node: &Node, client: &Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_of_a_queue_is_taken_once() {
-    let node = Node::start().await;
+    let node = systems::node().await;
     let client = node.connect().await;
     client.batch_execute(SETUP).await.unwrap();
     take_all(&node, &client).await;

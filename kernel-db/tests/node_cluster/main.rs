@@ -12,8 +12,6 @@ mod members;
 mod numbers;
 mod past;
 mod pipeline;
-#[path = "../../../services/client/src/ports.rs"]
-mod ports;
 mod retries;
 mod rollback;
 mod schema;
@@ -21,3 +19,5 @@ mod snapshots;
 mod strangers;
 mod users;
 mod waits;
+
+use testkit::ports;

@@ -6,6 +6,7 @@ mod bounds;
 mod implicit;
 mod pipeline;
 mod queries;
-mod raw;
 mod sessions;
 mod types;
+
+use testkit::raw;

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kernel_base::transaction::{Budget, Scan, Slot, Store, Transaction, TxnEnv};
 use kernel_base::{Error, Result};
-use kernel_sql::Value;
-use kernel_sql::catalog::Catalog;
-use kernel_sql::exec::Outcome;
-use kernel_sql::prepare::{Kind, Prepared};
-use kernel_sql::transaction::{
+
+use crate::Value;
+use crate::catalog::Catalog;
+use crate::exec::Outcome;
+use crate::prepare::{Kind, Prepared};
+use crate::transaction::{
     Backfill, CatalogChange, InstallSchema, Outcomes, SqlTransaction, read_catalog,
 };
 

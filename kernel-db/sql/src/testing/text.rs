@@ -1,16 +1,22 @@
-//! The partition in memory, as these tests speak to it: SQL text in, text out.
+//! The partition in memory, as tests speak to it: SQL text in, text out.
 
 use std::sync::Arc;
 
 use kernel_base::Result;
-use kernel_sql::exec::Outcome;
-use kernel_sql::prepare::{Prepared, parse_many, prepare};
-use kernel_sql::{Value, text};
 
-pub use crate::partition::Database;
+use super::Database;
+use crate::exec::Outcome;
+use crate::prepare::{Prepared, parse_many, prepare};
+use crate::{Value, text};
 
 /// Steps that one transaction may take.
 pub const STEPS: u64 = 1_000_000;
+
+impl Default for Database {
+    fn default() -> Self {
+        Self::new()
+    }
+}
 
 impl Database {
     pub fn new() -> Self {
