@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use dbos_client::testing::{self, LocalCluster};
 use serde_json::Value;
+use testkit::LocalCluster;
 
 #[test]
 fn a_report_has_every_field_and_failed_operations_have_an_exit_code() {
@@ -112,7 +112,7 @@ fn options_without_effect_are_refused() {
         "read --multi-partition 0.5",
         "fs --accounts 1000",
     ] {
-        let mut command = Command::new(testing::binary().unwrap());
+        let mut command = Command::new(testkit::binary().unwrap());
         let output = command.arg("bench").args(args.split(' ')).output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{args}: {said}");

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use bench::peers::NotInstalled;
 use bench::{Kind, Options, Target, files, measure, messages, sched};
-use dbos_client::testing::{self, LocalCluster};
 use libtest_mimic::{Arguments, Trial};
 use rustix::process::{Pid, Signal, kill_process};
+use testkit::LocalCluster;
 
 /// No run is tried again when it was longer than this.
 const LONGEST: Duration = Duration::from_secs(5);
@@ -206,7 +206,7 @@ fn no_mount_outlives_its_benchmark() {
     assert_eq!((mounts(folder), entries(folder)), (0, 0), "its daemon");
 
     let start = || {
-        let mut bench = Command::new(testing::binary().unwrap());
+        let mut bench = Command::new(testkit::binary().unwrap());
         let target = format!("bindfs:{}", folder.display());
         bench.args(["bench", "fs", "--shape", "write", "--duration", "10m"]);
         bench.args(["--target", &target]).stderr(Stdio::null());

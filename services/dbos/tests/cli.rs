@@ -134,18 +134,14 @@ fn nobody_is_told_to_start_a_cluster_for_another_database() {
 
 #[test]
 fn a_start_that_fails_leaves_nothing() {
-    let home = tempfile::tempdir().unwrap();
+    let home = testkit::Home::new();
     let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = busy.local_addr().unwrap().port().to_string();
     for args in [
         vec!["cluster", "up", "--port", &port],
         vec!["cluster", "up", "--data", "/proc/nothing"],
     ] {
-        let output = Command::new(env!("CARGO_BIN_EXE_dbos"))
-            .args(&args)
-            .env("XDG_DATA_HOME", home.path())
-            .output()
-            .unwrap();
+        let output = home.command(&args).output().unwrap();
         assert_eq!(output.status.code(), Some(1), "{args:?}");
         let left = std::fs::read_dir(home.path()).unwrap().count();
         assert_eq!(left, 0, "{args:?}: {}", text(&output.stderr));

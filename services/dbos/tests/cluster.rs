@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use dbos_client::testing::LocalCluster;
 use dbos_client::{Client, Options};
 use ipc::Messages;
 use rustix::process::{Pid, Signal, kill_process};
 use scheduler::{Policy, Registration, Scheduler};
 use serde_json::Value;
+use testkit::LocalCluster;
 use tokio::task::JoinHandle;
 
 /// The clients' threads; the test's own thread waits for commands.

@@ -1,20 +1,12 @@
 //! The demo, to its end.
 
-use std::process::Command;
-
 use serde_json::Value;
+use testkit::Home;
 
 #[test]
 fn the_demo_finds_what_was_acknowledged_once() {
-    let home = tempfile::tempdir().unwrap();
-    let demo = Command::new(env!("CARGO_BIN_EXE_dbos"))
-        .args(["demo", "--json"])
-        .env("XDG_DATA_HOME", home.path())
-        .output()
-        .unwrap();
-    let shown = String::from_utf8(demo.stdout).unwrap();
-    let said = String::from_utf8_lossy(&demo.stderr);
-    assert!(demo.status.success(), "{shown}\n{said}");
+    let home = Home::new();
+    let shown = home.dbos(&["demo", "--json"]);
     assert!(!shown.contains("not measured"), "{shown}");
     let told: Value = serde_json::from_str(shown.lines().last().unwrap()).unwrap();
     let number = |name: &str| told[name].as_u64().expect(name);

@@ -3,8 +3,8 @@
 use std::io::{Read, Write};
 use std::process::Stdio;
 
-use dbos_client::testing::LocalCluster;
 use rustix::process::{Pid, Signal, kill_process};
+use testkit::LocalCluster;
 
 #[test]
 fn a_file_is_replaced_where_that_is_asked_for() {

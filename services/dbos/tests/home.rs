@@ -3,38 +3,24 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use tempfile::TempDir;
-
-/// Commands choose free ports, and know those of their own home only: one home at a time.
-static TURN: Mutex<()> = Mutex::new(());
 
 /// A home of its own; all its clusters go with it.
-struct Home {
-    dir: TempDir,
-    _turn: MutexGuard<'static, ()>,
-}
+struct Home(testkit::Home);
 
 impl Home {
     fn new() -> Self {
-        Self {
-            _turn: TURN.lock().unwrap_or_else(PoisonError::into_inner),
-            dir: tempfile::tempdir().unwrap(),
-        }
+        Self(testkit::Home::new())
     }
 
     fn path(&self) -> &Path {
-        self.dir.path()
+        self.0.path()
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dbos"));
-        command.args(args).env("XDG_DATA_HOME", self.path());
-        command.env("TMPDIR", self.path());
-        command
+        self.0.command(args)
     }
 
     /// Standard output and standard error of a command that must succeed.
@@ -73,13 +59,6 @@ impl Home {
             .map(|words| String::from_utf8_lossy(&words).replace('\0', " "))
             .filter(|line| line.contains(" node --config ") && line.contains(&home))
             .collect()
-    }
-}
-
-impl Drop for Home {
-    fn drop(&mut self) {
-        let destroy = ["cluster", "destroy", "--all", "--yes"];
-        let _ = self.command(&destroy).output();
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use dbos_client::testing::LocalCluster;
+use testkit::LocalCluster;
 
 fn rows(cluster: &LocalCluster, node: u16) -> String {
     let url = cluster.url(node);

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use dbos_client::testing::LocalCluster;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use testkit::LocalCluster;
 
 /// For the command to write down the node that it adds.
 const BEGINS_WITHIN: Duration = Duration::from_secs(30);

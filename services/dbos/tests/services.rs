@@ -5,9 +5,9 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use dbos_client::testing::LocalCluster;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use serde_json::Value;
+use testkit::LocalCluster;
 
 fn cluster(service: &str) -> LocalCluster {
     let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "2"]).unwrap();

@@ -92,13 +92,11 @@ async fn histories_hold_while_nodes_are_killed_paused_and_cut_off() {
     let wrong = load::check(&client, &history).await;
     print!("{}\n{failovers}", history.summary());
     if !wrong.is_empty() {
-        let kept = cluster.keep();
         let shown: Vec<&String> = wrong.iter().take(20).collect();
-        panic!(
-            "TORTURE_SEED={seed}: {} wrong, first {shown:#?}; data and logs are in {}",
-            wrong.len(),
-            kept.display()
-        );
+        let count = wrong.len();
+        cluster.give_up(&format!(
+            "TORTURE_SEED={seed}: {count} wrong, first {shown:#?}"
+        ));
     }
     for reads in [&history.reads, &history.sums, &history.totals] {
         assert!(reads.load(Ordering::Relaxed) > 0);

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use dbos_client::testing::{LocalCluster, leader};
 use scheduler::worker::{self, Options};
 use scheduler::{Registration, Scheduler};
+use testkit::{LocalCluster, leader};
 
 const KEY: i32 = 7;
 const LONG: Duration = Duration::from_secs(25);

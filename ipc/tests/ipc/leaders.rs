@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use dbos_client::testing::{LocalCluster, leader};
 use ipc::Messages;
+use testkit::{LocalCluster, leader};
 
 const LONG: Duration = Duration::from_secs(20);
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use dbfs::{FileSystem, Kind, NewUser, PARALLEL_BLOCKS_MAX, StepHook, Tree, is_hidden_name};
-use dbos_client::testing::{Engine, engines};
 use dbos_client::{Class, Client, Error, Result};
+use testkit::{Engine, engines};
 
 const BLOCK: i32 = 16;
 const OLD: [u8; 40] = [1; 40];

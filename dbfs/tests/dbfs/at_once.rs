@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use dbfs::{FileSystem, Kind, NewUser, Tree};
-use dbos_client::testing::Engine;
+use testkit::Engine;
 use tokio_postgres::Client;
 
 async fn tree(engine: &Engine) -> Tree {

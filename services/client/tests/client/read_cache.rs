@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-use dbos_client::testing::{Engine, LocalCluster, leader};
 use dbos_client::{Client, Options, PartitionKey, Target};
+use testkit::{Engine, LocalCluster, leader};
 
 const READ: &str = "SELECT v FROM t WHERE k = $1";
 const WRITE: &str = "UPDATE t SET v = $2 WHERE k = $1";

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use dbos_client::Class;
-use dbos_client::testing::{Engine, engines};
 use futures::future::join_all;
 use ipc::{BATCH_MAX, Message, Messages};
+use testkit::{Engine, engines};
 
 /// Without waiting.
 const NOW: Duration = Duration::ZERO;

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use dbfs::{
     BLOCK_SIZE_DEFAULT, FileSystem, Kind, NewUser, PARALLEL_BLOCKS_MAX, StepHook, Tree, WRITE_MAX,
 };
-use dbos_client::testing::{Engine, engines};
 use dbos_client::{Client, Target};
 use futures::future::join_all;
+use testkit::{Engine, engines};
 
 const KINDS: [Kind; 2] = [Kind::Localized, Kind::Parallel];
 /// Small, so that little data is many blocks.

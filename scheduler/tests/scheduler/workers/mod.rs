@@ -5,9 +5,9 @@ mod outages;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use dbos_client::testing::{Engine, engines};
 use scheduler::worker::{self, Options};
 use scheduler::{Policy, Registration, Scheduler};
+use testkit::{Engine, engines};
 
 const KEY: i32 = 12;
 /// Nothing but a change ends a wait within a test.

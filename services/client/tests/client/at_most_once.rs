@@ -1,12 +1,11 @@
 //! I11, the client's side: whatever is cut, lost or moved, a call runs exactly once, and its caller gets its own reply.
 
-mod fake_kernel;
-
 use std::time::{Duration, Instant};
 
 use dbos_client::{Class, Client, Options, Target, field};
-use fake_kernel::{CALL, FREE, Fault, Shared, WRONG, lock, start, url};
 use futures::future::join_all;
+
+use crate::fake_kernel::{CALL, FREE, Fault, Shared, WRONG, lock, start, url};
 
 const KEY: i64 = 5;
 

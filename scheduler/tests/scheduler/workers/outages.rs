@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use dbos_client::testing::Engine;
+use testkit::Engine;
 use tokio_postgres::{Client, Row};
 
 use super::{

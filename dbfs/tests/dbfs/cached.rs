@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use dbfs::{FileSystem, Kind, NewUser, Tree};
-use dbos_client::testing::Engine;
 use dbos_client::{Client, Options};
+use testkit::Engine;
 
 const KINDS: [Kind; 2] = [Kind::Localized, Kind::Parallel];
 const BLOCK: i32 = 16;

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use dbos_client::testing::{Engine, engines};
 use dbos_client::{Client, field};
 use futures::future::join_all;
 use scheduler::{Policy, Registration, Scheduler};
+use testkit::{Engine, engines};
 
 const KEY: i32 = 3;
 const WORKERS: i32 = 5;

@@ -1,0 +1,6 @@
+//! The file system on PostgreSQL and on the kernel.
+
+mod at_once;
+mod cached;
+mod files;
+mod stopped_client;

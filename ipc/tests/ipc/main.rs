@@ -1,0 +1,4 @@
+//! Messages on PostgreSQL and on the kernel.
+
+mod leaders;
+mod messages;

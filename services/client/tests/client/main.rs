@@ -1,0 +1,5 @@
+//! The client against a fake kernel, real nodes and PostgreSQL.
+
+mod at_most_once;
+mod fake_kernel;
+mod read_cache;
