@@ -227,7 +227,11 @@ fn no_mount_outlives_its_benchmark() {
     assert_eq!(entries(folder), 1, "the folder stays");
 }
 
-fn every_benchmark(target: &Target) {
+fn every_benchmark(mut target: Target) {
+    // Each run probes the disk of the target's folder with 400 fdatasyncs. One run covers that.
+    run(&target, on_files(files::Shape::Create), 2);
+    target.folder = None;
+    let target = &target;
     rounds(target);
     for (_, shape) in files::Shape::ALL {
         run(target, on_files(shape), 2);
@@ -274,7 +278,7 @@ fn on_a_cluster(nodes: u16) {
     let replicas = if nodes < 3 { 1 } else { 3 };
     let shape = [u32::from(nodes), 2, replicas];
     let target = Target::cluster("test", urls, std::env::temp_dir(), shape, "fsync");
-    every_benchmark(&target);
+    every_benchmark(target);
 }
 
 fn trial(name: &str, test: fn()) -> Trial {
@@ -315,7 +319,7 @@ fn main() {
         }),
         trial("files_by_system_calls", files_by_system_calls),
         trial("postgres_does_every_benchmark", || {
-            every_benchmark(&Target::local_postgres().unwrap());
+            every_benchmark(Target::local_postgres().unwrap());
         }),
         trial("one_node_does_every_benchmark", || on_a_cluster(1)),
         trial("three_nodes_do_every_benchmark", || on_a_cluster(3)),
