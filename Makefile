@@ -59,7 +59,8 @@ build: rocksdb
 demo: build
 	@target/release/dbos demo
 
-install: build
+# Under sudo, cargo is usually not in PATH: run `make build` first.
+install: $(if $(SUDO_USER),,build)
 	@scripts/install.sh "$(CARGO_TARGET_DIR)/release/dbos" "$(PREFIX)"
 
 uninstall:

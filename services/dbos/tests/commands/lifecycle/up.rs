@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use testkit::{Home, wait_until};
 
-use crate::{file, is_alive, json, leads_a_session, processes, refused, run, signal, sql};
+use super::{file, is_alive, json, leads_a_session, processes, refused, run, signal, sql};
 
 const UP: &str = "up --nodes 1 --partitions 1";
 const RUN_A_TASK: &str = "task submit --wait 60s -- true";

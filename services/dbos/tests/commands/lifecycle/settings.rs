@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use serde_json::Value;
 use testkit::{Home, wait_until};
 
-use crate::{file, json, refused, run, set, sql};
+use super::{file, json, refused, run, set, sql};
 
 const UP: &str = "cluster up --nodes 1 --partitions 1";
 

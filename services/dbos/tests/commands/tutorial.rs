@@ -10,8 +10,8 @@ use std::process::{Command, Stdio};
 use testkit::Home;
 
 const DBOS: &str = env!("CARGO_BIN_EXE_dbos");
-const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
-const README: &str = include_str!("../../../README.md");
+const TUTORIAL: &str = include_str!("../../../../docs/tutorial.md");
+const README: &str = include_str!("../../../../README.md");
 
 /// Printed after each block, to tell the blocks' outputs apart.
 const END_OF_BLOCK: &str = "=== end of block ===";

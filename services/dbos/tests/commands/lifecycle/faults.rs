@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 
 use testkit::{Home, wait_until};
 
-use crate::{json, leads_a_session, refused, run, sql};
+use super::{json, leads_a_session, refused, run, sql};
 
 #[test]
 fn a_node_leads_its_own_session_and_up_names_a_paused_one() {

@@ -1,0 +1,16 @@
+//! The `dbos` commands, run as a user runs them. One binary, so that tests that wait overlap.
+
+mod cli;
+mod cluster;
+mod demo;
+mod environment;
+mod files;
+mod home;
+mod lifecycle;
+mod lost_disk;
+mod members;
+mod output;
+mod package;
+mod services;
+mod sql_scripts;
+mod tutorial;
