@@ -294,7 +294,10 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
     }
 
     fn remove_orphans(&self) -> Result<()> {
-        self.orphans.iter().try_for_each(|path| remove_file(path))
+        self.orphans.iter().try_for_each(|path| {
+            tracing::info!("removing the unused log file {}", path.display());
+            remove_file(path)
+        })
     }
 }
 

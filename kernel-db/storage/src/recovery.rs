@@ -51,6 +51,7 @@ pub fn recover<F: FileSystem>(files: &SyncedFiles<F>, dir: &Path) -> Result<()> 
 
 fn recover_queue<F: FileSystem>(files: &SyncedFiles<F>, dir: &Path, queue: LogQueue) -> Result<()> {
     let mut ids = log_file::list(dir, queue)?;
+    refuse_stray_file(dir, &ids)?;
     // A file without its predecessor stays: it is the only record of the queue's sequence number.
     let removable = match ids[..] {
         [only] => (only.seq == 1).then_some(only),
@@ -69,6 +70,23 @@ fn recover_queue<F: FileSystem>(files: &SyncedFiles<F>, dir: &Path, queue: LogQu
     let Some(id) = newest else { return Ok(()) };
     let path = id.build_file_path(dir);
     recover_tail(files, id, &path).map_err(|e| recovery_error(&path, &e))
+}
+
+/// An interrupted switch leaves a headerless file only directly after the previous one. After a
+/// gap, raft-engine would take such a file for the whole log and ignore the files with the data.
+fn refuse_stray_file(dir: &Path, ids: &[FileId]) -> Result<()> {
+    let [.., previous, newest] = ids else {
+        return Ok(());
+    };
+    let path = newest.build_file_path(dir);
+    let header = || Header::read(&path).map_err(|e| recovery_error(&path, &e));
+    if previous.seq + 1 == newest.seq || header()?.is_some() {
+        return Ok(());
+    }
+    Err(storage_error(&format!(
+        "corrupt log: {} has no header, and the file before it is missing",
+        path.display()
+    )))
 }
 
 /// Returns true if the file was removed.

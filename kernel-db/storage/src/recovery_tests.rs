@@ -363,3 +363,17 @@ impl<W: WriteExt> WriteExt for Cached<W> {
         self.real.allocate(offset, size)
     }
 }
+
+#[test]
+fn a_headerless_file_after_a_gap_is_refused_and_nothing_is_removed() {
+    for queue in QUEUES {
+        let dir = tempfile::tempdir().unwrap();
+        append(&open(dir.path()), 1, 3, true);
+        let stray = newest(dir.path(), queue, 2);
+        fs::write(&stray, b"").unwrap();
+        let refused = EngineLog::open(dir.path(), &OPTIONS, IDENTITY);
+        assert_eq!(refused.err().unwrap().sqlstate(), "XX001");
+        fs::remove_file(stray).unwrap();
+        assert_entries(&open(dir.path()), 3);
+    }
+}
