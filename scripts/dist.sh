@@ -31,7 +31,7 @@ gzip_level=-9 deb_compression=xz
 package=$work/debian/dbos
 usr=$package/usr
 DESTDIR=$package "$(dirname "$0")/install.sh" "$1" /usr >/dev/null
-rm -r "$usr/share/dbos"
+rm "$usr/share/doc/dbos/installed-files"
 version=$("$usr/bin/dbos" --version | cut -d' ' -f2)
 
 name=dbos-$version-linux-$(uname -m)

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs a built dbos binary, stripped, with its shell completions, man pages, licence and manual.
 # DESTDIR, if set, is put before PREFIX. The installed files are listed in
-# PREFIX/share/dbos/installed-files, and --uninstall removes exactly those. Clusters and their data
-# are never touched.
+# PREFIX/share/doc/dbos/installed-files, and --uninstall removes exactly those. Nothing goes into
+# PREFIX/share/dbos: with PREFIX=~/.local, the clusters live there.
 #
 # usage: install.sh BINARY PREFIX
 #        install.sh --uninstall PREFIX
@@ -22,7 +22,7 @@ prefix=$2
 # The shell does not always expand the tilde in `make install PREFIX=~/.local`.
 case $prefix in \~ | \~/*) prefix=$HOME${prefix#\~} ;; esac
 root=$(realpath -ms -- "${DESTDIR:+$DESTDIR/}$prefix")
-list=share/dbos/installed-files
+list=share/doc/dbos/installed-files
 
 require_writable() {
   local existing=$root
@@ -34,11 +34,9 @@ require_writable() {
 
 # Removes the files named on standard input, and the package's own folders once they are empty.
 remove() {
-  local file folder
+  local file folder=$root/share/doc/dbos
   while IFS= read -r file; do rm -f -- "$root/$file"; done
-  for folder in "$root/share/doc/dbos" "$root/share/dbos"; do
-    [ ! -d "$folder" ] || find "$folder" -type d -empty -delete
-  done
+  [ ! -d "$folder" ] || find "$folder" -type d -empty -delete
 }
 
 # Builds the complete tree in $2, so that a failure here leaves PREFIX unchanged.

@@ -66,7 +66,11 @@ fn uninstall_removes_exactly_what_install_added() {
     // One page is of another package. The other one is of an earlier version of this one.
     let foreign = prefix.join("share/man/man1/dbos-other.1");
     let stale = "share/man/man1/dbos-old.1";
-    let list = prefix.join("share/dbos/installed-files");
+    let list = prefix.join("share/doc/dbos/installed-files");
+    // With the prefix ~/.local, this is where clusters live.
+    let clusters = prefix.join("share/dbos");
+    let mount_point = clusters.join("default/node-1/data");
+    std::fs::create_dir_all(&mount_point).unwrap();
     for file in [&foreign, &prefix.join(stale), &list] {
         std::fs::create_dir_all(file.parent().unwrap()).unwrap();
         std::fs::write(file, format!("{stale}\n")).unwrap();
@@ -79,11 +83,13 @@ fn uninstall_removes_exactly_what_install_added() {
     install(BINARY);
     check_local_tree(&prefix);
     assert!(!prefix.join(stale).exists());
+    assert_eq!(std::fs::read_dir(&clusters).unwrap().count(), 1);
     for _ in 0..2 {
         install("--uninstall");
         let left = run(Command::new("find").arg(&destdir).args(["-type", "f"]));
         assert_eq!(Path::new(left.trim()), foreign);
     }
+    assert!(mount_point.exists());
     let missing = script("install.sh")
         .arg("nowhere")
         .arg(&prefix)
