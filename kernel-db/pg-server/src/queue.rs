@@ -185,7 +185,7 @@ impl Part {
         if !self.partly_committed || error.get_detail().is_some() {
             return error;
         }
-        error.detail("The statements up to and including the last schema change were committed.")
+        error.detail("Earlier parts of this query were committed, because schema changes split it into several transactions.")
     }
 
     /// Names that a failure after `done` statements takes back.

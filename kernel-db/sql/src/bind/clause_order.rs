@@ -14,7 +14,7 @@ use super::rewrite::keyword;
 const CLAUSE_TOKENS_MAX: usize = 1_000;
 
 pub(super) fn rewrite(tokens: &mut [TokenWithSpan]) {
-    use Keyword::{KEY, NO, ONLY, READ, SHARE, UPDATE};
+    use Keyword::{FIRST, KEY, NEXT, NO, ONLY, READ, SHARE, UPDATE};
     for at in 0..tokens.len() {
         if keyword(&tokens[at]) == Some(FOR) {
             let mut next = (at + 1..tokens.len()).filter(|i| !is_blank(&tokens[*i]));
@@ -33,7 +33,11 @@ pub(super) fn rewrite(tokens: &mut [TokenWithSpan]) {
             }
         }
         if keyword(&tokens[at]) == Some(FETCH) {
-            move_behind(&mut tokens[at..], &[OFFSET]);
+            // Without FIRST or NEXT the word is a column alias.
+            let next = tokens[at + 1..].iter().find(|token| !is_blank(token));
+            if matches!(next.and_then(keyword), Some(FIRST | NEXT)) {
+                move_behind(&mut tokens[at..], &[OFFSET]);
+            }
         }
     }
 }

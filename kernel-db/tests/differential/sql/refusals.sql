@@ -1,4 +1,4 @@
--- What is not supported is refused with 0A000, and no exception handler catches that.
+-- What is not supported is refused with 0A000, and only a handler that names it catches that.
 CREATE TABLE a (k int PRIMARY KEY);
 CREATE FUNCTION pair(OUT p int, OUT q int) LANGUAGE plpgsql AS $$ BEGIN p := 1; q := 2; END $$;
 CREATE FUNCTION second_of() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN (pair()).q; EXCEPTION WHEN others THEN RETURN -1; END $$;
@@ -6,7 +6,7 @@ SELECT second_of();
 CREATE FUNCTION sliced() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN (ARRAY[1, 2])[1:1]; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 -- differs: not built: slices
 SELECT sliced();
-CREATE FUNCTION parsed(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN t::numeric; EXCEPTION WHEN feature_not_supported OR data_exception THEN RETURN 'hidden'; END $$;
+CREATE FUNCTION parsed(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN t::numeric; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 SELECT parsed('x');
 -- differs: not built: numeric NaN
 SELECT parsed('NaN');
@@ -45,3 +45,6 @@ SELECT age(1, 2, 3);
 SELECT pg_total_relation_size('a') > 0;
 SELECT pg_total_relation_size('no_such');
 SELECT pg_relation_is_publishable('pg_class');
+-- A handler that names the condition catches a refusal.
+CREATE FUNCTION whole(t text) RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN t::numeric::int; EXCEPTION WHEN feature_not_supported THEN RETURN -1; END $$;
+SELECT whole('NaN');

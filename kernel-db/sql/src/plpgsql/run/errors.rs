@@ -75,10 +75,10 @@ impl Run<'_> {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
         };
-        // PostgreSQL would have run what the kernel refuses, so no handler is meant for that.
+        // PostgreSQL would have run what the kernel refuses, so WHEN OTHERS is not meant for that.
         let refused = error.sqlstate() == "0A000" && !ctx.raised;
-        let handler = block.handlers.iter().find(|h| catches(h, &error));
-        let Some(handler) = handler.filter(|_| !refused) else {
+        let handler = block.handlers.iter().find(|h| catches(h, &error, refused));
+        let Some(handler) = handler else {
             return Err(error);
         };
         ctx.raised = false;
@@ -193,7 +193,7 @@ fn state_of(value: &str) -> Result<String> {
 
 /// Errors of the machinery around the procedure (the run limit, a changed schema, a lost outcome, a broken promise) are
 /// never caught.
-fn catches(handler: &HandlerCode, error: &Error) -> bool {
+fn catches(handler: &HandlerCode, error: &Error, refused: bool) -> bool {
     let state = error.sqlstate();
     let ours = error.class() == Class::Unknown
         || state == "57014"
@@ -203,7 +203,7 @@ fn catches(handler: &HandlerCode, error: &Error) -> bool {
         return false;
     }
     handler.conditions.iter().any(|condition| match condition {
-        Condition::Others => state != "P0004",
+        Condition::Others => state != "P0004" && !refused,
         // A code ending in 000 names its class.
         Condition::State(wanted) => {
             wanted == state || (wanted.ends_with("000") && wanted[..2] == state[..2])
