@@ -124,13 +124,17 @@ impl Daemon {
     /// Kills it and the other processes of its session, which may have outlived it.
     pub fn kill_with_descendants(&self) -> Result<()> {
         let leader = self.pid().or_else(|| read_pid(&self.pid_path));
-        self.kill()?;
-        // The recorded pid may have been reused, so the session id alone proves nothing.
         let is_left = |pid: &u32| {
-            *pid != std::process::id() && session(*pid) == leader && self.is_ancestor_of(*pid)
+            *pid != std::process::id() && session(*pid) == leader && state(*pid) != Some('Z')
         };
+        // The recorded pid may have been reused, so the session id alone proves nothing. One marked
+        // member proves it for all, including those that have cleared their environment.
+        let is_ours = self.kill()?
+            || all_pids()
+                .filter(is_left)
+                .any(|pid| self.is_ancestor_of(pid));
         let deadline = Instant::now() + KILL_TIMEOUT;
-        while leader.is_some() && Instant::now() < deadline {
+        while leader.is_some() && is_ours && Instant::now() < deadline {
             let left: Vec<u32> = all_pids().filter(is_left).collect();
             if left.is_empty() {
                 break;

@@ -19,10 +19,14 @@ fn installed(report: &Value) -> Vec<&str> {
     installed.map(|s| s["name"].as_str().unwrap()).collect()
 }
 
-/// Submits a task that never ends. Each attempt appends its pid to a file.
+/// Submits a task that never ends. Each attempt starts a child with an empty environment, and
+/// appends the child's pid to a file.
 fn submit_endless_task(home: &Home) {
     let attempts = home.path().join("attempts");
-    let line = format!("echo $$ >> '{}'; exec sleep 600", attempts.display());
+    let line = format!(
+        "env -i sleep 600 & echo $! >> '{}'; wait",
+        attempts.display()
+    );
     home.dbos(&["task", "submit", "--", &line]);
 }
 
