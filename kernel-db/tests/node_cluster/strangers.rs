@@ -47,7 +47,7 @@ async fn another_version_another_cluster_and_noise_are_refused() {
         let (state, text) = refusal(&cluster, hello(other)).await;
         assert_eq!(state, "08P01");
         assert!(
-            text.contains(&format!("version {other} "))
+            text.contains(&format!("version {other},"))
                 && text.contains(&format!("version {PROTOCOL}")),
             "{text}"
         );

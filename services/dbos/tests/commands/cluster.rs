@@ -310,7 +310,7 @@ fn the_shell_does_not_go_on_with_a_transaction_that_was_lost() {
         eventually(text, prompts);
         shown.lock().unwrap().clear();
     };
-    says("", "Try: ");
+    says("", "dbos sql: ");
     says("BEGIN;", "ok, 0 rows");
     says("INSERT INTO t VALUES (1);", "ok, 1 rows");
     cluster.dbos(&["cluster", "restart", "1"]).unwrap();

@@ -59,15 +59,19 @@ fn commands_try_the_next_node_while_a_silent_one_is_still_pending() {
     let home = Home::new();
     run(&home, "cluster up --nodes 2 --partitions 1");
     run(&home, "down");
+    let bind = |n| TcpListener::bind(("127.0.0.1", home.port() + n)).unwrap();
+    let nodes = [0, 1].map(bind);
     for args in [&["sql", "-c", "SELECT 1"][..], &["fs", "ls"]] {
-        let bind = |n| TcpListener::bind(("127.0.0.1", home.port() + n)).unwrap();
-        let nodes = [0, 1].map(bind);
         let mut command = home.command(args).spawn().unwrap();
         let [mut first, _second] = nodes.each_ref().map(accept);
         first.set_nonblocking(true).unwrap();
         let read = first.read_to_end(&mut Vec::new());
         command.kill().unwrap();
         command.wait().unwrap();
+        // The next command must not find this one's connections in the backlog.
+        for node in &nodes {
+            while node.accept().is_ok() {}
+        }
         let still_open = read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
         assert!(still_open, "{args:?} waited for the first node to time out");
     }
