@@ -18,6 +18,15 @@ const SCHEMA: [&str; 3] = [
 ];
 const PIPELINED: usize = 64;
 
+async fn load(client: &tokio_postgres::Client) {
+    for text in SCHEMA {
+        client.batch_execute(text).await.unwrap();
+    }
+    let fill =
+        "INSERT INTO mailbox (receiver_id, last_id) SELECT g, g FROM generate_series(1, 1000) g";
+    client.batch_execute(fill).await.unwrap();
+}
+
 fn calls(criterion: &mut Criterion) {
     let configs = Configs::new(1, 1, 1).with("durability = 'memory'");
     let node = NodeThread::start(configs, |path, stop| {
@@ -26,13 +35,7 @@ fn calls(criterion: &mut Criterion) {
     let runtime = Runtime::new().unwrap();
     let on = |future| runtime.block_on(future);
     let (client, other) = (on(node.connect()), on(node.connect()));
-    runtime.block_on(async {
-        for text in SCHEMA {
-            client.batch_execute(text).await.unwrap();
-        }
-        let fill = "INSERT INTO mailbox (receiver_id, last_id) SELECT g, g FROM generate_series(1, 1000) g";
-        client.batch_execute(fill).await.unwrap();
-    });
+    runtime.block_on(load(&client));
 
     let prepare = |text| runtime.block_on(client.prepare(text)).unwrap();
     let nothing = prepare("SELECT $1::int8 + 1");

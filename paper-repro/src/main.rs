@@ -125,13 +125,8 @@ fn run(args: &Args) -> anyhow::Result<usize> {
     let repository = repository()?;
     if args.render {
         published::render(&repository)?;
-        println!(
-            "{}",
-            repository
-                .join(published::FOLDER)
-                .join(output::REPORT)
-                .display()
-        );
+        let report = repository.join(published::FOLDER).join(output::REPORT);
+        println!("{}", report.display());
         return Ok(0);
     }
     let out = match &args.out {

@@ -61,7 +61,8 @@ fn counted(x: f64, lines: usize) -> Action {
     })
 }
 
-pub fn experiment(_: Scale) -> Experiment {
+/// One point for each count of lines.
+fn points() -> Vec<Point> {
     let all = |files: &Files| {
         files
             .iter()
@@ -100,6 +101,10 @@ pub fn experiment(_: Scale) -> Experiment {
     let point = |(at, (series, label, lines)): (usize, &(&str, &str, usize))| {
         Point::new(*series, at as f64, counted(at as f64, *lines)).labelled(*label)
     };
+    counts.iter().enumerate().map(point).collect()
+}
+
+pub fn experiment(_: Scale) -> Experiment {
     Experiment {
         name: "code-size",
         title: "Lines of code",
@@ -129,7 +134,7 @@ pub fn experiment(_: Scale) -> Experiment {
                     papers::AGGREGATE_LINES.1,
                 )),
         ],
-        points: counts.iter().enumerate().map(point).collect(),
+        points: points(),
         conclude,
     }
 }

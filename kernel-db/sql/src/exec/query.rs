@@ -90,21 +90,31 @@ fn run_own(
             }
         });
     }
+    for row in sorted_rows(query, frame, ctx, distinct)? {
+        if !last(ctx, row)? {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The rows of `query` that `keep` accepts, in the order of its ORDER BY.
+fn sorted_rows(
+    query: &Query,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    mut keep: impl FnMut(&mut ExecCtx<'_>, &[Value]) -> Result<bool>,
+) -> Result<Vec<Vec<Value>>> {
     let (mut rows, mut kept) = (Vec::new(), Kept::new("ORDER BY"));
     body(query, frame, ctx, &mut |ctx, row| {
-        if distinct(ctx, &row)? {
+        if keep(ctx, &row)? {
             kept.add(ctx, &row)?;
             rows.push(row);
         }
         Ok(true)
     })?;
     sort_rows(&mut rows, &query.sort, |row| row);
-    for row in rows {
-        if !last(ctx, row)? {
-            break;
-        }
-    }
-    Ok(())
+    Ok(rows)
 }
 
 fn count(

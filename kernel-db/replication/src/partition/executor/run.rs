@@ -66,8 +66,7 @@ impl<S: StateStore> Executor<S> {
                 view.rollback();
                 return Err(Stopped::Blocked(blocked));
             }
-            let until_us = env.wait.and_then(|wait| wait.until_us);
-            if let Some(until_us) = until_us {
+            if let Some(until_us) = env.wait.and_then(|wait| wait.until_us) {
                 let spans = view.take_reads();
                 view.rollback();
                 if !noted {
