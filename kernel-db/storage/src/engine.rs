@@ -129,7 +129,8 @@ impl<F: FileSystem> EngineLog<F> {
             // Batches are short and compressing them would be on the way to every commit.
             batch_compression_threshold: ReadableSize(0),
             prefill_for_recycle: options.prefill_bytes > 0,
-            prefill_limit: Some(ReadableSize(options.prefill_bytes)),
+            prefill_limit: (options.prefill_bytes > 0)
+                .then_some(ReadableSize(options.prefill_bytes)),
             ..Config::default()
         };
         let synced = Arc::new(Synced::open(&dir.join("synced"), identity)?);
