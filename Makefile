@@ -29,6 +29,8 @@ override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
 export CARGO_TARGET_DIR
 export ROCKSDB_LIB_DIR = $(CARGO_TARGET_DIR)/rocksdb
 export ROCKSDB_STATIC = 1
+# Most tests wait for a cluster instead of computing, so two run per processor.
+export RUST_TEST_THREADS ?= $(shell expr 2 \* $$(nproc))
 # raft-proto's build script panics on a PROTOC that is newer than 3.x. Without one it uses its own.
 unexport PROTOC
 
@@ -75,7 +77,6 @@ quick: rocksdb
 	$(TEST) --profile quick $(SIMULATOR) -- --quiet quick_
 
 test: setup-test rocksdb
-	$(CARGO) build --release --locked --workspace --all-targets
 	$(TEST) --release
 	$(TEST) --release $(SIMULATOR)
 

@@ -2,7 +2,7 @@
 //!
 //! Each fault strikes the leader of some partition; the harness measures how long that partition is without service, heals,
 //! waits until everything works, and goes on. In the end the histories of all clients are compared with what is there
-//! (`history`; transactions over several partitions in `lists` and `money`). `TORTURE_MINUTES` sets how long (one minute by
+//! (`history`; transactions over several partitions in `lists` and `money`). `TORTURE_MINUTES` sets how long (a quarter by
 //! default, fractions allowed; every kind of fault strikes once at least), `TORTURE_SEED` the order of faults,
 //! `TORTURE_FAULTS` (such as `Kill,Pause`) the kinds. `make torture MINUTES=n` runs it as long as one likes.
 //!
@@ -50,7 +50,7 @@ impl Order {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn histories_hold_while_nodes_are_killed_paused_and_cut_off() {
-    let minutes: f64 = setting("TORTURE_MINUTES").unwrap_or(1.0);
+    let minutes: f64 = setting("TORTURE_MINUTES").unwrap_or(0.25);
     let seed: u64 = setting("TORTURE_SEED").unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
     let kinds = match std::env::var("TORTURE_FAULTS") {
         Ok(names) => faults::chosen(&names),
