@@ -72,8 +72,10 @@ dist: build
 	@scripts/setup.sh dist
 	@scripts/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
 
+# The skipped tests start nodes, or take tens of seconds without optimisation. `make test` runs them.
 quick: rocksdb
-	$(TEST) --profile quick --lib --test sql --test wire_pg --test golden -- --quiet
+	$(TEST) --profile quick --lib --bins --test sql --test wire_pg --test golden -- --quiet \
+	  --skip shell_tests:: --skip state_store_and_twin_agree --skip what_a_query_keeps_is_bounded_in_bytes
 	$(TEST) --profile quick $(SIMULATOR) -- --quiet quick_
 
 test: setup-test rocksdb
