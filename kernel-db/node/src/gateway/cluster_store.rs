@@ -424,7 +424,7 @@ impl Gateway {
                 let page = match answer.await.unwrap_or_else(|_| Err(gone())) {
                     Ok(answer::Body::Page(page)) => Ok(page),
                     Ok(_) => Err(Error::internal(format!(
-                        "node {node} answered something else"
+                        "node {node} sent an unexpected response"
                     ))),
                     Err(error) => Err(error),
                 };

@@ -258,7 +258,7 @@ impl Gateway {
         match self.ask_leader(group, body, deadline).await? {
             (_, answer::Body::Ts(ts)) => Ok(ts),
             (node, _) => Err(Error::internal(format!(
-                "node {node} answered something else"
+                "node {node} sent an unexpected response"
             ))),
         }
     }

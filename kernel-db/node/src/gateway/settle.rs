@@ -104,5 +104,7 @@ pub(super) fn may_ask_again(error: &Error, work: &Work) -> bool {
 }
 
 fn unexpected(answer: &Answer) -> Error {
-    Error::internal(format!("a partition answered something else: {answer:?}"))
+    Error::internal(format!(
+        "a partition sent an unexpected response: {answer:?}"
+    ))
 }

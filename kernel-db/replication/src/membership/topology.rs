@@ -136,7 +136,7 @@ impl Topology {
         if let Some(there) = self.nodes.iter().find(same) {
             return Err(Error::new(
                 "42710",
-                format!("node {} is there already ({}, {})", there.id, there.sql, there.peer),
+                format!("node {} already exists ({}, {})", there.id, there.sql, there.peer),
             )
             .hint("every node needs its own id and ports; a node that lost its disk must be added under a new id"));
         }

@@ -77,7 +77,7 @@ pub async fn add(mut spec: ClusterSpec, node: Option<u16>) -> Result<()> {
 }
 
 fn is_there(spec: &ClusterSpec, node: u16) -> Failure {
-    Failure::new(format!("node {node} is there already")).hint(format!(
+    Failure::new(format!("node {node} already exists")).hint(format!(
         "`dbos cluster add --name {}` uses the next free id",
         spec.name
     ))

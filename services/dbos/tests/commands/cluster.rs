@@ -449,7 +449,7 @@ fn nodes_come_and_go_while_clients_work() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let refused = |args: &[&str]| cluster.dbos(args).unwrap_err().to_string();
         let error = refused(&["cluster", "add", "2"]);
-        assert!(error.contains("node 2 is there already"), "{error}");
+        assert!(error.contains("node 2 already exists"), "{error}");
         let error = refused(&["cluster", "remove", "3"]);
         assert!(error.contains("2 nodes would be left"), "{error}");
         let before = told.acknowledged.lock().unwrap().len();

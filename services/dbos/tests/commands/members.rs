@@ -39,7 +39,7 @@ fn what_was_interrupted_is_brought_to_its_end() {
     cluster.dbos(&["cluster", "resume", "1"]).unwrap();
     for there in ["4", "2"] {
         let error = cluster.dbos(&["cluster", "add", there]).unwrap_err();
-        let expected = format!("node {there} is there already");
+        let expected = format!("node {there} already exists");
         assert!(error.to_string().contains(&expected), "{error}");
     }
 
@@ -110,7 +110,7 @@ fn a_node_whose_addition_is_unknown_is_kept() {
         Ok(output) => assert!(output.contains("node 4 is added"), "{output}"),
         Err(error) => {
             let error = error.to_string();
-            assert!(error.contains("node 4 is there already"), "{error}");
+            assert!(error.contains("node 4 already exists"), "{error}");
         }
     }
     assert_eq!(nodes(&cluster), "1 2 3 4");

@@ -292,5 +292,8 @@ fn patient(wait: WaitPolicy, alone: bool) -> WaitPolicy {
 }
 
 pub(super) fn other(group: u32) -> Error {
-    Error::internal(format!("partition {} answered something else", group - 1))
+    Error::internal(format!(
+        "partition {} sent an unexpected response",
+        group - 1
+    ))
 }

@@ -128,7 +128,9 @@ impl Gateway {
         match values.next() {
             None => Ok(None),
             Some(Value::Bytea(next)) => Ok(Some(next)),
-            Some(_) => Err(Error::internal("filling an index answered something else")),
+            Some(_) => Err(Error::internal(
+                "an index backfill returned an unexpected response",
+            )),
         }
     }
 

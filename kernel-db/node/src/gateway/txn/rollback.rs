@@ -375,5 +375,7 @@ fn table_of_rows(prefix: &[u8]) -> Option<u32> {
 }
 
 fn unexpected(answer: &Answer) -> Error {
-    Error::internal(format!("a partition answered something else: {answer:?}"))
+    Error::internal(format!(
+        "a partition sent an unexpected response: {answer:?}"
+    ))
 }
