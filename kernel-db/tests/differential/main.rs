@@ -6,6 +6,8 @@
 //!
 //! A hand-written statement after a line `-- differs: reason` is run on both sides but not compared; if the two agree
 //! after all, that is an error too, so that no reason outlives its cause.
+//!
+//! The environment variable `SCRIPT` selects the scripts whose names start with its value.
 
 mod kernel;
 mod outcome;
@@ -112,7 +114,9 @@ fn hand_written_statements_end_as_on_postgresql_over_four_partitions() {
 }
 
 fn hand_written(mut pair: Pair, left_out: &[&str]) {
+    let prefix = std::env::var("SCRIPT").unwrap_or_default();
     let scripts = script::all().into_iter();
+    let scripts = scripts.filter(|s| s.name.starts_with(&prefix));
     for script in scripts.filter(|s| !left_out.contains(&s.name.as_str())) {
         pair.reset();
         for statement in &script.statements {
@@ -120,7 +124,7 @@ fn hand_written(mut pair: Pair, left_out: &[&str]) {
             pair.run(&from, &statement.sql, statement.differs.as_deref());
         }
     }
-    pair.finish(500);
+    pair.finish(if prefix.is_empty() { 500 } else { 1 });
 }
 
 #[test]
