@@ -39,6 +39,7 @@ struct Inner {
     detail: Option<String>,
     hint: Option<String>,
     position: Option<u32>,
+    context: Option<String>,
     subject: Option<Subject>,
     before: Option<Bytes>,
     notices: Vec<Notice>,
@@ -126,6 +127,7 @@ impl Error {
             detail: None,
             hint: None,
             position: None,
+            context: None,
             subject: None,
             before: None,
             notices: Vec::new(),
@@ -139,6 +141,13 @@ impl Error {
 
     pub fn detail(mut self, detail: impl Into<String>) -> Self {
         self.0.detail = Some(detail.into());
+        self
+    }
+
+    /// Says where in the client's data the error arose, such as a line of COPY. The client sees it
+    /// as CONTEXT. It is not sent between nodes.
+    pub fn context(mut self, context: impl Into<String>) -> Self {
+        self.0.context = Some(context.into());
         self
     }
 
@@ -203,6 +212,10 @@ impl Error {
 
     pub fn get_hint(&self) -> Option<&str> {
         self.0.hint.as_deref()
+    }
+
+    pub fn get_context(&self) -> Option<&str> {
+        self.0.context.as_deref()
     }
 
     pub fn position(&self) -> Option<u32> {

@@ -36,6 +36,7 @@ pub fn error(out: &mut BytesMut, error: &Error, fatal: bool) -> Result<()> {
     if let Some(position) = error.position() {
         fields.push((b'P', position.to_string()));
     }
+    fields.extend(error.get_context().map(|text| (b'W', clean(text))));
     if let Some(subject) = error.subject() {
         // RAISE may name a constraint alone.
         if !subject.table.is_empty() {
