@@ -27,7 +27,7 @@ pub use past::Past;
 pub use postgres::oid;
 pub use system::{SystemTables, rows as system_rows};
 pub use table::{
-    CLOCKS_APART_US, CheckDef, ColumnDef, Emptied, Index, IndexColumn, IndexState, Sequence, Table,
+    CLOCKS_APART_US, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey, Identity, Index, IndexColumn, IndexMethod, IndexState, ReferentialAction, Sequence, SequenceType, Table,
 };
 
 use crate::DataType;

@@ -95,28 +95,15 @@ fn make(position: usize, schema: &str, name: &str, columns: &str) -> Table {
     let columns = columns.split_whitespace().map(|column| {
         let (name, type_name) = column.split_once(':').unwrap_or((column, "text"));
         let data_type = DataType::from_name(type_name).unwrap_or(DataType::Text);
-        ColumnDef {
-            name: name.to_string(),
-            data_type,
-            max_len: None,
-            not_null: false,
-            default: None,
-        }
+        ColumnDef::new(name, data_type)
     });
     Table {
         id: super::postgres::system_id(position, name),
         schema: schema.to_string(),
         name: name.to_string(),
         columns: columns.collect(),
-        primary_key: Vec::new(),
-        primary_key_name: String::new(),
-        hidden_row_id: false,
-        indexes: Vec::new(),
-        checks: Vec::new(),
-        next_index_id: 1,
-        since: None,
-        emptied: Vec::new(),
         is_system: true,
+        ..Table::default()
     }
 }
 

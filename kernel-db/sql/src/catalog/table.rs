@@ -1,9 +1,20 @@
-//! Tables, their indexes, and sequences.
+//! Tables, their indexes and constraints, and sequences.
+//!
+//! A column has a position and a number. Its position is its index in `Table::columns`, which
+//! lists the live columns only; plans and rows in memory use positions. Its number is PostgreSQL's
+//! `attnum`, which stays the same when other columns are dropped; other objects refer to numbers.
+
+mod constraint;
+mod index;
+mod sequence;
 
 use serde::{Deserialize, Serialize};
 
 use super::serial;
 use crate::DataType;
+pub use constraint::{CheckDef, Deferral, ForeignKey, ReferentialAction};
+pub use index::{Index, IndexColumn, IndexMethod, IndexState};
+pub use sequence::{Sequence, SequenceType};
 
 /// Clocks of nodes are within a second of each other.
 pub const CLOCKS_APART_US: i64 = 5_000_000;
@@ -17,48 +28,54 @@ pub struct ColumnDef {
     /// varchar(n): n characters.
     pub max_len: Option<u32>,
     pub not_null: bool,
+    /// The default of an identity column calls `nextval`; see [`ColumnDef::declared_default`].
     pub default: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<Identity>,
+    /// SQL text of GENERATED ALWAYS AS (...) STORED.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generated: Option<String>,
+    /// The value, in the row encoding, for rows that were stored before the column was added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing: Option<Vec<u8>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
+}
+
+/// GENERATED ... AS IDENTITY.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Identity {
+    Always,
+    ByDefault,
 }
 
 impl ColumnDef {
+    /// A nullable column without a default.
+    pub fn new(name: impl Into<String>, data_type: DataType) -> Self {
+        Self {
+            name: name.into(),
+            data_type,
+            max_len: None,
+            not_null: false,
+            default: None,
+            identity: None,
+            generated: None,
+            missing: None,
+            comment: None,
+        }
+    }
+
+    /// The expression that `pg_attrdef` shows: a default or a generation expression.
+    pub fn declared_default(&self) -> Option<&str> {
+        let default = self.default.as_deref().filter(|_| self.identity.is_none());
+        default.or(self.generated.as_deref())
+    }
+
     /// PostgreSQL's `atttypmod`: n + 4 for varchar(n), else -1.
     pub fn type_modifier(&self) -> i32 {
         let length = self.max_len.and_then(|n| i32::try_from(n).ok());
         length.map_or(-1, |n| n + 4)
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckDef {
-    pub name: String,
-    pub expr: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum IndexState {
-    /// Written by every change, not read yet: being filled.
-    WriteOnly,
-    Ready,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IndexColumn {
-    /// Position in `Table::columns`.
-    pub column: usize,
-    pub desc: bool,
-}
-
-/// A secondary index. Its entries are `[table][id][columns][primary key]` with an empty value.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Index {
-    pub id: u16,
-    pub name: String,
-    pub columns: Vec<IndexColumn>,
-    pub unique: bool,
-    pub state: IndexState,
-    /// Schema version from which on it may be read. None if it was made with its table.
-    #[serde(default)]
-    pub since: Option<u64>,
 }
 
 /// Rows that TRUNCATE took out of a table. They stay where they were for AS OF SYSTEM TIME.
@@ -82,31 +99,73 @@ impl Emptied {
 }
 
 /// A table. Rows are `[id][0][primary key columns]` -> all columns.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Table {
+    /// The prefix of the table's keys. TRUNCATE and rewrites assign a new one; see
+    /// [`Table::object_id`].
     pub id: u32,
+    /// The first `id`, if the table has had another one since.
+    pub original_id: Option<u32>,
     pub schema: String,
     pub name: String,
+    /// The live columns in the order of their numbers, then the hidden row id, if any.
     pub columns: Vec<ColumnDef>,
+    /// Numbers of the dropped columns, ascending.
+    pub dropped_columns: Vec<u16>,
+    /// For each field of a stored row, the position of its column; none for a dropped column.
+    /// Empty if the fields are the columns in order and no column has a missing value.
+    pub stored_fields: Vec<Option<usize>>,
     /// Positions of the primary key's columns; the first is the partition key.
     pub primary_key: Vec<usize>,
     pub primary_key_name: String,
+    /// The INCLUDE columns of the primary key, by position.
+    pub primary_key_include: Vec<usize>,
+    /// The comments on the primary key constraint and on its index.
+    pub primary_key_comment: Option<String>,
+    pub primary_index_comment: Option<String>,
     /// The last column is a generated row id that `*` does not show.
     pub hidden_row_id: bool,
     pub indexes: Vec<Index>,
     pub checks: Vec<CheckDef>,
+    pub foreign_keys: Vec<ForeignKey>,
+    /// Object ids of the tables that have a foreign key to this one.
+    pub referenced_by: Vec<u32>,
+    /// The next id of an index or a foreign key.
     pub next_index_id: u16,
+    /// Storage parameters as `name=value`. They have no effect.
+    pub options: Vec<String>,
+    /// Declared UNLOGGED. The table is replicated and durable like any other.
+    pub unlogged: bool,
+    pub comment: Option<String>,
     /// Schema version that made it, or emptied it last. None in catalogues of before this was kept.
-    #[serde(default)]
     pub since: Option<u64>,
     /// What was in it before, oldest first.
-    #[serde(default)]
     pub emptied: Vec<Emptied>,
     /// Rows come from the node (schema `dbos`) or the catalogue, not from the store.
     pub is_system: bool,
 }
 
 impl Table {
+    /// The id that stays the same for the life of the table.
+    pub fn object_id(&self) -> u32 {
+        self.original_id.unwrap_or(self.id)
+    }
+
+    /// The number (`attnum`, from 1) of the visible column at `position`.
+    pub fn number_of(&self, position: usize) -> u16 {
+        let first = u16::try_from(position + 1).unwrap_or(u16::MAX);
+        let skip = |number: u16, dropped: &u16| number + u16::from(*dropped <= number);
+        self.dropped_columns.iter().fold(first, skip)
+    }
+
+    /// The position of the column with this number; none if there is no such live column.
+    pub fn position_of(&self, number: u16) -> Option<usize> {
+        let dropped_before = self.dropped_columns.binary_search(&number).err()?;
+        let position = usize::from(number).checked_sub(dropped_before + 1)?;
+        (position < self.visible_columns().len()).then_some(position)
+    }
+
     pub fn column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|c| c.name == name)
     }
@@ -132,18 +191,4 @@ impl Table {
     pub fn types(&self) -> Vec<DataType> {
         self.columns.iter().map(|c| c.data_type).collect()
     }
-}
-
-/// A sequence. Partition p of P takes the values `start + increment * (n * P + p)`: distinct, not dense.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sequence {
-    pub id: u32,
-    pub name: String,
-    pub start: i64,
-    pub increment: i64,
-    pub min: i64,
-    pub max: i64,
-    /// The table it goes with.
-    #[serde(default)]
-    pub owner: Option<String>,
 }

@@ -54,6 +54,7 @@ impl Change {
             unique: create.unique,
             state,
             since: Some(self.next_version()),
+..Index::default()
         };
         table.indexes.push(index);
         self.catalog.put_table(table);
@@ -129,7 +130,7 @@ fn columns(table: &Table, list: &[ast::IndexColumn]) -> Result<Vec<IndexColumn>>
         if item.operator_class.is_some() {
             return Err(Error::unsupported("an operator class"));
         }
-        columns.push(IndexColumn { column, desc });
+        columns.push(IndexColumn { desc, ..IndexColumn::of(column) });
     }
     Ok(columns)
 }

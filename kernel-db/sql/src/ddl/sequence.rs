@@ -145,8 +145,9 @@ impl Change {
             increment,
             min,
             max,
-            owner,
-        });
+owner,
+..Sequence::default()
+});
         self.changed = true;
         Ok(())
     }

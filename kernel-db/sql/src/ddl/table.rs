@@ -7,7 +7,7 @@ use sqlparser::ast::{self, ColumnOption, GeneratedAs, TableConstraint};
 use super::Change;
 use crate::DataType;
 use crate::bind::{bind_check, bind_default, ident};
-use crate::catalog::{CheckDef, ColumnDef, Index, IndexColumn, IndexState, Table};
+use crate::catalog::{CheckDef, ColumnDef, Index, IndexColumn, Table};
 use crate::functions::quoted_identifier;
 use kernel_base::error::{Error, Result};
 
@@ -51,19 +51,13 @@ impl Change {
         }
         check_columns(&columns)?;
         let mut table = Table {
-            id: 0,
             schema: "public".to_string(),
             name,
             columns,
-            primary_key: Vec::new(),
-            primary_key_name: String::new(),
-            hidden_row_id: false,
-            indexes: Vec::new(),
             checks: constraints.checks,
             next_index_id: 1,
             since: Some(self.next_version()),
-            emptied: Vec::new(),
-            is_system: false,
+            ..Table::default()
         };
         set_primary_key(&mut table, constraints.primary)?;
         for (name, columns) in constraints.unique {
@@ -148,11 +142,8 @@ fn column_def(
             .hint("columns can be smallint, integer, bigint, double precision, boolean, text, varchar, bytea, timestamptz or uuid"));
     }
     let mut def = ColumnDef {
-        name: name.clone(),
-        data_type,
         max_len,
-        not_null: false,
-        default: None,
+        ..ColumnDef::new(name.clone(), data_type)
     };
     for option in &column.options {
         let constraint = option.name.as_ref().map(ident);
@@ -245,7 +236,7 @@ fn add_check(constraints: &mut Constraints, base: String, expr: String) {
         n += 1;
         name = format!("{base}{n}");
     }
-    constraints.checks.push(CheckDef { name, expr });
+    constraints.checks.push(CheckDef { name, expr, ..CheckDef::default() });
 }
 
 fn set_primary(
@@ -361,11 +352,8 @@ fn set_primary_key(table: &mut Table, primary: Option<Unique>) -> Result<()> {
             table.primary_key_name = format!("{}_rowid", table.name);
             table.hidden_row_id = true;
             table.columns.push(ColumnDef {
-                name: "*rowid*".to_string(),
-                data_type: DataType::Int8,
-                max_len: None,
-                not_null: true,
-                default: None,
+not_null: true,
+..ColumnDef::new("*rowid*", DataType::Int8)
             });
         }
     }
@@ -380,14 +368,11 @@ fn add_unique(table: &mut Table, name: Option<String>, columns: &[String]) -> Re
         name,
         columns: places
             .into_iter()
-            .map(|column| IndexColumn {
-                column,
-                desc: false,
-            })
+            .map(IndexColumn::of)
             .collect(),
         unique: true,
-        state: IndexState::Ready,
-        since: None,
+is_constraint: true,
+..Index::default()
     });
     table.next_index_id += 1;
     Ok(())

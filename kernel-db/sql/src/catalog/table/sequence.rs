@@ -1,0 +1,71 @@
+//! Sequences.
+
+use serde::{Deserialize, Serialize};
+
+use crate::DataType;
+
+/// The type in `CREATE SEQUENCE ... AS type`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SequenceType {
+    Int2,
+    Int4,
+    #[default]
+    Int8,
+}
+
+impl SequenceType {
+    pub fn of(data_type: DataType) -> Option<Self> {
+        let all = [Self::Int2, Self::Int4, Self::Int8];
+        all.into_iter().find(|t| t.data_type() == data_type)
+    }
+
+    pub fn data_type(self) -> DataType {
+        match self {
+            Self::Int2 => DataType::Int2,
+            Self::Int4 => DataType::Int4,
+            Self::Int8 => DataType::Int8,
+        }
+    }
+
+    /// The least and the greatest value of the type.
+    pub fn range(self) -> (i64, i64) {
+        match self {
+            Self::Int2 => (i16::MIN.into(), i16::MAX.into()),
+            Self::Int4 => (i32::MIN.into(), i32::MAX.into()),
+            Self::Int8 => (i64::MIN, i64::MAX),
+        }
+    }
+}
+
+/// A sequence. Partition p of P takes the values `start + increment * (n * P + p)`: distinct, not dense.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sequence {
+    /// Names the sequence's counters. A restart assigns a new id; see [`Sequence::object_id`].
+    pub id: u32,
+    /// The first `id`, if the sequence has had another one since.
+    pub original_id: Option<u32>,
+    pub name: String,
+    pub start: i64,
+    pub increment: i64,
+    pub min: i64,
+    pub max: i64,
+    /// Name of the owning table, which is in the sequence's schema.
+    pub owner: Option<String>,
+    /// Number of the owning column. Catalogues of release 46ffae7 do not record it.
+    pub owner_column: Option<u16>,
+    pub value_type: SequenceType,
+    pub cycle: bool,
+    /// The CACHE option, if it was given.
+    pub cache: Option<i64>,
+    /// The first value after the last restart, if that is not `start`.
+    pub restart: Option<i64>,
+    pub comment: Option<String>,
+}
+
+impl Sequence {
+    /// The id that stays the same for the life of the sequence.
+    pub fn object_id(&self) -> u32 {
+        self.original_id.unwrap_or(self.id)
+    }
+}
