@@ -46,7 +46,7 @@ fn env(seed: u64) -> TxnEnv {
         budget: Budget::new(1_000_000),
         wait: None,
         lease: None,
-        user: None,
+        context: None,
     }
 }
 

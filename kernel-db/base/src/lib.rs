@@ -2,9 +2,11 @@
 //!
 //! * [`error`]: errors with a SQLSTATE and a class.
 //! * [`transaction`]: the store that a transaction sees, and its environment.
+//! * [`context`]: the user, database and settings of a transaction.
 //! * [`locks`]: row lock modes.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
+pub mod context;
 pub mod error;
 pub mod locks;
 pub mod transaction;

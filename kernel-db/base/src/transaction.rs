@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
+use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::locks::{LockMode, WaitPolicy};
 
@@ -274,8 +275,8 @@ pub struct TxnEnv {
     pub wait: Option<Wait>,
     /// None where nothing can be leased, as with `wait`.
     pub lease: Option<Lease>,
-    /// The user of the client's connection. None for work that no connection has requested.
-    pub user: Option<Arc<str>>,
+    /// None for work that no connection has requested.
+    pub context: Option<Arc<Context>>,
 }
 
 /// The user of work that no connection has requested.
@@ -284,7 +285,7 @@ pub const DEFAULT_USER: &str = "dbos";
 impl TxnEnv {
     /// The name that `session_user` returns.
     pub fn user(&self) -> &str {
-        self.user.as_deref().unwrap_or(DEFAULT_USER)
+        self.context.as_ref().map_or(DEFAULT_USER, |c| &c.user)
     }
 }
 

@@ -19,9 +19,12 @@ use std::sync::atomic::AtomicBool;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 
+use kernel_base::context::Context;
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
+use kernel_sql::catalog::NameScope;
 use kernel_sql::plan::Origin;
+use kernel_sql::settings::name_scope;
 use kernel_sql::{DataType, Value};
 
 /// A result column.
@@ -143,6 +146,37 @@ pub struct ConnInfo {
     pub hung_up: Arc<AtomicBool>,
     /// Submitted and not answered, oldest first; empty: idle.
     pub running: RefCell<VecDeque<Running>>,
+    pub(crate) context: RefCell<Arc<Context>>,
+    pub(crate) scope: RefCell<Arc<NameScope>>,
+}
+
+impl ConnInfo {
+    /// The context of the connection's next statement.
+    pub fn context(&self) -> Arc<Context> {
+        Arc::clone(&self.context.borrow())
+    }
+
+    /// The scope in which the connection's next statement resolves names. The pointer changes only
+    /// when the scope does.
+    pub fn scope(&self) -> Arc<NameScope> {
+        Arc::clone(&self.scope.borrow())
+    }
+
+    pub(crate) fn set_context(&self, context: Context) {
+        let scope = name_scope(&context);
+        if scope != *self.scope() {
+            *self.scope.borrow_mut() = Arc::new(scope);
+        }
+        *self.context.borrow_mut() = Arc::new(context);
+    }
+}
+
+/// What the backend knows about a new connection.
+#[derive(Clone, Debug, Default)]
+pub struct Admission {
+    /// The settings in it are defaults, which the startup message overrides.
+    pub context: Context,
+    pub warning: Option<Notice>,
 }
 
 /// Isolation of a transaction block, as PostgreSQL's levels promise at least. READ UNCOMMITTED is READ COMMITTED.
@@ -212,6 +246,14 @@ pub trait Block {
 
 /// The node behind the protocol. Everything happens on the core's thread, so futures need not be `Send`.
 pub trait Backend {
+    /// Finds the database of a new connection. An error refuses the connection.
+    fn admit(&self, user: &str, _database: &str) -> LocalBoxFuture<'static, Result<Admission>> {
+        Box::pin(std::future::ready(Ok(Admission {
+            context: Context::of_user(user),
+            warning: None,
+        })))
+    }
+
     /// Plans one statement. `param_oids` may be shorter than the statement's parameters; 0 means "find out".
     /// Usually ready at once; the connection reads on only when it is.
     fn prepare(

@@ -6,8 +6,10 @@ use super::queue::Reply;
 use super::reader::Reader;
 use super::session::{Command, NEW_REQUEST, REQUEST, SEEN, SESSION};
 use super::settings::{Changed, Settings, severity_rank};
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
+use kernel_sql::settings::check;
 
 /// SET LOCAL where there is nothing that could end.
 const NO_LOCAL: (&str, &str) = ("25P01", "SET LOCAL can only be used in transaction blocks");
@@ -69,11 +71,8 @@ impl Reader {
 
     fn set(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
         self.save_settings();
-        let changed = match local {
-            true => self.settings.set_local(name, value)?,
-            false => self.settings.set(name, value)?,
-        };
-        self.took_effect(&changed);
+        let changed = self.settings.assign(name, check(name, value)?, local)?;
+        self.took_effect_all(changed.as_slice());
         Ok(())
     }
 
@@ -105,6 +104,9 @@ impl Reader {
         for changed in changed {
             self.took_effect(changed);
         }
+        let mut context = Context::clone(&self.info.context());
+        context.settings.clone_from(self.settings.values());
+        self.info.set_context(context);
     }
 
     /// I11: a retry of an unknown outcome runs under the number it had.

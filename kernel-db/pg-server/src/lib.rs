@@ -27,8 +27,8 @@ pub mod split;
 mod startup;
 
 pub use backend::{
-    Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed, Isolation, Lane, Notice,
-    Outcome, Running, Statement,
+    Admission, Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed, Isolation, Lane,
+    Notice, Outcome, Running, Statement,
 };
 pub use budget::Budget;
 pub use server::{Limits, serve};

@@ -25,6 +25,7 @@ use super::reader::Reader;
 use super::reply;
 use super::settings::{Changed, Settings};
 use super::startup::{self, Hello, Opened};
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::unsent::Unsent;
 
@@ -169,9 +170,15 @@ async fn client(shared: Rc<Shared>, mut socket: TcpStream, peer: String) {
 async fn start(
     shared: &Shared,
     socket: &mut TcpStream,
-    hello: Hello,
+    mut hello: Hello,
     peer: String,
 ) -> Result<Option<Started>> {
+    let admission = shared.backend.admit(&hello.user, &hello.database).await?;
+    let mut context = admission.context;
+    for (name, value) in std::mem::take(&mut context.settings) {
+        hello.settings.inherit(name, value);
+    }
+    hello.warnings.extend(admission.warning);
     if shared.secrets.borrow().len() >= shared.limits.connections {
         let message = format!(
             "sorry, too many clients already: the limit is {} per node",
@@ -193,7 +200,7 @@ async fn start(
         shared.secrets.borrow_mut().remove(&pid);
         return Ok(None);
     }
-    Ok(Some(Started::new(pid, peer, hello)))
+    Ok(Some(Started::new(pid, peer, hello, context)))
 }
 
 fn greeting(hello: &Hello, key: BackendKeyData) -> Result<BytesMut> {
@@ -222,12 +229,12 @@ struct Started {
 }
 
 impl Started {
-    fn new(pid: i32, peer: String, hello: Hello) -> Self {
+    fn new(pid: i32, peer: String, hello: Hello, context: Context) -> Self {
         let info = Rc::new(ConnInfo {
             pid,
             peer,
             user: hello.user.into(),
-            database: hello.database,
+            database: context.database.clone(),
             session: hello.session,
             given_request: Cell::new(hello.next_request),
             application_name: RefCell::default(),
@@ -237,6 +244,13 @@ impl Started {
             submitted: Cell::new(0),
             hung_up: Arc::default(),
             running: RefCell::new(VecDeque::new()),
+            context: RefCell::default(),
+            scope: RefCell::default(),
+        });
+        info.set_context(Context {
+            pid,
+            settings: hello.settings.values().clone(),
+            ..context
         });
         Self {
             info,

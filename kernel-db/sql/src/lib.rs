@@ -21,6 +21,7 @@ pub mod numeric;
 pub mod plan;
 pub mod plpgsql;
 pub mod prepare;
+pub mod settings;
 #[doc(hidden)]
 pub mod testing;
 pub mod text;

@@ -13,6 +13,7 @@ use super::catalog::{Catalog, Dropped, Emptied, META_TABLE_ID};
 use super::ddl;
 use super::exec::{ExecCtx, Outcome, keys};
 use super::prepare::Prepared;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Store, Transaction, TxnEnv};
 
@@ -52,8 +53,8 @@ pub struct SqlTransaction {
     pub schema_version: u64,
     /// Text shown in dbos.statements.
     pub label: Arc<str>,
-    /// The user of the client's connection; becomes `TxnEnv::user`.
-    pub user: Option<Arc<str>>,
+    /// Becomes `TxnEnv::context`.
+    pub context: Option<Arc<Context>>,
 }
 
 impl SqlTransaction {
@@ -63,19 +64,22 @@ impl SqlTransaction {
             statements,
             schema_version,
             label: label.into(),
-            user: None,
+            context: None,
         }
     }
 
-    /// The same transaction on behalf of `user`.
-    pub fn with_user(self, user: Option<Arc<str>>) -> Self {
-        Self { user, ..self }
+    /// The same transaction on behalf of a connection.
+    pub fn with_context(self, context: Arc<Context>) -> Self {
+        Self {
+            context: Some(context),
+            ..self
+        }
     }
 }
 
 impl Transaction for SqlTransaction {
     fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
-        env.user.clone_from(&self.user);
+        env.context.clone_from(&self.context);
         let result = self.run_all(store, env);
         if env.wait.as_ref().is_some_and(|w| w.until_us.is_some())
             && let Some((first, _)) = self.statements.first()
@@ -263,7 +267,7 @@ pub struct Backfill {
 impl Backfill {
     /// Entries are in other partitions than their rows.
     pub fn is_global(&self) -> bool {
-        let table = self.catalog.tables().find(|t| t.id == self.table);
+        let table = self.catalog.table_by_id(self.table);
         table.is_some_and(|table| {
             let mut indexes = table.indexes.iter();
             indexes.any(|i| i.id == self.index && table.is_global(i))

@@ -181,9 +181,10 @@ impl Gateway {
                 Some((u128::from_be_bytes(bytes), execute.number))
             }
         };
+        let (context, scope) = self.contexts.borrow_mut().decode(&execute.context)?;
         let mut statements = Vec::with_capacity(execute.statements.len());
         for statement in execute.statements {
-            let plan = self.plan(&statement.text, &statement.param_oids)?;
+            let plan = self.plan(&scope, &statement.text, &statement.param_oids)?;
             statements.push((
                 Arc::clone(&plan.prepared),
                 decode_values(statement.params)?,
@@ -197,8 +198,7 @@ impl Gateway {
             .into_iter()
             .map(|(prepared, params, _)| (prepared, params))
             .collect();
-        let user = (!execute.user.is_empty()).then(|| execute.user.into());
-        let txn = Arc::new(SqlTransaction::new(statements, label).with_user(user));
+        let txn = Arc::new(SqlTransaction::new(statements, label).with_context(context));
         Ok(self.core.submit_placed(
             execute.group,
             txn,

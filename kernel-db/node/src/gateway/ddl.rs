@@ -392,7 +392,7 @@ pub(super) fn backfill(
 }
 
 fn state(catalog: &Catalog, table: u32, index: u16) -> Option<IndexState> {
-    let mut tables = catalog.tables().filter(|t| t.id == table);
+    let mut tables = catalog.all_tables().filter(|t| t.id == table);
     let indexes = tables.next().map(|t| t.indexes.as_slice());
     let mut indexes = indexes.unwrap_or_default().iter();
     indexes.find(|i| i.id == index).map(|i| i.state)

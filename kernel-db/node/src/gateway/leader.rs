@@ -291,7 +291,7 @@ fn execute(group: u32, txn: &Txn, place: Option<Place>) -> Execute {
         }),
         number: txn.session.map_or(0, |(_, n)| n),
         waited_us: txn.waited_us(),
-        user: txn.info.user.to_string(),
+        context: txn.context().to_bytes(),
         place: place.map(|place| peer::Place {
             pipeline: place.pipeline,
             number: place.number,

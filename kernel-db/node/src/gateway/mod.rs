@@ -7,6 +7,7 @@
 
 mod calls;
 mod cluster_store;
+mod contexts;
 mod ddl;
 mod leader;
 mod members;
@@ -38,7 +39,7 @@ use kernel_base::error::{Error, Result};
 use kernel_pg_server::{
     self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Effect, Failed, Lane, Outcome,
 };
-use kernel_sql::catalog::Catalog;
+use kernel_sql::catalog::{Catalog, NameScope};
 use kernel_sql::functions::is_missing_built_in;
 use order::Order;
 use plans::{Plan, PlanCache};
@@ -85,6 +86,7 @@ pub struct Gateway {
     /// Since when this node has that one.
     catalog_since: Cell<Instant>,
     plans: RefCell<PlanCache>,
+    contexts: RefCell<contexts::Contexts>,
     /// Leaders of groups that no replica here follows, as last heard.
     hints: RefCell<BTreeMap<u32, u64>>,
     connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
@@ -115,6 +117,7 @@ impl Gateway {
             peers,
             catalog: RefCell::new(Arc::new(Catalog::new())),
             catalog_since: Cell::new(Instant::now()),
+            contexts: RefCell::default(),
             hints: RefCell::default(),
             connections: RefCell::default(),
             ddl: tokio::sync::Mutex::default(),
@@ -149,9 +152,11 @@ impl Gateway {
     }
 
     /// Plans `text` at the catalogue's present version.
-    fn plan(&self, text: &str, param_oids: &[u32]) -> Result<Arc<Plan>> {
+    fn plan(&self, scope: &Arc<NameScope>, text: &str, param_oids: &[u32]) -> Result<Arc<Plan>> {
         let catalog = self.catalog();
-        self.plans.borrow_mut().get(&catalog, text, param_oids)
+        self.plans
+            .borrow_mut()
+            .get(&catalog, scope, text, param_oids)
     }
 
     fn connection(&self, info: &Rc<ConnInfo>) -> Rc<Connection> {
@@ -188,11 +193,12 @@ fn lock_wait(info: &ConnInfo) -> Option<Duration> {
 impl Backend for Gateway {
     fn prepare(
         &self,
-        _conn: &Rc<ConnInfo>,
+        conn: &Rc<ConnInfo>,
         sql: &str,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
-        let first = self.plan(sql, param_oids);
+        let scope = conn.scope();
+        let first = self.plan(&scope, sql, param_oids);
         match first {
             // The name may have been created through another node a moment ago.
             Err(error) if is_unknown_name(&error) => {
@@ -205,7 +211,7 @@ impl Backend for Gateway {
                         .refresh_catalog(Instant::now() + wait)
                         .await
                         .map_err(|cause| unknown_yet(&error, &cause))?;
-                    statement(&gateway.plan(&sql, &oids)?)
+                    statement(&gateway.plan(&scope, &sql, &oids)?)
                 }
                 .boxed_local()
             }
@@ -295,7 +301,10 @@ fn unknown_yet(error: &Error, cause: &Error) -> Error {
     .hint("a majority of the nodes must be alive; try again")
 }
 
-/// Undefined table, column or function.
+/// Undefined table, column, function, type or schema.
 fn is_unknown_name(error: &Error) -> bool {
-    matches!(error.sqlstate(), "42P01" | "42703" | "42883") || is_missing_built_in(error)
+    matches!(
+        error.sqlstate(),
+        "42P01" | "42703" | "42883" | "42704" | "3F000"
+    ) || is_missing_built_in(error)
 }

@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use lru::LruCache;
 
+use super::submit::Txn;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_sql::catalog::Catalog;
+use kernel_sql::catalog::{Catalog, NameScope};
 use kernel_sql::prepare::{Kind, Prepared, prepare};
 use kernel_sql::transaction::SqlTransaction;
 use kernel_sql::{DataType, Value};
@@ -62,6 +64,11 @@ impl Plan {
         )
     }
 
+    /// Where its names were resolved.
+    pub fn scope(&self) -> &Arc<NameScope> {
+        self.prepared.catalog().scope()
+    }
+
     pub fn reads_system(&self) -> bool {
         !self.system_tables.is_empty()
     }
@@ -80,7 +87,7 @@ impl Plan {
 pub(super) fn work_of(
     plans: &[Arc<Plan>],
     params: impl Iterator<Item = Vec<Value>>,
-    user: &Arc<str>,
+    context: Arc<Context>,
 ) -> Arc<SqlTransaction> {
     let label = plans
         .first()
@@ -88,7 +95,15 @@ pub(super) fn work_of(
     let statements = params.zip(plans);
     let statements = statements.map(|(params, plan)| (Arc::clone(&plan.prepared), params));
     let work = SqlTransaction::new(statements.collect(), label);
-    Arc::new(work.with_user(Some(Arc::clone(user))))
+    Arc::new(work.with_context(context))
+}
+
+impl Txn {
+    /// The context that the connection had when it submitted the transaction.
+    pub(super) fn context(&self) -> Arc<Context> {
+        let own = self.work.context.clone();
+        own.unwrap_or_else(|| self.info.context())
+    }
 }
 
 /// Those that any of `plans` mentions.
@@ -100,7 +115,7 @@ pub fn system_tables(plans: &[Arc<Plan>]) -> Vec<&'static str> {
 /// Plans of one catalogue version; bounded, the longest unused goes first.
 pub struct PlanCache {
     version: u64,
-    plans: LruCache<(Arc<str>, Vec<u32>), Arc<Plan>>,
+    plans: LruCache<(Arc<str>, Vec<u32>, Arc<NameScope>), Arc<Plan>>,
 }
 
 impl PlanCache {
@@ -116,6 +131,7 @@ impl PlanCache {
     pub fn get(
         &mut self,
         catalog: &Arc<Catalog>,
+        scope: &Arc<NameScope>,
         text: &str,
         param_oids: &[u32],
     ) -> Result<Arc<Plan>> {
@@ -123,11 +139,15 @@ impl PlanCache {
             self.plans.clear();
             self.version = catalog.version;
         }
-        let key = (Arc::<str>::from(text), param_oids.to_vec());
+        let key = (
+            Arc::<str>::from(text),
+            param_oids.to_vec(),
+            Arc::clone(scope),
+        );
         if let Some(plan) = self.plans.get(&key) {
             return Ok(Arc::clone(plan));
         }
-        let prepared = prepare(catalog, text, &param_types(param_oids)?)?;
+        let prepared = prepare(&catalog.scoped(scope), text, &param_types(param_oids)?)?;
         let plan = Arc::new(Plan {
             text: Arc::clone(&key.0),
             param_oids: param_oids.to_vec(),
@@ -186,7 +206,11 @@ mod tests {
             let mut catalog = Catalog::new();
             catalog.version = version;
             let catalog = Arc::new(catalog);
-            plans.push(cache.get(&catalog, "SELECT 1", &[]).unwrap());
+            plans.push(
+                cache
+                    .get(&catalog, catalog.scope(), "SELECT 1", &[])
+                    .unwrap(),
+            );
         }
         let first = Arc::clone(&plans[0]);
         assert!(Arc::ptr_eq(&first, &Arc::clone(&first).newest()));

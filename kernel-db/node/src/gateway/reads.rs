@@ -59,7 +59,7 @@ impl Gateway {
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
         let gateway = self.own();
         let (mut statements, plan) = (txn.work.statements.clone(), txn.plans.first().cloned());
-        let (system, user) = (system_tables(&txn.plans), Arc::clone(&txn.info.user));
+        let (system, context) = (system_tables(&txn.plans), txn.context());
         let version = statements.first().map_or(0, |(p, _)| p.version);
         // Several attempts fit into the time in which a leader is looked for.
         let patience = Duration::from_millis(gateway.config.leader_wait_ms) / 4;
@@ -72,7 +72,7 @@ impl Gateway {
                 true => SystemRows::default(),
                 false => gateway.gather(&system).await,
             };
-            let mut env = gateway.env(Some(&user));
+            let mut env = gateway.env(Some(context));
             let past = gateway.past_of(&statements, env.wall_us)?;
             let ts = match past {
                 None => gateway.newest_of(&groups, deadline).await?,

@@ -17,6 +17,7 @@ use super::plans::{Plan, work_of};
 use super::reads::EmptyStore;
 use super::txn::{cancelled, cancelled_by, is_too_long};
 use super::{Gateway, lock_wait};
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result, caught};
 use kernel_pg_server::{Bound, ConnInfo, Failed, Lane, Outcome};
 use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
@@ -95,7 +96,7 @@ impl Gateway {
         let connection = self.connection(info);
         let began = Instant::now();
         let txn = Rc::new(Txn {
-            work: work_of(&plans, bound.into_iter().map(|b| b.params), &info.user),
+            work: work_of(&plans, bound.into_iter().map(|b| b.params), info.context()),
             plans,
             session,
             may_repeat: session.is_some_and(|(_, number)| number == info.given_request.get()),
@@ -242,7 +243,7 @@ impl Gateway {
     /// At the catalogue's version known here.
     fn plan_anew(&self, txn: &mut Txn) -> Result<()> {
         for plan in &mut txn.plans {
-            let next = self.plan(&plan.text, &plan.param_oids)?;
+            let next = self.plan(plan.scope(), &plan.text, &plan.param_oids)?;
             let (old, new) = (&plan.prepared, &next.prepared);
             if old.columns != new.columns || old.params != new.params {
                 return Err(
@@ -254,7 +255,7 @@ impl Gateway {
             plan.succeed(&next);
             *plan = next;
         }
-        txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), &txn.info.user);
+        txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), txn.context());
         Ok(())
     }
 
@@ -318,7 +319,7 @@ impl Gateway {
 
     /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
     fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
-        let mut env = self.env(Some(&txn.info.user));
+        let mut env = self.env(Some(txn.context()));
         match run_nowhere(&txn.work, env.clone(), &self.peers.unsent) {
             Err(error) if is_too_long(&error) => {
                 env.budget = Budget::until(Arc::clone(&txn.cancel))
@@ -332,7 +333,7 @@ impl Gateway {
     }
 
     /// Surroundings of work that runs in no partition.
-    pub(super) fn env(&self, user: Option<&Arc<str>>) -> TxnEnv {
+    pub(super) fn env(&self, context: Option<Arc<Context>>) -> TxnEnv {
         let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         TxnEnv {
             wall_us: wall.map_or(0, |d| d.as_micros() as i64),
@@ -343,7 +344,7 @@ impl Gateway {
                 .with_results(self.config.result_bytes_max),
             wait: None,
             lease: None,
-            user: user.cloned(),
+            context,
         }
     }
 

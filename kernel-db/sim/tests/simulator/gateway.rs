@@ -421,7 +421,7 @@ impl Attempt {
             budget: Budget::new(1000),
             wait: None,
             lease: None,
-            user: None,
+            context: None,
         };
         self.result = self.task.run(&mut view, &mut env);
         self.writes = view.writes;

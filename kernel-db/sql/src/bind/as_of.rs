@@ -56,7 +56,7 @@ pub fn stamp(expr: &Expr, params: &[Value], wall_us: i64) -> Result<u64> {
         budget: Budget::new(1_000),
         wait: None,
         lease: None,
-        user: None,
+        context: None,
     };
     let catalog = std::sync::Arc::new(Catalog::default());
     let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);

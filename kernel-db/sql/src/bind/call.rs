@@ -387,7 +387,7 @@ impl Binder<'_> {
             return Err(Error::unsupported("a computed sequence name"));
         };
         let sequence = self.sequence(&name)?;
-        self.uses.push(sequence.id);
+        self.uses.push(sequence.meta.oid);
         self.writes |= call.name == "nextval";
         let expr = if call.name == "nextval" {
             Expr::NextVal(sequence)
@@ -456,7 +456,7 @@ impl Binder<'_> {
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
         match choose_own(name, &own, &types)? {
             None if !is_function(name) => Err(unknown_function(name, &types)),
-            chosen => Ok(chosen.map(|at| Arc::clone(taking[at]))),
+            chosen => Ok(chosen.map(|at| Arc::clone(&taking[at]))),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, FunctionOptions, serial};
+use super::{Catalog, FunctionOptions, Meta, NameScope, serial};
 use crate::exec::ExecCtx;
 use crate::plan::Expr;
 use crate::{DataType, Value};
@@ -56,6 +56,9 @@ pub struct ColumnType(#[serde(with = "serial::data_type")] pub DataType);
 /// One overload of a function.
 #[derive(Serialize, Deserialize)]
 pub struct FunctionDef {
+    #[serde(default)]
+    pub meta: Meta,
+    /// The same as `meta.oid`.
     pub id: u32,
     pub name: String,
     pub args: Vec<FunctionArg>,
@@ -66,6 +69,9 @@ pub struct FunctionDef {
     pub strict: bool,
     #[serde(default)]
     pub options: FunctionOptions,
+    /// The scope of the handle that this copy belongs to; see [`Catalog::callable`].
+    #[serde(skip)]
+    scope: Option<Arc<NameScope>>,
     /// Compiled on first use at this schema version; a body that does not compile says so at each call.
     #[serde(skip)]
     compiled: OnceLock<Result<Arc<dyn Procedure>>>,
@@ -107,9 +113,28 @@ impl Debug for FunctionDef {
     }
 }
 
+/// A copy has no compiled body.
+impl Clone for FunctionDef {
+    fn clone(&self) -> Self {
+        Self {
+            meta: self.meta.clone(),
+            id: self.id,
+            name: self.name.clone(),
+            args: self.args.clone(),
+            returns: self.returns.clone(),
+            language: self.language,
+            body: self.body.clone(),
+            strict: self.strict,
+            options: self.options.clone(),
+            scope: None,
+            compiled: OnceLock::new(),
+        }
+    }
+}
+
 impl FunctionDef {
     pub fn new(
-        id: u32,
+        meta: Meta,
         name: String,
         args: Vec<FunctionArg>,
         returns: Returns,
@@ -118,7 +143,8 @@ impl FunctionDef {
         strict: bool,
     ) -> Self {
         Self {
-            id,
+            id: meta.oid,
+            meta,
             name,
             args,
             returns,
@@ -126,6 +152,7 @@ impl FunctionDef {
             body,
             strict,
             options: FunctionOptions::default(),
+            scope: None,
             compiled: OnceLock::new(),
         }
     }
@@ -142,18 +169,11 @@ impl FunctionDef {
         self.inputs().map(|a| a.data_type).collect()
     }
 
-    /// A copy without the compiled body, for the next schema version.
-    pub fn fresh(&self) -> Self {
+    /// A copy whose body resolves names in `scope`.
+    pub(super) fn under(&self, scope: &Arc<NameScope>) -> Self {
         Self {
-            id: self.id,
-            name: self.name.clone(),
-            args: self.args.clone(),
-            returns: self.returns.clone(),
-            language: self.language,
-            body: self.body.clone(),
-            strict: self.strict,
-            options: self.options.clone(),
-            compiled: OnceLock::new(),
+            scope: Some(Arc::clone(scope)),
+            ..self.clone()
         }
     }
 
@@ -163,6 +183,8 @@ impl FunctionDef {
         let compiled = match self.compiled.get() {
             Some(compiled) => compiled,
             None => {
+                let scoped = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
+                let catalog = &scoped.borrowed();
                 let made = compiling::within(self.id, || match self.language {
                     Language::Plpgsql => crate::plpgsql::compile(catalog, self),
                     Language::Sql => crate::exec::compile_sql_function(catalog, self),
@@ -171,11 +193,6 @@ impl FunctionDef {
             }
         };
         compiled.as_ref().map_err(Error::clone)
-    }
-
-    /// Compiles without keeping the result: CREATE FUNCTION checks the body this way.
-    pub fn check(&self, catalog: &Arc<Catalog>) -> Result<()> {
-        self.compiled(catalog).map(|_| ())
     }
 
     /// True while this thread compiles this function: a recursive call has no known partition yet.

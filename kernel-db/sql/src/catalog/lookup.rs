@@ -351,7 +351,7 @@ fn relation_named(catalog: &Catalog, name: &str) -> Value {
 
 fn function_named(catalog: &Catalog, name: &str) -> Result<Value> {
     let (_, plain) = parts(name.split('(').next().unwrap_or(name));
-    match catalog.functions_named(&plain) {
+    match catalog.functions_named(&plain).as_slice() {
         [] => Ok(Value::Null),
         [only] => Ok(Value::Int8(oid::object(only.id))),
         _ => Err(Error::new(

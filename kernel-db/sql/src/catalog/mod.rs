@@ -1,37 +1,55 @@
-//! The catalogue: what tables, indexes, sequences and functions exist at one schema version.
+//! The catalogue: the databases, schemas, tables, views, sequences, functions and types that exist
+//! at one version.
 //!
-//! A catalogue is immutable and shared (`Arc<Catalog>`); DDL makes the next version from it. It is serialised as one row of
-//! the system group's store. Names are kept as `schema.name`; unqualified names mean `public`, then `dbos`, then the
-//! PostgreSQL views. What a function compiles to is cached in the version it was compiled for.
+//! A catalogue is an immutable value behind an `Arc`. Its maps are persistent, so a clone costs
+//! O(1) and a change O(log n). Every object has a stable oid and is changed only by
+//! [`Catalog::put`] and [`Catalog::remove`], which record the oid.
+//!
+//! A catalogue holds the objects of all databases. It also has a [`NameScope`]: the database and
+//! the search path in which it resolves names. [`Catalog::scoped`] gives a handle with another one.
 
+mod enums;
 mod function;
 mod lookup;
+mod names;
+mod object;
 mod options;
 mod past;
 mod postgres;
+mod resolve;
+mod scope;
 mod serial;
+mod stored;
 mod system;
 mod table;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use serde::{Deserialize, Serialize};
 
+pub use enums::EnumDef;
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
 };
 pub use lookup::Lookup;
+pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel};
 pub use past::Past;
 pub use postgres::oid;
+pub use resolve::{
+    KERNEL_SCHEMA, PG_CATALOG, PG_TEMP, PUBLIC, Relation, is_built_in_schema, no_schema,
+};
+pub use scope::NameScope;
 pub use system::{SystemTables, rows as system_rows};
 pub use table::{
-    CLOCKS_APART_US, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey, Identity, Index, IndexColumn, IndexMethod, IndexState, ReferentialAction, Sequence, SequenceType, Table,
+    CLOCKS_APART_US, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey, Identity, Index,
+    IndexColumn, IndexMethod, IndexState, OnCommit, ReferentialAction, Sequence, SequenceType,
+    Table,
 };
 
-use crate::DataType;
-use kernel_base::error::{Error, Result};
+use names::{Names, Space};
+use scope::Cache;
 
 /// Table ids below are the kernel's own.
 pub const FIRST_TABLE_ID: u32 = 100;
@@ -41,6 +59,11 @@ pub const META_TABLE_ID: u32 = 0;
 pub const COUNTER_TABLE_ID: u32 = 1;
 // 2 is the table of unfinished transactions (`partition::records`).
 
+/// The oid of the database `dbos`.
+pub const DEFAULT_DATABASE: u32 = 90;
+/// The oid of the schema `public` that the database `dbos` starts with.
+pub const PUBLIC_SCHEMA: u32 = 91;
+
 /// A dropped table (`index` none) or index, so that partitions can drop its keys when they install `version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
@@ -49,94 +72,190 @@ pub struct Dropped {
     pub version: u64,
 }
 
-/// All schema objects at one version.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// All objects at one version. The default value has no objects, not even a database.
+#[derive(Clone, Debug, Default)]
 pub struct Catalog {
     /// Grows by one with every change.
     pub version: u64,
-    next_id: u32,
-    #[serde(with = "serial::arc_map")]
-    tables: BTreeMap<String, Arc<Table>>,
-    #[serde(with = "serial::arc_map")]
-    sequences: BTreeMap<String, Arc<Sequence>>,
-    /// Overloads by name, in order of creation.
-    #[serde(with = "serial::arc_lists")]
-    functions: BTreeMap<String, Vec<Arc<FunctionDef>>>,
+    /// The next oid or storage id.
+    pub next_id: u32,
     /// Some partition may still hold their keys.
     pub dropped: Vec<Dropped>,
+    objects: RedBlackTreeMapSync<u32, Object>,
+    names: Names,
+    /// The oids that were put or removed since [`Catalog::take_changed`].
+    changed: RedBlackTreeSetSync<u32>,
+    scope: Arc<NameScope>,
+    cache: Cache,
 }
 
 impl Catalog {
-    /// The catalogue of a new cluster: version 1, no objects of the user's.
+    /// The catalogue of a new cluster: version 1, with the database `dbos` and its schema `public`.
     pub fn new() -> Self {
-        Self {
+        let mut catalog = Self {
             version: 1,
             next_id: FIRST_TABLE_ID,
             ..Self::default()
-        }
+        };
+        catalog.install(Object::from(Database {
+            meta: Meta::new(DEFAULT_DATABASE, 0),
+            name: "dbos".to_string(),
+            ..Database::default()
+        }));
+        catalog.install(Object::from(Schema {
+            meta: Meta::new(PUBLIC_SCHEMA, DEFAULT_DATABASE),
+            name: PUBLIC.to_string(),
+        }));
+        catalog
     }
 
-    pub fn to_bytes(&self) -> Result<Vec<u8>> {
-        serde_json::to_vec(self).map_err(|e| Error::internal(format!("catalogue: {e}")))
+    pub fn object(&self, oid: u32) -> Option<&Object> {
+        self.objects.get(&oid)
     }
 
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        serde_json::from_slice(bytes).map_err(|e| Error::internal(format!("catalogue: {e}")))
+    /// The objects of all databases, by oid.
+    pub fn objects(&self) -> impl Iterator<Item = &Object> {
+        self.objects.values()
     }
 
-    /// Looks `name` up as `schema.name` or along the search path.
-    pub fn table(&self, schema: Option<&str>, name: &str) -> Option<&Arc<Table>> {
-        match schema {
-            Some(schema) => self
-                .tables
-                .get(&qualified(schema, name))
-                .or_else(|| system::table(schema, name)),
-            None => self
-                .tables
-                .get(&qualified("public", name))
-                .or_else(|| system::table_on_path(name)),
-        }
+    pub fn take_id(&mut self) -> u32 {
+        self.next_id += 1;
+        self.next_id - 1
     }
 
+    /// Adds an object or replaces the one with its oid, as a change of the next version.
+    pub fn put(&mut self, object: impl Into<Object>) {
+        let mut object = object.into();
+        object.meta_mut().version = self.version + 1;
+        self.changed.insert_mut(object.oid());
+        self.install(object);
+    }
+
+    /// Removes one object, as a change. What it contains and what depends on it stays.
+    pub fn remove(&mut self, oid: u32) -> Option<Object> {
+        let removed = self.uninstall(oid)?;
+        self.changed.insert_mut(oid);
+        Some(removed)
+    }
+
+    /// Adds or replaces an object as it was stored. This is not recorded as a change.
+    pub fn install(&mut self, object: Object) {
+        self.uninstall(object.oid());
+        self.names.add(&object);
+        self.objects.insert_mut(object.oid(), object);
+    }
+
+    /// Removes an object without recording a change.
+    pub fn uninstall(&mut self, oid: u32) -> Option<Object> {
+        self.cache = Cache::default();
+        let old = self.objects.get(&oid)?.clone();
+        self.names.remove(&old);
+        self.objects.remove_mut(&oid);
+        Some(old)
+    }
+
+    /// The oids that were put or removed, in ascending order.
+    pub fn changed(&self) -> impl Iterator<Item = u32> {
+        self.changed.iter().copied()
+    }
+
+    /// Returns [`Catalog::changed`] and clears it.
+    pub fn take_changed(&mut self) -> Vec<u32> {
+        std::mem::take(&mut self.changed).iter().copied().collect()
+    }
+
+    /// Ends a change.
+    pub(crate) fn bump(&mut self) {
+        self.version += 1;
+        self.take_changed();
+    }
+
+    fn within(&self, space: Space, parent: u32) -> impl Iterator<Item = &Object> {
+        let oids = self.names.within(space, parent);
+        oids.filter_map(|oid| self.object(oid))
+    }
+
+    /// The schemas of a database, or the objects of a schema.
+    pub fn children(&self, parent: u32) -> impl Iterator<Item = &Object> {
+        let spaces = [Space::Schema, Space::Relation, Space::Function, Space::Type];
+        spaces
+            .into_iter()
+            .flat_map(move |space| self.within(space, parent))
+    }
+
+    /// The objects that list `oid` in [`Meta::depends`].
+    pub fn dependents(&self, oid: u32) -> impl Iterator<Item = &Object> {
+        self.within(Space::Dependent, oid)
+    }
+
+    /// The table whose rows are stored under `id`, in any database.
+    pub fn table_by_id(&self, id: u32) -> Option<&Arc<Table>> {
+        self.within(Space::Storage, id).next()?.as_table()
+    }
+
+    pub fn table_by_oid(&self, oid: u32) -> Option<&Arc<Table>> {
+        self.object(oid)?.as_table()
+    }
+
+    /// The tables of all databases.
+    pub fn all_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.objects().filter_map(Object::as_table)
+    }
+
+    pub fn databases(&self) -> impl Iterator<Item = &Arc<Database>> {
+        let entries = self.within(Space::Database, 0);
+        entries
+            .filter_map(Object::as_database)
+            .filter(|database| !database.dropped)
+    }
+
+    /// The stored schemas of the handle's database.
+    pub fn schemas(&self) -> impl Iterator<Item = &Arc<Schema>> {
+        self.within(Space::Schema, self.scope.database)
+            .filter_map(Object::as_schema)
+    }
+
+    /// Objects of the handle's database, ordered by schema and name.
+    fn in_database(&self, space: Space) -> impl Iterator<Item = &Object> {
+        self.schemas()
+            .flat_map(move |schema| self.within(space, schema.meta.oid))
+    }
+
+    /// The tables of the handle's database.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
-        self.tables.values()
+        self.in_database(Space::Relation)
+            .filter_map(Object::as_table)
     }
 
-    pub fn sequence(&self, name: &str) -> Option<&Arc<Sequence>> {
-        self.sequences.get(&with_schema(name))
+    pub fn views(&self) -> impl Iterator<Item = &Arc<View>> {
+        self.in_database(Space::Relation)
+            .filter_map(Object::as_view)
     }
 
     pub fn sequences(&self) -> impl Iterator<Item = &Arc<Sequence>> {
-        self.sequences.values()
+        self.in_database(Space::Relation)
+            .filter_map(Object::as_sequence)
     }
 
-    /// Overloads of `name` (schema `public`).
-    pub fn functions_named(&self, name: &str) -> &[Arc<FunctionDef>] {
-        self.functions
-            .get(&with_schema(name))
-            .map_or(&[], Vec::as_slice)
-    }
-
+    /// Definitions only: [`Catalog::callable`] gives the copy to compile.
     pub fn functions(&self) -> impl Iterator<Item = &Arc<FunctionDef>> {
-        self.functions.values().flatten()
+        self.in_database(Space::Function)
+            .filter_map(Object::as_function)
+    }
+
+    pub fn enums(&self) -> impl Iterator<Item = &Arc<EnumDef>> {
+        self.in_database(Space::Type).filter_map(Object::as_enum)
     }
 
     /// What TRUNCATE took out of the tables there are.
     pub fn emptied(&self) -> impl Iterator<Item = &Emptied> {
-        self.tables.values().flat_map(|table| &table.emptied)
-    }
-
-    /// The table an index belongs to, and the index.
-    pub fn index(&self, name: &str) -> Option<(&Arc<Table>, &Index)> {
-        self.tables
-            .values()
-            .find_map(|t| t.indexes.iter().find(|i| i.name == name).map(|i| (t, i)))
+        self.all_tables().flat_map(|table| &table.emptied)
     }
 
     /// Indexes that still have to be filled: (table, index).
     pub fn unfinished_indexes(&self) -> Vec<(Arc<Table>, u16)> {
         let mut found = Vec::new();
-        for table in self.tables.values() {
+        for table in self.all_tables() {
             for index in table
                 .indexes
                 .iter()
@@ -146,70 +265,5 @@ impl Catalog {
             }
         }
         found
-    }
-
-    pub(crate) fn take_id(&mut self) -> u32 {
-        self.next_id += 1;
-        self.next_id - 1
-    }
-
-    pub(crate) fn put_table(&mut self, table: Table) {
-        self.tables
-            .insert(qualified(&table.schema, &table.name), Arc::new(table));
-    }
-
-    pub(crate) fn remove_table(&mut self, schema: &str, name: &str) -> Option<Arc<Table>> {
-        self.tables.remove(&qualified(schema, name))
-    }
-
-    pub(crate) fn put_sequence(&mut self, sequence: Sequence) {
-        self.sequences
-            .insert(qualified("public", &sequence.name), Arc::new(sequence));
-    }
-
-    pub(crate) fn remove_sequence(&mut self, name: &str) -> Option<Arc<Sequence>> {
-        self.sequences.remove(&with_schema(name))
-    }
-
-    /// Adds `def`, replacing an overload with the same argument types.
-    pub(crate) fn put_function(&mut self, def: FunctionDef) {
-        let list = self.functions.entry(with_schema(&def.name)).or_default();
-        list.retain(|f| f.arg_types() != def.arg_types());
-        list.push(Arc::new(def));
-    }
-
-    pub(crate) fn remove_function(&mut self, name: &str, args: &[DataType]) {
-        let key = with_schema(name);
-        if let Some(list) = self.functions.get_mut(&key) {
-            list.retain(|f| f.arg_types() != args);
-            if list.is_empty() {
-                self.functions.remove(&key);
-            }
-        }
-    }
-
-    /// Ends a change: the next version, in which every function is compiled anew.
-    pub(crate) fn bump(&mut self) {
-        self.version += 1;
-        self.forget_compiled();
-    }
-
-    /// What functions compile to depends on the tables.
-    fn forget_compiled(&mut self) {
-        for def in self.functions.values_mut().flatten() {
-            *def = Arc::new(def.fresh());
-        }
-    }
-}
-
-fn qualified(schema: &str, name: &str) -> String {
-    format!("{schema}.{name}")
-}
-
-fn with_schema(name: &str) -> String {
-    if name.contains('.') {
-        name.to_string()
-    } else {
-        qualified("public", name)
     }
 }

@@ -1,9 +1,8 @@
 //! The catalogue for reads of an earlier time.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use super::{Catalog, Emptied};
+use super::{Catalog, Emptied, Table};
 
 /// See [`Catalog::as_of`].
 #[derive(Debug)]
@@ -22,12 +21,13 @@ impl Catalog {
         let mut catalog = self.clone();
         let (mut without, mut until_us) = (BTreeSet::new(), i64::MAX);
         let was_there = |since: Option<u64>| since.is_some_and(|since| since <= oldest);
-        for table in catalog.tables.values_mut() {
-            let table = Arc::make_mut(table);
+        for table in self.all_tables() {
+            let mut table = Table::clone(table);
             table
                 .indexes
                 .retain(|index| index.since.is_none() || was_there(index.since));
             if was_there(table.since.or(Some(self.version))) {
+                catalog.install(table.into());
                 continue;
             }
             // If some partition had emptied the table already, new rows may have been there.
@@ -41,8 +41,8 @@ impl Catalog {
                     without.insert(table.id);
                 }
             }
+            catalog.install(table.into());
         }
-        catalog.forget_compiled();
         Past {
             catalog,
             without,

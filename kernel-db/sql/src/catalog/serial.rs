@@ -1,52 +1,19 @@
 //! How catalogue parts are written: shared pointers as their contents, types by name.
 
-/// A map of shared values.
-pub mod arc_map {
-    use std::collections::BTreeMap;
+/// A shared value.
+pub mod arc {
     use std::sync::Arc;
 
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    pub fn serialize<T: Serialize, S: Serializer>(
-        map: &BTreeMap<String, Arc<T>>,
-        s: S,
-    ) -> Result<S::Ok, S::Error> {
-        s.collect_map(map.iter().map(|(k, v)| (k, &**v)))
+    pub fn serialize<T: Serialize, S: Serializer>(value: &Arc<T>, s: S) -> Result<S::Ok, S::Error> {
+        T::serialize(value, s)
     }
 
     pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
         d: D,
-    ) -> Result<BTreeMap<String, Arc<T>>, D::Error> {
-        let map = BTreeMap::<String, T>::deserialize(d)?;
-        Ok(map.into_iter().map(|(k, v)| (k, Arc::new(v))).collect())
-    }
-}
-
-/// A map of lists of shared values.
-pub mod arc_lists {
-    use std::collections::BTreeMap;
-    use std::sync::Arc;
-
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    pub fn serialize<T: Serialize, S: Serializer>(
-        map: &BTreeMap<String, Vec<Arc<T>>>,
-        s: S,
-    ) -> Result<S::Ok, S::Error> {
-        s.collect_map(
-            map.iter()
-                .map(|(k, v)| (k, v.iter().map(|x| &**x).collect::<Vec<_>>())),
-        )
-    }
-
-    pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
-        d: D,
-    ) -> Result<BTreeMap<String, Vec<Arc<T>>>, D::Error> {
-        let map = BTreeMap::<String, Vec<T>>::deserialize(d)?;
-        Ok(map
-            .into_iter()
-            .map(|(k, v)| (k, v.into_iter().map(Arc::new).collect()))
-            .collect())
+    ) -> Result<Arc<T>, D::Error> {
+        T::deserialize(d).map(Arc::new)
     }
 }
 

@@ -223,7 +223,11 @@ fn dbos_functions(catalog: &Arc<Catalog>) -> Vec<Vec<Value>> {
                     .to_string()
             })
             .collect();
-        let param = f.compiled(catalog).ok().and_then(|c| c.partition_param());
+        let callable = catalog.callable(f);
+        let param = callable
+            .compiled(catalog)
+            .ok()
+            .and_then(|c| c.partition_param());
         let param = param
             .and_then(|i| f.inputs().nth(i))
             .map(|a| a.name.clone());

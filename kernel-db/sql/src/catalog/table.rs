@@ -10,7 +10,7 @@ mod sequence;
 
 use serde::{Deserialize, Serialize};
 
-use super::serial;
+use super::{Meta, serial};
 use crate::DataType;
 pub use constraint::{CheckDef, Deferral, ForeignKey, ReferentialAction};
 pub use index::{Index, IndexColumn, IndexMethod, IndexState};
@@ -98,15 +98,23 @@ impl Emptied {
     }
 }
 
+/// What happens to a temporary table at the end of each transaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OnCommit {
+    #[default]
+    PreserveRows,
+    DeleteRows,
+    Drop,
+}
+
 /// A table. Rows are `[id][0][primary key columns]` -> all columns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Table {
+    pub meta: Meta,
     /// The prefix of the table's keys. TRUNCATE and rewrites assign a new one; see
     /// [`Table::object_id`].
     pub id: u32,
-    /// The first `id`, if the table has had another one since.
-    pub original_id: Option<u32>,
     pub schema: String,
     pub name: String,
     /// The live columns in the order of their numbers, then the hidden row id, if any.
@@ -127,6 +135,8 @@ pub struct Table {
     /// The last column is a generated row id that `*` does not show.
     pub hidden_row_id: bool,
     pub indexes: Vec<Index>,
+    /// Indexes that the kernel maintains for foreign keys that no declared index serves.
+    pub key_indexes: Vec<Index>,
     pub checks: Vec<CheckDef>,
     pub foreign_keys: Vec<ForeignKey>,
     /// Object ids of the tables that have a foreign key to this one.
@@ -137,7 +147,7 @@ pub struct Table {
     pub options: Vec<String>,
     /// Declared UNLOGGED. The table is replicated and durable like any other.
     pub unlogged: bool,
-    pub comment: Option<String>,
+    pub on_commit: OnCommit,
     /// Schema version that made it, or emptied it last. None in catalogues of before this was kept.
     pub since: Option<u64>,
     /// What was in it before, oldest first.
@@ -149,7 +159,7 @@ pub struct Table {
 impl Table {
     /// The id that stays the same for the life of the table.
     pub fn object_id(&self) -> u32 {
-        self.original_id.unwrap_or(self.id)
+        self.meta.oid
     }
 
     /// The number (`attnum`, from 1) of the visible column at `position`.

@@ -1,14 +1,12 @@
 //! CREATE [OR REPLACE] FUNCTION and DROP FUNCTION.
 
-use std::sync::Arc;
-
 use sqlparser::ast::{self, CreateFunctionBody, FunctionReturnType};
 
 use super::Change;
 use super::options::function_options;
 use crate::DataType;
 use crate::bind::{bind_default, ident, object_name, parse};
-use crate::catalog::{ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Returns};
+use crate::catalog::{ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Meta, Returns};
 use crate::functions::is_built_in;
 use kernel_base::error::{Error, Result};
 
@@ -29,12 +27,9 @@ impl Change {
             self.tell("00000", message);
             return Ok(());
         }
-        let existing = self
-            .catalog
-            .functions_named(&def.name)
-            .iter()
-            .find(|f| f.arg_types() == types);
-        if let Some(existing) = existing {
+        let schema = self.catalog.schema_name(&def.meta);
+        let overloads = self.catalog.functions_in(Some(schema), &def.name);
+        if let Some(existing) = overloads.iter().find(|f| f.arg_types() == types) {
             if !create.or_replace {
                 let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
                 return Err(Error::new(
@@ -52,13 +47,13 @@ impl Change {
                         .hint(format!("Use DROP FUNCTION {} first.", def.name)),
                 );
             }
+            (def.id, def.meta) = (existing.id, existing.meta.clone());
             if existing.options.owner.is_some() {
                 def.options.owner.clone_from(&existing.options.owner);
             }
         }
-        let name = def.name.clone();
-        self.catalog.put_function(def);
-        self.check_body(&name, &types, text)?;
+        self.catalog.put(def.clone());
+        self.check_body(&def, text)?;
         self.changed = true;
         Ok(())
     }
@@ -68,7 +63,8 @@ impl Change {
             let message = "CREATE FUNCTION takes neither TEMPORARY nor IF NOT EXISTS";
             return Err(Error::new("42601", message));
         }
-        let name = Self::own_name(&create.name)?;
+        let (schema, name) = object_name(&create.name)?;
+        let schema = self.catalog.creation_schema(schema.as_deref())?;
         let mut args = Vec::new();
         for arg in create.args.iter().flatten() {
             args.push(self.argument(arg)?);
@@ -84,25 +80,17 @@ impl Change {
                     | ast::FunctionCalledOnNull::ReturnsNullOnNullInput
             )
         );
-        let id = self.catalog.take_id();
-        let mut def = FunctionDef::new(id, name, args, returns, language, body, strict);
+        let meta = Meta::new(self.catalog.take_id(), schema.meta.oid);
+        let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
         def.options = function_options(create, def.returns.set)?;
         def.options.owner.clone_from(&self.user);
         Ok(def)
     }
 
     /// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.
-    fn check_body(&self, name: &str, types: &[DataType], text: &str) -> Result<()> {
+    fn check_body(&self, def: &FunctionDef, text: &str) -> Result<()> {
         let catalog = self.shared();
-        let Some(def) = catalog
-            .functions_named(name)
-            .iter()
-            .find(|f| f.arg_types() == types)
-        else {
-            return Err(Error::internal("the new function is not there"));
-        };
-        // A copy, so that what is compiled here does not outlive the change.
-        let def = Arc::new(def.fresh());
+        let def = catalog.callable(def);
         match def.compiled(&catalog) {
             Err(e)
                 if def.language == Language::Plpgsql
@@ -201,7 +189,7 @@ impl Change {
 
     pub(super) fn drop_function(&mut self, drop: &ast::DropFunction) -> Result<()> {
         for desc in &drop.func_desc {
-            let name = Self::own_name(&desc.name)?;
+            let (schema, name) = object_name(&desc.name)?;
             let mut types = None;
             if let Some(args) = &desc.args {
                 let inputs = args
@@ -212,7 +200,7 @@ impl Change {
                     .collect();
                 types = Some(list?);
             }
-            let overloads = self.catalog.functions_named(&name);
+            let overloads = self.catalog.functions_in(schema.as_deref(), &name);
             let matching: Vec<(u32, Vec<DataType>)> = overloads
                 .iter()
                 .map(|f| (f.id, f.arg_types()))
@@ -224,7 +212,7 @@ impl Change {
                     let what = format!("function {name}({})", shown.join(", "));
                     let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
                     self.release(*id, &what, cascade)?;
-                    self.catalog.remove_function(&name, types);
+                    self.catalog.remove(*id);
                     self.changed = true;
                 }
                 [] if drop.if_exists => {

@@ -54,10 +54,10 @@ impl Change {
             unique: create.unique,
             state,
             since: Some(self.next_version()),
-..Index::default()
+            ..Index::default()
         };
         table.indexes.push(index);
-        self.catalog.put_table(table);
+        self.catalog.put(table);
         self.changed = true;
         Ok(())
     }
@@ -130,7 +130,10 @@ fn columns(table: &Table, list: &[ast::IndexColumn]) -> Result<Vec<IndexColumn>>
         if item.operator_class.is_some() {
             return Err(Error::unsupported("an operator class"));
         }
-        columns.push(IndexColumn { desc, ..IndexColumn::of(column) });
+        columns.push(IndexColumn {
+            desc,
+            ..IndexColumn::of(column)
+        });
     }
     Ok(columns)
 }

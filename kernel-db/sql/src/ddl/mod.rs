@@ -268,9 +268,10 @@ impl Change {
     }
 
     fn drop_table(&mut self, name: &str) -> bool {
-        let Some(table) = self.catalog.remove_table("public", name) else {
+        let Some(table) = self.catalog.table(Some("public"), name).cloned() else {
             return false;
         };
+        self.catalog.remove(table.meta.oid);
         self.drop_rows(table.id);
         for emptied in &table.emptied {
             self.drop_rows(emptied.id);
@@ -289,11 +290,11 @@ impl Change {
     }
 
     fn edit_table(&mut self, id: u32, edit: impl FnOnce(&mut Table)) {
-        let found = self.catalog.tables().find(|t| t.id == id).cloned();
+        let found = self.catalog.table_by_id(id).cloned();
         if let Some(table) = found {
             let mut table = Table::clone(&table);
             edit(&mut table);
-            self.catalog.put_table(table);
+            self.catalog.put(table);
             self.changed = true;
         }
     }

@@ -5,7 +5,7 @@ use sqlparser::ast::{self, ObjectName, SequenceOptions};
 use super::Change;
 use crate::DataType;
 use crate::bind::object_name;
-use crate::catalog::Sequence;
+use crate::catalog::{Meta, Sequence};
 use kernel_base::error::{Error, Result};
 
 impl Change {
@@ -70,11 +70,11 @@ impl Change {
 
     /// False if there is none of that name.
     pub(super) fn drop_sequence(&mut self, name: &str, cascade: bool) -> Result<bool> {
-        let Some(id) = self.catalog.sequence(name).map(|s| s.id) else {
+        let Some(id) = self.catalog.sequence(name).map(|s| s.meta.oid) else {
             return Ok(false);
         };
         self.release(id, &format!("sequence {name}"), cascade)?;
-        Ok(self.catalog.remove_sequence(name).is_some())
+        Ok(self.catalog.remove(id).is_some())
     }
 
     /// Drops the sequences that go with a table, which is gone.
@@ -95,7 +95,7 @@ impl Change {
         let owned: Vec<Sequence> = owned.map(|s| (**s).clone()).collect();
         for sequence in owned {
             let id = self.catalog.take_id();
-            self.catalog.put_sequence(Sequence { id, ..sequence });
+            self.catalog.put(Sequence { id, ..sequence });
         }
     }
 
@@ -137,17 +137,19 @@ impl Change {
                 format!("START value ({start}) must be between {min} and {max}"),
             ));
         }
+        let schema = self.catalog.creation_schema(Some("public"))?;
         let id = self.catalog.take_id();
-        self.catalog.put_sequence(Sequence {
+        self.catalog.put(Sequence {
+            meta: Meta::new(id, schema.meta.oid),
             id,
             name,
             start,
             increment,
             min,
             max,
-owner,
-..Sequence::default()
-});
+            owner,
+            ..Sequence::default()
+        });
         self.changed = true;
         Ok(())
     }

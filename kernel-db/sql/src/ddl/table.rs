@@ -7,7 +7,7 @@ use sqlparser::ast::{self, ColumnOption, GeneratedAs, TableConstraint};
 use super::Change;
 use crate::DataType;
 use crate::bind::{bind_check, bind_default, ident};
-use crate::catalog::{CheckDef, ColumnDef, Index, IndexColumn, Table};
+use crate::catalog::{CheckDef, ColumnDef, Index, IndexColumn, Meta, Table};
 use crate::functions::quoted_identifier;
 use kernel_base::error::{Error, Result};
 
@@ -73,8 +73,10 @@ impl Change {
             bind_check(&catalog, &table, &check.expr)?;
         }
         table.id = self.catalog.take_id();
+        let schema = self.catalog.creation_schema(Some(&table.schema))?;
+        table.meta = Meta::new(table.id, schema.meta.oid);
         self.fresh.push(table.id);
-        self.catalog.put_table(table);
+        self.catalog.put(table);
         self.changed = true;
         Ok(())
     }
@@ -236,7 +238,11 @@ fn add_check(constraints: &mut Constraints, base: String, expr: String) {
         n += 1;
         name = format!("{base}{n}");
     }
-    constraints.checks.push(CheckDef { name, expr, ..CheckDef::default() });
+    constraints.checks.push(CheckDef {
+        name,
+        expr,
+        ..CheckDef::default()
+    });
 }
 
 fn set_primary(
@@ -352,8 +358,8 @@ fn set_primary_key(table: &mut Table, primary: Option<Unique>) -> Result<()> {
             table.primary_key_name = format!("{}_rowid", table.name);
             table.hidden_row_id = true;
             table.columns.push(ColumnDef {
-not_null: true,
-..ColumnDef::new("*rowid*", DataType::Int8)
+                not_null: true,
+                ..ColumnDef::new("*rowid*", DataType::Int8)
             });
         }
     }
@@ -366,13 +372,10 @@ fn add_unique(table: &mut Table, name: Option<String>, columns: &[String]) -> Re
     table.indexes.push(Index {
         id: table.next_index_id,
         name,
-        columns: places
-            .into_iter()
-            .map(IndexColumn::of)
-            .collect(),
+        columns: places.into_iter().map(IndexColumn::of).collect(),
         unique: true,
-is_constraint: true,
-..Index::default()
+        is_constraint: true,
+        ..Index::default()
     });
     table.next_index_id += 1;
     Ok(())

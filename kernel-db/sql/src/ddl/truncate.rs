@@ -26,12 +26,12 @@ impl Change {
             let old = table.emptied.iter().take_while(|e| e.is_over(wall_us));
             old.count()
         };
-        let tables: Vec<Arc<Table>> = self.catalog.tables().cloned().collect();
+        let tables: Vec<Arc<Table>> = self.catalog.all_tables().cloned().collect();
         for table in tables.iter().filter(|table| over(table) > 0) {
             let mut table = Table::clone(table);
             let count = over(&table);
             self.drop_emptied(&mut table, count);
-            self.catalog.put_table(table);
+            self.catalog.put(table);
         }
     }
 
@@ -70,7 +70,7 @@ impl Change {
         let gone = table.emptied.len().saturating_sub(kept);
         self.drop_emptied(&mut table, gone);
         self.fresh.push(table.id);
-        self.catalog.put_table(table);
+        self.catalog.put(table);
         self.changed = true;
         Ok(())
     }

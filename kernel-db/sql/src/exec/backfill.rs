@@ -19,7 +19,7 @@ const GROWTH: usize = 16;
 /// Indexes the rows after `job.after`; returns where to go on, none at the end. Rows come from where the store looks for keys
 /// of an unknown slot, entries go where they belong.
 pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Option<Bytes>> {
-    let table = job.catalog.tables().find(|t| t.id == job.table);
+    let table = job.catalog.table_by_id(job.table);
     let index = table.and_then(|t| t.indexes.iter().find(|i| i.id == job.index));
     let (Some(table), Some(index)) = (table, index) else {
         return Err(dropped_index());

@@ -107,7 +107,8 @@ impl<'a> ExecCtx<'a> {
     /// Surroundings of the built-in functions.
     #[inline]
     pub fn functions(&mut self) -> FnCtx<'_> {
-        let session_user = self.env.user.as_deref().unwrap_or(DEFAULT_USER);
+        let context = self.env.context.as_deref();
+        let session_user = context.map_or(DEFAULT_USER, |c| &c.user);
         let owner = self
             .definer
             .as_ref()
@@ -119,7 +120,7 @@ impl<'a> ExecCtx<'a> {
             lease: self.env.lease.as_mut(),
             session_user,
             user: owner.map_or(session_user, |owner| owner.unwrap_or(DEFAULT_USER)),
-            database: "dbos",
+            database: context.map_or("dbos", |c| &c.database),
             application: "",
         }
     }
@@ -321,7 +322,7 @@ pub fn eval_pure(expr: &Expr, params: &[Value]) -> Result<Value> {
         budget: kernel_base::transaction::Budget::new(1_000),
         wait: None,
         lease: None,
-        user: None,
+        context: None,
     };
     let catalog = Arc::new(Catalog::default());
     let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
@@ -343,7 +344,7 @@ mod tests {
             budget,
             wait: None,
             lease: None,
-            user: None,
+            context: None,
         };
         let (mut store, catalog) = (keys::NoStore, Arc::new(Catalog::default()));
         let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);

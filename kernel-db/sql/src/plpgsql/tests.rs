@@ -60,6 +60,7 @@ fn services_procedures_stay_in_the_partition_of_their_first_argument() {
             .collect();
         let catalog = catalog_of(&texts);
         for def in catalog.functions() {
+            let def = catalog.callable(def);
             let procedure = def
                 .compiled(&catalog)
                 .unwrap_or_else(|e| panic!("{e} in {}", def.name));

@@ -55,7 +55,7 @@ impl Database {
             budget: Budget::new(self.steps_max),
             wait: None,
             lease: None,
-            user: None,
+            context: None,
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kernel_base::context::Context;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::prepare::Prepared;
 use kernel_sql::text::to_text;
@@ -12,7 +13,9 @@ use crate::database::Database;
 /// Runs a plan on behalf of `user`. Returns all values, separated by spaces.
 fn run_as(db: &mut Database, user: &str, plan: &Arc<Prepared>) -> String {
     let txn = SqlTransaction::new(vec![(Arc::clone(plan), Vec::new())], "");
-    let reply = db.transact(&txn.with_user(Some(user.into()))).unwrap();
+    let reply = db
+        .transact(&txn.with_context(Arc::new(Context::of_user(user))))
+        .unwrap();
     let rows = Outcomes::decode(&reply).unwrap().remove(0).rows;
     let values = rows.iter().flatten().map(|value| to_text(value).unwrap());
     values.collect::<Vec<_>>().join(" ")

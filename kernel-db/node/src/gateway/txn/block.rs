@@ -59,7 +59,7 @@ impl Gateway {
         info: &Rc<ConnInfo>,
         mode: BlockMode,
     ) -> Rc<dyn Block> {
-        let mut env = self.env(Some(&info.user));
+        let mut env = self.env(Some(info.context()));
         env.partition = self
             .any_group(info.session.map(|s| (s, 0)))
             .saturating_sub(1);
@@ -107,6 +107,7 @@ impl Gateway {
             false => None,
         };
         state.env.seed = rand::random();
+        state.env.context = Some(state.info.context());
         let statements: Arc<[_]> = [(Arc::clone(&plan.prepared), params)].into();
         let job = Job {
             scope: self.scope(&statements, &state.env)?,
@@ -169,7 +170,7 @@ impl Gateway {
         }
         let plans = vec![plan];
         let past = Txn {
-            work: work_of(&plans, [params].into_iter(), &state.info.user),
+            work: work_of(&plans, [params].into_iter(), state.info.context()),
             plans,
             session: None,
             may_repeat: false,
@@ -207,7 +208,7 @@ impl Gateway {
         let plan = match plan.prepared.version == wanted {
             true => plan,
             false => {
-                let next = self.plan(&plan.text, &plan.param_oids)?;
+                let next = self.plan(plan.scope(), &plan.text, &plan.param_oids)?;
                 let (old, new) = (&plan.prepared, &next.prepared);
                 if old.columns != new.columns || old.params != new.params {
                     return Err(

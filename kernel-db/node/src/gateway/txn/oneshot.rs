@@ -76,7 +76,7 @@ impl Gateway {
     }
 
     fn job(&self, home: u32, txn: &Txn) -> Result<Job> {
-        let mut env = self.env(Some(&txn.info.user));
+        let mut env = self.env(Some(txn.context()));
         env.partition = home.saturating_sub(1);
         let statements: Arc<[_]> = txn.work.statements.as_slice().into();
         Ok(Job {

@@ -332,7 +332,7 @@ impl Gateway {
 
     fn named(&self, counts: &Counts) -> Vec<Restored> {
         let catalog = self.catalog();
-        let name = |id: u32| match catalog.tables().find(|table| table.id == id) {
+        let name = |id: u32| match catalog.table_by_id(id) {
             Some(table) => table.name.clone(),
             None => format!("table {id}"),
         };

@@ -52,7 +52,7 @@ impl<S: StateStore> Executor<S> {
                     until_us: None,
                 }),
                 lease: Some(pass.lease()),
-                user: None,
+                context: None,
             };
             let locks = (!self.locks.is_empty()).then_some(&self.locks);
             let mut view = self.tip.begin_under(locks);

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::DataType;
+use crate::catalog::Meta;
 
 /// The type in `CREATE SEQUENCE ... AS type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,10 +42,9 @@ impl SequenceType {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Sequence {
+    pub meta: Meta,
     /// Names the sequence's counters. A restart assigns a new id; see [`Sequence::object_id`].
     pub id: u32,
-    /// The first `id`, if the sequence has had another one since.
-    pub original_id: Option<u32>,
     pub name: String,
     pub start: i64,
     pub increment: i64,
@@ -60,12 +60,11 @@ pub struct Sequence {
     pub cache: Option<i64>,
     /// The first value after the last restart, if that is not `start`.
     pub restart: Option<i64>,
-    pub comment: Option<String>,
 }
 
 impl Sequence {
     /// The id that stays the same for the life of the sequence.
     pub fn object_id(&self) -> u32 {
-        self.original_id.unwrap_or(self.id)
+        self.meta.oid
     }
 }

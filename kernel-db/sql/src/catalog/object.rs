@@ -1,0 +1,140 @@
+//! The objects of the catalogue, and the fields that they all have.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ColumnDef, EnumDef, FunctionDef, Sequence, Table};
+use kernel_base::error::{Error, Result};
+
+/// The fields that every object has.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Meta {
+    /// Identifies the object for its whole life, also across a rename or a rewrite.
+    pub oid: u32,
+    /// The catalogue version that last changed the object.
+    pub version: u64,
+    /// The object's schema. For a schema it is the database, and for a database 0.
+    pub parent: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
+    /// The objects that this one refers to. [`super::Catalog::dependents`] is the inverse.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub depends: Vec<u32>,
+}
+
+impl Meta {
+    pub fn new(oid: u32, parent: u32) -> Self {
+        Self {
+            oid,
+            parent,
+            ..Self::default()
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Database {
+    pub meta: Meta,
+    pub name: String,
+    /// The defaults of new connections, from ALTER DATABASE ... SET.
+    pub settings: BTreeMap<String, String>,
+    /// A tombstone: the database of this name was dropped or renamed. A connection to the name
+    /// fails, where a name that never existed may reach the default database.
+    pub dropped: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schema {
+    pub meta: Meta,
+    pub name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct View {
+    pub meta: Meta,
+    pub name: String,
+    pub columns: Vec<ColumnDef>,
+    /// SQL text in which `*` is expanded and every object is qualified by its schema.
+    pub query: String,
+}
+
+/// One row of the catalogue.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Object {
+    Database(#[serde(with = "super::serial::arc")] Arc<Database>),
+    Schema(#[serde(with = "super::serial::arc")] Arc<Schema>),
+    Table(#[serde(with = "super::serial::arc")] Arc<Table>),
+    View(#[serde(with = "super::serial::arc")] Arc<View>),
+    Sequence(#[serde(with = "super::serial::arc")] Arc<Sequence>),
+    Function(#[serde(with = "super::serial::arc")] Arc<FunctionDef>),
+    Enum(#[serde(with = "super::serial::arc")] Arc<EnumDef>),
+}
+
+macro_rules! kinds {
+    ($($variant:ident($def:ty) $kind:literal $getter:ident),* $(,)?) => {
+        impl Object {
+            pub fn meta(&self) -> &Meta {
+                match self { $(Self::$variant(def) => &def.meta),* }
+            }
+
+            /// Copies the definition if it is shared.
+            pub fn meta_mut(&mut self) -> &mut Meta {
+                match self { $(Self::$variant(def) => &mut Arc::make_mut(def).meta),* }
+            }
+
+            pub fn name(&self) -> &str {
+                match self { $(Self::$variant(def) => &def.name),* }
+            }
+
+            pub fn set_name(&mut self, name: String) {
+                match self { $(Self::$variant(def) => Arc::make_mut(def).name = name),* }
+            }
+
+            /// The kind as messages name it: `table`, `view`, `type`.
+            pub fn kind(&self) -> &'static str {
+                match self { $(Self::$variant(_) => $kind),* }
+            }
+
+            $(pub fn $getter(&self) -> Option<&Arc<$def>> {
+                match self {
+                    Self::$variant(def) => Some(def),
+                    _ => None,
+                }
+            })*
+        }
+
+        $(impl From<$def> for Object {
+            fn from(def: $def) -> Self {
+                Self::$variant(Arc::new(def))
+            }
+        })*
+    };
+}
+
+kinds! {
+    Database(Database) "database" as_database,
+    Schema(Schema) "schema" as_schema,
+    Table(Table) "table" as_table,
+    View(View) "view" as_view,
+    Sequence(Sequence) "sequence" as_sequence,
+    Function(FunctionDef) "function" as_function,
+    Enum(EnumDef) "type" as_enum,
+}
+
+impl Object {
+    pub fn oid(&self) -> u32 {
+        self.meta().oid
+    }
+
+    pub fn to_bytes(&self) -> Result<Vec<u8>> {
+        serde_json::to_vec(self).map_err(|e| Error::internal(format!("catalogue: {e}")))
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
+        serde_json::from_slice(bytes).map_err(|e| Error::internal(format!("catalogue: {e}")))
+    }
+}

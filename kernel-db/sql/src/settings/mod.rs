@@ -1,0 +1,147 @@
+//! The run-time settings: their names, defaults and valid values.
+//!
+//! A value is accepted only if the server then behaves as PostgreSQL would, as far as results show.
+//! Other values are refused with 0A000. A name with a dot is a custom setting and takes any text;
+//! the prefix `dbos.` is reserved.
+
+mod checks;
+mod definitions;
+mod path;
+
+use kernel_base::context::Context;
+use kernel_base::error::{Error, Result};
+
+pub use checks::severity_rank;
+pub use definitions::DEFINITIONS;
+pub use path::{identifier_list, name_scope, schema_path};
+
+/// The server's version as clients compare it: the dialect follows this PostgreSQL.
+pub const SERVER_VERSION: &str = "15.0";
+
+/// A hidden setting. It has a value once the connection has a temporary schema, so that a rollback
+/// takes it back together with the schema.
+pub const TEMPORARY: &str = "dbos.temporary";
+/// The value of [`TEMPORARY`] if some table of the schema has an ON COMMIT action.
+pub const WITH_COMMIT_ACTIONS: &str = "commit actions";
+
+/// Settings with a value of their own in one context.
+pub const SETTINGS_MAX: usize = 1_000;
+/// Bytes of one setting's name and value.
+const SETTING_BYTES_MAX: usize = 64 << 10;
+
+type Check = fn(&str) -> Result<String>;
+
+/// One setting.
+#[derive(Debug)]
+pub struct Definition {
+    /// As it is shown.
+    pub name: &'static str,
+    pub default: &'static str,
+    /// `pg_settings.vartype`: `bool`, `integer`, `real`, `enum` or `string`.
+    pub kind: &'static str,
+    /// The unit of the stored value: `ms` or `kB`.
+    pub unit: Option<&'static str>,
+    /// The client is sent a ParameterStatus when the value changes.
+    pub reported: bool,
+    /// Makes a value canonical. None if the setting cannot be changed.
+    check: Option<Check>,
+}
+
+impl Definition {
+    pub fn is_fixed(&self) -> bool {
+        self.check.is_none()
+    }
+
+    /// A stored value as SHOW prints it: in the largest unit that it is a whole number of.
+    pub fn shown(&self, value: &str) -> String {
+        match (self.unit, value.parse()) {
+            (Some(unit), Ok(number)) => checks::in_units(number, unit),
+            _ => value.to_owned(),
+        }
+    }
+
+    /// The stored value in a context: `pg_settings.setting`.
+    pub fn value<'a>(&self, context: Option<&'a Context>) -> &'a str {
+        let own = context.and_then(|c| c.setting(&self.name.to_ascii_lowercase()));
+        match (own, self.name) {
+            (Some(own), _) => own,
+            (None, "session_authorization") => context.map_or(self.default, |c| &c.user),
+            (None, "transaction_isolation" | "transaction_read_only") => {
+                let inherited = context.and_then(|c| c.setting(&format!("default_{}", self.name)));
+                inherited.unwrap_or(self.default)
+            }
+            (None, _) => self.default,
+        }
+    }
+}
+
+pub fn definition(name: &str) -> Option<&'static Definition> {
+    DEFINITIONS
+        .iter()
+        .find(|d| d.name.eq_ignore_ascii_case(name))
+}
+
+pub fn is_custom(name: &str) -> bool {
+    let is_word = |part: &str| {
+        part.starts_with(|c: char| c.is_alphabetic() || c == '_')
+            && part
+                .chars()
+                .all(|c| c.is_alphanumeric() || "_$".contains(c))
+    };
+    let reserved = |(prefix, _): (&str, &str)| prefix.eq_ignore_ascii_case("dbos");
+    name.split_once('.').is_some_and(|parts| !reserved(parts)) && name.split('.').all(is_word)
+}
+
+/// 42704.
+pub fn unrecognized(name: &str) -> Error {
+    let message = format!("unrecognized configuration parameter \"{name}\"");
+    Error::new("42704", message)
+}
+
+/// The error for a context with more than [`SETTINGS_MAX`] settings.
+pub fn too_many() -> Error {
+    let message = format!("more than {SETTINGS_MAX} settings on one connection");
+    Error::new("54000", message)
+}
+
+/// Checks an assignment and returns the value to store. `None` resets the setting.
+pub fn check(name: &str, value: Option<&str>) -> Result<Option<String>> {
+    if name.len() + value.map_or(0, str::len) > SETTING_BYTES_MAX {
+        let message = format!("a setting is longer than {SETTING_BYTES_MAX} bytes");
+        return Err(Error::new("54000", message));
+    }
+    let Some(definition) = definition(name) else {
+        return match is_custom(name) {
+            true => Ok(value.map(str::to_owned)),
+            false => Err(unrecognized(name)),
+        };
+    };
+    let Some(check) = definition.check else {
+        let message = format!("parameter \"{}\" cannot be changed", definition.name);
+        return Err(Error::new("55P02", message));
+    };
+    let checked = |value| check(value).map_err(|error| invalid(&error, definition.name, value));
+    value.map(checked).transpose()
+}
+
+/// A setting as SHOW and `current_setting` print it; none if there is no such setting.
+pub fn shown(context: Option<&Context>, name: &str) -> Option<String> {
+    match definition(name) {
+        Some(definition) => Some(definition.shown(definition.value(context))),
+        None if is_custom(name) => context?.setting(&name.to_lowercase()).map(str::to_owned),
+        None => None,
+    }
+}
+
+/// Puts the parameter's name into the message of a check.
+fn invalid(error: &Error, name: &str, value: &str) -> Error {
+    let message = match error.sqlstate() {
+        "0A000" => format!("value \"{value}\" of parameter \"{name}\" is not supported yet"),
+        _ => format!("invalid value for parameter \"{name}\": \"{value}\""),
+    };
+    let mut named = Error::new(error.sqlstate(), message);
+    if let Some(hint) = error.get_hint() {
+        named = named.hint(hint);
+    }
+    named
+}
