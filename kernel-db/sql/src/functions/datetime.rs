@@ -61,15 +61,17 @@ pub(super) fn to_timestamp(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 pub(super) fn extract(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let field = args.text(0)?;
     let number = match args.get(1) {
-        Some(Value::Timestamptz(micros)) => time::extract(field, *micros)?,
+        Some(Value::Timestamptz(micros)) => {
+            time::fields::extract_timestamp(field, *micros, Some(&time::Zone::UTC))?
+        }
         Some(Value::Interval {
             months,
             days,
             micros,
-        }) => time::extract_interval(field, *months, *days, *micros)?,
+        }) => time::fields::extract_interval(field, (*months, *days, *micros))?,
         _ => return Err(mismatch(args)),
     };
-    Ok(Value::numeric(number))
+    number.numeric()
 }
 
 pub(super) fn date_part(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
@@ -81,9 +83,9 @@ pub(super) fn date_part(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value
 
 pub(super) fn date_trunc(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {
-        [Value::Text(field), Value::Timestamptz(micros)] => {
-            Ok(Value::Timestamptz(time::truncate(field, *micros)?))
-        }
+        [Value::Text(field), Value::Timestamptz(micros)] => Ok(Value::Timestamptz(
+            time::fields::truncate(field, *micros, Some(&time::Zone::UTC))?,
+        )),
         _ => Err(mismatch(args)),
     }
 }

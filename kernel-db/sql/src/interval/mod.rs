@@ -1,5 +1,6 @@
 //! Intervals: months, days and microseconds kept apart, since months and days have no fixed length.
 
+mod iso;
 mod modifier;
 mod parse;
 
@@ -25,7 +26,7 @@ pub fn out_of_range() -> Error {
 }
 
 /// An interval whose months and days fit.
-fn make(months: i64, days: i64, micros: i64) -> Result<Value> {
+pub fn make(months: i64, days: i64, micros: i64) -> Result<Value> {
     Ok(Value::Interval {
         months: i32::try_from(months).map_err(|_| out_of_range())?,
         days: i32::try_from(days).map_err(|_| out_of_range())?,
@@ -104,8 +105,11 @@ fn round_micros(seconds: f64) -> f64 {
     (seconds * 1e6).round_ties_even() / 1e6
 }
 
-/// PostgreSQL's default output style: `1 year 2 mons -3 days +04:05:06.7`.
+/// Writes in the session's style. The default is `1 year 2 mons -3 days +04:05:06.7`.
 pub fn write(out: &mut String, months: i32, days: i32, micros: i64) {
+    if super::time::style::iso_intervals() {
+        return iso::write(out, (months, days, micros));
+    }
     let start = out.len();
     let mut negative_before = false;
     for (number, unit) in [(months / 12, "year"), (months % 12, "mon"), (days, "day")] {

@@ -1,0 +1,112 @@
+//! Text input of dates and times, by the rules of appendix B of PostgreSQL's manual.
+//!
+//! `now` is the transaction's time. Without it, the words `now`, `today`, `tomorrow` and
+//! `yesterday` are invalid.
+
+mod decode;
+mod tokens;
+
+use super::{Civil, INFINITY, MINUS_INFINITY, check_date, check_timestamp, style};
+use decode::{Decoded, Special, decode};
+use kernel_base::error::{Error, Result};
+
+/// Why a text is not a date or time.
+enum Invalid {
+    Syntax,
+    Field,
+    Offset,
+    Zone(String),
+}
+
+type Parsed<T> = Result<T, Invalid>;
+
+impl Invalid {
+    fn error(self, text: &str, type_name: &str) -> Error {
+        let (sqlstate, problem) = match self {
+            Self::Syntax => (
+                "22007",
+                format!("invalid input syntax for type {type_name}"),
+            ),
+            Self::Field => ("22008", "date/time field value out of range".to_string()),
+            Self::Offset => ("22009", "time zone displacement out of range".to_string()),
+            Self::Zone(name) => return super::zone::unknown_zone(&name),
+        };
+        Error::new(sqlstate, format!("{problem}: \"{text}\""))
+    }
+}
+
+fn beyond_range(type_name: &str, text: &str) -> Error {
+    Error::new("22008", format!("{type_name} out of range: \"{text}\""))
+}
+
+pub fn parse_date(text: &str, now: Option<i64>) -> Result<i32> {
+    let decoded = decode(text, now, false).map_err(|why| why.error(text, "date"))?;
+    match decoded.special {
+        Some(Special::Epoch) => Ok(0),
+        Some(Special::Infinity) => Ok(i32::MAX),
+        Some(Special::MinusInfinity) => Ok(i32::MIN),
+        None => check_date(decoded.civil.days()).map_err(|_| beyond_range("date", text)),
+    }
+}
+
+/// A timestamp without time zone. A zone in the text is ignored.
+pub fn parse_timestamp(text: &str, now: Option<i64>) -> Result<i64> {
+    let decoded = decode(text, now, false).map_err(|why| why.error(text, "timestamp"))?;
+    let finite = || check_timestamp(decoded.civil.micros());
+    special(&decoded)
+        .map_or_else(finite, Ok)
+        .map_err(|_| beyond_range("timestamp", text))
+}
+
+/// A timestamp with time zone. A text without a zone is read in the session's.
+pub fn parse(text: &str, now: Option<i64>) -> Result<i64> {
+    let invalid = |why: Invalid| why.error(text, "timestamp with time zone");
+    let decoded = decode(text, now, false).map_err(invalid)?;
+    if let Some(micros) = special(&decoded) {
+        return Ok(micros);
+    }
+    let zone = decoded.zone.unwrap_or_else(style::zone);
+    zone.instant(&decoded.civil)
+        .map_err(|_| beyond_range("timestamp", text))
+}
+
+pub fn parse_time(text: &str, now: Option<i64>) -> Result<i64> {
+    let decoded = decode(text, now, true).map_err(|why| why.error(text, "time"))?;
+    Ok(decoded.civil.time)
+}
+
+/// A time and its offset. Without a zone in the text, it is the session's offset on this day.
+pub fn parse_timetz(text: &str, now: Option<i64>) -> Result<(i64, i32)> {
+    let invalid = |why: Invalid| why.error(text, "time with time zone");
+    let decoded = decode(text, now, true).map_err(invalid)?;
+    let (time, zone) = (decoded.civil.time, decoded.zone.unwrap_or_else(style::zone));
+    if let Some(offset) = zone.constant_offset() {
+        return Ok((time, offset));
+    }
+    let local = match now {
+        _ if decoded.has_date => decoded.civil,
+        Some(now) => Civil {
+            time,
+            ..style::zone().civil(now)
+        },
+        None => {
+            style::note_dependence();
+            let error = Error::unsupported("a time without an offset in a zone with daylight time");
+            return Err(error.hint("add an offset, as in 12:00+01"));
+        }
+    };
+    Ok((time, zone.offset_of(&local)))
+}
+
+/// A signed offset such as `+05:30`.
+pub fn parse_offset(text: &str) -> Option<i32> {
+    decode::offset(text).ok()
+}
+
+fn special(decoded: &Decoded) -> Option<i64> {
+    decoded.special.map(|special| match special {
+        Special::Epoch => 0,
+        Special::Infinity => INFINITY,
+        Special::MinusInfinity => MINUS_INFINITY,
+    })
+}

@@ -1,0 +1,169 @@
+//! The session's settings for dates and times: `TimeZone`, `DateStyle` and `IntervalStyle`.
+//!
+//! They affect the text form of values, so they reach every cast, array, record and message. They
+//! are therefore held per thread instead of being passed down. The executor and the wire protocol
+//! set them with [`enter`] around synchronous work. Outside such a scope the defaults apply.
+
+use std::cell::{Cell, RefCell};
+use std::marker::PhantomData;
+use std::rc::Rc;
+
+use super::Zone;
+use kernel_base::error::{Error, Result};
+
+/// The order in which the fields of an ambiguous date such as `01/02/03` are read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DateOrder {
+    #[default]
+    Mdy,
+    Dmy,
+    Ymd,
+}
+
+/// The settings' values as `SHOW` reports them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Names<'a> {
+    pub time_zone: &'a str,
+    pub date_style: &'a str,
+    pub interval_style: &'a str,
+}
+
+const DEFAULT: Names<'static> = Names {
+    time_zone: "UTC",
+    date_style: "ISO, MDY",
+    interval_style: "postgres",
+};
+
+struct Style {
+    zone: Zone,
+    order: DateOrder,
+    iso_intervals: bool,
+    /// The texts that the fields were read from.
+    names: [String; 3],
+}
+
+thread_local! {
+    /// `None` stands for the defaults.
+    static CURRENT: RefCell<Option<Rc<Style>>> = const { RefCell::new(None) };
+    /// The style that was built last, so that a session's statements look its zone up once.
+    static RECENT: RefCell<Option<Rc<Style>>> = const { RefCell::new(None) };
+    static CONSULTED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Restores the outer settings when dropped. It must not be held across an `await`.
+#[must_use]
+pub struct Scope {
+    outer: Option<Rc<Style>>,
+    not_send: PhantomData<*const ()>,
+}
+
+impl Drop for Scope {
+    fn drop(&mut self) {
+        CURRENT.set(self.outer.take());
+    }
+}
+
+/// Applies validated settings to this thread. `None` stands for the defaults.
+pub fn enter(names: Option<Names<'_>>) -> Scope {
+    let style = names.filter(|names| *names != DEFAULT).map(build);
+    Scope {
+        outer: CURRENT.replace(style),
+        not_send: PhantomData,
+    }
+}
+
+fn build(names: Names<'_>) -> Rc<Style> {
+    let texts = [names.time_zone, names.date_style, names.interval_style];
+    RECENT.with_borrow_mut(|recent| {
+        recent.take_if(|style| style.names != texts);
+        let new = || Style {
+            zone: Zone::named(names.time_zone).unwrap_or(Zone::UTC),
+            order: match names.date_style {
+                "ISO, DMY" => DateOrder::Dmy,
+                "ISO, YMD" => DateOrder::Ymd,
+                _ => DateOrder::Mdy,
+            },
+            iso_intervals: names.interval_style == "iso_8601",
+            names: texts.map(String::from),
+        };
+        recent.get_or_insert_with(|| Rc::new(new())).clone()
+    })
+}
+
+fn read<T>(field: impl FnOnce(&Style) -> T) -> Option<T> {
+    note_dependence();
+    CURRENT.with_borrow(|style| style.as_deref().map(field))
+}
+
+pub fn zone() -> Zone {
+    read(|style| style.zone.clone()).unwrap_or(Zone::UTC)
+}
+
+pub fn date_order() -> DateOrder {
+    read(|style| style.order).unwrap_or_default()
+}
+
+pub fn iso_intervals() -> bool {
+    read(|style| style.iso_intervals).unwrap_or(false)
+}
+
+/// Records that the running computation depends on the session or on the transaction's time.
+pub(super) fn note_dependence() {
+    CONSULTED.set(true);
+}
+
+/// The result of `compute`, or `None` if it depends on the session or on the transaction's time.
+/// Plans are shared between sessions, so only such a result may become a constant of a plan.
+pub fn if_independent<T>(compute: impl FnOnce() -> T) -> Option<T> {
+    let outer = CONSULTED.replace(false);
+    let result = compute();
+    let consulted = CONSULTED.get();
+    CONSULTED.set(outer || consulted);
+    (!consulted).then_some(result)
+}
+
+fn invalid(setting: &str, value: &str) -> Error {
+    Error::new(
+        "22023",
+        format!("invalid value for parameter \"{setting}\": \"{value}\""),
+    )
+}
+
+/// Validates a value of `TimeZone` and returns its canonical form.
+pub fn time_zone_setting(value: &str) -> Result<String> {
+    Zone::canonical_name(value).ok_or_else(|| invalid("TimeZone", value))
+}
+
+/// Validates a value of `DateStyle`. A value that names no field order keeps that of `current`.
+pub fn date_style_setting(value: &str, current: &str) -> Result<String> {
+    let mut order = None;
+    for word in value.split(',') {
+        let named = match word.trim().trim_matches('"').to_ascii_lowercase().as_str() {
+            "iso" => continue,
+            "mdy" | "us" | "noneuro" | "noneuropean" | "default" => "MDY",
+            "dmy" | "euro" | "european" => "DMY",
+            "ymd" => "YMD",
+            "sql" | "postgres" | "german" => {
+                return Err(Error::unsupported(format!("DateStyle \"{value}\"")).hint("use ISO"));
+            }
+            _ => return Err(invalid("DateStyle", value)),
+        };
+        if order.replace(named).is_some_and(|other| other != named) {
+            return Err(invalid("DateStyle", value));
+        }
+    }
+    Ok(order.map_or_else(|| current.to_string(), |order| format!("ISO, {order}")))
+}
+
+/// Validates a value of `IntervalStyle` and returns its canonical form.
+pub fn interval_style_setting(value: &str) -> Result<String> {
+    let lower = value.to_ascii_lowercase();
+    match lower.as_str() {
+        "postgres" | "iso_8601" => Ok(lower),
+        "postgres_verbose" | "sql_standard" => {
+            let error = Error::unsupported(format!("IntervalStyle \"{value}\""));
+            Err(error.hint("use postgres or iso_8601"))
+        }
+        _ => Err(invalid("IntervalStyle", value)),
+    }
+}
