@@ -2,10 +2,12 @@
 //!
 //! * [`error`]: errors with a SQLSTATE and a class.
 //! * [`transaction`]: the store that a transaction sees, and its environment.
+//! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`locks`]: row lock modes.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
+pub mod clock;
 pub mod context;
 pub mod error;
 pub mod locks;

@@ -235,6 +235,16 @@ impl Budget {
         Ok(())
     }
 
+    /// The cancel flag of work that has a thread of its own, and so may block. Work on an event
+    /// loop gets `TOO_LONG`, which makes the gateway run it again on a thread.
+    pub fn leave_event_loop(&mut self) -> Result<&AtomicBool> {
+        if self.cancel.is_none() {
+            self.refill(u64::MAX)?;
+        }
+        let cancel = self.cancel.as_deref();
+        cancel.ok_or_else(|| Error::internal("a budget without a cancel flag was refilled"))
+    }
+
     #[cold]
     fn refill(&mut self, n: u64) -> Result<()> {
         match &self.cancel {

@@ -195,7 +195,8 @@ mod tests {
     fn what_the_server_would_not_do_is_refused() {
         let mut settings = Settings::default();
         for (name, value, state) in [
-            ("TimeZone", "Europe/Berlin", "0A000"),
+            ("TimeZone", "Europe/Nowhere", "22023"),
+            ("DateStyle", "German", "0A000"),
             ("client_encoding", "LATIN1", "0A000"),
             ("standard_conforming_strings", "off", "0A000"),
             ("statement_timeout", "5 weeks", "22023"),

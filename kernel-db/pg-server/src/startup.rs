@@ -195,7 +195,7 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
         REQUEST => hello.next_request = parse_request(value)?,
         name => {
             if let Err(error) = hello.settings.start(name, value) {
-                // Clients send their locale's encoding and time zone unasked; they are told what holds instead.
+                // Clients send their locale's encoding unasked; they are told what holds instead.
                 if error.sqlstate() != "0A000" {
                     return Err(error);
                 }
@@ -316,8 +316,8 @@ mod tests {
             ("TimeZone", "Europe/Berlin"),
         ];
         let hello = greet(0, &pairs).ok().unwrap();
-        assert_eq!(hello.warnings.len(), 2);
-        assert_eq!(hello.settings.get("TimeZone").unwrap(), "UTC");
+        assert_eq!(hello.warnings.len(), 1);
+        assert_eq!(hello.settings.get("TimeZone").unwrap(), "Europe/Berlin");
     }
 
     #[test]

@@ -101,24 +101,6 @@ pub fn severity_rank(severity: &str) -> Option<u8> {
     Some(rank)
 }
 
-pub(super) fn date_style(value: &str) -> Result<String> {
-    for part in value.split(',') {
-        match part.trim().to_ascii_lowercase().as_str() {
-            "iso" | "mdy" | "us" | "default" => {}
-            _ => return Err(other("dates are shown as ISO, MDY")),
-        }
-    }
-    Ok("ISO, MDY".to_owned())
-}
-
-pub(super) fn time_zone(value: &str) -> Result<String> {
-    match value.to_ascii_lowercase().as_str() {
-        "utc" | "etc/utc" | "gmt" | "etc/gmt" | "zulu" | "z" | "uct" | "universal" | "default"
-        | "local" | "0" => Ok("UTC".to_owned()),
-        _ => Err(other("times are read and shown in UTC")),
-    }
-}
-
 pub(super) fn isolation(value: &str) -> Result<String> {
     let value = value.to_ascii_lowercase();
     match value.as_str() {

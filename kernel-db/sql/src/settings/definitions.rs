@@ -1,11 +1,12 @@
 //! The list of settings.
 
 use super::checks::{
-    any, boolean, date_style, encoding, float_digits, integer, isolation, kilobytes, milliseconds,
-    min_messages, one_of, only, positive_real, search_path, synchronous_commit, time_zone,
+    any, boolean, encoding, float_digits, integer, isolation, kilobytes, milliseconds,
+    min_messages, one_of, only, positive_real, search_path, synchronous_commit,
 };
 use super::path::DEFAULT_PATH;
 use super::{Check, Definition, SERVER_VERSION};
+use crate::time::style::{date_style_setting, interval_style_setting, time_zone_setting};
 
 const fn fixed(name: &'static str, default: &'static str, kind: &'static str) -> Definition {
     Definition {
@@ -77,7 +78,7 @@ pub static DEFINITIONS: &[Definition] = &[
     flag("check_function_bodies", "on"),
     reported(free("client_encoding", "UTF8", "string", encoding)),
     free("client_min_messages", "notice", "enum", min_messages),
-    reported(free("DateStyle", "ISO, MDY", "string", date_style)),
+    reported(free("DateStyle", "ISO, MDY", "string", date_style_setting)),
     free("dbos.pipeline_order", "connection", "enum", |v| {
         only(v, &["connection", "partition"])
     }),
@@ -115,9 +116,12 @@ pub static DEFINITIONS: &[Definition] = &[
     free("idle_session_timeout", "0", "integer", |v| only(v, &["0"])),
     reported(fixed("in_hot_standby", "off", "bool")),
     reported(fixed("integer_datetimes", "on", "bool")),
-    reported(free("IntervalStyle", "postgres", "enum", |v| {
-        only(v, &["postgres"])
-    })),
+    reported(free(
+        "IntervalStyle",
+        "postgres",
+        "enum",
+        interval_style_setting,
+    )),
     reported(fixed("is_superuser", "on", "bool")),
     flag("jit", "off"),
     fixed("lc_collate", "C", "string"),
@@ -161,7 +165,7 @@ pub static DEFINITIONS: &[Definition] = &[
     flag("synchronize_seqscans", "on"),
     free("synchronous_commit", "on", "enum", synchronous_commit),
     memory("temp_buffers", "8192"),
-    reported(free("TimeZone", "UTC", "string", time_zone)),
+    reported(free("TimeZone", "UTC", "string", time_zone_setting)),
     flag("transaction_deferrable", "off"),
     fixed("transaction_isolation", "serializable", "enum"),
     fixed("transaction_read_only", "off", "bool"),

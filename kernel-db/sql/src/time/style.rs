@@ -5,10 +5,10 @@
 //! set them with [`enter`] around synchronous work. Outside such a scope the defaults apply.
 
 use std::cell::{Cell, RefCell};
-use std::marker::PhantomData;
 use std::rc::Rc;
 
 use super::Zone;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 
 /// The order in which the fields of an ambiguous date such as `01/02/03` are read.
@@ -20,19 +20,12 @@ pub enum DateOrder {
     Ymd,
 }
 
-/// The settings' values as `SHOW` reports them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Names<'a> {
-    pub time_zone: &'a str,
-    pub date_style: &'a str,
-    pub interval_style: &'a str,
-}
-
-const DEFAULT: Names<'static> = Names {
-    time_zone: "UTC",
-    date_style: "ISO, MDY",
-    interval_style: "postgres",
-};
+/// The settings' names and defaults.
+const SETTINGS: [(&str, &str); 3] = [
+    ("timezone", "UTC"),
+    ("datestyle", "ISO, MDY"),
+    ("intervalstyle", "postgres"),
+];
 
 struct Style {
     zone: Zone,
@@ -54,7 +47,6 @@ thread_local! {
 #[must_use]
 pub struct Scope {
     outer: Option<Rc<Style>>,
-    not_send: PhantomData<*const ()>,
 }
 
 impl Drop for Scope {
@@ -63,27 +55,35 @@ impl Drop for Scope {
     }
 }
 
-/// Applies validated settings to this thread. `None` stands for the defaults.
-pub fn enter(names: Option<Names<'_>>) -> Scope {
-    let style = names.filter(|names| *names != DEFAULT).map(build);
+/// Applies the settings of a context to this thread. `None` stands for the defaults.
+pub fn enter(context: Option<&Context>) -> Scope {
     Scope {
-        outer: CURRENT.replace(style),
-        not_send: PhantomData,
+        outer: CURRENT.replace(context.and_then(style_of)),
     }
 }
 
-fn build(names: Names<'_>) -> Rc<Style> {
-    let texts = [names.time_zone, names.date_style, names.interval_style];
+/// Applies changed settings for the rest of the current scope.
+pub fn refresh(context: &Context) {
+    CURRENT.set(style_of(context));
+}
+
+fn style_of(context: &Context) -> Option<Rc<Style>> {
+    let texts = SETTINGS.map(|(name, default)| context.setting(name).unwrap_or(default));
+    (texts != SETTINGS.map(|setting| setting.1)).then(|| build(texts))
+}
+
+fn build(texts: [&str; 3]) -> Rc<Style> {
+    let [time_zone, date_style, interval_style] = texts;
     RECENT.with_borrow_mut(|recent| {
         recent.take_if(|style| style.names != texts);
         let new = || Style {
-            zone: Zone::named(names.time_zone).unwrap_or(Zone::UTC),
-            order: match names.date_style {
+            zone: Zone::named(time_zone).unwrap_or(Zone::UTC),
+            order: match date_style {
                 "ISO, DMY" => DateOrder::Dmy,
                 "ISO, YMD" => DateOrder::Ymd,
                 _ => DateOrder::Mdy,
             },
-            iso_intervals: names.interval_style == "iso_8601",
+            iso_intervals: interval_style == "iso_8601",
             names: texts.map(String::from),
         };
         recent.get_or_insert_with(|| Rc::new(new())).clone()
@@ -131,11 +131,14 @@ fn invalid(setting: &str, value: &str) -> Error {
 
 /// Validates a value of `TimeZone` and returns its canonical form.
 pub fn time_zone_setting(value: &str) -> Result<String> {
+    if value.eq_ignore_ascii_case("local") {
+        return Ok("UTC".to_string());
+    }
     Zone::canonical_name(value).ok_or_else(|| invalid("TimeZone", value))
 }
 
-/// Validates a value of `DateStyle`. A value that names no field order keeps that of `current`.
-pub fn date_style_setting(value: &str, current: &str) -> Result<String> {
+/// Validates a value of `DateStyle`. A value that names no field order means MDY.
+pub fn date_style_setting(value: &str) -> Result<String> {
     let mut order = None;
     for word in value.split(',') {
         let named = match word.trim().trim_matches('"').to_ascii_lowercase().as_str() {
@@ -152,7 +155,7 @@ pub fn date_style_setting(value: &str, current: &str) -> Result<String> {
             return Err(invalid("DateStyle", value));
         }
     }
-    Ok(order.map_or_else(|| current.to_string(), |order| format!("ISO, {order}")))
+    Ok(format!("ISO, {}", order.unwrap_or("MDY")))
 }
 
 /// Validates a value of `IntervalStyle` and returns its canonical form.

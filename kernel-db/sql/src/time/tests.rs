@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use super::style::{self, Names};
 use super::*;
+use kernel_base::context::Context;
 
 fn seeded() -> ProptestConfig {
     ProptestConfig {
@@ -13,11 +13,9 @@ fn seeded() -> ProptestConfig {
 }
 
 fn in_zone(time_zone: &str) -> style::Scope {
-    style::enter(Some(Names {
-        time_zone,
-        date_style: "ISO, MDY",
-        interval_style: "postgres",
-    }))
+    let mut context = Context::default();
+    context.put("timezone", Some(time_zone.to_string()));
+    style::enter(Some(&context))
 }
 
 const PIECES: &str =

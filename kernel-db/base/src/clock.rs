@@ -1,0 +1,112 @@
+//! The clock of a running statement: `statement_timestamp()`, `clock_timestamp()` and `pg_sleep`.
+//!
+//! Only a leader or a gateway runs a statement, and replicas receive its writes. A clock that moves
+//! therefore cannot make replicas differ.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use crate::error::Result;
+use crate::transaction::Budget;
+
+/// The machine's clock.
+pub trait Timer: Debug + Sync {
+    /// Microseconds since the Unix epoch.
+    fn wall_us(&self) -> i64;
+    /// Blocks the thread. It fails with 57014 soon after `cancel` is set.
+    fn sleep(&self, duration_us: u64, cancel: &AtomicBool) -> Result<()>;
+}
+
+/// The default has no timer. It stands at the transaction's start and moves only by sleeping, which
+/// takes no real time.
+#[derive(Clone, Debug, Default)]
+pub struct Clock {
+    timer: Option<&'static dyn Timer>,
+    /// The statement's start, if it is not the transaction's.
+    pub statement_us: Option<i64>,
+    /// The sum of the sleeps of this run of the statement.
+    requested_us: u64,
+    /// How long all runs of the statement have slept together.
+    slept_us: Option<Arc<AtomicU64>>,
+}
+
+impl Clock {
+    pub fn new(timer: &'static dyn Timer) -> Self {
+        Self {
+            timer: Some(timer),
+            ..Self::default()
+        }
+    }
+
+    /// A clock for a statement that may run several times. A run with a clone of this clock skips
+    /// the sleeps that an earlier run has done.
+    pub fn for_retries(self) -> Self {
+        Self {
+            slept_us: Some(Arc::default()),
+            ..self
+        }
+    }
+
+    /// The current time. It is never before `start_us`, the start of the transaction.
+    pub fn now_us(&self, start_us: i64) -> i64 {
+        let start_us = self.statement_us.unwrap_or(start_us);
+        match self.timer {
+            Some(timer) => timer.wall_us().max(start_us),
+            None => start_us.saturating_add_unsigned(self.requested_us),
+        }
+    }
+
+    /// Sleeps. On an event loop it uses up the budget instead, which moves the statement to a
+    /// thread of its own.
+    pub fn sleep(&mut self, duration_us: u64, budget: &mut Budget) -> Result<()> {
+        self.requested_us = self.requested_us.saturating_add(duration_us);
+        let Some(timer) = self.timer else {
+            return Ok(());
+        };
+        let slept_us = self.slept_us.get_or_insert_default();
+        let missing_us = self
+            .requested_us
+            .saturating_sub(slept_us.load(Ordering::Relaxed));
+        if missing_us > 0 {
+            timer.sleep(missing_us, budget.leave_event_loop()?)?;
+            slept_us.store(self.requested_us, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transaction::TOO_LONG;
+
+    #[derive(Debug)]
+    struct Recorder(AtomicU64);
+
+    impl Timer for Recorder {
+        fn wall_us(&self) -> i64 {
+            self.0.load(Ordering::Relaxed) as i64
+        }
+
+        fn sleep(&self, duration_us: u64, _: &AtomicBool) -> Result<()> {
+            self.0.fetch_add(duration_us, Ordering::Relaxed);
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_statement_sleeps_once_and_never_on_the_event_loop() {
+        static TIMER: Recorder = Recorder(AtomicU64::new(0));
+        let clock = Clock::new(&TIMER).for_retries();
+        let error = clock.clone().sleep(5, &mut Budget::new(100)).unwrap_err();
+        assert!(error.is_retry(TOO_LONG));
+        assert_eq!(clock.now_us(0), 0);
+        let mut on_thread = Budget::until(Arc::default());
+        clock.clone().sleep(5, &mut on_thread).unwrap();
+        let mut again = clock.clone();
+        again.sleep(5, &mut on_thread).unwrap();
+        again.sleep(2, &mut on_thread).unwrap();
+        assert_eq!(clock.now_us(0), 7);
+    }
+}
