@@ -218,8 +218,8 @@ pub struct BlockMode {
 
 /// An open transaction block. One call at a time; dropping it rolls it back.
 pub trait Block {
-    /// Runs a statement: its outcome, which nobody else sees yet. After an error the statement has no effect, but the block
-    /// can only be ended, or returned to a savepoint.
+    /// Runs a statement: its outcome, which nobody else sees yet. After an error the statement has no effect. The block
+    /// must then end or return to a savepoint; before that, COPY may run statements to locate the bad row.
     fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>>;
 
     /// A mark to return to.

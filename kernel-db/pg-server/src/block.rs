@@ -9,8 +9,9 @@ use std::rc::Rc;
 
 use super::backend::{Block, BlockMode, Isolation, Notice, Outcome};
 use super::budget::Held;
-use super::session::{Words, end, syntax};
+use super::session::{end, syntax};
 use super::settings::Settings;
+use super::words::Words;
 use kernel_base::error::{Error, Result};
 
 /// Savepoints of one block.
@@ -96,7 +97,6 @@ pub(super) fn parse(first: &str, words: &mut Words<'_>) -> Result<Option<BlockCo
         }
         "SAVEPOINT" => BlockCommand::Savepoint(words.name()?),
         "RELEASE" => BlockCommand::Release(words.savepoint()?),
-        // PREPARE name AS is the parser's.
         "PREPARE" if words.upper().as_deref() == Some("TRANSACTION") => return Err(prepared()),
         _ => return Ok(None),
     };

@@ -82,6 +82,7 @@ impl Reader {
                 let open = self.in_block("RELEASE SAVEPOINT")?;
                 open.release(name)?;
                 let left = open.savepoints();
+                self.cursors.release(left);
                 for portal in self.portals.iter_mut() {
                     portal.savepoints = portal.savepoints.min(left);
                 }
@@ -92,6 +93,7 @@ impl Reader {
                 let left = open.savepoints();
                 // What is younger may show rows that are gone.
                 self.portals.retain(|portal| portal.savepoints < left);
+                self.cursors.rollback_to(left);
                 self.return_settings(then);
             }
         }

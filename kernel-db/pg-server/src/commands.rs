@@ -57,6 +57,7 @@ impl Reader {
                     return Err(Error::new("25001", message));
                 }
                 self.reset_all();
+                self.cursors.close(None);
                 self.deallocate(None)?;
             }
             Command::Deallocate { name } => self.deallocate(name.as_deref())?,
@@ -83,8 +84,9 @@ impl Reader {
         }
     }
 
-    /// The transaction is over: what it has set stays if it was committed.
+    /// The transaction is over: its settings and held cursors stay if it was committed.
     pub(super) fn settle_settings(&mut self, committed: bool) {
+        self.cursors.end_transaction(committed);
         if let Some(saved) = self.saved.take() {
             let changed = match committed {
                 true => self.settings.end_local(),
@@ -139,7 +141,7 @@ impl Reader {
         Ok(Value::Text(value.into()))
     }
 
-    fn read_only(&self) -> bool {
+    pub(super) fn read_only(&self) -> bool {
         self.block.as_ref().is_some_and(|open| open.mode.read_only)
     }
 

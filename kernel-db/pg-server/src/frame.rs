@@ -3,7 +3,7 @@
 //! The codec's decoders trust their input: they index past the end of a short body and read on into the next message. So
 //! a message is cut out first, its structure is checked against its length, and only then it is decoded. What cannot be
 //! resynchronised (unknown type, impossible length, broken structure) is a fatal 08P01; a text that is not UTF-8 is an
-//! ordinary 22021. Left out: COPY data, which is ignored outside COPY as PostgreSQL does, and FunctionCall (0A000).
+//! ordinary 22021. Left out: FunctionCall (0A000).
 
 use bytes::{Buf, Bytes, BytesMut};
 use pgwire::messages::extendedquery::{Close, Describe, Execute, Parse};
@@ -29,8 +29,12 @@ pub enum Frontend {
     Flush,
     Sync,
     Terminate,
-    /// COPY data outside of COPY.
-    Ignored,
+    CopyData(Bytes),
+    CopyDone,
+    /// With the client's reason.
+    CopyFail(String),
+    /// A message of COPY for which there was no memory.
+    CopyRefused(Error),
     /// Well-formed, but not acceptable; the connection goes on. `extended`: errors last until Sync.
     Refused {
         error: Error,
@@ -49,11 +53,14 @@ pub struct Head {
 impl Head {
     /// It carries nothing, and what waits may wait for it.
     pub fn is_needed(self) -> bool {
-        b"SHX".contains(&self.kind)
+        b"SHX".contains(&self.kind) || self.kind == b'c' && self.total == HEADER
     }
 
     /// In the place of the message, which was thrown away.
     pub fn refused(self, error: Error) -> Frontend {
+        if b"dcf".contains(&self.kind) {
+            return Frontend::CopyRefused(error);
+        }
         Frontend::Refused {
             error,
             extended: !b"QF".contains(&self.kind),
@@ -124,7 +131,9 @@ fn decode(kind: u8, mut body: BytesMut) -> Result<Frontend> {
             error: Error::unsupported("the FunctionCall message"),
             extended: false,
         },
-        _ => Frontend::Ignored,
+        b'd' => Frontend::CopyData(body.freeze()),
+        b'c' => Frontend::CopyDone,
+        _ => Frontend::CopyFail(String::from_utf8_lossy(&body).trim_end_matches('\0').into()),
     })
 }
 

@@ -160,6 +160,15 @@ impl Reader {
         Ok(())
     }
 
+    /// Makes later statements run at once: opens an implicit block if there is no block.
+    pub(super) async fn enter_transaction(&mut self) -> Result<()> {
+        if self.block.is_some() {
+            return Ok(());
+        }
+        self.open_implicit().await?;
+        self.run_collected().await
+    }
+
     async fn open_implicit(&mut self) -> Result<()> {
         let queue = self.queue.clone();
         wait(|| queue.is_idle()).await;

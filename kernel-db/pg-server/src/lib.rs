@@ -4,7 +4,7 @@
 //! before it reads the next. A connection is one task on the core's thread: `reader` collects what comes up to one Sync
 //! into one transaction (`implicit`), hands it to the [`Backend`] and reads on; `queue` sends replies in order as transactions commit.
 //!
-//! Left out: encryption and passwords (listeners are on loopback), COPY, FunctionCall, LISTEN.
+//! Left out: encryption and passwords (listeners are on loopback), FunctionCall, LISTEN.
 
 pub mod backend;
 mod block;
@@ -12,6 +12,7 @@ mod block_commands;
 mod budget;
 mod commands;
 mod connection;
+mod copy;
 mod format;
 mod frame;
 mod implicit;
@@ -23,8 +24,11 @@ mod reply;
 mod server;
 mod session;
 mod settings;
+mod simple;
 pub mod split;
 mod startup;
+mod utility;
+mod words;
 
 pub use backend::{
     Admission, Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed, Isolation, Lane,

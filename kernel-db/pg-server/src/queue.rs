@@ -22,6 +22,7 @@ use pgwire::messages::response::{EmptyQueryResponse, TransactionStatus};
 
 use super::backend::{Column, ConnInfo, Failed, Lane, Notice, Outcome, Statement};
 use super::budget::{Held, Share};
+use super::copy;
 use super::format::Formats;
 use super::outcome;
 use super::reply;
@@ -138,6 +139,17 @@ pub enum Reply {
         max_rows: usize,
         describe: bool,
     },
+    /// Asks for the data of COPY FROM.
+    CopyIn {
+        options: Rc<copy::Options>,
+        columns: usize,
+    },
+    /// The data and completion of COPY TO.
+    CopyOut {
+        cursor: Rc<Cursor>,
+        columns: Rc<[Column]>,
+        options: Rc<copy::Options>,
+    },
     ParameterStatus {
         name: &'static str,
         value: String,
@@ -171,7 +183,9 @@ impl Part {
         };
         let error = shifted(error, failed.offset);
         let is_failed = |reply: &Reply| match reply {
-            Reply::Result { cursor, .. } => Rc::ptr_eq(cursor, failed),
+            Reply::Result { cursor, .. } | Reply::CopyOut { cursor, .. } => {
+                Rc::ptr_eq(cursor, failed)
+            }
             _ => false,
         };
         let first = self.replies.iter().position(is_failed);
@@ -397,6 +411,20 @@ impl Queue {
                     reply::row_description(out, columns, &formats)?;
                 }
                 self.result(&cursor, columns, &formats, max_rows, out)
+            }
+            Reply::CopyIn { options, columns } => copy::response(out, b'G', &options, columns),
+            Reply::CopyOut {
+                cursor,
+                columns,
+                options,
+            } => {
+                let CursorState::Open { rows, notices, .. } = cursor.state.take() else {
+                    return Err(Error::internal("COPY TO has no result"));
+                };
+                notices.iter().try_for_each(|n| self.notice(n, out))?;
+                let tag = format!("COPY {}", rows.len());
+                copy::copy_out(out, &options, &columns, rows)?;
+                reply::complete(out, &tag)
             }
             Reply::ParameterStatus { name, value } => reply::parameter_status(out, name, &value),
             Reply::Error(error) => {

@@ -16,6 +16,7 @@ use pgwire::messages::extendedquery::{Close, Describe, Execute, Parse};
 use super::backend::{Backend, Bound, ConnInfo, Effect, Statement};
 use super::block::{OpenBlock, aborted};
 use super::budget::{Held, Share};
+use super::copy::Load;
 use super::format::{self, Formats};
 use super::frame::{Bind, Frontend, Head, protocol};
 use super::portals::{Portal, Portals};
@@ -23,6 +24,7 @@ use super::queue::{Cursor, Part, Queue, Reply, Shape, kept_bytes, shifted};
 use super::session::{self, Command};
 use super::settings::Settings;
 use super::split;
+use super::utility::{self, Cursors, Planned};
 use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
 
@@ -30,22 +32,37 @@ use kernel_sql::Value;
 const PREPARED_MAX: usize = 10_000;
 /// What one takes beside its text and its plan, which connections share; a portal takes as much beside its parameters.
 const PREPARED_OVERHEAD: usize = 512;
-/// Text of a simple query that is parsed, or planned, while others wait for the core.
-const TURN_BYTES: usize = 4 << 10;
 
 /// What a prepared statement does.
-enum Plan {
+pub(super) enum Plan {
     Empty,
     Session(Command),
     Query(Rc<Statement>),
+    Utility(Box<Planned>),
 }
 
 pub(super) struct Prepared {
-    plan: Plan,
-    shape: Shape,
-    sql: Arc<str>,
+    pub plan: Plan,
+    pub shape: Shape,
+    pub sql: Arc<str>,
     /// Of one with a name.
-    _held: Option<Held>,
+    pub held: Option<Held>,
+}
+
+impl Prepared {
+    fn new(plan: Plan, shape: Shape, sql: &str) -> Self {
+        Self {
+            plan,
+            shape,
+            sql: sql.into(),
+            held: None,
+        }
+    }
+
+    pub fn query(statement: Statement, sql: &str) -> Self {
+        let shape = Shape::of(&statement);
+        Self::new(Plan::Query(Rc::new(statement)), shape, sql)
+    }
 }
 
 /// What the connection does after a message.
@@ -71,6 +88,9 @@ pub struct Reader {
     pub(super) next_request: Option<u64>,
     pub(super) prepared: HashMap<String, Rc<Prepared>>,
     pub(super) portals: Portals,
+    pub(super) cursors: Cursors,
+    /// The COPY FROM whose data the client is sending.
+    pub(super) load: Option<Box<Load>>,
     pub(super) part: Part,
     pub(super) txn: Vec<Bound>,
     /// The open transaction block.
@@ -105,6 +125,8 @@ impl Reader {
             next_request: Some(next_request),
             prepared: HashMap::new(),
             portals: Portals::default(),
+            cursors: Cursors::default(),
+            load: None,
             part: Part::default(),
             txn: Vec::new(),
             block: None,
@@ -129,11 +151,25 @@ impl Reader {
 
     /// Handles one message that has taken `size` bytes.
     pub async fn handle(&mut self, message: Frontend, size: usize) -> Next {
+        if !matches!(message, Frontend::Terminate)
+            && let Some(load) = self.load.take()
+        {
+            Box::pin(self.continue_load(load, message)).await;
+            self.queue.share.give_back(size);
+            return Next::Go;
+        }
         match message {
+            // The client may still send data for a COPY that has failed.
+            Frontend::CopyData(_)
+            | Frontend::CopyDone
+            | Frontend::CopyFail(_)
+            | Frontend::CopyRefused(_) => {
+                self.queue.share.give_back(size);
+                return Next::Go;
+            }
             Frontend::Terminate | Frontend::Sync => self.part.bytes += size,
             // Nothing of it is kept.
             _ if self.skipping => self.queue.share.give_back(size),
-            Frontend::Ignored => self.queue.share.give_back(size),
             _ => self.part.bytes += size,
         }
         self.forget();
@@ -143,7 +179,6 @@ impl Reader {
                 self.skipping = false;
                 self.finish().await;
             }
-            Frontend::Ignored => {}
             _ if self.skipping => self.leave_out(&message),
             Frontend::Query(text) => self.query(&text).await,
             Frontend::Refused {
@@ -165,6 +200,22 @@ impl Reader {
         Next::Go
     }
 
+    async fn continue_load(&mut self, mut load: Box<Load>, message: Frontend) {
+        let result = match self.load_message(&mut load, message).await {
+            Ok(false) => return self.load = Some(load),
+            ended => ended.map(drop),
+        };
+        match (load.query.take(), result) {
+            (Some(query), result) => self.resume(query, result).await,
+            (None, Ok(())) => {}
+            (None, Err(error)) => {
+                self.skipping = true;
+                self.fail(error).await;
+                self.flush_part().await;
+            }
+        }
+    }
+
     /// A message behind an error.
     fn leave_out(&mut self, message: &Frontend) {
         if matches!(message, Frontend::Refused { .. } | Frontend::Execute(_)) {
@@ -174,7 +225,7 @@ impl Reader {
 
     /// I11: a client counts what it sends. What was to be executed and never came to be submitted has no number here, and numbers
     /// that are one off would give a retry the reply of another request.
-    fn lose_count(&mut self) {
+    pub(super) fn lose_count(&mut self) {
         if self.block.is_none() {
             self.next_request = None;
         }
@@ -195,29 +246,16 @@ impl Reader {
 
     async fn parse(&mut self, parse: Parse) -> Result<()> {
         let name = parse.name.unwrap_or_default();
-        if name.is_empty() {
-            self.prepared.remove("");
-        } else if self.prepared.contains_key(&name) {
-            return Err(Error::new(
-                "42P05",
-                format!("prepared statement \"{name}\" already exists"),
-            ));
-        } else if self.prepared.len() >= PREPARED_MAX {
-            let message = format!("more than {PREPARED_MAX} prepared statements on one connection");
-            return Err(Error::new("53400", message).hint("DEALLOCATE those that are not needed"));
-        }
         // There is one without a name, whose message was counted as it came.
         let held = match name.is_empty() {
-            true => None,
-            false => Some(self.kept.hold(PREPARED_OVERHEAD + parse.query.len())?),
+            true => {
+                self.prepared.remove("");
+                None
+            }
+            false => Some(self.reserve_name(&name, &parse.query)?),
         };
         let mut prepared = match split::statements(&parse.query).as_slice() {
-            [] => Prepared {
-                plan: Plan::Empty,
-                shape: Shape::default(),
-                sql: "".into(),
-                _held: None,
-            },
+            [] => Prepared::new(Plan::Empty, Shape::default(), ""),
             [_] => self.prepare(&parse.query, &parse.type_oids).await?,
             _ => {
                 return Err(Error::new(
@@ -226,7 +264,7 @@ impl Reader {
                 ));
             }
         };
-        prepared._held = held;
+        prepared.held = held;
         if !self.part.cursors.is_empty() && !name.is_empty() {
             let after = self.part.cursors.len();
             self.part.named.push((after, name.clone()));
@@ -236,8 +274,21 @@ impl Reader {
         Ok(())
     }
 
-    /// Plans one statement; waits for what must run alone, because it may change what names mean.
-    async fn prepare(&mut self, sql: &str, oids: &[u32]) -> Result<Prepared> {
+    /// Checks that a statement may be prepared under `name`, and takes its memory.
+    pub(super) fn reserve_name(&self, name: &str, sql: &str) -> Result<Held> {
+        if self.prepared.contains_key(name) {
+            let message = format!("prepared statement \"{name}\" already exists");
+            return Err(Error::new("42P05", message));
+        }
+        if self.prepared.len() >= PREPARED_MAX {
+            let message = format!("more than {PREPARED_MAX} prepared statements on one connection");
+            return Err(Error::new("53400", message).hint("DEALLOCATE those that are not needed"));
+        }
+        self.kept.hold(PREPARED_OVERHEAD + sql.len())
+    }
+
+    /// Plans one statement of any kind.
+    pub(super) async fn prepare(&mut self, sql: &str, oids: &[u32]) -> Result<Prepared> {
         let offset = self.offset;
         let command = session::parse(sql).map_err(|error| shifted(error, offset))?;
         let ends = matches!(&command, Some(Command::Block(c)) if c.ends_failure());
@@ -249,13 +300,23 @@ impl Reader {
                 params: Rc::default(),
                 columns: command.columns().map(Rc::from),
             };
-            return Ok(Prepared {
-                plan: Plan::Session(command),
-                shape,
-                sql: sql.into(),
-                _held: None,
-            });
+            return Ok(Prepared::new(Plan::Session(command), shape, sql));
         }
+        let prepared = match utility::parse(sql)? {
+            None => (self.plan_query(sql, oids).await).map(|query| Prepared::query(query, sql)),
+            Some(utility) => Box::pin(self.plan_utility(utility, oids))
+                .await
+                .map(|planned| {
+                    let shape = planned.shape();
+                    Prepared::new(Plan::Utility(Box::new(planned)), shape, sql)
+                }),
+        };
+        prepared.map_err(|error| shifted(error, offset))
+    }
+
+    /// Plans a statement in the backend. It waits for what must run alone, because that may change
+    /// what names mean.
+    pub(super) async fn plan_query(&mut self, sql: &str, oids: &[u32]) -> Result<Statement> {
         let queue = self.queue.clone();
         wait(|| queue.is_open()).await;
         let mut planned = self.backend.prepare(&self.info, sql, oids).await;
@@ -264,14 +325,7 @@ impl Reader {
             self.cut_at_schema().await?;
             planned = self.backend.prepare(&self.info, sql, oids).await;
         }
-        let statement = planned.map_err(|error| shifted(error, offset))?;
-        let shape = Shape::of(&statement);
-        Ok(Prepared {
-            plan: Plan::Query(Rc::new(statement)),
-            shape,
-            sql: sql.into(),
-            _held: None,
-        })
+        planned
     }
 
     fn bind(&mut self, message: &Bytes) -> Result<()> {
@@ -351,6 +405,11 @@ impl Reader {
                 columns: prepared.shape.columns.clone(),
                 formats: Formats::TEXT,
             });
+        } else if let Some(cursor) = self.cursors.get(&name) {
+            self.part.replies.push(Reply::Rows {
+                columns: Some(Rc::clone(&cursor.columns)),
+                formats: Formats::All(cursor.is_binary),
+            });
         } else {
             let portal = self
                 .portals
@@ -397,12 +456,15 @@ impl Reader {
         }
         match cursor {
             Some(cursor) => self.result(&prepared, cursor, formats, max_rows, false),
-            None => self.part.replies.push(Reply::EmptyQuery),
+            None if matches!(prepared.plan, Plan::Empty) => {
+                self.part.replies.push(Reply::EmptyQuery);
+            }
+            None => {}
         }
         Ok(())
     }
 
-    fn result(
+    pub(super) fn result(
         &mut self,
         prepared: &Prepared,
         cursor: Rc<Cursor>,
@@ -420,8 +482,12 @@ impl Reader {
         });
     }
 
-    /// Adds a statement to the transaction, or does it at once if it is about the connection. `None`: empty statement.
-    async fn run(&mut self, prepared: &Prepared, params: Vec<Value>) -> Result<Option<Rc<Cursor>>> {
+    /// Adds a statement to the transaction, or does it at once if it is about the connection. `None`: empty statement, or COPY.
+    pub(super) async fn run(
+        &mut self,
+        prepared: &Prepared,
+        params: Vec<Value>,
+    ) -> Result<Option<Rc<Cursor>>> {
         match &prepared.plan {
             Plan::Empty => Ok(None),
             Plan::Session(command) => {
@@ -433,13 +499,19 @@ impl Reader {
                     statement: statement.clone(),
                     params,
                 };
-                let text = prepared.sql.clone();
-                if self.block.is_none() {
-                    return self.collect(bound, text).await.map(Some);
-                }
-                let outcome = self.in_block_run(bound, text).await?;
-                Ok(Some(Cursor::done(outcome)))
+                self.run_query(bound, prepared.sql.clone()).await.map(Some)
             }
+            Plan::Utility(planned) => {
+                Box::pin(self.run_utility(planned, params, prepared.sql.clone())).await
+            }
+        }
+    }
+
+    /// Runs a statement in the open block, or adds it to the implicit transaction.
+    pub(super) async fn run_query(&mut self, bound: Bound, text: Arc<str>) -> Result<Rc<Cursor>> {
+        match self.block {
+            None => self.collect(bound, text).await,
+            Some(_) => self.in_block_run(bound, text).await.map(Cursor::done),
         }
     }
 
@@ -450,66 +522,10 @@ impl Reader {
             self.prepared.remove(&name);
         } else {
             self.portals.remove(&name);
+            self.cursors.close(Some(&name));
         }
         self.part.replies.push(Reply::CloseComplete);
         Ok(())
-    }
-
-    /// A simple query: all its statements are one transaction, if none of them changes the schema.
-    async fn query(&mut self, text: &str) {
-        self.prepared.remove("");
-        self.portals.remove("");
-        let statements = split::statements(text);
-        if statements.is_empty() {
-            self.part.replies.push(Reply::EmptyQuery);
-        }
-        self.several = statements.len() > 1;
-        if let Err(error) = self.simple(text, &statements).await {
-            self.lose_count();
-            self.fail(error).await;
-        }
-        self.several = false;
-        self.offset = 0;
-        self.finish().await;
-    }
-
-    async fn simple(&mut self, text: &str, statements: &[(usize, &str)]) -> Result<()> {
-        let offset = |at: usize| text[..at].chars().count() as u32;
-        if self.several {
-            // As in PostgreSQL nothing runs if anything cannot be parsed.
-            let mut turn = 0;
-            for (at, sql) in statements {
-                take_turns(&mut turn, *at).await;
-                self.check_syntax(sql)
-                    .map_err(|error| shifted(error, offset(*at)))?;
-            }
-        }
-        let (mut turn, mut counted) = (0, 0);
-        for (at, sql) in statements {
-            take_turns(&mut turn, *at).await;
-            self.offset += text[counted..*at].chars().count() as u32;
-            counted = *at;
-            let prepared = self.prepare(sql, &[]).await?;
-            if !prepared.shape.params.is_empty() {
-                return Err(Error::new("42P02", "there is no parameter $1")
-                    .hint("use the extended query protocol"));
-            }
-            if let Some(cursor) = self.run(&prepared, Vec::new()).await? {
-                self.result(&prepared, cursor, Formats::TEXT, 0, true);
-            }
-        }
-        Ok(())
-    }
-
-    fn check_syntax(&self, sql: &str) -> Result<()> {
-        let wrong = |error: &Error| error.sqlstate() == "42601";
-        match session::parse(sql) {
-            Ok(None) => self.backend.check_syntax(sql).err(),
-            Ok(Some(_)) => None,
-            Err(error) => Some(error),
-        }
-        .filter(wrong)
-        .map_or(Ok(()), Err)
     }
 
     async fn refuse(&mut self, error: Error) {
@@ -559,15 +575,7 @@ pub(super) async fn wait(condition: impl Fn() -> bool) {
     .await;
 }
 
-/// Lets others have the core, if a query has come from `turn` to `at` without that.
-async fn take_turns(turn: &mut usize, at: usize) {
-    if at - *turn >= TURN_BYTES {
-        *turn = at;
-        tokio::task::yield_now().await;
-    }
-}
-
-fn no_statement(name: &str) -> Error {
+pub(super) fn no_statement(name: &str) -> Error {
     let message = if name.is_empty() {
         "unnamed prepared statement does not exist".to_owned()
     } else {

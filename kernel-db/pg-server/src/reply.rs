@@ -184,7 +184,7 @@ pub fn data_row(
     patch(out, length_at, out.len() - length_at)
 }
 
-fn patch(out: &mut BytesMut, at: usize, length: usize) -> Result<()> {
+pub fn patch(out: &mut BytesMut, at: usize, length: usize) -> Result<()> {
     let length = i32::try_from(length)
         .map_err(|_| Error::new("54000", "a result row is longer than 2 GiB"))?;
     out[at..at + 4].copy_from_slice(&length.to_be_bytes());

@@ -1,12 +1,12 @@
 //! Statements about the connection itself, which never reach a partition.
 //!
-//! SET, SHOW, RESET, DISCARD, DEALLOCATE, CLOSE and UNLISTEN work on the connection; BEGIN and what belongs to it on its
-//! transaction block (`block`). COPY is recognised here to be refused with a hint.
+//! SET, SHOW, RESET, DISCARD, DEALLOCATE and UNLISTEN work on the connection; BEGIN and what belongs to it on its
+//! transaction block (`block`).
 
 use super::backend::Column;
 use super::block::{self, BlockCommand, Modes};
 use super::settings::Settings;
-use super::split;
+use super::words::Words;
 use kernel_base::error::{Error, Result};
 use kernel_sql::DataType;
 
@@ -38,7 +38,7 @@ pub enum Command {
     },
     ResetAll,
     DiscardAll,
-    /// DISCARD, CLOSE ALL and UNLISTEN of something this server does not keep.
+    /// DISCARD and UNLISTEN of something this server does not keep.
     DiscardNothing {
         tag: &'static str,
     },
@@ -82,7 +82,7 @@ impl Command {
 
 /// The command that `sql` is, or `None` if it is a statement for the backend.
 pub fn parse(sql: &str) -> Result<Option<Command>> {
-    let mut words = Words { text: sql, at: 0 };
+    let mut words = Words::new(sql);
     let Some(first) = words.next() else {
         return Ok(None);
     };
@@ -92,12 +92,10 @@ pub fn parse(sql: &str) -> Result<Option<Command>> {
         "RESET" => reset(&mut words)?,
         "DISCARD" => discard(&mut words)?,
         "DEALLOCATE" => deallocate(&mut words)?,
-        "CLOSE" => close(&mut words)?,
         "UNLISTEN" => {
             words.next().ok_or_else(end)?;
             Command::DiscardNothing { tag: "UNLISTEN" }
         }
-        "COPY" => return Err(Error::unsupported("COPY").hint("use INSERT with several rows")),
         word => match block::parse(word, &mut words)? {
             Some(command) => Command::Block(command),
             None => return Ok(None),
@@ -196,19 +194,6 @@ fn discard(words: &mut Words<'_>) -> Result<Command> {
     })
 }
 
-/// There are no cursors.
-fn close(words: &mut Words<'_>) -> Result<Command> {
-    match words.name()?.as_str() {
-        "all" => Ok(Command::DiscardNothing {
-            tag: "CLOSE CURSOR ALL",
-        }),
-        cursor => {
-            let message = format!("cursor \"{cursor}\" does not exist");
-            Err(Error::new("34000", message))
-        }
-    }
-}
-
 fn deallocate(words: &mut Words<'_>) -> Result<Command> {
     let mut name = words.name()?;
     if name == "prepare" {
@@ -227,88 +212,7 @@ pub(super) fn end() -> Error {
     Error::new("42601", "syntax error at end of input")
 }
 
-/// The tokens of one statement.
-pub(super) struct Words<'a> {
-    text: &'a str,
-    at: usize,
-}
-
-impl<'a> Words<'a> {
-    fn next(&mut self) -> Option<&'a str> {
-        while let Some(end) = (self.at < self.text.len())
-            .then(|| split::blank(self.text, self.at))
-            .flatten()
-        {
-            self.at = end;
-        }
-        if self.at >= self.text.len() || self.text.as_bytes()[self.at] == b';' {
-            return None;
-        }
-        let start = self.at;
-        self.at = split::token(self.text, start);
-        Some(&self.text[start..self.at])
-    }
-
-    /// The next word in upper case.
-    pub(super) fn upper(&mut self) -> Option<String> {
-        self.next().map(str::to_ascii_uppercase)
-    }
-
-    /// The word after an optional WORK or TRANSACTION.
-    pub(super) fn work(&mut self) -> Option<String> {
-        match self.upper() {
-            Some(word) if word == "WORK" || word == "TRANSACTION" => self.upper(),
-            next => next,
-        }
-    }
-
-    /// A savepoint's name after an optional SAVEPOINT.
-    pub(super) fn savepoint(&mut self) -> Result<String> {
-        let name = self.identifier()?;
-        if name == "savepoint" && self.peek().is_some() {
-            return self.identifier();
-        }
-        Ok(name)
-    }
-
-    fn peek(&self) -> Option<&'a str> {
-        let mut ahead = Words { ..*self };
-        ahead.next()
-    }
-
-    pub(super) fn expect(&mut self, keyword: &str) -> Result<()> {
-        match self.next() {
-            Some(word) if word.eq_ignore_ascii_case(keyword) => Ok(()),
-            Some(word) => Err(syntax(word)),
-            None => Err(end()),
-        }
-    }
-
-    /// An identifier, possibly dotted, as PostgreSQL folds it.
-    pub(super) fn name(&mut self) -> Result<String> {
-        let mut name = self.identifier()?;
-        while self.text.as_bytes().get(self.at) == Some(&b'.') {
-            self.at += 1;
-            name.push('.');
-            name.push_str(&self.identifier()?);
-        }
-        Ok(name)
-    }
-
-    fn identifier(&mut self) -> Result<String> {
-        let word = self.next().ok_or_else(end)?;
-        if let Some(quoted) = word.strip_prefix('"') {
-            return Ok(quoted
-                .strip_suffix('"')
-                .unwrap_or(quoted)
-                .replace("\"\"", "\""));
-        }
-        if word.starts_with(|c: char| c.is_alphabetic() || c == '_') {
-            return Ok(word.to_lowercase());
-        }
-        Err(syntax(word))
-    }
-
+impl Words<'_> {
     /// The value of SET: words, numbers and strings, separated by commas; `None` for DEFAULT.
     fn value(&mut self) -> Result<Option<String>> {
         let first = self.next().ok_or_else(end)?;
@@ -423,24 +327,16 @@ mod tests {
     }
 
     #[test]
-    fn pools_of_connections_may_close_what_there_is_not() {
-        for (sql, tag) in [
-            ("CLOSE ALL", "CLOSE CURSOR ALL"),
-            ("UNLISTEN *", "UNLISTEN"),
-        ] {
-            assert_eq!(parse(sql).unwrap(), Some(Command::DiscardNothing { tag }));
-        }
-        assert_eq!(parse("CLOSE c").unwrap_err().sqlstate(), "34000");
+    fn pools_of_connections_may_unlisten() {
+        let tag = "UNLISTEN";
+        let unlisten = parse("UNLISTEN *").unwrap();
+        assert_eq!(unlisten, Some(Command::DiscardNothing { tag }));
         assert_eq!(parse("UNLISTEN").unwrap_err().sqlstate(), "42601");
     }
 
     #[test]
     fn what_is_not_there_is_refused_with_a_hint() {
-        for sql in [
-            "PREPARE TRANSACTION 'x'",
-            "COMMIT PREPARED 'x'",
-            "copy t from stdin",
-        ] {
+        for sql in ["PREPARE TRANSACTION 'x'", "COMMIT PREPARED 'x'"] {
             let error = parse(sql).unwrap_err();
             assert_eq!(error.sqlstate(), "0A000", "{sql}");
             assert!(error.get_hint().is_some(), "{sql}");

@@ -15,6 +15,7 @@ mod postgres;
 mod random;
 mod script;
 mod server;
+mod utility;
 
 use kernel::Kernel;
 use outcome::Outcome;

@@ -308,7 +308,7 @@ fn statements_about_the_connection_never_reach_the_backend() {
         .ask();
     assert_eq!(kinds(&replies), "SCTDCZ");
     assert_eq!(rows(&replies)[0], [Some(b"me".to_vec())]);
-    for sql in ["PREPARE TRANSACTION 'x'", "COPY t FROM STDIN"] {
+    for sql in ["PREPARE TRANSACTION 'x'", "COPY t FROM 'file'"] {
         let replies = client.query(sql).ask();
         assert_eq!(sqlstate(&replies), "0A000", "{sql}");
         assert!(replies[0].field('H').is_some(), "{sql}");

@@ -1,0 +1,121 @@
+//! Splits one record of COPY FROM into fields, and removes quotes and escapes.
+
+use bytes::{Buf, Bytes};
+
+use super::statement::{Format, Options};
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Field {
+    pub bytes: Bytes,
+    /// The record has the NULL marker here, without quotes.
+    pub is_null: bool,
+}
+
+/// Replaces the contents of `out` by the first `count_max` fields of a record from `Records`.
+pub fn split(record: &Bytes, options: &Options, count_max: usize, out: &mut Vec<Field>) {
+    out.clear();
+    if options.format == Format::Binary {
+        return binary(record.clone(), count_max, out);
+    }
+    let mut start = 0;
+    while start <= record.len() && out.len() < count_max {
+        let rest = &record[start..];
+        let (length, decoded) = match options.format {
+            Format::Csv => csv(rest, options),
+            _ => text(rest, options.delimiter),
+        };
+        out.push(Field {
+            is_null: &rest[..length] == options.null.as_bytes(),
+            bytes: decoded.map_or_else(|| record.slice(start..start + length), Bytes::from),
+        });
+        start += length + 1;
+    }
+}
+
+fn binary(mut tuple: Bytes, count_max: usize, out: &mut Vec<Field>) {
+    for _ in 0..count_max.min(tuple.get_u16().into()) {
+        let length = usize::try_from(tuple.get_i32()).ok();
+        out.push(Field {
+            bytes: tuple.split_to(length.unwrap_or(0)),
+            is_null: length.is_none(),
+        });
+    }
+}
+
+/// The length of the plain bytes at the start of `data`, and whether `special` follows them.
+fn plain(data: &[u8], delimiter: u8, special: u8) -> (usize, bool) {
+    match data.iter().position(|&b| b == delimiter || b == special) {
+        Some(at) => (at, data[at] == special),
+        None => (data.len(), false),
+    }
+}
+
+/// The length of the first field, and its value if that differs from its bytes.
+fn text(data: &[u8], delimiter: u8) -> (usize, Option<Vec<u8>>) {
+    let (mut at, has_escapes) = plain(data, delimiter, b'\\');
+    if !has_escapes {
+        return (at, None);
+    }
+    let mut value = data[..at].to_vec();
+    while let Some(&byte) = data.get(at).filter(|&&byte| byte != delimiter) {
+        at += 1;
+        if byte != b'\\' {
+            value.push(byte);
+        } else if at < data.len() {
+            let (byte, length) = unescape(&data[at..]);
+            value.push(byte);
+            at += length;
+        }
+    }
+    (at, Some(value))
+}
+
+/// The byte that the sequence after a backslash stands for, and the length of the sequence.
+fn unescape(data: &[u8]) -> (u8, usize) {
+    let number = |digits: &[u8], radix: u32, count_max: usize| {
+        let digits = digits.iter().take(count_max);
+        let digits = digits.map_while(|&b| char::from(b).to_digit(radix));
+        digits.fold((0u8, 0), |(value, count), digit| {
+            ((u32::from(value) * radix + digit) as u8, count + 1)
+        })
+    };
+    match data[0] {
+        b'0'..=b'7' => number(data, 8, 3),
+        b'x' => match number(&data[1..], 16, 2) {
+            (_, 0) => (b'x', 1),
+            (value, count) => (value, count + 1),
+        },
+        b'b' => (8, 1),
+        b'f' => (12, 1),
+        b'n' => (b'\n', 1),
+        b'r' => (b'\r', 1),
+        b't' => (b'\t', 1),
+        b'v' => (11, 1),
+        other => (other, 1),
+    }
+}
+
+/// As `text`, for CSV. As in PostgreSQL, a quote may open anywhere in a field.
+fn csv(data: &[u8], options: &Options) -> (usize, Option<Vec<u8>>) {
+    let Options { quote, escape, .. } = *options;
+    let (mut at, has_quotes) = plain(data, options.delimiter, quote);
+    if !has_quotes {
+        return (at, None);
+    }
+    let mut value = data[..at].to_vec();
+    let mut in_quotes = false;
+    while let Some(&byte) = data.get(at) {
+        let escaped = data.get(at + 1).filter(|&&b| b == quote || b == escape);
+        match escaped {
+            Some(&escaped) if in_quotes && byte == escape => {
+                value.push(escaped);
+                at += 1;
+            }
+            _ if byte == quote => in_quotes = !in_quotes,
+            _ if byte == options.delimiter && !in_quotes => break,
+            _ => value.push(byte),
+        }
+        at += 1;
+    }
+    (at, Some(value))
+}

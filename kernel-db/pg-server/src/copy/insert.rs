@@ -1,0 +1,156 @@
+//! Runs COPY FROM on a connection: inserts the decoded rows while the data arrives.
+//!
+//! All batches belong to one transaction, which is the client's or an implicit one. A batch is an
+//! INSERT with a power of two of rows, so a load plans at most eleven statements.
+
+use std::fmt::Write;
+use std::rc::Rc;
+
+use kernel_base::error::{Class, Error, Result};
+use kernel_sql::Value;
+
+use super::load::Load;
+use super::statement::Options;
+use crate::backend::{Bound, Column, Statement};
+use crate::block::done;
+use crate::frame::{Frontend, protocol};
+use crate::queue::Reply;
+use crate::reader::Reader;
+use crate::words::quote;
+
+impl Reader {
+    /// Asks the client for the data. Its next messages go to `load_message`.
+    pub(crate) async fn start_load(
+        &mut self,
+        table: &[String],
+        columns: Rc<[Column]>,
+        options: &Rc<Options>,
+    ) -> Result<()> {
+        if columns.is_empty() {
+            return Err(Error::unsupported("COPY into a table without columns"));
+        }
+        self.enter_transaction().await?;
+        if self.read_only() {
+            let message = "cannot execute COPY FROM in a read-only transaction";
+            return Err(Error::new("25006", message));
+        }
+        let held = self.remembered.hold(0)?;
+        let mut load = Load::new(table.to_vec(), columns, Rc::clone(options), held);
+        // A table that takes no inserts is refused before the client sends any data.
+        self.plan_insert(&mut load, 1).await?;
+        self.part.replies.push(Reply::CopyIn {
+            options: Rc::clone(options),
+            columns: load.columns.len(),
+        });
+        self.flush_part().await;
+        self.load = Some(Box::new(load));
+        Ok(())
+    }
+
+    /// Handles a message during COPY FROM. Returns true when the load is complete.
+    pub(crate) async fn load_message(
+        &mut self,
+        load: &mut Load,
+        message: Frontend,
+    ) -> Result<bool> {
+        match message {
+            Frontend::CopyData(data) => {
+                load.records.push(&data);
+                self.insert_records(load, false).await?;
+                load.held.resize(load.records.buffered_bytes())?;
+                Ok(false)
+            }
+            Frontend::CopyDone => {
+                self.insert_records(load, true).await?;
+                self.complete(done(&format!("COPY {}", load.rows_inserted), None));
+                Ok(true)
+            }
+            Frontend::CopyFail(reason) => Err(load.aborted(&reason)),
+            // A client may send these before it has seen that its statement is a COPY.
+            Frontend::Flush | Frontend::Sync => Ok(false),
+            Frontend::Refused { error, .. } | Frontend::CopyRefused(error) => Err(error),
+            _ => Err(protocol("unexpected message type during COPY from stdin")),
+        }
+    }
+
+    async fn insert_records(&mut self, load: &mut Load, is_last: bool) -> Result<()> {
+        loop {
+            let filled = load.fill(is_last);
+            // An error in an earlier row of the batch is reported before a bad record.
+            if is_last || filled != Ok(false) {
+                self.insert_batch(load).await?;
+            }
+            if !filled? {
+                return Ok(());
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    async fn insert_batch(&mut self, load: &mut Load) -> Result<()> {
+        let batch = std::mem::take(&mut load.batch);
+        let width = load.columns.len();
+        let (mut next, mut rows_max) = (0, batch.lines.len());
+        while next < batch.lines.len() {
+            let rows = 1 << rows_max.min(batch.lines.len() - next).ilog2();
+            let values = &batch.values[next * width..(next + rows) * width];
+            match self.insert_rows(load, rows, values).await {
+                Ok(()) => next += rows,
+                // A failed statement has no effect, so halving the batch finds the bad row.
+                Err(error) if is_about_a_row(&error) && rows > 1 => rows_max = rows / 2,
+                Err(error) if is_about_a_row(&error) => {
+                    let context = row_context(load, batch.lines[next], values, &error);
+                    return Err(error.context(context));
+                }
+                Err(error) => return Err(error.context(load.context(batch.lines[next]))),
+            }
+        }
+        load.rows_inserted += next as u64;
+        Ok(())
+    }
+
+    async fn insert_rows(&mut self, load: &mut Load, rows: usize, values: &[Value]) -> Result<()> {
+        let bound = Bound {
+            statement: self.plan_insert(load, rows).await?,
+            params: values.to_vec(),
+        };
+        let text = format!("COPY {} FROM STDIN", load.table.join("."));
+        self.in_block_run(bound, text.into()).await.map(drop)
+    }
+
+    async fn plan_insert(&mut self, load: &mut Load, rows: usize) -> Result<Rc<Statement>> {
+        if let Some((_, statement)) = load.inserts.iter().find(|(count, _)| *count == rows) {
+            return Ok(Rc::clone(statement));
+        }
+        let names: Vec<String> = load.columns.iter().map(|c| c.name.clone()).collect();
+        let (table, columns) = (quote(&load.table, "."), quote(&names, ", "));
+        let mut sql = format!("INSERT INTO {table} ({columns}) VALUES (");
+        for n in 0..rows * names.len() {
+            let separator = match n {
+                0 => "",
+                n if n % names.len() == 0 => "), (",
+                _ => ", ",
+            };
+            let _ = write!(sql, "{separator}${}", n + 1);
+        }
+        sql.push(')');
+        let statement = Rc::new(self.plan_generated(&sql).await?);
+        load.inserts.push((rows, Rc::clone(&statement)));
+        Ok(statement)
+    }
+}
+
+/// True for a data exception or a violated constraint.
+fn is_about_a_row(error: &Error) -> bool {
+    error.class() == Class::Request && matches!(&error.sqlstate()[..2], "22" | "23")
+}
+
+/// Names the line of a row that the table refused, and the column if the error concerns one.
+fn row_context(load: &Load, line: u64, row: &[Value], error: &Error) -> String {
+    let named = error.subject().and_then(|subject| subject.column.as_ref());
+    let is_cause = |(column, _): (&Column, &Value)| Some(&column.name) == named;
+    match load.columns.iter().zip(row).position(is_cause) {
+        Some(column) => load.column_context(line, column),
+        None => load.context(line),
+    }
+}

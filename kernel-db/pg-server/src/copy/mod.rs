@@ -1,0 +1,28 @@
+//! COPY between a client and a table, in the text, CSV and binary formats.
+//!
+//! `statement` parses the command. For COPY FROM, `records` cuts the client's data into records and
+//! `load` inserts them in batches inside one transaction. For COPY TO, `encode` writes the result of
+//! a query. The backend sees only INSERT and SELECT.
+//!
+//! Left out: files and programs on the server, WHERE, and encodings other than UTF-8.
+
+mod encode;
+mod fields;
+mod insert;
+mod load;
+mod records;
+mod statement;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use encode::{copy_out, response};
+pub(crate) use load::Load;
+pub(crate) use statement::{Copy, Options, parse};
+
+/// The first bytes of the binary format.
+const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
+
+/// Data that does not have the format that the statement names.
+fn bad_format(message: impl Into<String>) -> kernel_base::Error {
+    kernel_base::Error::new("22P04", message)
+}

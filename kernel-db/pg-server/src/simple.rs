@@ -1,0 +1,122 @@
+//! The simple query protocol. All statements of one query text are one transaction.
+//!
+//! COPY FROM suspends its query. The query continues when the client has sent all data.
+
+use kernel_base::error::{Error, Result};
+
+use super::format::Formats;
+use super::queue::{Reply, shifted};
+use super::reader::{Plan, Reader};
+use super::{session, split, utility};
+
+/// Bytes of a query that are parsed or planned before other connections get the event loop.
+const TURN_BYTES: usize = 4 << 10;
+
+/// The part of a query that follows a COPY FROM.
+pub(super) struct Suspended {
+    text: String,
+    /// Characters of the whole query before `text`.
+    offset: u32,
+}
+
+impl Reader {
+    pub(super) async fn query(&mut self, text: &str) {
+        self.prepared.remove("");
+        self.portals.remove("");
+        let statements = split::statements(text);
+        if statements.is_empty() {
+            self.part.replies.push(Reply::EmptyQuery);
+        }
+        self.several = statements.len() > 1;
+        let result = match self.check_all(text, &statements).await {
+            Ok(()) => self.run_all(text, &statements).await,
+            failed => failed,
+        };
+        self.end_query(result).await;
+    }
+
+    /// Continues a query after its COPY FROM has ended with `result`.
+    pub(super) async fn resume(&mut self, query: Suspended, result: Result<()>) {
+        self.offset = query.offset;
+        let result = match result {
+            Ok(()) => {
+                self.run_all(&query.text, &split::statements(&query.text))
+                    .await
+            }
+            failed => failed,
+        };
+        self.end_query(result).await;
+    }
+
+    async fn end_query(&mut self, result: Result<()>) {
+        if self.load.is_some() {
+            return;
+        }
+        if let Err(error) = result {
+            self.lose_count();
+            self.fail(error).await;
+        }
+        self.several = false;
+        self.offset = 0;
+        self.finish().await;
+    }
+
+    /// As in PostgreSQL, no statement runs if one of them has a syntax error.
+    async fn check_all(&self, text: &str, statements: &[(usize, &str)]) -> Result<()> {
+        let mut turn = 0;
+        for (at, sql) in statements.iter().filter(|_| self.several) {
+            take_turns(&mut turn, *at).await;
+            let shift = |error| shifted(error, text[..*at].chars().count() as u32);
+            self.check_syntax(sql).map_err(shift)?;
+        }
+        Ok(())
+    }
+
+    fn check_syntax(&self, sql: &str) -> Result<()> {
+        let parse = || {
+            if utility::parse(sql)?.is_some() || session::parse(sql)?.is_some() {
+                return Ok(());
+            }
+            self.backend.check_syntax(sql)
+        };
+        let error = parse().err().filter(|error| error.sqlstate() == "42601");
+        error.map_or(Ok(()), Err)
+    }
+
+    async fn run_all(&mut self, text: &str, statements: &[(usize, &str)]) -> Result<()> {
+        let (mut turn, mut counted) = (0, 0);
+        for (at, sql) in statements {
+            take_turns(&mut turn, *at).await;
+            self.offset += text[counted..*at].chars().count() as u32;
+            counted = *at;
+            let prepared = self.prepare(sql, &[]).await?;
+            if !prepared.shape.params.is_empty() {
+                return Err(Error::new("42P02", "there is no parameter $1")
+                    .hint("use the extended query protocol"));
+            }
+            if let Some(cursor) = self.run(&prepared, Vec::new()).await? {
+                let formats = match &prepared.plan {
+                    Plan::Utility(planned) => self.default_formats(planned),
+                    _ => Formats::TEXT,
+                };
+                self.result(&prepared, cursor, formats, 0, true);
+            }
+            if let Some(load) = &mut self.load {
+                load.query = Some(Suspended {
+                    text: text[at + sql.len()..].to_owned(),
+                    offset: self.offset + sql.chars().count() as u32,
+                });
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Yields to other connections if the query has advanced far since `turn`.
+async fn take_turns(turn: &mut usize, at: usize) {
+    if at - *turn >= TURN_BYTES {
+        *turn = at;
+        tokio::task::yield_now().await;
+    }
+}

@@ -1,0 +1,278 @@
+//! DECLARE, FETCH, MOVE and CLOSE.
+//!
+//! DECLARE runs the query, and the connection holds its whole result. A cursor is therefore
+//! insensitive, can scroll, and counts against `kept_bytes_max`.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use kernel_base::error::{Error, Result};
+use kernel_sql::Value;
+
+use crate::backend::{Bound, Column, Outcome};
+use crate::block::{OpenBlock, done};
+use crate::budget::Held;
+use crate::queue::kept_bytes;
+use crate::reader::Reader;
+use crate::session::{end, syntax};
+use crate::words::Words;
+
+/// Memory of a cursor without its rows.
+const CURSOR_OVERHEAD: usize = 512;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Declare {
+    name: String,
+    is_binary: bool,
+    forward_only: bool,
+    with_hold: bool,
+    pub(super) query: String,
+    /// Characters of the statement before the query.
+    pub(super) offset: u32,
+}
+
+impl Declare {
+    pub(super) fn parse(words: &mut Words<'_>) -> Result<Self> {
+        let name = words.identifier()?;
+        let (mut is_binary, mut forward_only) = (false, false);
+        loop {
+            let word = words.next().ok_or_else(end)?;
+            match word.to_ascii_uppercase().as_str() {
+                "CURSOR" => break,
+                "BINARY" => is_binary = true,
+                "NO" => forward_only = words.expect("SCROLL").map(|()| true)?,
+                "SCROLL" | "INSENSITIVE" | "ASENSITIVE" => {}
+                _ => return Err(syntax(word)),
+            }
+        }
+        let with_hold = words.eat("WITH");
+        if with_hold || words.eat("WITHOUT") {
+            words.expect("HOLD")?;
+        }
+        words.expect("FOR")?;
+        let first = words.peek().ok_or_else(end)?;
+        let starts = ["SELECT", "VALUES", "TABLE", "WITH", "("];
+        if !starts.iter().any(|word| first.eq_ignore_ascii_case(word)) {
+            return Err(syntax(first));
+        }
+        let (query, offset) = words.rest()?;
+        Ok(Self {
+            name,
+            is_binary,
+            forward_only,
+            with_hold,
+            query,
+            offset,
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Direction {
+    /// So many rows; backward if negative.
+    Rows(i64),
+    /// The row of this number; counted from the end if negative.
+    Absolute(i64),
+    Relative(i64),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Fetch {
+    pub(super) name: String,
+    direction: Direction,
+    pub(super) is_move: bool,
+}
+
+impl Fetch {
+    pub(super) fn parse(words: &mut Words<'_>, is_move: bool) -> Result<Self> {
+        let mut ahead = *words;
+        let word = ahead.upper().ok_or_else(end)?;
+        let direction = match word.as_str() {
+            // A keyword alone is the cursor's name.
+            _ if ahead.peek().is_none() => None,
+            "NEXT" => Some(Direction::Rows(1)),
+            "PRIOR" => Some(Direction::Rows(-1)),
+            "FIRST" => Some(Direction::Absolute(1)),
+            "LAST" => Some(Direction::Absolute(-1)),
+            "ABSOLUTE" => Some(Direction::Absolute(number(&mut ahead)?)),
+            "RELATIVE" => Some(Direction::Relative(number(&mut ahead)?)),
+            "FORWARD" => Some(Direction::Rows(count(&mut ahead)?)),
+            "BACKWARD" => Some(Direction::Rows(-count(&mut ahead)?)),
+            _ => None,
+        };
+        let direction = match direction {
+            Some(direction) => {
+                *words = ahead;
+                direction
+            }
+            None => Direction::Rows(count(words)?),
+        };
+        let _ = words.eat("FROM") || words.eat("IN");
+        Ok(Self {
+            name: words.identifier()?,
+            direction,
+            is_move,
+        })
+    }
+}
+
+/// ALL, a number, or nothing for one row.
+fn count(words: &mut Words<'_>) -> Result<i64> {
+    if words.eat("ALL") {
+        return Ok(i64::MAX);
+    }
+    let is_number = |word: &str| word.starts_with(|c: char| c.is_ascii_digit() || "+-".contains(c));
+    match words.peek().is_some_and(is_number) {
+        true => number(words),
+        false => Ok(1),
+    }
+}
+
+fn number(words: &mut Words<'_>) -> Result<i64> {
+    let is_negative = !words.eat("+") && words.eat("-");
+    let word = words.next().ok_or_else(end)?;
+    let number: i64 = word.parse().map_err(|_| syntax(word))?;
+    Ok(if is_negative { -number } else { number })
+}
+
+pub(crate) struct OpenCursor {
+    pub columns: Rc<[Column]>,
+    pub is_binary: bool,
+    rows: Vec<Vec<Value>>,
+    /// The number of the current row, from 1. It is 0 before the first row, and one more than the
+    /// number of rows after the last.
+    position: i64,
+    forward_only: bool,
+    with_hold: bool,
+    /// The savepoints that existed at DECLARE. `None` once its transaction has committed.
+    savepoints: Option<usize>,
+    _held: Held,
+}
+
+impl OpenCursor {
+    /// Moves the cursor, and returns the numbers of the rows that FETCH shows.
+    fn advance(&mut self, direction: Direction) -> Result<Vec<i64>> {
+        let (from, count) = (self.position, self.rows.len() as i64);
+        let to = match direction {
+            Direction::Rows(n) | Direction::Relative(n) => from.saturating_add(n),
+            Direction::Absolute(n) if n < 0 => count + 1 + n,
+            Direction::Absolute(n) => n,
+        };
+        let is_on_row = (1..=count).contains(&from);
+        if self.forward_only && (to < from || to == from && is_on_row) {
+            return Err(Error::new("55000", "cursor can only scan forward")
+                .hint("Declare it with SCROLL option to enable backward scan."));
+        }
+        let to = to.clamp(0, count + 1);
+        self.position = to;
+        let mut numbers: Vec<i64> = match direction {
+            Direction::Rows(n) if n > 0 => (from + 1..=to).collect(),
+            Direction::Rows(n) if n < 0 => (to..from).rev().collect(),
+            _ => vec![to],
+        };
+        numbers.retain(|number| (1..=count).contains(number));
+        Ok(numbers)
+    }
+}
+
+/// The cursors of one connection.
+#[derive(Default)]
+pub(crate) struct Cursors(HashMap<String, OpenCursor>);
+
+impl Cursors {
+    pub fn get(&self, name: &str) -> Option<&OpenCursor> {
+        self.0.get(name)
+    }
+
+    /// Closes one cursor, or all. Returns false if there is none of that name.
+    pub fn close(&mut self, name: Option<&str>) -> bool {
+        match name {
+            Some(name) => return self.0.remove(name).is_some(),
+            None => self.0.clear(),
+        }
+        true
+    }
+
+    /// Only cursors WITH HOLD outlive their transaction, and only if it commits.
+    pub fn end_transaction(&mut self, committed: bool) {
+        self.0.retain(|_, cursor| {
+            cursor.savepoints.take().is_none() || committed && cursor.with_hold
+        });
+    }
+
+    /// After RELEASE has left `count` savepoints.
+    pub fn release(&mut self, count: usize) {
+        for savepoints in self.0.values_mut().flat_map(|c| &mut c.savepoints) {
+            *savepoints = count.min(*savepoints);
+        }
+    }
+
+    /// Closes the cursors that were declared after the newest of the `count` savepoints.
+    pub fn rollback_to(&mut self, count: usize) {
+        self.0.retain(|_, c| c.savepoints.is_none_or(|n| n < count));
+    }
+}
+
+impl Reader {
+    pub(super) async fn declare(&mut self, declare: &Declare, query: Bound) -> Result<Outcome> {
+        let name = &declare.name;
+        if !declare.with_hold && !self.in_transaction() {
+            let message = "DECLARE CURSOR can only be used in transaction blocks";
+            return Err(Error::new("25P01", message));
+        }
+        if self.cursors.get(name).is_some() || self.portals.get_mut(name).is_some() {
+            let message = format!("cursor \"{name}\" already exists");
+            return Err(Error::new("42P03", message));
+        }
+        let columns = query.statement.columns.as_deref().map(Rc::from);
+        let columns = columns.ok_or_else(|| Error::new("42P11", "a cursor needs a query"))?;
+        self.enter_transaction().await?;
+        let outcome = self
+            .in_block_run(query, declare.query.trim().into())
+            .await?;
+        let bytes: usize = outcome.rows.iter().map(|row| kept_bytes(row)).sum();
+        let cursor = OpenCursor {
+            columns,
+            is_binary: declare.is_binary,
+            _held: self.remembered.hold(CURSOR_OVERHEAD + bytes)?,
+            rows: outcome.rows,
+            position: 0,
+            forward_only: declare.forward_only,
+            with_hold: declare.with_hold,
+            savepoints: Some(self.block.as_ref().map_or(0, OpenBlock::savepoints)),
+        };
+        self.cursors.0.insert(name.clone(), cursor);
+        Ok(Outcome {
+            notices: outcome.notices,
+            ..done("DECLARE CURSOR", None)
+        })
+    }
+
+    pub(super) fn fetch(&mut self, fetch: &Fetch) -> Result<Outcome> {
+        let cursor = self.cursors.0.get_mut(&fetch.name);
+        let cursor = cursor.ok_or_else(|| no_cursor(&fetch.name))?;
+        let numbers = cursor.advance(fetch.direction)?;
+        if fetch.is_move {
+            return Ok(done(&format!("MOVE {}", numbers.len()), None));
+        }
+        let rows = numbers.iter().map(|n| cursor.rows[*n as usize - 1].clone());
+        let mut outcome = Outcome {
+            rows: rows.collect(),
+            ..done(&format!("FETCH {}", numbers.len()), None)
+        };
+        Outcome::hold(std::slice::from_mut(&mut outcome), &self.queue.unsent)?;
+        Ok(outcome)
+    }
+
+    pub(super) fn close_cursor(&mut self, name: Option<&str>) -> Result<Outcome> {
+        match (self.cursors.close(name), name) {
+            (false, Some(name)) => Err(no_cursor(name)),
+            (_, Some(_)) => Ok(done("CLOSE CURSOR", None)),
+            (_, None) => Ok(done("CLOSE CURSOR ALL", None)),
+        }
+    }
+}
+
+fn no_cursor(name: &str) -> Error {
+    Error::new("34000", format!("cursor \"{name}\" does not exist"))
+}

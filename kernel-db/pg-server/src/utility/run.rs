@@ -1,0 +1,149 @@
+//! Plans and runs a utility statement on a connection.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use kernel_base::error::{Error, Result};
+use kernel_sql::Value;
+
+use super::Utility;
+use crate::backend::{Bound, Outcome, Statement};
+use crate::block::aborted;
+use crate::copy::Copy;
+use crate::format::Formats;
+use crate::queue::{Columns, Cursor, Reply, Shape, shifted};
+use crate::reader::Reader;
+
+/// A utility statement with the plan of the query that it contains.
+pub(crate) struct Planned {
+    utility: Utility,
+    query: Option<Rc<Statement>>,
+    /// The result columns that the client was told.
+    columns: Columns,
+}
+
+impl Planned {
+    pub(crate) fn shape(&self) -> Shape {
+        let params = self.query.as_ref().map(|q| q.params.as_slice().into());
+        Shape {
+            params: params.unwrap_or_default(),
+            columns: self.columns.clone(),
+        }
+    }
+}
+
+impl Reader {
+    pub(crate) async fn plan_utility(&mut self, utility: Utility, oids: &[u32]) -> Result<Planned> {
+        let query = match &utility {
+            Utility::Copy(copy) => Some(self.plan_copy(copy).await?),
+            Utility::Declare(declare) => {
+                let planned = self.plan_query(&declare.query, oids).await;
+                Some(planned.map_err(|error| shifted(error, declare.offset))?)
+            }
+            _ => None,
+        };
+        Ok(Planned {
+            columns: self.result_columns(&utility),
+            query: query.map(Rc::new),
+            utility,
+        })
+    }
+
+    async fn plan_copy(&mut self, copy: &Copy) -> Result<Statement> {
+        let query = self.plan_generated(&copy.query).await?;
+        let Some(columns) = &query.columns else {
+            return Err(Error::new(
+                "0A000",
+                "COPY query must have a RETURNING clause",
+            ));
+        };
+        if !query.params.is_empty() {
+            return Err(Error::new("42P02", "there is no parameter $1"));
+        }
+        copy.options.check_columns(columns)?;
+        Ok(query)
+    }
+
+    /// Plans a statement that the client did not write, so an error has no position.
+    pub(crate) async fn plan_generated(&mut self, sql: &str) -> Result<Statement> {
+        self.plan_query(sql, &[]).await.map_err(|error| {
+            let plain = Error::with_class(error.class(), error.sqlstate(), error.message());
+            error.get_hint().into_iter().fold(plain, Error::hint)
+        })
+    }
+
+    fn result_columns(&self, utility: &Utility) -> Columns {
+        match utility {
+            Utility::Fetch(fetch) if !fetch.is_move => {
+                Some(Rc::clone(&self.cursors.get(&fetch.name)?.columns))
+            }
+            Utility::Execute(execute) => self.prepared.get(&execute.name)?.shape.columns.clone(),
+            _ => None,
+        }
+    }
+
+    /// The format of the result in a simple query, which is text unless a cursor is BINARY.
+    pub(crate) fn default_formats(&self, planned: &Planned) -> Formats {
+        let Utility::Fetch(fetch) = &planned.utility else {
+            return Formats::TEXT;
+        };
+        Formats::All(self.cursors.get(&fetch.name).is_some_and(|c| c.is_binary))
+    }
+
+    /// Returns the result, or `None` for COPY, which sends its own replies.
+    pub(crate) async fn run_utility(
+        &mut self,
+        planned: &Planned,
+        params: Vec<Value>,
+        text: Arc<str>,
+    ) -> Result<Option<Rc<Cursor>>> {
+        if self.block_failed() {
+            return Err(aborted());
+        }
+        let columns = self.result_columns(&planned.utility);
+        if columns.is_some() && columns != planned.columns {
+            return Err(Error::new(
+                "0A000",
+                "cached plan must not change result type",
+            ));
+        }
+        let query = planned.query.clone();
+        let query = query.map(|statement| Bound { statement, params });
+        let query = query.ok_or_else(|| Error::internal("a utility statement has no query"));
+        let outcome = match &planned.utility {
+            Utility::Copy(copy) => return self.copy(copy, query?, text).await.map(|()| None),
+            Utility::Execute(execute) => return self.execute_named(execute).await.map(Some),
+            Utility::Declare(declare) => self.declare(declare, query?).await?,
+            Utility::Fetch(fetch) => self.fetch(fetch)?,
+            Utility::Close(name) => self.close_cursor(name.as_deref())?,
+            Utility::Prepare(prepare) => self.prepare_named(prepare).await?,
+            Utility::Maintenance(maintenance) => self.maintain(maintenance).await?,
+        };
+        Ok(Some(Cursor::done(outcome)))
+    }
+
+    async fn copy(&mut self, copy: &Copy, query: Bound, text: Arc<str>) -> Result<()> {
+        let columns = Rc::from(query.statement.columns.as_deref().unwrap_or_default());
+        if let Some(table) = &copy.into {
+            return self.start_load(table, columns, &copy.options).await;
+        }
+        let cursor = self.run_query(query, text).await?;
+        self.part.replies.push(Reply::CopyOut {
+            cursor,
+            columns,
+            options: Rc::clone(&copy.options),
+        });
+        Ok(())
+    }
+
+    /// Reports the end of a statement that returns no rows.
+    pub(crate) fn complete(&mut self, outcome: Outcome) {
+        self.part.replies.push(Reply::Result {
+            cursor: Cursor::done(outcome),
+            columns: None,
+            formats: Formats::TEXT,
+            max_rows: 0,
+            describe: false,
+        });
+    }
+}

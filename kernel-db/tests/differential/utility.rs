@@ -1,0 +1,242 @@
+//! COPY, cursors and PREPARE exchange the same messages with a client as on PostgreSQL.
+
+use testkit::raw::{Client, Reply};
+use testkit::{Configs, LocalPostgres, NodeProcesses, Program};
+
+struct Servers {
+    clients: [Client; 2],
+    _processes: (NodeProcesses, LocalPostgres),
+}
+
+impl Servers {
+    fn start() -> Self {
+        let configs = Configs::new(1, 2, 1).with("durability = 'memory'");
+        let mut node = NodeProcesses::new(configs, Program::Test("server::node_process"));
+        node.spawn(1);
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        runtime.block_on(async { node.ready(&node.connect(1).await).await });
+        let postgres = testkit::postgres(&[("timezone", "UTC")]);
+        let clients = [
+            Client::connect_with(node.configs().sql(1).port(), &[("user", "dbos")]),
+            Client::connect_with(postgres.port(), &[("user", "postgres")]),
+        ];
+        Self {
+            clients,
+            _processes: (node, postgres),
+        }
+    }
+
+    /// Sends the same messages to both servers, and returns the replies, which must agree.
+    #[track_caller]
+    fn same(&mut self, what: &str, send: impl Fn(&mut Client) -> &mut Client) -> Vec<String> {
+        let [kernel, postgres] = self.clients.each_mut().map(|client| {
+            let replies = send(client).ask();
+            replies.iter().map(describe).collect::<Vec<_>>()
+        });
+        assert_eq!(kernel, postgres, "{what}");
+        kernel
+    }
+
+    /// Runs each line as a simple query.
+    #[track_caller]
+    fn queries(&mut self, lines: &str) {
+        for sql in lines.lines().map(str::trim) {
+            self.same(sql, |client| client.query(sql));
+        }
+    }
+
+    /// Runs COPY FROM, with the data in small messages.
+    #[track_caller]
+    fn load(&mut self, sql: &str, data: impl AsRef<[u8]>) -> Vec<String> {
+        let data = data.as_ref();
+        self.same(sql, |client| {
+            client.query(sql);
+            for piece in data.chunks(7 + data.len() / 20) {
+                client.message('d', piece);
+            }
+            client.message('c', b"")
+        })
+    }
+}
+
+/// A reply without what may differ: table ids, the wording of errors, and quoted data.
+fn describe(reply: &Reply) -> String {
+    let shown = match reply.kind {
+        'E' | 'N' => {
+            let context = reply.field('W').unwrap_or_default();
+            let line = context.split([':', ',']).nth(1).unwrap_or_default();
+            reply.field('C').unwrap() + line
+        }
+        'T' => format!("{} columns", reply.body[1]),
+        _ => reply.body.escape_ascii().to_string(),
+    };
+    format!("{} {shown}", reply.kind)
+}
+
+#[test]
+fn copy_loads_and_dumps_each_format() {
+    let mut both = Servers::start();
+    both.queries("CREATE TABLE t (k int4 PRIMARY KEY, a text, b bytea, d text DEFAULT 'd')");
+    let text = "1\ta\\tb\\\\\t\\\\x00ff\t\\N\n2\t\\101\\x42\\q\t\\N\t\n\\.\n";
+    assert!(
+        both.load("COPY t FROM STDIN", text)
+            .contains(&r"C COPY 2\x00".into())
+    );
+    let csv = "k,a\r\n3,\"x\r\ny\"\r\n4,\"\"\r\n5,\r\n6,a\"b,\"\"c\"\r\n";
+    both.load("COPY t (k, a) FROM STDIN (FORMAT csv, HEADER match)", csv);
+    let old = "copy public.t (a, k) from stdin with delimiter as '|' null as E'\\x01'";
+    both.load(old, "\x01|7\nseven|8");
+    both.load(
+        "COPY t (k, a, d) FROM STDIN CSV FORCE NOT NULL a FORCE NULL d",
+        "9,,\"\"\n",
+    );
+    let binary =
+        b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\x02ab\0\x02\0\0\0\x04\0\0\0\x0a\xff\xff\xff\xff\xff\xff";
+    both.load("COPY t (k, a) FROM STDIN (FORMAT binary)", binary);
+    let options =
+        "|(FORMAT csv, HEADER)|BINARY|CSV QUOTE '''' ESCAPE '\\' FORCE QUOTE *|(HEADER on)";
+    for options in options.split('|') {
+        both.queries(&format!(
+            "COPY (SELECT * FROM t ORDER BY k) TO STDOUT {options}"
+        ));
+    }
+    both.queries(
+        "COPY (DELETE FROM t WHERE k > 1 RETURNING 1) TO STDOUT; COPY t (a, k) TO STDOUT; SELECT 1
+         COPY (SELECT 1 WHERE false) TO STDOUT BINARY
+         COPY (DELETE FROM t) TO STDOUT
+         COPY (SELECT 1) FROM STDIN
+         COPY nowhere FROM STDIN
+         COPY t (k, k) FROM STDIN
+         COPY t (nothing) FROM STDIN
+         COPY t FROM STDIN (FORMAT xml)
+         COPY t FROM STDIN (nonsense)
+         COPY t FROM STDIN (QUOTE 'x')
+         COPY t FROM STDIN (DELIMITER 'ab')
+         COPY t FROM STDIN (DELIMITER 'a')
+         COPY t FROM STDIN (FORMAT binary, NULL 'x')
+         COPY t FROM STDIN (FORMAT csv, FORMAT csv)
+         COPY t (k) TO STDOUT (FORMAT csv, FORCE_QUOTE (a))
+         BEGIN READ ONLY; COPY t FROM STDIN
+         ROLLBACK",
+    );
+}
+
+#[test]
+fn a_failed_copy_names_its_line_and_loads_nothing() {
+    let mut both = Servers::start();
+    both.queries("CREATE TABLE t (k int4 PRIMARY KEY, a varchar(3) NOT NULL CHECK (a <> 'bad'))");
+    let good = |keys: std::ops::Range<i32>| keys.map(|k| format!("{k},ok\n")).collect::<String>();
+    for (bad, sqlstate) in [
+        ("x,ok", "22P02"),
+        ("7,ok", "23505"),
+        ("0,", "23502"),
+        ("0,bad", "23514"),
+        ("0,long", "22001"),
+        ("0", "22P04"),
+        ("0,ok,more", "22P04"),
+    ] {
+        let data = format!("{}{bad}\n{}", good(1..1500), good(1500..1600));
+        let replies = both.load("COPY t FROM STDIN CSV", data);
+        assert_eq!(replies[1], format!("E {sqlstate} line 1500"));
+    }
+    both.same("CopyFail", |client| {
+        client
+            .query("COPY t FROM STDIN CSV")
+            .message('d', b"1,ok\n");
+        client.message('f', b"enough\0")
+    });
+    both.load(
+        "INSERT INTO t VALUES (0, ''); COPY t FROM STDIN CSV; SELECT 1 / 0",
+        good(1..3),
+    );
+    both.queries("SELECT count(*) FROM t");
+    both.load(
+        "BEGIN; COPY t FROM STDIN CSV; SELECT count(*) FROM t",
+        good(1..2501),
+    );
+    both.queries("ROLLBACK; SELECT count(*) FROM t");
+    for data in ["1,ok\n", "x,ok\n"] {
+        both.same("the extended protocol", |client| {
+            client.run("COPY t FROM STDIN CSV").sync();
+            client
+                .message('d', data.as_bytes())
+                .message('c', b"")
+                .sync()
+        });
+        both.same("COPY TO", |client| client.run("COPY t TO STDOUT").sync());
+    }
+    for (bad, column) in [("x,ok", "k"), ("2,", "a")] {
+        let client = both.clients[0].query("COPY t FROM STDIN CSV");
+        let replies = client.message('d', bad.as_bytes()).message('c', b"").ask();
+        let context = replies[1].field('W').unwrap();
+        assert!(
+            context.starts_with(&format!("COPY t, line 1, column {column}")),
+            "{context}"
+        );
+    }
+}
+
+#[test]
+fn cursors_scroll_and_end_with_their_transaction() {
+    let mut both = Servers::start();
+    both.queries(
+        "DECLARE c CURSOR FOR SELECT 1
+         BEGIN; DECLARE c SCROLL CURSOR FOR SELECT generate_series(1, 5) AS n
+         FETCH 0 c; FETCH c; FETCH 2 FROM c; FETCH 0 c; MOVE 0 c; FETCH PRIOR IN c; FETCH ALL c
+         FETCH NEXT c; FETCH BACKWARD 2 c; FETCH -1 c; FETCH BACKWARD ALL c; FETCH LAST c
+         FETCH ABSOLUTE -2 c; FETCH RELATIVE -2 c; MOVE FORWARD 9 c; MOVE ABSOLUTE 0 c; FETCH FIRST c
+         FETCH ABSOLUTE 9 c; FETCH RELATIVE 0 c; FETCH ABSOLUTE -9 c; MOVE ALL c
+         SAVEPOINT s; DECLARE c CURSOR FOR SELECT 1
+         ROLLBACK TO s; DECLARE \"D\" BINARY NO SCROLL CURSOR FOR VALUES (1), (2); FETCH \"D\"
+         FETCH PRIOR \"D\"
+         ROLLBACK TO s; FETCH \"D\"
+         ROLLBACK TO s; FETCH FIRST c; DECLARE h CURSOR WITH HOLD FOR VALUES (1), (2), (3); COMMIT
+         FETCH c
+         FETCH h
+         BEGIN; DECLARE g CURSOR WITH HOLD FOR SELECT 1; FETCH h; ROLLBACK
+         FETCH g
+         FETCH h; CLOSE h
+         CLOSE h
+         DECLARE h CURSOR WITH HOLD FOR SELECT 1
+         FETCH h; CLOSE ALL; FETCH h
+         BEGIN; DECLARE x CURSOR FOR DELETE FROM t
+         BEGIN",
+    );
+    both.same("a cursor with a parameter", |client| {
+        client.parse("", "DECLARE p CURSOR FOR SELECT $1::int4 + 1");
+        client.bind("", "", (0, 0), &[Some(b"41")]).execute("", 0);
+        client.describe('P', "p").run("FETCH ALL p").sync()
+    });
+}
+
+#[test]
+fn prepared_statements_take_arguments_as_assignments() {
+    let mut both = Servers::start();
+    both.queries(
+        "CREATE TABLE t (k int4 PRIMARY KEY, a text)
+         PREPARE put (int4) AS INSERT INTO t VALUES ($1, $2) RETURNING *
+         EXECUTE put (1, 'a,)'); EXECUTE put ('2', NULL); EXECUTE put (1 + 1.6, upper('c') || 1)
+         EXECUTE put (4, 4); EXECUTE put (1, 'again')
+         PREPARE Everything AS SELECT * FROM t ORDER BY k; EXECUTE everything
+         BEGIN; EXECUTE put (-5, (ARRAY['x', 'y'])[2]); EXECUTE everything; ROLLBACK
+         EXECUTE put (true, '')
+         EXECUTE put ('x', '')
+         EXECUTE put (1)
+         EXECUTE nothing
+         PREPARE put AS SELECT 1
+         PREPARE q AS SELECT nothing
+         PREPARE q AS CREATE TABLE u ()
+         PREPARE q (double precision, varchar(3)) AS SELECT $1, $2; EXECUTE q (1, 'long')
+         DEALLOCATE put; EXECUTE put (6, '')
+         VACUUM ANALYZE t
+         VACUUM (ANALYZE, VERBOSE false) t (k), t
+         ANALYZE t; ANALYZE nowhere
+         VACUUM t; SELECT 1",
+    );
+    both.same("a statement of PREPARE in Bind", |client| {
+        client
+            .bind("", "everything", (0, 0), &[])
+            .execute("", 0)
+            .sync()
+    });
+}
