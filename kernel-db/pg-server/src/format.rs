@@ -70,7 +70,9 @@ pub fn decode(bytes: &Bytes, data_type: DataType, binary: bool) -> Result<Value>
         let shared = |part: &[u8]| Ok(Value::Bytea(bytes.slice_ref(part)));
         return match data_type {
             DataType::Bytea if is_long => shared(bytes),
-            DataType::ByteaArray if is_long => array::from_binary(bytes, DataType::Bytea, shared),
+            _ if is_long && data_type == DataType::Bytea.array_of() => {
+                array::from_binary(bytes, DataType::Bytea, shared)
+            }
             _ => binary::from_binary(bytes, data_type),
         };
     }
@@ -117,7 +119,7 @@ mod tests {
             let value = array::value(DataType::Bytea, items).unwrap();
             encode(&mut sent, &value, true);
             let sent = sent.freeze();
-            let read = decode(&sent, DataType::ByteaArray, true).unwrap();
+            let read = decode(&sent, DataType::Bytea.array_of(), true).unwrap();
             assert_eq!(read, value);
             let Some([Value::Bytea(first), ..]) = array::items(&read).map(|items| &items[..])
             else {

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use bigdecimal::BigDecimal;
 
 use super::compare::compare;
-use super::functions::{check_size, does_not_exist};
+use super::functions::{Finish, check_size, does_not_exist, is_collecting, resolve_collecting};
 use super::{DataType, Value, array, interval, numeric};
 use kernel_base::error::{Error, Result};
 
@@ -22,20 +22,24 @@ pub enum AggregateKind {
     BoolOr,
     StringAgg,
     ArrayAgg,
+    /// An aggregate of the function registry.
+    Collect,
 }
 
 /// An aggregate chosen for its arguments' types.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Aggregate {
     pub kind: AggregateKind,
     /// What the caller casts the arguments to.
     pub args: Vec<DataType>,
     pub ret: DataType,
+    /// The body of a `Collect` aggregate.
+    finish: Option<Finish>,
 }
 
 /// Whether a name is an aggregate's, whatever its arguments.
 pub fn is_aggregate(name: &str) -> bool {
-    kind_of(name).is_some()
+    kind_of(name).is_some() || is_collecting(name)
 }
 
 fn kind_of(name: &str) -> Option<AggregateKind> {
@@ -59,14 +63,19 @@ pub fn count_star() -> Aggregate {
         kind: AggregateKind::CountStar,
         args: Vec::new(),
         ret: DataType::Int8,
+        finish: None,
     }
 }
 
 /// Chooses an aggregate by its lower-case name; `None` if no aggregate has the name, 42883 if none takes these arguments.
 pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggregate>> {
     use DataType::*;
-    let Some(kind) = kind_of(name) else {
-        return Ok(None);
+    let kind = match (kind_of(name), args) {
+        (Some(AggregateKind::ArrayAgg), [arg]) if arg.element().is_some() => {
+            return collecting(name, args);
+        }
+        (None, _) => return collecting(name, args),
+        (Some(kind), _) => kind,
     };
     let missing = || does_not_exist(name, args);
     let one = match args {
@@ -93,6 +102,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
                 kind,
                 args: vec![arg, arg],
                 ret: arg,
+                finish: None,
             }));
         }
         _ => return Err(missing()),
@@ -109,8 +119,11 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
                 .hint("Could not choose a best candidate function. You might need to add explicit type casts."));
         }
         (AggregateKind::ArrayAgg, element) => (element, element.array()?),
-        (AggregateKind::Min | AggregateKind::Max, Unknown | Varchar) => (Text, Text),
-        (AggregateKind::Min | AggregateKind::Max, Bool | Uuid | Bytea | Void | Record) => {
+        (AggregateKind::Min | AggregateKind::Max, Unknown | Varchar | Name | Char) => (Text, Text),
+        (
+            AggregateKind::Min | AggregateKind::Max,
+            Bool | Uuid | Bytea | Void | Record | Json | Jsonb | Xid,
+        ) => {
             return Err(missing());
         }
         (AggregateKind::Min | AggregateKind::Max, other) => (other, other),
@@ -121,6 +134,29 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         kind,
         args: vec![arg],
         ret,
+        finish: None,
+    }))
+}
+
+impl PartialEq for Aggregate {
+    fn eq(&self, other: &Self) -> bool {
+        let body = |aggregate: &Self| aggregate.finish.map(|finish| finish as usize);
+        (self.kind, &self.args, body(self)) == (other.kind, &other.args, body(other))
+    }
+}
+
+impl Eq for Aggregate {}
+
+fn collecting(name: &str, args: &[DataType]) -> Result<Option<Aggregate>> {
+    if !is_collecting(name) {
+        return Ok(None);
+    }
+    let (args, ret, finish) = resolve_collecting(name, args)?;
+    Ok(Some(Aggregate {
+        kind: AggregateKind::Collect,
+        args,
+        ret,
+        finish: Some(finish),
     }))
 }
 
@@ -129,7 +165,7 @@ impl Aggregate {
     pub fn keeps_inputs(&self) -> bool {
         matches!(
             self.kind,
-            AggregateKind::StringAgg | AggregateKind::ArrayAgg
+            AggregateKind::StringAgg | AggregateKind::ArrayAgg | AggregateKind::Collect
         )
     }
 
@@ -144,6 +180,7 @@ impl Aggregate {
             (AggregateKind::StringAgg, DataType::Bytea) => State::Bytes(None),
             (AggregateKind::StringAgg, _) => State::Text(None),
             (AggregateKind::ArrayAgg, _) => State::Array(Vec::new()),
+            (AggregateKind::Collect, _) => State::Rows(Vec::new(), 0),
             (_, DataType::Float8) => State::Float { sum: 0.0, count: 0 },
             (_, DataType::Interval) => State::Interval {
                 sum: (0, 0, 0),
@@ -170,6 +207,18 @@ impl Aggregate {
             }
             return Ok(());
         }
+        if let State::Rows(rows, bytes) = state {
+            *bytes += args
+                .iter()
+                .map(|arg| arg.bytes() + size_of::<Value>())
+                .sum::<usize>();
+            if *bytes > array::BYTES_MAX {
+                let message = format!("an aggregate's inputs exceed {} bytes", array::BYTES_MAX);
+                return Err(Error::new("54000", message));
+            }
+            rows.extend_from_slice(args);
+            return Ok(());
+        }
         match args.first() {
             None => Ok(()),
             Some(Value::Null) if self.kind != AggregateKind::ArrayAgg => Ok(()),
@@ -186,6 +235,10 @@ impl Aggregate {
             State::Bool(_, truth) => truth.into(),
             State::Text(text) => text.into(),
             State::Bytes(bytes) => bytes.into(),
+            State::Rows(rows, _) => match self.finish {
+                Some(finish) if !rows.is_empty() => finish(&rows)?,
+                _ => Value::Null,
+            },
             State::Array(items) if items.is_empty() => Value::Null,
             State::Array(items) => array::value(self.args[0], items)?,
             State::Int { count: 0, .. }
@@ -252,6 +305,8 @@ pub enum State {
     Text(Option<String>),
     Bytes(Option<Vec<u8>>),
     Array(Vec<Value>),
+    /// The arguments of all rows, and their size in bytes.
+    Rows(Vec<Value>, usize),
 }
 
 impl State {

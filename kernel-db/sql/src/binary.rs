@@ -5,11 +5,16 @@ use bigdecimal::num_bigint::BigInt;
 use bigdecimal::num_traits::{Signed, Zero};
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{DataType, Value, numeric, text, time};
+use super::types::temporal;
+use super::{DataType, Value, array, numeric, text};
 use kernel_base::error::{Error, Result};
 
-/// Microseconds from the Unix epoch to 2000-01-01, where PostgreSQL counts from.
-const POSTGRES_EPOCH: i64 = 946_684_800_000_000;
+/// The sign word of a numeric.
+const POSITIVE: u16 = 0;
+const NEGATIVE: u16 = 0x4000;
+const NAN: u16 = 0xc000;
+const INFINITY: u16 = 0xd000;
+const MINUS_INFINITY: u16 = 0xf000;
 
 /// Appends the binary form without its length; nothing for NULL.
 pub fn to_binary(value: &Value, out: &mut BytesMut) {
@@ -19,41 +24,56 @@ pub fn to_binary(value: &Value, out: &mut BytesMut) {
         Value::Int2(value) => out.put_i16(*value),
         Value::Int4(value) => out.put_i32(*value),
         Value::Int8(value) => out.put_i64(*value),
+        Value::Float4(value) => out.put_f32(*value),
         Value::Float8(value) => out.put_f64(*value),
-        Value::Text(text) => out.put_slice(text.as_bytes()),
-        Value::Bytea(bytes) => out.put_slice(bytes),
-        Value::Timestamptz(micros) if !time::is_finite(*micros) => out.put_i64(*micros),
-        Value::Timestamptz(micros) => out.put_i64(micros.saturating_sub(POSTGRES_EPOCH)),
-        Value::Uuid(bytes) => out.put_slice(bytes),
         Value::Numeric(number) => put_numeric(number, out),
-        Value::Interval {
-            months,
-            days,
-            micros,
-        } => {
-            out.put_i64(*micros);
-            out.put_i32(*days);
-            out.put_i32(*months);
+        Value::NonFinite(number) => {
+            out.put_u32(0);
+            out.put_u16(match *number {
+                f64::INFINITY => INFINITY,
+                f64::NEG_INFINITY => MINUS_INFINITY,
+                _ => NAN,
+            });
+            out.put_u16(0);
         }
-        Value::Record(fields) => put_record(fields, out),
-        Value::Array { element, items } => super::array::to_binary(*element, items, out),
+        Value::Text(text)
+        | Value::Bpchar(text)
+        | Value::Json(text)
+        | Value::Enum { label: text, .. } => out.put_slice(text.as_bytes()),
+        Value::Jsonb(text) => {
+            out.put_u8(super::types::json::JSONB_VERSION);
+            out.put_slice(text.as_bytes());
+        }
+        Value::Bytea(bytes) => out.put_slice(bytes),
+        Value::Date(_)
+        | Value::Time(_)
+        | Value::Timetz { .. }
+        | Value::Timestamp(_)
+        | Value::Timestamptz(_)
+        | Value::Interval { .. } => temporal::send(value, out),
+        Value::Uuid(bytes) => out.put_slice(bytes),
+        Value::Oid(oid) | Value::Reg { oid, .. } => out.put_u32(*oid),
+        Value::Record(fields) => {
+            out.put_i32(fields.len() as i32);
+            for field in fields.iter() {
+                out.put_u32(field.data_type().oid());
+                put_with_length(field, out);
+            }
+        }
+        Value::Array { .. } => array::send(value, out),
     }
 }
 
-fn put_record(fields: &[Value], out: &mut BytesMut) {
-    out.put_i32(fields.len() as i32);
-    for field in fields {
-        out.put_u32(field.data_type().oid());
-        if field.is_null() {
-            out.put_i32(-1);
-            continue;
-        }
-        let start = out.len();
-        out.put_i32(0);
-        to_binary(field, out);
-        let length = (out.len() - start - 4) as i32;
-        out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+/// Appends the length, which is -1 for NULL, and the binary form.
+pub fn put_with_length(value: &Value, out: &mut BytesMut) {
+    if value.is_null() {
+        return out.put_i32(-1);
     }
+    let start = out.len();
+    out.put_i32(0);
+    to_binary(value, out);
+    let length = (out.len() - start - 4) as i32;
+    out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }
 
 /// Digits of base 10,000, aligned at the point.
@@ -88,84 +108,95 @@ fn put_numeric(number: &BigDecimal, out: &mut BytesMut) {
         .rposition(|group| *group != 0)
         .map_or(first, |at| at + 1);
     let weight = whole.div_ceil(4) as i64 - 1 - first as i64;
-    out.put_i16((last - first) as i16);
+    out.put_u16((last - first) as u16);
     out.put_i16(if first == last { 0 } else { weight as i16 });
-    out.put_u16(if digits.is_negative() { 0x4000 } else { 0 });
+    out.put_u16(if digits.is_negative() {
+        NEGATIVE
+    } else {
+        POSITIVE
+    });
     out.put_i16(shown_scale as i16);
     for group in &groups[first..last] {
         out.put_i16(*group);
     }
 }
 
-/// Reads the binary form; 22P03 when the bytes are none, 22021 for text that is not UTF-8.
+/// Reads the binary form; 22P03 when the bytes are none, 22021 for text that is not UTF-8. The
+/// label of an enum stays text and a `regclass` stays an oid: see [`crate::cast::cast_in`].
 pub fn from_binary(bytes: &[u8], data_type: DataType) -> Result<Value> {
-    Ok(match data_type {
-        DataType::Bool => Value::Bool(fixed::<1>(bytes)? != [0]),
-        DataType::Int2 => Value::Int2(i16::from_be_bytes(fixed(bytes)?)),
-        DataType::Int4 => Value::Int4(i32::from_be_bytes(fixed(bytes)?)),
-        DataType::Int8 => Value::Int8(i64::from_be_bytes(fixed(bytes)?)),
-        DataType::Float8 => Value::Float8(f64::from_be_bytes(fixed(bytes)?)),
-        DataType::Text | DataType::Varchar | DataType::Unknown => {
-            let utf8 = std::str::from_utf8(bytes)
-                .map_err(|_| Error::new("22021", "invalid byte sequence for encoding \"UTF8\""))?;
-            text::from_text(utf8, data_type)?
-        }
-        DataType::Bytea => Value::Bytea(Bytes::copy_from_slice(bytes)),
-        DataType::Timestamptz => {
-            let micros = i64::from_be_bytes(fixed(bytes)?);
-            if !time::is_finite(micros) {
-                return Ok(Value::Timestamptz(micros));
-            }
-            let micros = micros
-                .checked_add(POSTGRES_EPOCH)
-                .ok_or_else(time::out_of_range)?;
-            Value::Timestamptz(time::add_interval(micros, 0, 0, 0)?)
-        }
-        DataType::Uuid => Value::Uuid(fixed(bytes)?),
-        DataType::Numeric => get_numeric(bytes)?,
-        DataType::Interval => {
-            let bytes: [u8; 16] = fixed(bytes)?;
-            Value::Interval {
-                micros: i64::from_be_bytes(fixed(&bytes[..8])?),
-                days: i32::from_be_bytes(fixed(&bytes[8..12])?),
-                months: i32::from_be_bytes(fixed(&bytes[12..])?),
-            }
-        }
-        DataType::Void => Value::Text("".into()),
-        DataType::Record => {
-            return Err(Error::new(
-                "0A000",
-                "input of anonymous composite types is not implemented",
-            ));
-        }
-        array => match array.element() {
-            Some(element) => {
-                super::array::from_binary(bytes, element, |item| from_binary(item, element))?
-            }
-            None => return Err(malformed()),
-        },
-    })
+    data_type.receive(bytes)
 }
 
-fn malformed() -> Error {
+macro_rules! big_endian {
+    ($($name:ident: $number:ty => $variant:ident),*) => {
+        $(pub(crate) fn $name(bytes: &[u8], _: DataType) -> Result<Value> {
+            Ok(Value::$variant(<$number>::from_be_bytes(fixed(bytes)?)))
+        })*
+    };
+}
+
+big_endian! {
+    int2: i16 => Int2,
+    int4: i32 => Int4,
+    int8: i64 => Int8,
+    float4: f32 => Float4,
+    float8: f64 => Float8,
+    oid: u32 => Oid
+}
+
+pub(crate) fn boolean(bytes: &[u8], _: DataType) -> Result<Value> {
+    Ok(Value::Bool(fixed::<1>(bytes)? != [0]))
+}
+
+pub(crate) fn one_byte(bytes: &[u8], _: DataType) -> Result<Value> {
+    match bytes {
+        [] => Ok(text::char_value(0)),
+        [byte] => Ok(text::char_value(*byte)),
+        _ => Err(malformed()),
+    }
+}
+
+pub(crate) fn bytea(bytes: &[u8], _: DataType) -> Result<Value> {
+    Ok(Value::Bytea(Bytes::copy_from_slice(bytes)))
+}
+
+pub(crate) fn uuid(bytes: &[u8], _: DataType) -> Result<Value> {
+    fixed(bytes).map(Value::Uuid)
+}
+
+/// For types whose binary form is their text.
+pub(crate) fn as_text(bytes: &[u8], data_type: DataType) -> Result<Value> {
+    let invalid = |_| Error::new("22021", "invalid byte sequence for encoding \"UTF8\"");
+    text::from_text(std::str::from_utf8(bytes).map_err(invalid)?, data_type)
+}
+
+pub(crate) fn no_input(_: &[u8], data_type: DataType) -> Result<Value> {
+    text::no_input("", data_type)
+}
+
+pub(crate) fn malformed() -> Error {
     Error::new("22P03", "incorrect binary data format")
 }
 
-fn fixed<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
+pub(crate) fn fixed<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
     bytes.try_into().map_err(|_| malformed())
 }
 
-fn get_numeric(bytes: &[u8]) -> Result<Value> {
+pub(crate) fn decimal(bytes: &[u8], _: DataType) -> Result<Value> {
     let mut words = bytes
         .chunks(2)
         .map(|pair| fixed::<2>(pair).map(i16::from_be_bytes));
     let mut next = || words.next().ok_or_else(malformed)?;
-    let count = usize::try_from(next()?).map_err(|_| malformed())?;
+    let count = usize::from(next()? as u16);
     let weight = i64::from(next()?);
     let sign = next()? as u16;
     let scale = i64::from(next()?);
-    if sign != 0 && sign != 0x4000 {
-        return Err(Error::unsupported("numeric NaN and infinity").hint("use double precision"));
+    match sign {
+        POSITIVE | NEGATIVE => {}
+        NAN if bytes.len() == 8 => return Ok(Value::NonFinite(f64::NAN)),
+        INFINITY if bytes.len() == 8 => return Ok(Value::NonFinite(f64::INFINITY)),
+        MINUS_INFINITY if bytes.len() == 8 => return Ok(Value::NonFinite(f64::NEG_INFINITY)),
+        _ => return Err(malformed()),
     }
     if !(0..=16_383).contains(&scale) || bytes.len() != 8 + 2 * count {
         return Err(malformed());
@@ -178,7 +209,7 @@ fn get_numeric(bytes: &[u8]) -> Result<Value> {
         }
         digits = digits * 10_000 + group;
     }
-    if sign != 0 {
+    if sign == NEGATIVE {
         digits = -digits;
     }
     let exact = BigDecimal::new(digits, (count as i64 - 1 - weight) * 4);

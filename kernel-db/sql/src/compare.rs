@@ -11,7 +11,8 @@ use bigdecimal::BigDecimal;
 
 use super::cast::to_float;
 use super::codec::key;
-use super::{Value, interval, numeric};
+use super::types::{json, temporal};
+use super::{Value, array, interval, numeric};
 
 /// A total order over values of one type class, NULLs last.
 #[inline]
@@ -30,28 +31,47 @@ fn compare_rare(a: &Value, b: &Value) -> Ordering {
         (Value::Null, _) => Ordering::Greater,
         (_, Value::Null) => Ordering::Less,
         (Value::Bool(x), Value::Bool(y)) => x.cmp(y),
-        (Value::Int2(x), Value::Int2(y)) => x.cmp(y),
         (Value::Float8(x), Value::Float8(y)) => compare_floats(*x, *y),
-        (Value::Bytea(x), Value::Bytea(y)) => x.cmp(y),
-        (Value::Timestamptz(x), Value::Timestamptz(y)) => x.cmp(y),
-        (Value::Uuid(x), Value::Uuid(y)) => x.cmp(y),
         (Value::Numeric(x), Value::Numeric(y)) => numeric::compare(x, y),
+        (Value::Bpchar(x), Value::Bpchar(y)) => unpadded(x).cmp(unpadded(y)),
+        (Value::Bytea(x), Value::Bytea(y)) => x.cmp(y),
+        (Value::Date(x), Value::Date(y)) => x.cmp(y),
+        (Value::Time(x), Value::Time(y))
+        | (Value::Timestamp(x), Value::Timestamp(y))
+        | (Value::Timestamptz(x), Value::Timestamptz(y))
+        | (Value::Enum { rank: x, .. }, Value::Enum { rank: y, .. }) => x.cmp(y),
         (
-            Value::Interval {
-                months,
-                days,
-                micros,
+            &Value::Timetz { micros, offset },
+            &Value::Timetz {
+                micros: y,
+                offset: y_offset,
             },
-            Value::Interval {
-                months: months_b,
-                days: days_b,
-                micros: micros_b,
-            },
-        ) => interval::length(*months, *days, *micros)
-            .cmp(&interval::length(*months_b, *days_b, *micros_b)),
-        (Value::Record(x), Value::Record(y))
-        | (Value::Array { items: x, .. }, Value::Array { items: y, .. }) => compare_rows(x, y),
+        ) => temporal::timetz_order(micros, offset).cmp(&temporal::timetz_order(y, y_offset)),
+        (Value::Interval { .. }, Value::Interval { .. }) => length(a).cmp(&length(b)),
+        (Value::Uuid(x), Value::Uuid(y)) => x.cmp(y),
+        (Value::Json(x), Value::Json(y)) => x.cmp(y),
+        (Value::Jsonb(x), Value::Jsonb(y)) => json::compare(x, y),
+        (Value::Record(x), Value::Record(y)) => compare_rows(x, y),
+        (Value::Array { items: x, .. }, Value::Array { items: y, .. }) => {
+            compare_rows(x, y).then_with(|| array::compare_shapes(a, b))
+        }
         _ => compare_mixed(a, b),
+    }
+}
+
+/// A `char(n)` as it is compared, and as it converts to text.
+pub fn unpadded(text: &str) -> &str {
+    text.trim_end_matches(' ')
+}
+
+fn length(value: &Value) -> Option<i128> {
+    match *value {
+        Value::Interval {
+            months,
+            days,
+            micros,
+        } => Some(interval::length(months, days, micros)),
+        _ => None,
     }
 }
 
@@ -68,7 +88,15 @@ fn compare_mixed(a: &Value, b: &Value) -> Ordering {
     if let (Some(x), Some(y)) = (a.as_int(), b.as_int()) {
         return x.cmp(&y);
     }
-    if (matches!(a, Value::Float8(_)) || matches!(b, Value::Float8(_)))
+    // Every finite numeric lies between the infinities, also one that no double can hold.
+    match (a, b) {
+        (Value::NonFinite(x), Value::Numeric(_)) => return compare_floats(*x, 0.0),
+        (Value::Numeric(_), Value::NonFinite(y)) => return compare_floats(0.0, *y),
+        _ => {}
+    }
+    let is_float =
+        |v: &Value| matches!(v, Value::Float4(_) | Value::Float8(_) | Value::NonFinite(_));
+    if (is_float(a) || is_float(b))
         && let (Some(x), Some(y)) = (to_float(a), to_float(b))
     {
         return compare_floats(x, y);

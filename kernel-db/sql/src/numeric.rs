@@ -2,7 +2,7 @@
 //!
 //! A number is an integer times ten to the minus scale; the scale is what PostgreSQL shows, so it survives every
 //! operation: a sum has the larger scale, a product both together, a quotient enough for 16 significant digits.
-//! NaN and the infinities of PostgreSQL's numeric are left out.
+//! NaN and the infinities are [`crate::Value::NonFinite`], and do not come here.
 
 use std::cmp::Ordering;
 
@@ -96,12 +96,6 @@ pub fn parse(text: &str) -> Result<BigDecimal> {
         Some(b'+') => (false, &trimmed[1..]),
         _ => (false, trimmed),
     };
-    if matches!(
-        unsigned.to_ascii_lowercase().as_str(),
-        "nan" | "inf" | "infinity"
-    ) {
-        return Err(Error::unsupported("numeric NaN and infinity").hint("use double precision"));
-    }
     let (mantissa, exponent) = match unsigned.find(['e', 'E']) {
         None => (unsigned, 0),
         Some(at) => (
@@ -355,10 +349,12 @@ pub fn to_f64(number: &BigDecimal) -> f64 {
 
 /// PostgreSQL keeps 15 significant digits of a double.
 pub fn from_f64(number: f64) -> Result<BigDecimal> {
-    if !number.is_finite() {
-        return Err(Error::unsupported("numeric NaN and infinity").hint("use double precision"));
-    }
-    let exact = parse(&format!("{number:.14e}"))?;
+    from_digits(&format!("{number:.14e}"))
+}
+
+/// The number that a float was printed as, without trailing zeros after the point.
+pub fn from_digits(text: &str) -> Result<BigDecimal> {
+    let exact = parse(text)?;
     let (mut digits, mut scale) = parts(&exact);
     let ten = BigInt::from(10);
     while scale > 0 && (&digits % &ten).is_zero() {
@@ -407,7 +403,7 @@ mod tests {
             assert_eq!(parse(bad).unwrap_err().sqlstate(), "22P02", "{bad}");
         }
         assert_eq!(parse("1e999999999").unwrap_err().sqlstate(), "22003");
-        assert_eq!(parse("NaN").unwrap_err().sqlstate(), "0A000");
+        assert_eq!(parse("NaN").unwrap_err().sqlstate(), "22P02");
     }
 
     #[test]

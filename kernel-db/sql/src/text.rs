@@ -2,7 +2,8 @@
 
 use std::fmt::Write;
 
-use super::{DataType, Value, interval, numeric, time};
+use super::types::temporal;
+use super::{DataType, Value, array, numeric};
 use kernel_base::error::{Error, Result};
 
 /// The text of a value, `None` for NULL.
@@ -23,14 +24,26 @@ pub fn write_text(value: &Value, out: &mut String) {
         Value::Int2(value) => write_int(i64::from(*value), out),
         Value::Int4(value) => write_int(i64::from(*value), out),
         Value::Int8(value) => write_int(*value, out),
-        Value::Float8(value) => out.push_str(&float_text(*value)),
-        Value::Text(text) => out.push_str(text),
+        Value::Oid(oid) => write_int(i64::from(*oid), out),
+        Value::Float4(value) => out.push_str(&shortest(*value, 6)),
+        Value::Float8(value) | Value::NonFinite(value) => out.push_str(&float_text(*value)),
+        Value::Text(text)
+        | Value::Bpchar(text)
+        | Value::Json(text)
+        | Value::Jsonb(text)
+        | Value::Reg { name: text, .. }
+        | Value::Enum { label: text, .. } => out.push_str(text),
         Value::Bytea(bytes) => {
             out.reserve(2 + 2 * bytes.len());
             out.push_str("\\x");
             write_hex(bytes, out);
         }
-        Value::Timestamptz(micros) => time::write(out, *micros),
+        Value::Date(_)
+        | Value::Time(_)
+        | Value::Timetz { .. }
+        | Value::Timestamp(_)
+        | Value::Timestamptz(_)
+        | Value::Interval { .. } => temporal::write(value, out),
         Value::Uuid(bytes) => {
             for (at, byte) in bytes.iter().enumerate() {
                 if matches!(at, 4 | 6 | 8 | 10) {
@@ -40,13 +53,8 @@ pub fn write_text(value: &Value, out: &mut String) {
             }
         }
         Value::Numeric(number) => out.push_str(&numeric::format(number)),
-        Value::Interval {
-            months,
-            days,
-            micros,
-        } => interval::write(out, *months, *days, *micros),
         Value::Record(fields) => write_record(fields, out),
-        Value::Array { items, .. } => super::array::write_text(items, out),
+        Value::Array { .. } => array::write_text(value, out),
     }
 }
 
@@ -65,18 +73,27 @@ pub fn write_hex(bytes: &[u8], out: &mut String) {
 
 /// The shortest digits that read back as the same double; an exponent below 1e-4 and from 1e15.
 pub fn float_text(value: f64) -> String {
-    if value.is_nan() {
+    shortest(value, 15)
+}
+
+/// The shortest digits that read back as the same float; an exponent from `digits` digits on.
+fn shortest<T>(value: T, digits: i32) -> String
+where
+    T: Copy + Into<f64> + std::fmt::Display + std::fmt::LowerExp,
+{
+    let wide: f64 = value.into();
+    if wide.is_nan() {
         return "NaN".to_string();
     }
-    if value.is_infinite() {
-        return if value > 0.0 { "Infinity" } else { "-Infinity" }.to_string();
+    if wide.is_infinite() {
+        return if wide > 0.0 { "Infinity" } else { "-Infinity" }.to_string();
     }
     let scientific = format!("{value:e}");
     let Some((mantissa, exponent)) = scientific.split_once('e') else {
         return scientific;
     };
     let exponent: i32 = exponent.parse().unwrap_or(0);
-    if (-4..15).contains(&exponent) {
+    if (-4..digits).contains(&exponent) {
         return format!("{value}");
     }
     let sign = if exponent < 0 { '-' } else { '+' };
@@ -109,45 +126,110 @@ fn write_record(fields: &[Value], out: &mut String) {
     out.push(')');
 }
 
-/// Reads a value of a type: 22P02 when the text is none, 22003 when it is too large, 22007 and 22008 for times.
+/// The most bytes of a `name`.
+const NAME_BYTES_MAX: usize = 63;
+
+/// Reads a value of a type: 22P02 when the text is none, 22003 when it is too large, 22007 and
+/// 22008 for times. The label of an enum and the name in a `regclass` stay text, because only the
+/// catalogue can resolve them: see [`crate::cast::cast_in`].
 pub fn from_text(text: &str, to: DataType) -> Result<Value> {
-    from_text_at(text, to, None)
+    to.parse(text)
 }
 
-/// As [`from_text`]; with the transaction's time, `now`, `today`, `tomorrow` and `yesterday` are times.
-pub fn from_text_at(text: &str, to: DataType, now: Option<i64>) -> Result<Value> {
-    Ok(match to {
-        DataType::Bool => Value::Bool(parse_bool(text).ok_or_else(|| invalid(text, to))?),
-        DataType::Int2 => Value::Int2(parse_int(text, to)?),
-        DataType::Int4 => Value::Int4(parse_int(text, to)?),
-        DataType::Int8 => Value::Int8(parse_int(text, to)?),
-        DataType::Float8 => Value::Float8(parse_float(text)?),
-        DataType::Text | DataType::Varchar | DataType::Unknown => {
-            if text.as_bytes().contains(&0) {
-                return Err(Error::new(
-                    "22021",
-                    "invalid byte sequence for encoding \"UTF8\": 0x00",
-                ));
-            }
-            Value::Text(text.into())
-        }
-        DataType::Bytea => Value::bytea(parse_bytea(text)?),
-        DataType::Timestamptz => Value::Timestamptz(time::parse(text, now)?),
-        DataType::Uuid => Value::Uuid(parse_uuid(text).ok_or_else(|| invalid(text, to))?),
-        DataType::Numeric => Value::numeric(numeric::parse(text)?),
-        DataType::Interval => interval::parse(text)?,
-        DataType::Void => Value::Text("".into()),
-        DataType::Record => {
-            return Err(Error::new(
-                "0A000",
-                "input of anonymous composite types is not implemented",
-            ));
-        }
-        array => match array.element() {
-            Some(element) => super::array::from_text(text, element)?,
-            None => return Err(invalid(text, to)),
-        },
+pub(crate) fn boolean(text: &str, to: DataType) -> Result<Value> {
+    parse_bool(text)
+        .map(Value::Bool)
+        .ok_or_else(|| invalid(text, to))
+}
+
+pub(crate) fn int2(text: &str, to: DataType) -> Result<Value> {
+    parse_int(text, to).map(Value::Int2)
+}
+
+pub(crate) fn int4(text: &str, to: DataType) -> Result<Value> {
+    parse_int(text, to).map(Value::Int4)
+}
+
+pub(crate) fn int8(text: &str, to: DataType) -> Result<Value> {
+    parse_int(text, to).map(Value::Int8)
+}
+
+/// As in PostgreSQL, a negative integer stands for the oid with the same bits.
+pub(crate) fn oid(text: &str, to: DataType) -> Result<Value> {
+    let signed = |_| parse_int::<i32>(text, to).map(i32::cast_unsigned);
+    parse_int(text, to).or_else(signed).map(Value::Oid)
+}
+
+pub(crate) fn float4(text: &str, to: DataType) -> Result<Value> {
+    parse_float(text, to).map(Value::Float4)
+}
+
+pub(crate) fn float8(text: &str, to: DataType) -> Result<Value> {
+    parse_float(text, to).map(Value::Float8)
+}
+
+pub(crate) fn decimal(text: &str, _: DataType) -> Result<Value> {
+    Ok(match trim(text).to_ascii_lowercase().as_str() {
+        "nan" => Value::NonFinite(f64::NAN),
+        "inf" | "+inf" | "infinity" | "+infinity" => Value::NonFinite(f64::INFINITY),
+        "-inf" | "-infinity" => Value::NonFinite(f64::NEG_INFINITY),
+        _ => Value::numeric(numeric::parse(text)?),
     })
+}
+
+pub(crate) fn string(text: &str, _: DataType) -> Result<Value> {
+    without_nul(text).map(Value::from)
+}
+
+pub(crate) fn padded(text: &str, _: DataType) -> Result<Value> {
+    Ok(Value::Bpchar(without_nul(text)?.into()))
+}
+
+pub(crate) fn name(text: &str, to: DataType) -> Result<Value> {
+    string(&text[..text.floor_char_boundary(NAME_BYTES_MAX)], to)
+}
+
+/// The first byte, or the byte that `\ooo` stands for.
+pub(crate) fn one_byte(text: &str, _: DataType) -> Result<Value> {
+    let escaped = text.strip_prefix('\\').filter(|digits| digits.len() == 3);
+    let escaped = escaped.and_then(|digits| u8::from_str_radix(digits, 8).ok());
+    Ok(char_value(escaped.or(text.bytes().next()).unwrap_or(0)))
+}
+
+/// A `"char"`, held as the text that it prints as.
+pub(crate) fn char_value(byte: u8) -> Value {
+    match byte {
+        0 => Value::from(""),
+        1..0x80 => Value::from(char::from(byte).to_string()),
+        _ => Value::from(format!("\\{byte:03o}")),
+    }
+}
+
+pub(crate) fn bytea(text: &str, _: DataType) -> Result<Value> {
+    parse_bytea(text).map(Value::bytea)
+}
+
+pub(crate) fn uuid(text: &str, to: DataType) -> Result<Value> {
+    parse_uuid(text)
+        .map(Value::Uuid)
+        .ok_or_else(|| invalid(text, to))
+}
+
+pub(crate) fn void(_: &str, _: DataType) -> Result<Value> {
+    Ok(Value::from(""))
+}
+
+pub(crate) fn no_input(_: &str, _: DataType) -> Result<Value> {
+    let message = "input of anonymous composite types is not implemented";
+    Err(Error::new("0A000", message))
+}
+
+fn without_nul(text: &str) -> Result<&str> {
+    if text.as_bytes().contains(&0) {
+        let message = "invalid byte sequence for encoding \"UTF8\": 0x00";
+        return Err(Error::new("22021", message));
+    }
+    Ok(text)
 }
 
 fn invalid(text: &str, to: DataType) -> Error {
@@ -180,21 +262,20 @@ fn parse_int<T: TryFrom<i128>>(text: &str, to: DataType) -> Result<T> {
         })
 }
 
-fn parse_float(text: &str) -> Result<f64> {
+fn parse_float<T: std::str::FromStr + Copy + Into<f64>>(text: &str, to: DataType) -> Result<T> {
     let trimmed = trim(text);
-    let number: f64 = trimmed
-        .parse()
-        .map_err(|_| invalid(text, DataType::Float8))?;
+    let parsed: T = trimmed.parse().map_err(|_| invalid(text, to))?;
+    let number: f64 = parsed.into();
     let names_infinity = trimmed.contains(['i', 'I']);
     let has_digits = || {
         let mantissa = trimmed.split(['e', 'E']).next().unwrap_or("");
         mantissa.bytes().any(|byte| matches!(byte, b'1'..=b'9'))
     };
     if (number.is_infinite() && !names_infinity) || (number == 0.0 && has_digits()) {
-        let message = format!("\"{text}\" is out of range for type double precision");
+        let message = format!("\"{text}\" is out of range for type {to}");
         return Err(Error::new("22003", message));
     }
-    Ok(number)
+    Ok(parsed)
 }
 
 /// Unique prefixes of true, false, yes, no; on, off; 1, 0.

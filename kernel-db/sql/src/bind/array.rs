@@ -2,10 +2,11 @@
 
 use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript};
 
+use super::coerce::cast_target;
 use super::expr::compare_op;
 use super::rows::{row_fields, unnested};
 use super::{Binder, Typed};
-use crate::cast::CastContext;
+use crate::cast::{CastContext, cannot_cast};
 use crate::plan::{AnyOf, CompareOp, Expr, InList, SubqueryKind};
 use crate::{DataType, Value, array};
 use kernel_base::error::{Error, Result};
@@ -25,6 +26,28 @@ impl Binder<'_> {
         }
         let (items, element) = self.unify(items, "ARRAY")?;
         Ok(Typed::new(Expr::Array { element, items }, element.array()?))
+    }
+
+    /// `ARRAY[a, b]::type[]`: each element is cast by itself, so they need no common type.
+    pub(super) fn array_as(&mut self, list: &[ast::Expr], to: DataType) -> Result<Typed> {
+        let mut bound = Vec::with_capacity(list.len());
+        for item in list {
+            bound.push(match item {
+                ast::Expr::Array(inner) => self.nested(|b| b.array_as(&inner.elem, to))?,
+                other => self.expr(other)?,
+            });
+        }
+        let nests = bound
+            .iter()
+            .any(|item| matches!(item.data_type, DataType::Array(_)));
+        let element = if nests { to } else { to.scalar() };
+        let mut items = Vec::with_capacity(list.len());
+        for item in bound {
+            let from = item.data_type;
+            let cast = self.coerce(item, element, CastContext::Explicit)?;
+            items.push(cast.ok_or_else(|| cannot_cast(from, element))?);
+        }
+        Ok(Typed::new(Expr::Array { element, items }, to))
     }
 
     /// `ARRAY(SELECT ...)`.
@@ -110,12 +133,12 @@ impl Binder<'_> {
         };
         let placeholder = Typed::new(Expr::Column(usize::MAX), element);
         let (expr, side) = self.comparable(op.symbol(), left, placeholder)?;
-        let array = match side {
-            Expr::Cast { to, .. } => {
+        let array = match cast_target(&side) {
+            Some(to) => {
                 let array = self.coerce(right, to.array()?, CastContext::Explicit)?;
                 array.ok_or_else(|| Error::internal("elements compare and do not cast"))?
             }
-            _ => right.expr,
+            None => right.expr,
         };
         Ok((expr, array))
     }
@@ -152,7 +175,7 @@ impl Binder<'_> {
 /// The elements of an array that is written out.
 fn listed(array: &Expr) -> Option<Vec<Expr>> {
     match array {
-        Expr::Array { items, .. } => Some(items.clone()),
+        Expr::Array { element, items } if element.element().is_none() => Some(items.clone()),
         Expr::Const(Value::Null) => None,
         Expr::Const(value) => {
             let items = array::items(value)?;

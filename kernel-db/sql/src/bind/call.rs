@@ -161,12 +161,26 @@ impl Binder<'_> {
             return self.lookup_call(lookup, args);
         }
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
+        if let ("pg_typeof", [of]) = (call.name.as_str(), &types[..]) {
+            return self.type_of(*of, args);
+        }
         check_has_over(&call.name)?;
         if !is_function(&call.name) {
             return Err(unknown_function(&call.name, &types));
         }
         let function = resolve_function(&call.name, &types)?;
         self.apply(function, args)
+    }
+
+    fn type_of(&mut self, of: DataType, mut args: Vec<Typed>) -> Result<Typed> {
+        let kind = DataType::Regtype;
+        let known = Value::Reg {
+            kind,
+            oid: of.oid(),
+            name: of.name().into(),
+        };
+        args.push(Typed::new(Expr::Const(known), kind));
+        self.apply(crate::functions::type_of(), args)
     }
 
     /// The error for `*`, DISTINCT, ORDER BY or FILTER in a call of what is not a known aggregate.
@@ -237,12 +251,7 @@ impl Binder<'_> {
         self.apply(function, vec![left, right])
     }
 
-    pub(super) fn unary_operator(&mut self, op: &str, operand: Typed) -> Result<Typed> {
-        let op = match op {
-            "-" => UnaryOperator::Minus,
-            "+" => UnaryOperator::Plus,
-            _ => UnaryOperator::BitwiseNot,
-        };
+    pub(super) fn unary_operator(&mut self, op: UnaryOperator, operand: Typed) -> Result<Typed> {
         let function = resolve_unary(&op, operand.data_type)?;
         self.apply(function, vec![operand])
     }

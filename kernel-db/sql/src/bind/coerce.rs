@@ -7,9 +7,10 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Span;
 
 use super::{Binder, Typed};
-use crate::cast::{self, CastContext, can_cast};
+use crate::cast::{self, CastContext, Session, can_cast};
 use crate::plan::{CompareOp, Expr};
-use crate::{DataType, Value, functions, time};
+use crate::types::temporal;
+use crate::{Category, DataType, Value, functions, time};
 use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
@@ -21,7 +22,8 @@ impl Binder<'_> {
         context: CastContext,
     ) -> Result<Option<Expr>> {
         let Typed { expr, data_type } = typed;
-        if data_type == to || (data_type.is_string() && to.is_string()) {
+        let is_text = data_type.is_string() || data_type == DataType::Char;
+        if data_type == to || is_text && matches!(to, DataType::Text | DataType::Varchar) {
             return Ok(Some(expr));
         }
         if data_type == DataType::Unknown {
@@ -29,6 +31,13 @@ impl Binder<'_> {
         }
         if !can_cast(data_type, to, context) {
             return Ok(None);
+        }
+        let is_literal = matches!(expr, Expr::Const(Value::Text(_)));
+        if cast::is_stable(data_type, to) && !is_literal {
+            return Ok(Some(stable_cast(expr, to)));
+        }
+        if (data_type, to) == (DataType::Char, DataType::Int4) {
+            return Ok(Some(functions::char_code().applied_to(vec![expr])));
         }
         let mut cast = cast_expr(expr, to, context == CastContext::Explicit, None)?;
         if let Expr::Cast { keeps_slot, .. } = &mut cast {
@@ -46,11 +55,41 @@ impl Binder<'_> {
                 }
                 match self.params.get(slot).copied().flatten() {
                     Some(known) if known != to => cast_expr(Expr::Param(slot), to, true, None),
-                    _ => Ok(Expr::Param(slot)),
+                    _ => Ok(parameter(slot, to)),
                 }
+            }
+            Expr::Const(name) if to.needs_catalog() => {
+                let session = Session {
+                    catalog: self.catalog,
+                    now: None,
+                };
+                cast::cast_in(&name, to, CastContext::Explicit, Some(session)).map(Expr::Const)
             }
             other => cast_expr(other, to, true, None),
         }
+    }
+
+    /// A type as written in a statement, and its modifier.
+    pub(super) fn data_type(&mut self, sql: &ast::DataType) -> Result<(DataType, Option<u32>)> {
+        DataType::from_sql(sql)
+    }
+
+    /// `type 'text'`.
+    pub(super) fn typed_literal(&mut self, typed: &ast::TypedString) -> Result<Typed> {
+        let (to, modifier) = match typed.data_type {
+            // Here `char` without a length does not mean `char(1)`.
+            ast::DataType::Char(None) | ast::DataType::Character(None) => (DataType::Bpchar, None),
+            _ => self.data_type(&typed.data_type)?,
+        };
+        let text = self.literal(&typed.value)?;
+        let value = self.adopt(text.expr, to).and_then(|value| match modifier {
+            Some(_) => cast_expr(value, to, true, modifier),
+            None => Ok(value),
+        });
+        Ok(Typed::new(
+            value.map_err(|e| self.at(e, typed.value.span))?,
+            to,
+        ))
     }
 
     /// CAST (x AS type), x::type.
@@ -58,17 +97,22 @@ impl Binder<'_> {
         if let Some(made) = self.name_cast(inner, to)? {
             return Ok(made);
         }
-        if let Some(modifier) = super::interval::modifier_of(to)? {
-            return self.interval_cast(inner, modifier);
-        }
-        let (to, max_len) = DataType::from_sql(to)?;
-        if let (ast::Expr::Array(list), Some(element)) = (inner, to.element())
-            && list.elem.is_empty()
+        let (to, max_len) = self.data_type(to)?;
+        let bound = match (inner, to) {
+            (ast::Expr::Array(list), DataType::Array(_)) => self.array_as(&list.elem, to)?,
+            _ => self.expr(inner)?,
+        };
+        if let (
+            DataType::Unknown,
+            Expr::Const(Value::Text(text)),
+            DataType::Interval,
+            Some(fields),
+        ) = (bound.data_type, &bound.expr, to, max_len)
         {
-            let empty = crate::array::value(element, Vec::new())?;
-            return Ok(Typed::new(Expr::Const(empty), to));
+            // As in PostgreSQL, the fields give the unit of a bare number only in a literal.
+            let value = crate::interval::parse_as(text, crate::types::interval_modifier(fields))?;
+            return Ok(Typed::new(Expr::Const(value), to));
         }
-        let bound = self.expr(inner)?;
         let from = bound.data_type;
         // What is wrong with a literal is said of its place.
         let span = match inner {
@@ -181,7 +225,11 @@ impl Binder<'_> {
         right: Typed,
     ) -> Result<(Expr, Expr)> {
         let (l, r) = (left.data_type, right.data_type);
-        if l == r && l != DataType::Unknown || (l.is_int() && r.is_int()) {
+        if !l.is_ordered() || !r.is_ordered() {
+            return Err(no_operator(symbol, l, r));
+        }
+        let is_xid = l == DataType::Xid && r == DataType::Int4;
+        if l == r && l != DataType::Unknown || (l.is_int() && r.is_int()) || is_xid {
             return Ok((left.expr, right.expr));
         }
         if let Some(common) = compared_as(l, r) {
@@ -206,11 +254,18 @@ impl Binder<'_> {
 
 /// The type that the left side of a comparison is cast to; none if the two do not compare.
 pub fn compared_as(left: DataType, right: DataType) -> Option<DataType> {
+    use DataType::*;
+    let is_oid = |side: DataType| side == Oid || side.is_reg();
+    let is_text = |side: DataType| side == Char || side.category() == Category::String;
     match (left, right) {
-        (DataType::Unknown, DataType::Unknown) => Some(DataType::Text),
-        (DataType::Unknown, known) | (known, DataType::Unknown) => Some(known),
+        (Unknown, Unknown) => Some(Text),
+        (Unknown, known) | (known, Unknown) => Some(known),
         _ if left == right || left.is_int() && right.is_int() => Some(left),
-        (DataType::Record, _) | (_, DataType::Record) => None,
+        (Record, _) | (_, Record) => None,
+        (Bpchar, Varchar) | (Varchar, Bpchar) => Some(Bpchar),
+        _ if is_text(left) && is_text(right) => Some(Text),
+        _ if left.is_number() && right.is_number() => Some(functions::wider(left, right)),
+        _ if is_oid(left) || is_oid(right) => Some(Oid),
         _ => cast::common_type(&[left, right], "").ok(),
     }
 }
@@ -220,25 +275,66 @@ pub fn no_operator(symbol: &str, left: DataType, right: DataType) -> Error {
         .hint("No operator matches the given name and argument types. You might need to add explicit type casts.")
 }
 
-/// A cast; of a constant at once, unless it names a time such as `now`.
+/// A parameter of a type. A client sends the label of an enum, or the name in a `regclass`, which
+/// the executor has to look up.
+pub fn parameter(slot: usize, data_type: DataType) -> Expr {
+    match data_type.needs_catalog() {
+        true => stable_cast(Expr::Param(slot), data_type),
+        false => Expr::Param(slot),
+    }
+}
+
+fn stable_cast(expr: Expr, to: DataType) -> Expr {
+    functions::stable_cast(to).applied_to(vec![expr])
+}
+
+/// The type that this expression casts its operand to, if it is a cast.
+pub fn cast_target(expr: &Expr) -> Option<DataType> {
+    match expr {
+        Expr::Cast { to, .. } => Some(*to),
+        Expr::Function { function, .. } if function.name == functions::STABLE_CAST => {
+            Some(function.ret)
+        }
+        _ => None,
+    }
+}
+
+/// A cast. That of a constant is evaluated at once, unless it depends on the session.
 pub fn cast_expr(expr: Expr, to: DataType, explicit: bool, max_len: Option<u32>) -> Result<Expr> {
     let context = if explicit {
         CastContext::Explicit
     } else {
         CastContext::Assignment
     };
-    if let Expr::Const(value) = &expr {
-        if let (Value::Text(text), DataType::Timestamptz) = (value, to)
-            && time::is_relative(text)
-        {
-            let (function, args) = (Arc::new(functions::read_time()), vec![expr]);
-            return Ok(Expr::Function { function, args });
+    let is_stable = match &expr {
+        Expr::Const(Value::Null) => false,
+        Expr::Const(Value::Text(text)) if to.scalar().category() == Category::DateTime => {
+            temporal::depends_on_session(text, to)
         }
-        let value = cast::cast(value, to, context)?;
-        return Ok(Expr::Const(match max_len {
-            Some(length) if value != Value::Null => cast::fit_varchar(value, length, context)?,
-            _ => value,
-        }));
+        Expr::Const(value) => cast::is_stable(value.data_type(), to),
+        _ => to.needs_catalog(),
+    };
+    let expr = match expr {
+        Expr::Const(Value::Text(ref text))
+            if to == DataType::Timestamptz && time::is_relative(text) =>
+        {
+            Expr::Function {
+                function: Arc::new(functions::read_time()),
+                args: vec![expr],
+            }
+        }
+        _ if is_stable => stable_cast(expr, to),
+        Expr::Const(value) => {
+            let value = cast::cast(&value, to, context)?;
+            return Ok(Expr::Const(match max_len {
+                Some(modifier) => cast::fit(value, modifier, context)?,
+                None => value,
+            }));
+        }
+        other => other,
+    };
+    if is_stable && max_len.is_none() {
+        return Ok(expr);
     }
     Ok(Expr::Cast {
         expr: Box::new(expr),

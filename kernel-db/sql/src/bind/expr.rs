@@ -3,7 +3,7 @@
 use sqlparser::ast::{self, BinaryOperator, UnaryOperator};
 
 use super::call::Position;
-use super::coerce::{cast_expr, no_operator};
+use super::coerce::{no_operator, parameter};
 use super::inline::is_plain;
 use super::rows::row_fields;
 use super::{Binder, Typed};
@@ -32,13 +32,7 @@ impl Binder<'_> {
                 data_type,
                 ..
             } => self.cast(expr, data_type),
-            E::TypedString(typed) => {
-                let (to, _) = DataType::from_sql(&typed.data_type)?;
-                let text = self.literal(&typed.value)?;
-                let value = cast_expr(text.expr, to, true, None);
-                let value = value.map_err(|e| self.at(e, typed.value.span))?;
-                Ok(Typed::new(value, to))
-            }
+            E::TypedString(typed) => self.typed_literal(typed),
             E::Interval(interval) => self.interval_literal(interval),
             E::Case {
                 operand,
@@ -162,7 +156,7 @@ impl Binder<'_> {
             .copied()
             .flatten()
             .unwrap_or(DataType::Unknown);
-        Ok(Typed::new(Expr::Param(slot), data_type))
+        Ok(Typed::new(parameter(slot, data_type), data_type))
     }
 
     fn binary(
@@ -249,33 +243,17 @@ impl Binder<'_> {
     }
 
     fn unary(&mut self, op: UnaryOperator, inner: &ast::Expr) -> Result<Typed> {
-        match op {
-            UnaryOperator::Not => {
-                let bound = self.expr(inner)?;
-                let expr = self.condition(bound, "NOT")?;
-                Ok(Typed::new(Expr::Not(Box::new(expr)), DataType::Bool))
-            }
-            UnaryOperator::Minus => {
-                if let ast::Expr::Value(ast::ValueWithSpan {
-                    value: ast::Value::Number(digits, _),
-                    span,
-                }) = inner
-                {
-                    return number(&format!("-{digits}")).map_err(|e| self.at(e, *span));
-                }
-                let bound = self.expr(inner)?;
-                self.unary_operator("-", bound)
-            }
-            UnaryOperator::Plus => {
-                let bound = self.expr(inner)?;
-                self.unary_operator("+", bound)
-            }
-            UnaryOperator::BitwiseNot => {
-                let bound = self.expr(inner)?;
-                self.unary_operator("~", bound)
-            }
-            other => Err(Error::unsupported(format!("operator {other}"))),
+        if let (UnaryOperator::Minus, ast::Expr::Value(literal)) = (op, inner)
+            && let ast::Value::Number(digits, _) = &literal.value
+        {
+            return number(&format!("-{digits}")).map_err(|e| self.at(e, literal.span));
         }
+        let bound = self.expr(inner)?;
+        if op != UnaryOperator::Not {
+            return self.unary_operator(op, bound);
+        }
+        let expr = self.condition(bound, "NOT")?;
+        Ok(Typed::new(Expr::Not(Box::new(expr)), DataType::Bool))
     }
 
     fn is_null(&mut self, x: &ast::Expr, negated: bool) -> Result<Typed> {
@@ -387,12 +365,12 @@ impl Binder<'_> {
         };
         let (l, r) = (x.data_type, pattern.data_type);
         for side in [l, r] {
-            if !side.is_string() && side != DataType::Unknown {
+            if !cast::can_cast(side, DataType::Text, CastContext::Implicit) {
                 return Err(no_operator(symbol, l, r));
             }
         }
         let x = self.settle(x)?.expr;
-        let pattern = self.settle(pattern)?.expr;
+        let pattern = self.assign(pattern, DataType::Text, None)?;
         let escape = escape.unwrap_or(Some('\\'));
         let expr = Expr::Like {
             expr: Box::new(x),

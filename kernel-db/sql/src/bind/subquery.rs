@@ -56,10 +56,7 @@ impl Binder<'_> {
         for (field, column) in left.into_iter().zip(&query.columns) {
             let placeholder = Typed::new(Expr::Column(0), column.data_type);
             let (expr, as_right) = self.comparable("=", field, placeholder)?;
-            types.push(match as_right {
-                Expr::Cast { to, .. } => to,
-                _ => column.data_type,
-            });
+            types.push(super::coerce::cast_target(&as_right).unwrap_or(column.data_type));
             exprs.push(expr);
         }
         let query = super::query::cast_columns(query, &types);

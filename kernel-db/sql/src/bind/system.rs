@@ -43,7 +43,7 @@ pub fn named_operator(path: &[String]) -> Result<BinaryOperator> {
         "||" => BinaryOperator::StringConcat,
         "+" => BinaryOperator::Plus,
         "-" => BinaryOperator::Minus,
-        _ => return Err(unknown()),
+        other => BinaryOperator::Custom(other.to_string()),
     })
 }
 

@@ -151,9 +151,9 @@ fn format_type(number: i64, modifier: Option<i64>) -> String {
     let Some(known) = known else {
         return if number == 0 { "-" } else { "???" }.to_string();
     };
-    match (known, modifier) {
-        (DataType::Varchar, Some(n)) if n > 4 => format!("{}({})", known.name(), n - 4),
-        _ => known.name().to_string(),
+    match modifier.and_then(|typmod| i32::try_from(typmod).ok()) {
+        Some(typmod) => known.name_with(known.modifier_of(typmod)),
+        None => known.name().to_string(),
     }
 }
 

@@ -25,7 +25,7 @@ pub struct ColumnDef {
     pub name: String,
     #[serde(with = "serial::data_type")]
     pub data_type: DataType,
-    /// varchar(n): n characters.
+    /// The type modifier, as in `varchar(n)` or `numeric(p, s)`.
     pub max_len: Option<u32>,
     pub not_null: bool,
     /// The default of an identity column calls `nextval`; see [`ColumnDef::declared_default`].
@@ -71,10 +71,9 @@ impl ColumnDef {
         default.or(self.generated.as_deref())
     }
 
-    /// PostgreSQL's `atttypmod`: n + 4 for varchar(n), else -1.
+    /// PostgreSQL's `atttypmod`.
     pub fn type_modifier(&self) -> i32 {
-        let length = self.max_len.and_then(|n| i32::try_from(n).ok());
-        length.map_or(-1, |n| n + 4)
+        self.data_type.typmod(self.max_len)
     }
 }
 

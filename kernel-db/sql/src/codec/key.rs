@@ -4,15 +4,20 @@
 //! bits flipped if negative, texts and byte strings with zero bytes escaped and a terminator. Ascending columns have NULLs
 //! last. A descending column is the ascending one with all bits inverted, which puts NULLs first. Both are PostgreSQL's defaults.
 //!
-//! A value must have its column's type: integers of different widths are not comparable here. Numerics and intervals are
-//! encoded for grouping only; equal ones have equal bytes, and the form they were written in is lost.
+//! A value must have its column's type: integers of different widths are not comparable here.
+//! Equal values have equal bytes. So a key loses the scale of a numeric, the padding of a
+//! `char(n)` and the like, and only the row has the value itself.
 
 use bigdecimal::num_bigint::Sign;
 use bytes::Bytes;
 
-use crate::{DataType, Value, interval, numeric};
+use crate::compare::unpadded;
+use crate::types::{json, temporal};
+use crate::{DataType, Value, array, interval, numeric};
 use kernel_base::error::{Error, Result};
 
+/// Follows the last field of a record or element of an array.
+const END: u8 = 0x00;
 const PRESENT: u8 = 0x01;
 const NULL: u8 = 0x02;
 const ESCAPE: u8 = 0x00;
@@ -51,10 +56,30 @@ fn encode_present(out: &mut Vec<u8>, value: &Value) {
         Value::Null => {}
         Value::Bool(truth) => out.push(u8::from(*truth)),
         Value::Int2(int) => out.extend_from_slice(&(*int as u16 ^ 1 << 15).to_be_bytes()),
-        Value::Int4(int) => out.extend_from_slice(&(*int as u32 ^ 1 << 31).to_be_bytes()),
-        Value::Int8(int) | Value::Timestamptz(int) => out.extend_from_slice(&flip(*int)),
+        Value::Int4(int) | Value::Date(int) => out.extend_from_slice(&flip_short(*int)),
+        Value::Int8(int)
+        | Value::Time(int)
+        | Value::Timestamp(int)
+        | Value::Timestamptz(int)
+        | Value::Enum { rank: int, .. } => out.extend_from_slice(&flip(*int)),
+        Value::Oid(oid) | Value::Reg { oid, .. } => out.extend_from_slice(&flip((*oid).into())),
+        Value::Timetz { micros, offset } => {
+            let (utc, west) = temporal::timetz_order(*micros, *offset);
+            out.extend_from_slice(&flip(utc));
+            out.extend_from_slice(&flip_short(west));
+        }
+        Value::Float4(number) => {
+            out.extend_from_slice(&ordered_bits((*number).into()).to_be_bytes())
+        }
         Value::Float8(number) => out.extend_from_slice(&ordered_bits(*number).to_be_bytes()),
-        Value::Text(text) => encode_bytes(out, text.as_bytes()),
+        Value::NonFinite(number) => out.push(match *number {
+            f64::NEG_INFINITY => 0,
+            f64::INFINITY => 4,
+            _ => 5,
+        }),
+        Value::Text(text) | Value::Json(text) => encode_bytes(out, text.as_bytes()),
+        Value::Bpchar(text) => encode_bytes(out, unpadded(text).as_bytes()),
+        Value::Jsonb(text) => encode_bytes(out, &json::sort_key(text)),
         Value::Bytea(bytes) => encode_bytes(out, bytes),
         Value::Uuid(bytes) => out.extend_from_slice(bytes),
         Value::Numeric(number) => encode_numeric(out, number),
@@ -66,13 +91,26 @@ fn encode_present(out: &mut Vec<u8>, value: &Value) {
             let length = interval::length(*months, *days, *micros);
             out.extend_from_slice(&(length as u128 ^ 1 << 127).to_be_bytes());
         }
-        Value::Record(fields) | Value::Array { items: fields, .. } => {
-            for field in fields.iter() {
-                encode_value(out, field, false);
-            }
-            out.push(0);
+        Value::Record(fields) => encode_list(out, fields),
+        Value::Array { items, .. } => {
+            encode_list(out, items);
+            let dimensions = array::dimensions(value);
+            out.push(dimensions.len() as u8);
+            out.extend(dimensions.iter().flat_map(|d| flip_short(d.length)));
+            out.extend(dimensions.iter().flat_map(|d| flip_short(d.lower)));
         }
     }
+}
+
+fn encode_list(out: &mut Vec<u8>, values: &[Value]) {
+    for value in values {
+        encode_value(out, value, false);
+    }
+    out.push(END);
+}
+
+fn flip_short(int: i32) -> [u8; 4] {
+    (int as u32 ^ 1 << 31).to_be_bytes()
 }
 
 fn flip(int: i64) -> [u8; 8] {
@@ -154,7 +192,45 @@ pub fn decode(bytes: &[u8], types: &[DataType], descending: &[bool]) -> Result<V
     Ok(values)
 }
 
-/// Takes one column from the front.
+/// Removes one ascending column from the front, whatever its type.
+pub fn skip_value(rest: &mut &[u8], data_type: DataType) -> Result<()> {
+    use DataType::*;
+    if take::<1>(rest, 0)? == [NULL] {
+        return Ok(());
+    }
+    let length = match data_type {
+        Bool => 1,
+        Int2 => 2,
+        Int4 | Date => 4,
+        Int8 | Float4 | Float8 | Time | Timestamp | Timestamptz | Enum(_) | Oid | Xid => 8,
+        Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => 8,
+        Timetz => 12,
+        Interval | Uuid => 16,
+        Text | Varchar | Bpchar | Name | Char | Bytea | Json | Jsonb | Unknown | Void => {
+            return take_bytes(rest, 0).map(drop);
+        }
+        Numeric => match take::<1>(rest, 0)? {
+            [sign @ (1 | 3)] => {
+                let end = if sign == 1 { 0xff } else { 0 };
+                let digits = rest.iter().skip(8).position(|byte| *byte == end);
+                8 + digits.ok_or_else(corrupt)? + 1
+            }
+            _ => 0,
+        },
+        Array(_) | Int2Vector | OidVector => {
+            while rest.first() != Some(&END) {
+                skip_value(rest, data_type.scalar())?;
+            }
+            8 * usize::from(take::<2>(rest, 0)?[1])
+        }
+        Record | Any(_) => return Err(corrupt()),
+    };
+    *rest = rest.get(length..).ok_or_else(corrupt)?;
+    Ok(())
+}
+
+/// Takes one column from the front. Only the types whose slot is not the hash of their key can be
+/// read back.
 pub fn decode_value(rest: &mut &[u8], data_type: DataType, descending: bool) -> Result<Value> {
     let mask = if descending { 0xff } else { 0 };
     match take::<1>(rest, mask)? {
@@ -177,7 +253,10 @@ pub fn decode_value(rest: &mut &[u8], data_type: DataType, descending: bool) -> 
             };
             Value::Float8(f64::from_bits(bits))
         }
-        DataType::Text | DataType::Varchar => {
+        DataType::Oid | DataType::Xid => {
+            Value::Oid(u32::try_from(take_int8(rest, mask)?).map_err(|_| corrupt())?)
+        }
+        DataType::Text | DataType::Varchar | DataType::Name | DataType::Char => {
             let text = String::from_utf8(take_bytes(rest, mask)?).map_err(|_| corrupt())?;
             Value::from(text)
         }
@@ -294,8 +373,10 @@ mod tests {
         }
 
         #[test]
-        fn damaged_keys_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..20), at in 0..9_usize) {
-            let _ = decode(&bytes, &[DataType::ALL[at], DataType::Text], &[false, true]);
+        fn damaged_keys_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..20), at in 0..40_usize) {
+            let data_type = DataType::built_in().nth(at).unwrap();
+            let _ = decode(&bytes, &[data_type, DataType::Text], &[false, true]);
+            let _ = skip_value(&mut &bytes[..], data_type);
         }
 
         #[test]

@@ -3,5 +3,6 @@
 pub mod key;
 pub mod row;
 mod slot;
+pub mod value;
 
-pub use slot::{slot, slot_of_entry};
+pub use slot::{slot, slot_of_entry, slot_of_key};

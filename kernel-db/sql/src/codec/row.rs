@@ -2,9 +2,13 @@
 //!
 //! The tag says how many bytes an integer takes, so small numbers are small and the column's type is needed only to give
 //! the value its width back. A row shorter than its table ends in NULLs: columns added later need no rewrite.
+//!
+//! The most common types have these compact forms. Any other value is stored in the general
+//! format of [`super::value`], behind a length.
 
 use bytes::Bytes;
 
+use super::value as general;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
@@ -12,20 +16,20 @@ mod tag {
     pub const NULL: u8 = 0;
     pub const FALSE: u8 = 1;
     pub const TRUE: u8 = 2;
-    /// Integers and timestamps, little-endian, in 0, 1, 2, 4 or 8 bytes.
+    /// Integers, oids, dates and times, little-endian, in 0, 1, 2, 4 or 8 bytes.
     pub const ZERO: u8 = 3;
     pub const INT1: u8 = 4;
     pub const INT2: u8 = 5;
     pub const INT4: u8 = 6;
     pub const INT8: u8 = 7;
     pub const FLOAT8: u8 = 8;
-    /// Texts and byte strings: a length of 1 or 4 bytes, then the bytes.
+    /// Texts, byte strings and general values: a length of 1 or 4 bytes, then the bytes.
     pub const SHORT: u8 = 9;
     pub const LONG: u8 = 10;
     pub const UUID: u8 = 11;
 }
 
-/// The bytes of a row. 0A000 for a value no column can hold.
+/// The bytes of a row.
 pub fn encode(values: &[Value]) -> Result<Vec<u8>> {
     let mut out = Vec::with_capacity(values.len() * 6);
     encode_into(&mut out, values)?;
@@ -39,24 +43,23 @@ pub fn encode_into(out: &mut Vec<u8>, values: &[Value]) -> Result<()> {
             Value::Bool(false) => out.push(tag::FALSE),
             Value::Bool(true) => out.push(tag::TRUE),
             Value::Int2(int) => put_int(out, i64::from(*int)),
-            Value::Int4(int) => put_int(out, i64::from(*int)),
-            Value::Int8(int) | Value::Timestamptz(int) => put_int(out, *int),
+            Value::Int4(int) | Value::Date(int) => put_int(out, i64::from(*int)),
+            Value::Int8(int)
+            | Value::Time(int)
+            | Value::Timestamp(int)
+            | Value::Timestamptz(int) => put_int(out, *int),
+            Value::Oid(oid) => put_int(out, i64::from(*oid)),
             Value::Float8(number) => {
                 out.push(tag::FLOAT8);
                 out.extend_from_slice(&number.to_le_bytes());
             }
-            Value::Text(text) => put_bytes(out, text.as_bytes())?,
+            Value::Text(text) | Value::Bpchar(text) => put_bytes(out, text.as_bytes())?,
             Value::Bytea(bytes) => put_bytes(out, bytes)?,
             Value::Uuid(bytes) => {
                 out.push(tag::UUID);
                 out.extend_from_slice(bytes);
             }
-            Value::Numeric(_) | Value::Interval { .. } | Value::Record(_) | Value::Array { .. } => {
-                return Err(Error::unsupported(format!(
-                    "storing type {}",
-                    value.data_type()
-                )));
-            }
+            other => put_bytes(out, &general::encode(other))?,
         }
     }
     Ok(())
@@ -65,10 +68,17 @@ pub fn encode_into(out: &mut Vec<u8>, values: &[Value]) -> Result<()> {
 /// Most bytes that these values take as a row.
 pub fn length_max(values: &[Value]) -> usize {
     let one = |value: &Value| match value {
-        Value::Text(text) => text.len() + 5,
+        Value::Text(text) | Value::Bpchar(text) => text.len() + 5,
         Value::Bytea(bytes) => bytes.len() + 5,
         Value::Uuid(_) => 17,
-        _ => 9,
+        Value::Null
+        | Value::Bool(_)
+        | Value::Int2(_)
+        | Value::Int4(_)
+        | Value::Int8(_)
+        | Value::Float8(_)
+        | Value::Timestamptz(_) => 9,
+        other => general::length_max(other) + 5,
     };
     values.iter().map(one).sum()
 }
@@ -138,13 +148,14 @@ pub fn decode_wanted(
         values.push(match data_type {
             _ if rest.is_empty() => Value::Null,
             Some(data_type) => decode_column(row, &mut rest, *data_type)?,
-            None => skip_column(&mut rest)?,
+            None => skip_field(&mut rest).map(|()| Value::Null)?,
         });
     }
     Ok(())
 }
 
-fn skip_column(rest: &mut &[u8]) -> Result<Value> {
+/// Removes one stored field from the front, whatever its type.
+pub fn skip_field(rest: &mut &[u8]) -> Result<()> {
     let [tag] = take::<1>(rest)?;
     let length = match tag {
         tag::NULL | tag::FALSE | tag::TRUE | tag::ZERO => 0,
@@ -153,11 +164,11 @@ fn skip_column(rest: &mut &[u8]) -> Result<Value> {
         tag::INT4 => 4,
         tag::INT8 | tag::FLOAT8 => 8,
         tag::UUID => 16,
-        tag::SHORT | tag::LONG => return take_bytes(rest, tag).map(|_| Value::Null),
+        tag::SHORT | tag::LONG => return take_bytes(rest, tag).map(drop),
         _ => return Err(corrupt()),
     };
     *rest = rest.get(length..).ok_or_else(corrupt)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
 fn decode_column(row: &Bytes, rest: &mut &[u8], data_type: DataType) -> Result<Value> {
@@ -176,6 +187,10 @@ fn decode_column(row: &Bytes, rest: &mut &[u8], data_type: DataType) -> Result<V
         DataType::Int8 => Ok(Value::Int8(int)),
         DataType::Int2 => i16::try_from(int).map(Value::Int2).map_err(|_| corrupt()),
         DataType::Timestamptz => Ok(Value::Timestamptz(int)),
+        DataType::Timestamp => Ok(Value::Timestamp(int)),
+        DataType::Time => Ok(Value::Time(int)),
+        DataType::Date => i32::try_from(int).map(Value::Date).map_err(|_| corrupt()),
+        DataType::Oid | DataType::Xid => u32::try_from(int).map(Value::Oid).map_err(|_| corrupt()),
         _ => Err(corrupt()),
     }
 }
@@ -186,12 +201,20 @@ fn decode_other(row: &Bytes, rest: &mut &[u8], tag: u8, data_type: DataType) -> 
         (tag::TRUE, DataType::Bool) => Ok(Value::Bool(true)),
         (tag::FLOAT8, DataType::Float8) => Ok(Value::Float8(f64::from_le_bytes(take(rest)?))),
         (tag::UUID, DataType::Uuid) => Ok(Value::Uuid(take(rest)?)),
-        (tag::SHORT | tag::LONG, DataType::Text | DataType::Varchar) => {
-            let text = std::str::from_utf8(take_bytes(rest, tag)?).map_err(|_| corrupt())?;
-            Ok(Value::Text(text.into()))
-        }
-        (tag::SHORT | tag::LONG, DataType::Bytea) => {
-            Ok(Value::Bytea(row.slice_ref(take_bytes(rest, tag)?)))
+        (tag::SHORT | tag::LONG, _) => {
+            let mut bytes = take_bytes(rest, tag)?;
+            let text = || std::str::from_utf8(bytes).map_err(|_| corrupt());
+            match data_type {
+                DataType::Text | DataType::Varchar | DataType::Name | DataType::Char => {
+                    Ok(Value::Text(text()?.into()))
+                }
+                DataType::Bpchar => Ok(Value::Bpchar(text()?.into())),
+                DataType::Bytea => Ok(Value::Bytea(row.slice_ref(bytes))),
+                _ => match general::take(row, &mut bytes) {
+                    Some(value) if bytes.is_empty() && value.is_of(data_type) => Ok(value),
+                    _ => Err(corrupt()),
+                },
+            }
         }
         _ => Err(corrupt()),
     }
@@ -261,10 +284,11 @@ mod tests {
         }
 
         #[test]
-        fn damaged_rows_do_not_panic(bytes in prop::collection::vec(0..12_u8, 0..20), at in 0..10_usize) {
+        fn damaged_rows_do_not_panic(bytes in prop::collection::vec(0..12_u8, 0..20), at in 0..40_usize) {
             let row = Bytes::from(bytes);
-            let _ = decode(&row, &[DataType::ALL[at]; 4]);
-            let _ = decode_wanted(&row, &[None, None, Some(DataType::ALL[at])], &mut Vec::new());
+            let data_type = DataType::built_in().nth(at).unwrap();
+            let _ = decode(&row, &[data_type; 4]);
+            let _ = decode_wanted(&row, &[None, None, Some(data_type)], &mut Vec::new());
         }
     }
 
@@ -279,9 +303,5 @@ mod tests {
     fn small_rows_are_small() {
         let row = encode(&[1_i32.into(), 0_i32.into(), 300_i64.into(), true.into()]).unwrap();
         assert_eq!(row.len(), 2 + 1 + 3 + 1);
-        assert_eq!(
-            encode(&[Value::numeric(1.into())]).unwrap_err().sqlstate(),
-            "0A000"
-        );
     }
 }

@@ -3,7 +3,8 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::key;
-use crate::Value;
+use crate::{DataType, Value};
+use kernel_base::error::Result;
 use kernel_base::transaction::{SLOTS, Slot};
 
 /// Integers of every width take their value modulo 1,024, so that equal keys of different tables live together and 0..n
@@ -14,14 +15,27 @@ pub fn slot(value: &Value) -> Slot {
         Value::Int2(int) => of_int(i64::from(*int)),
         Value::Int4(int) => of_int(i64::from(*int)),
         Value::Int8(int) => of_int(*int),
+        Value::Oid(oid) | Value::Reg { oid, .. } => of_int(i64::from(*oid)),
         Value::Bool(truth) => of_bytes(&[u8::from(*truth)]),
         Value::Text(text) => of_bytes(text.as_bytes()),
         Value::Bytea(bytes) => of_bytes(bytes),
         Value::Uuid(bytes) => of_bytes(bytes),
         Value::Float8(number) => of_bytes(&key::canonical_bits(*number).to_be_bytes()),
         Value::Timestamptz(micros) => of_bytes(&micros.to_be_bytes()),
-        Value::Numeric(_) | Value::Interval { .. } | Value::Record(_) | Value::Array { .. } => {
-            of_bytes(&key::encode(std::slice::from_ref(value), &[]))
+        _ => of_bytes(&key::encode(std::slice::from_ref(value), &[])),
+    }
+}
+
+/// The slot of the value that `encoded` begins with, as [`key::encode_value`] wrote it.
+pub fn slot_of_key(encoded: &[u8], data_type: DataType) -> Result<Slot> {
+    use DataType::*;
+    let mut rest = encoded;
+    match data_type {
+        Bool | Int2 | Int4 | Int8 | Oid | Xid | Float8 | Text | Varchar | Name | Char | Bytea
+        | Uuid | Timestamptz => Ok(slot(&key::decode_value(&mut rest, data_type, false)?)),
+        _ => {
+            key::skip_value(&mut rest, data_type)?;
+            Ok(of_bytes(&encoded[..encoded.len() - rest.len()]))
         }
     }
 }

@@ -131,7 +131,7 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
         } => {
             value!(v, expr, frame, ctx);
             ctx.steps(cost::of_value(v))?;
-            cast_value(v, *to, *explicit, *max_len)
+            cast_value(v, *to, *explicit, *max_len, ctx)
         }
         Expr::Array { .. }
         | Expr::Element { .. }
@@ -203,12 +203,11 @@ fn eval_array(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
         } => kept(query, *once, ctx, |ctx| {
             array_of(*element, query, frame, ctx)
         }),
-        Expr::Array { element, items } => array::value(*element, eval_all(items, frame, ctx)?),
+        Expr::Array { element, items } => array::construct(*element, eval_all(items, frame, ctx)?),
         Expr::Element { array, index } => {
             value!(list, array, frame, ctx);
             value!(index, index, frame, ctx);
-            let place = index.as_int().and_then(|i| usize::try_from(i - 1).ok());
-            let found = array::items(list).zip(place).and_then(|(l, i)| l.get(i));
+            let found = index.as_int().and_then(|i| array::element(list, &[i]));
             Ok(found.cloned().unwrap_or(Value::Null))
         }
         Expr::Lookup { lookup, args } => {
@@ -219,16 +218,26 @@ fn eval_array(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
     }
 }
 
-fn cast_value(value: &Value, to: DataType, explicit: bool, max_len: Option<u32>) -> Result<Value> {
+fn cast_value(
+    value: &Value,
+    to: DataType,
+    explicit: bool,
+    max_len: Option<u32>,
+    ctx: &ExecCtx<'_>,
+) -> Result<Value> {
     let context = if explicit {
         CastContext::Explicit
     } else {
         CastContext::Assignment
     };
-    let made = cast::cast(value, to, context)?;
+    let session = cast::Session {
+        catalog: ctx.catalog,
+        now: Some(ctx.env.wall_us),
+    };
+    let made = cast::cast_in(value, to, context, Some(session))?;
     match max_len {
-        Some(length) if !made.is_null() => cast::fit_varchar(made, length, context),
-        _ => Ok(made),
+        Some(modifier) => cast::fit(made, modifier, context),
+        None => Ok(made),
     }
 }
 
@@ -329,7 +338,7 @@ fn array_of(
         // One more than may be kept, so that it is noticed.
         Ok(items.len() <= array::ELEMENTS_MAX)
     })?;
-    array::value(element, items)
+    array::construct(element, items)
 }
 
 fn extreme(

@@ -58,9 +58,7 @@ pub fn slot_of(table: &Table, row: &[Value]) -> Option<Slot> {
 /// Slot of the row with this key, which `row_key` made.
 pub fn slot_of_key(table: &Table, row_key: &[u8]) -> Option<Slot> {
     let column = table.partition_column()?;
-    let mut rest = row_key.get(PREFIX..)?;
-    let value = key::decode_value(&mut rest, table.columns[column].data_type, false).ok()?;
-    Some(codec::slot(&value))
+    codec::slot_of_key(row_key.get(PREFIX..)?, table.columns[column].data_type).ok()
 }
 
 /// The index's columns only: what must be unique.

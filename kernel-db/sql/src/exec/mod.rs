@@ -114,6 +114,8 @@ impl<'a> ExecCtx<'a> {
             .as_ref()
             .map(|def| def.options.owner.as_deref());
         FnCtx {
+            catalog: self.catalog,
+            ret: crate::DataType::Unknown,
             wall_us: self.env.wall_us,
             seed: &mut self.env.seed,
             wait: self.env.wait.as_mut(),

@@ -15,12 +15,12 @@ use bytes::Bytes;
 use super::eval::{eval, eval_all};
 use super::truth::truth;
 use super::{Done, ExecCtx, Frame, cost, keys, steps};
+use crate::Value;
 use crate::catalog::{Index, Table};
 use crate::codec;
 use crate::codec::key::prefix_end;
 use crate::plan::{Assignment, Conflict, ConflictTarget, Delete, RowRules, Step, Update};
 use crate::text;
-use crate::{DataType, Value};
 use kernel_base::error::{Error, Result, Subject};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::{RowLock, Scan, Slot, Store};
@@ -272,11 +272,7 @@ fn row_record(table: &Table, mut key: Vec<u8>, row: &[Value]) -> Result<(Bytes, 
 /// A value of another type than its column's is a fault of the binder. Written, nobody could read the row again.
 fn check_types(table: &Table, row: &[Value]) -> Result<()> {
     for (column, value) in table.columns.iter().zip(row) {
-        let fits = match (value, column.data_type) {
-            (Value::Null, _) | (Value::Text(_), DataType::Varchar) => true,
-            (value, wanted) => value.data_type() == wanted,
-        };
-        if !fits {
+        if !value.is_of(column.data_type) {
             return Err(Error::internal(format!(
                 "a value of type {} for column \"{}\" of type {}",
                 value.data_type(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bigdecimal::BigDecimal;
 
 use super::{FnCtx, mismatch};
+use crate::cast::{CastContext, cast, to_float};
 use crate::{DataType, Value, numeric};
 use kernel_base::error::{Error, Result};
 
@@ -96,67 +97,111 @@ pub(super) fn checked_float(
     Ok(Value::Float8(result))
 }
 
-fn floats(args: &[Value]) -> Result<(f64, f64)> {
-    match args {
-        [Value::Float8(a), Value::Float8(b)] => Ok((*a, *b)),
+/// Computes with two reals or two doubles. `may_be_zero` tells an exact zero from an underflow.
+#[inline]
+fn float_operation(
+    args: &[Value],
+    operation: impl Fn(f64, f64) -> f64,
+    may_be_zero: impl Fn(f64, f64) -> bool,
+) -> Result<Value> {
+    let check = |result, a: f64, b: f64| {
+        checked_float(
+            result,
+            a.is_infinite() || b.is_infinite(),
+            may_be_zero(a, b),
+        )
+    };
+    match *args {
+        [Value::Float8(a), Value::Float8(b)] => check(operation(a, b), a, b),
+        // A double holds enough bits that rounding twice gives the correctly rounded real.
+        [Value::Float4(a), Value::Float4(b)] => {
+            let result = operation(a.into(), b.into()) as f32;
+            check(result.into(), a.into(), b.into()).map(|_| Value::Float4(result))
+        }
         _ => Err(mismatch(args)),
     }
 }
 
 pub(super) fn float_add(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let (a, b) = floats(args)?;
-    checked_float(a + b, a.is_infinite() || b.is_infinite(), true)
+    float_operation(args, |a, b| a + b, |_, _| true)
 }
 
 pub(super) fn float_subtract(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let (a, b) = floats(args)?;
-    checked_float(a - b, a.is_infinite() || b.is_infinite(), true)
+    float_operation(args, |a, b| a - b, |_, _| true)
 }
 
 pub(super) fn float_multiply(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let (a, b) = floats(args)?;
-    checked_float(
-        a * b,
-        a.is_infinite() || b.is_infinite(),
-        a == 0.0 || b == 0.0,
-    )
+    float_operation(args, |a, b| a * b, |a, b| a == 0.0 || b == 0.0)
 }
 
 pub(super) fn float_divide(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let (a, b) = floats(args)?;
-    if b == 0.0 && !a.is_nan() {
-        return Err(division_by_zero());
-    }
-    checked_float(a / b, a.is_infinite(), a == 0.0 || b.is_infinite())
+    check_divisor(to_float(&args[0]), to_float(&args[1]))?;
+    float_operation(args, |a, b| a / b, |a, b| a == 0.0 || b.is_infinite())
 }
 
-type NumericOperation = fn(&BigDecimal, &BigDecimal) -> Result<BigDecimal>;
+/// NaN divided by zero is NaN.
+fn check_divisor(dividend: Option<f64>, divisor: Option<f64>) -> Result<()> {
+    match divisor == Some(0.0) && !dividend.is_some_and(f64::is_nan) {
+        true => Err(division_by_zero()),
+        false => Ok(()),
+    }
+}
 
-fn numeric_operation(args: &[Value], operation: NumericOperation) -> Result<Value> {
-    match args {
-        [Value::Numeric(a), Value::Numeric(b)] => Ok(Value::numeric(operation(a, b)?)),
+/// What matters of a numeric beside NaN or an infinity: of a finite one, only its sign.
+pub(super) fn sign_or_special(value: &Value) -> Option<f64> {
+    match value {
+        Value::NonFinite(number) => Some(*number),
+        Value::Numeric(number) => Some(numeric::to_f64(&numeric::sign(number))),
+        _ => None,
+    }
+}
+
+/// `special` computes the result if an operand is NaN or infinite.
+fn numeric_operation(
+    args: &[Value],
+    exact: fn(&BigDecimal, &BigDecimal) -> Result<BigDecimal>,
+    special: fn(f64, f64) -> Result<f64>,
+) -> Result<Value> {
+    if let [Value::Numeric(a), Value::Numeric(b)] = args {
+        return Ok(Value::numeric(exact(a, b)?));
+    }
+    match (sign_or_special(&args[0]), sign_or_special(&args[1])) {
+        (Some(a), Some(b)) => cast(
+            &special(a, b)?.into(),
+            DataType::Numeric,
+            CastContext::Explicit,
+        ),
         _ => Err(mismatch(args)),
     }
 }
 
 pub(super) fn numeric_add(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    numeric_operation(args, numeric::add)
+    numeric_operation(args, numeric::add, |a, b| Ok(a + b))
 }
 
 pub(super) fn numeric_subtract(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    numeric_operation(args, numeric::subtract)
+    numeric_operation(args, numeric::subtract, |a, b| Ok(a - b))
 }
 
 pub(super) fn numeric_multiply(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    numeric_operation(args, numeric::multiply)
+    numeric_operation(args, numeric::multiply, |a, b| Ok(a * b))
 }
 
 pub(super) fn numeric_divide(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    numeric_operation(args, numeric::divide)
+    numeric_operation(args, numeric::divide, |a, b| {
+        check_divisor(Some(a), Some(b)).map(|()| a / b)
+    })
 }
 
 pub(super) fn numeric_modulo(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    numeric_operation(args, numeric::modulo)
+    if let [Value::Numeric(_), Value::NonFinite(divisor)] = args
+        && divisor.is_infinite()
+    {
+        return Ok(args[0].clone());
+    }
+    numeric_operation(args, numeric::modulo, |a, b| {
+        check_divisor(Some(a), Some(b)).map(|()| f64::NAN)
+    })
 }
 
 pub(super) fn plus(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
@@ -168,7 +213,9 @@ pub(super) fn negate(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         [Value::Int2(a)] => a.checked_neg().map(Value::Int2),
         [Value::Int4(a)] => a.checked_neg().map(Value::Int4),
         [Value::Int8(a)] => a.checked_neg().map(Value::Int8),
+        [Value::Float4(a)] => Some(Value::Float4(-a)),
         [Value::Float8(a)] => Some(Value::Float8(-a)),
+        [Value::NonFinite(a)] => Some(Value::NonFinite(-a)),
         [Value::Numeric(a)] => Some(Value::Numeric(Arc::new(numeric::negate(a)))),
         _ => return Err(mismatch(args)),
     };

@@ -1,10 +1,23 @@
 //! Functions between texts, byte strings and digits.
 
+use super::overload::{Overload, f};
 use super::{Args, FnCtx, mismatch};
+use crate::DataType::{Bytea, Int4, Int8, Text};
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
 
-pub(super) fn md5(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+#[rustfmt::skip]
+pub(super) static FUNCTIONS: &[Overload] = &[
+    f("md5", &[Text], Text, md5),
+    f("md5", &[Bytea], Text, md5),
+    f("to_hex", &[Int4], Text, to_hex),
+    f("to_hex", &[Int8], Text, to_hex),
+    f("encode", &[Bytea, Text], Text, encode),
+    f("decode", &[Text, Text], Bytea, decode),
+    f("get_byte", &[Bytea, Int4], Int4, get_byte),
+];
+
+fn md5(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let digest = match args {
         [Value::Text(text)] => md5::compute(text.as_bytes()),
         [Value::Bytea(bytes)] => md5::compute(bytes),
@@ -13,7 +26,7 @@ pub(super) fn md5(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(format!("{digest:x}").into())
 }
 
-pub(super) fn to_hex(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn to_hex(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {
         [Value::Int4(number)] => Ok(format!("{number:x}").into()),
         [Value::Int8(number)] => Ok(format!("{number:x}").into()),
@@ -22,7 +35,7 @@ pub(super) fn to_hex(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 /// get_byte(bytes, n), counting from 0.
-pub(super) fn get_byte(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn get_byte(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let [Value::Bytea(bytes), index] = args else {
         return Err(mismatch(args));
     };
@@ -39,7 +52,7 @@ pub(super) fn get_byte(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     }
 }
 
-pub(super) fn encode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn encode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let [Value::Bytea(bytes), Value::Text(format)] = args else {
         return Err(mismatch(args));
     };
@@ -61,7 +74,7 @@ pub(super) fn encode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(out.into())
 }
 
-pub(super) fn decode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn decode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (data, format) = (args.text(0)?, args.text(1)?);
     let bytes = match format.to_ascii_lowercase().as_str() {
         "hex" => text::parse_hex(data)?,

@@ -1,8 +1,22 @@
 //! quote_literal, quote_ident and format.
 
+use super::overload::{ANY, ANY_ELEMENT, Overload, f};
 use super::{Args, FnCtx};
+use crate::DataType::Text;
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
+
+#[rustfmt::skip]
+pub(super) static FUNCTIONS: &[Overload] = &[
+    f("format", &[Text], Text, format).stable().accepts_null(),
+    f("format", &[Text, ANY], Text, format).stable().accepts_null().variadic(),
+    f("quote_ident", &[Text], Text, quote_ident),
+    f("quote_literal", &[Text], Text, quote_literal),
+    f("quote_literal", &[ANY_ELEMENT], Text, |args, cx| quote_literal(&as_text(args)?, cx)).stable(),
+    f("quote_nullable", &[Text], Text, quote_nullable).accepts_null(),
+    f("quote_nullable", &[ANY_ELEMENT], Text, |args, cx| quote_nullable(&as_text(args)?, cx))
+        .stable().accepts_null(),
+];
 
 /// A string literal; with backslashes it becomes an escape string.
 fn literal(text: &str) -> String {
@@ -188,23 +202,23 @@ const KEYWORDS: &[&str] = &[
     "xmltable",
 ];
 
-pub(super) fn quote_literal(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn quote_literal(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(literal(args.text(0)?).into())
 }
 
-pub(super) fn quote_nullable(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn quote_nullable(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match &args[0] {
         Value::Null => Ok("NULL".into()),
         _ => Ok(literal(args.text(0)?).into()),
     }
 }
 
-pub(super) fn quote_ident(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn quote_ident(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(identifier(args.text(0)?).into())
 }
 
 /// format(template, any...) with %s, %I, %L and %%, positions (`%2$s`) and widths (`%-10s`).
-pub(super) fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     if args[0].is_null() {
         return Ok(Value::Null);
     }
@@ -285,4 +299,9 @@ fn take_number(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<O
         number = Some(fits.ok_or_else(|| Error::new("22003", "number is out of range"))?);
     }
     Ok(number)
+}
+
+/// The first argument, cast to text.
+fn as_text(args: &[Value]) -> Result<[Value; 1]> {
+    crate::cast::cast(&args[0], Text, crate::cast::CastContext::Explicit).map(|text| [text])
 }

@@ -1,12 +1,29 @@
-//! Comparison operators, and functions about the session and about values as such.
+//! Functions about the session and about values as such.
 
-use std::cmp::Ordering;
-
+use super::overload::{ANY, Overload, f};
 use super::{FnCtx, Function, Volatility, mismatch};
-use crate::compare::compare;
+use crate::DataType::{Bool, Float8, Int4, Int8, Text, Uuid, Void};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LEASE_US_MAX, LeaseAsk};
+
+#[rustfmt::skip]
+pub(super) static FUNCTIONS: &[Overload] = &[
+    f("gen_random_uuid", &[], Uuid, gen_random_uuid).volatile(),
+    f("wait_for_change", &[Float8], Bool, wait_for_change).volatile(),
+    f("lease_reads", &[Int8, Int4], Int8, lease_reads).volatile(),
+    f("lease_recalls", &[Int8, Int8, Float8], Int8, lease_recalls).volatile(),
+    f("pg_advisory_unlock_all", &[], Void, advisory_unlock_all).volatile(),
+    f("version", &[], Text, version).stable(),
+    f("current_schema", &[], Text, current_schema).stable(),
+    f("current_user", &[], Text, current_user).stable(),
+    f("session_user", &[], Text, session_user).stable(),
+    f("user", &[], Text, current_user).stable(),
+    f("current_database", &[], Text, current_database).stable(),
+    f("current_catalog", &[], Text, current_database).stable(),
+    f("num_nulls", &[ANY], Int4, num_nulls).accepts_null().variadic(),
+    f("num_nonnulls", &[ANY], Int4, num_nonnulls).accepts_null().variadic(),
+];
 
 /// What clients look at to decide what they may ask for.
 pub const VERSION: &str = concat!(
@@ -17,59 +34,6 @@ pub const VERSION: &str = concat!(
 
 /// More than any statement may take.
 const WAIT_SECONDS_MAX: f64 = 1e9;
-
-pub(super) fn int4_eq(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    match args {
-        [Value::Int4(a), Value::Int4(b)] => Ok(Value::Bool(a == b)),
-        _ => Err(mismatch(args)),
-    }
-}
-
-pub(super) fn int8_eq(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    match args {
-        [Value::Int8(a), Value::Int8(b)] => Ok(Value::Bool(a == b)),
-        _ => Err(mismatch(args)),
-    }
-}
-
-macro_rules! comparisons {
-    ($($name:ident = $test:path),*) => {
-        $(pub(super) fn $name(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-            match args {
-                [a, b] => Ok(Value::Bool($test(compare(a, b)))),
-                _ => Err(mismatch(args)),
-            }
-        })*
-    };
-}
-
-comparisons!(
-    eq = Ordering::is_eq,
-    ne = Ordering::is_ne,
-    lt = Ordering::is_lt,
-    le = Ordering::is_le,
-    gt = Ordering::is_gt,
-    ge = Ordering::is_ge
-);
-
-fn extreme(args: &[Value], wanted: Ordering) -> Result<Value> {
-    let mut best = &Value::Null;
-    for value in args.iter().filter(|value| !value.is_null()) {
-        if best.is_null() || compare(value, best) == wanted {
-            best = value;
-        }
-    }
-    Ok(best.clone())
-}
-
-/// NULL only if all arguments are.
-pub(super) fn greatest(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    extreme(args, Ordering::Greater)
-}
-
-pub(super) fn least(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    extreme(args, Ordering::Less)
-}
 
 /// A random UUID of version 4. Its bits follow from the transaction's seed, so that a replay makes the same.
 pub(super) fn gen_random_uuid(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
@@ -196,70 +160,14 @@ pub(super) fn num_nonnulls(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     ))
 }
 
-macro_rules! type_names {
-    ($($name:ident = $text:literal),*) => {
-        $(fn $name(_: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-            Ok($text.into())
-        })*
-    };
-}
-
-type_names!(
-    type_bool = "boolean",
-    type_int2 = "smallint",
-    type_int4 = "integer",
-    type_int8 = "bigint",
-    type_float8 = "double precision",
-    type_text = "text",
-    type_varchar = "character varying",
-    type_bytea = "bytea",
-    type_timestamptz = "timestamp with time zone",
-    type_uuid = "uuid",
-    type_numeric = "numeric",
-    type_interval = "interval",
-    type_unknown = "unknown",
-    type_void = "void",
-    type_record = "record",
-    type_bool_array = "boolean[]",
-    type_int2_array = "smallint[]",
-    type_int4_array = "integer[]",
-    type_int8_array = "bigint[]",
-    type_float8_array = "double precision[]",
-    type_text_array = "text[]",
-    type_varchar_array = "character varying[]",
-    type_timestamptz_array = "timestamp with time zone[]",
-    type_uuid_array = "uuid[]",
-    type_bytea_array = "bytea[]"
-);
-
-/// pg_typeof knows its answer when it is resolved: a function per type, since a NULL does not tell its own.
-pub(super) fn pg_typeof(of: DataType) -> super::Eval {
-    use crate::DataType::*;
-    match of {
-        Bool => type_bool,
-        Int2 => type_int2,
-        Int4 => type_int4,
-        Int8 => type_int8,
-        Float8 => type_float8,
-        Text => type_text,
-        Varchar => type_varchar,
-        Bytea => type_bytea,
-        Timestamptz => type_timestamptz,
-        Uuid => type_uuid,
-        Numeric => type_numeric,
-        Interval => type_interval,
-        Unknown => type_unknown,
-        Void => type_void,
-        Record => type_record,
-        BoolArray => type_bool_array,
-        Int2Array => type_int2_array,
-        Int4Array => type_int4_array,
-        Int8Array => type_int8_array,
-        Float8Array => type_float8_array,
-        TextArray => type_text_array,
-        VarcharArray => type_varchar_array,
-        TimestamptzArray => type_timestamptz_array,
-        UuidArray => type_uuid_array,
-        ByteaArray => type_bytea_array,
+/// `pg_typeof`. The arguments are any value and its type, which the binder knows.
+pub fn type_of() -> Function {
+    Function {
+        name: "pg_typeof",
+        args: vec![DataType::Unknown, DataType::Regtype],
+        ret: DataType::Regtype,
+        strict: false,
+        volatility: Volatility::Stable,
+        eval: |args, _| Ok(args[1].clone()),
     }
 }

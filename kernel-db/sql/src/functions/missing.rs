@@ -41,7 +41,7 @@ pub(super) fn unknown_overload(name: &str, args: &[DataType]) -> Error {
             |(from, to): (&DataType, &DataType)| can_cast(*from, *to, CastContext::Implicit);
         *known == name && types.len() == args.len() && args.iter().zip(*types).all(casts)
     };
-    match OVERLOADS.iter().any(fits) || (name, args.len()) == ("array_to_string", 3) {
+    match OVERLOADS.iter().any(fits) {
         true => refusal(name, args),
         false => does_not_exist(name, args),
     }

@@ -8,27 +8,39 @@
 mod arithmetic;
 mod array;
 mod bytes;
+mod casts;
 mod datetime;
 mod format;
 mod math;
 mod misc;
 mod missing;
 mod operators;
+mod overload;
+mod polymorphic;
 mod regex;
+mod registry;
 mod resolve;
 mod string;
+mod time_table;
 
 #[cfg(test)]
 mod tests;
 
+pub use casts::{STABLE_CAST, char_code, stable_cast};
 pub use datetime::{READ_TIME, read_time, restrict_interval};
 pub use format::identifier as quoted_identifier;
-pub use misc::record_field;
+pub use misc::{record_field, type_of};
 pub use missing::{is_missing_built_in, unknown_function};
-pub use operators::{resolve_operator, resolve_unary};
-pub use resolve::{choose_own, does_not_exist, is_built_in, is_function, resolve_function};
+pub use operators::{resolve_operator, resolve_unary, wider};
+pub use overload::Finish;
+pub use resolve::{
+    choose_own, does_not_exist, is_built_in, is_collecting, is_function, resolve_collecting,
+    resolve_function,
+};
 pub(super) use string::check_size;
 
+use super::catalog::Catalog;
+use super::plan::Expr;
 use super::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Lease, Wait};
@@ -46,8 +58,10 @@ pub enum Volatility {
 }
 
 /// What functions may know of their surroundings.
-#[derive(Debug)]
 pub struct FnCtx<'a> {
+    pub catalog: &'a Catalog,
+    /// The result type of the call. A polymorphic function cannot tell it from NULL arguments.
+    pub ret: DataType,
     /// now() in microseconds since the epoch. All clocks show it: a transaction must be deterministic.
     pub wall_us: i64,
     /// Waiting for a change, where that is possible.
@@ -91,16 +105,25 @@ pub struct Function {
 }
 
 impl Function {
+    /// A call with arguments that have the function's types.
+    pub fn applied_to(self, args: Vec<Expr>) -> Expr {
+        Expr::Function {
+            function: std::sync::Arc::new(self),
+            args,
+        }
+    }
+
     /// Calls the function with arguments already cast to `args`.
     #[inline]
     pub fn call(&self, args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         if self.strict && args.iter().any(Value::is_null) {
             return Ok(Value::Null);
         }
+        context.ret = self.ret;
         let made = (self.eval)(args, context)?;
         // Quotes, for one, double at each call: what a loop makes longer and longer has to end.
         match &made {
-            Value::Text(text) => check_size(text.len())?,
+            Value::Text(text) | Value::Json(text) | Value::Jsonb(text) => check_size(text.len())?,
             Value::Bytea(bytes) => check_size(bytes.len())?,
             _ => {}
         }

@@ -9,9 +9,19 @@ use std::num::NonZeroUsize;
 use lru::LruCache;
 use regex::{Regex, RegexBuilder};
 
+use super::overload::{Overload, f};
 use super::{Args, FnCtx};
+use crate::DataType::{Bool, Text};
 use crate::Value;
 use kernel_base::error::{Error, Result};
+
+#[rustfmt::skip]
+pub(super) static FUNCTIONS: &[Overload] = &[
+    f("~", &[Text, Text], Bool, matching),
+    f("!~", &[Text, Text], Bool, not_matching),
+    f("~*", &[Text, Text], Bool, matching_any_case),
+    f("!~*", &[Text, Text], Bool, not_matching_any_case),
+];
 
 /// Memory one compiled expression may take, bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
@@ -48,18 +58,18 @@ fn matches(args: &[Value], ignore_case: bool) -> Result<bool> {
     })
 }
 
-pub(super) fn matching(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn matching(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     matches(args, false).map(Value::Bool)
 }
 
-pub(super) fn not_matching(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn not_matching(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     matches(args, false).map(|m| Value::Bool(!m))
 }
 
-pub(super) fn matching_any_case(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn matching_any_case(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     matches(args, true).map(Value::Bool)
 }
 
-pub(super) fn not_matching_any_case(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn not_matching_any_case(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     matches(args, true).map(|m| Value::Bool(!m))
 }

@@ -1,9 +1,63 @@
 //! Functions of texts. Lengths and positions count characters, from 1.
 
+use super::overload::{ANY, Overload, f};
 use super::{Args, FnCtx, mismatch};
-use crate::like::LikePattern;
+use crate::DataType::{Bool, Bpchar, Bytea, Int4, Text};
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
+
+#[rustfmt::skip]
+pub(super) static FUNCTIONS: &[Overload] = &[
+    f("length", &[Text], Int4, length),
+    f("length", &[Bytea], Int4, length),
+    f("char_length", &[Text], Int4, length),
+    f("character_length", &[Text], Int4, length),
+    f("octet_length", &[Text], Int4, octet_length),
+    f("octet_length", &[Bytea], Int4, octet_length),
+    f("bit_length", &[Text], Int4, bit_length),
+    f("bit_length", &[Bytea], Int4, bit_length),
+    f("lower", &[Text], Text, lower),
+    f("upper", &[Text], Text, upper),
+    f("initcap", &[Text], Text, initcap),
+    f("substr", &[Text, Int4], Text, substr),
+    f("substr", &[Text, Int4, Int4], Text, substr),
+    f("substr", &[Bytea, Int4], Bytea, substr),
+    f("substr", &[Bytea, Int4, Int4], Bytea, substr),
+    f("substring", &[Text, Int4], Text, substr),
+    f("substring", &[Text, Int4, Int4], Text, substr),
+    f("substring", &[Bytea, Int4], Bytea, substr),
+    f("substring", &[Bytea, Int4, Int4], Bytea, substr),
+    f("btrim", &[Text], Text, btrim),
+    f("btrim", &[Text, Text], Text, btrim),
+    f("trim", &[Text], Text, btrim),
+    f("trim", &[Text, Text], Text, btrim),
+    f("ltrim", &[Text], Text, ltrim),
+    f("ltrim", &[Text, Text], Text, ltrim),
+    f("rtrim", &[Text], Text, rtrim),
+    f("rtrim", &[Text, Text], Text, rtrim),
+    f("replace", &[Text, Text, Text], Text, replace),
+    f("translate", &[Text, Text, Text], Text, translate),
+    f("position", &[Text, Text], Int4, strpos),
+    f("strpos", &[Text, Text], Int4, strpos),
+    f("left", &[Text, Int4], Text, left),
+    f("right", &[Text, Int4], Text, right),
+    f("repeat", &[Text, Int4], Text, repeat),
+    f("reverse", &[Text], Text, reverse),
+    f("lpad", &[Text, Int4], Text, lpad),
+    f("lpad", &[Text, Int4, Text], Text, lpad),
+    f("rpad", &[Text, Int4], Text, rpad),
+    f("rpad", &[Text, Int4, Text], Text, rpad),
+    f("split_part", &[Text, Text, Int4], Text, split_part),
+    f("starts_with", &[Text, Text], Bool, starts_with),
+    f("ascii", &[Text], Int4, ascii),
+    f("chr", &[Int4], Text, chr),
+    f("octet_length", &[Bpchar], Int4, octet_length),
+    f("concat", &[ANY], Text, concat).stable().accepts_null().variadic(),
+    f("concat_ws", &[Text, ANY], Text, concat_ws).stable().accepts_null().variadic(),
+    f("||", &[Text, Text], Text, concat_texts),
+    f("||", &[Bytea, Bytea], Bytea, concat_bytes),
+    f("^@", &[Text, Text], Bool, starts_with),
+];
 
 /// The longest text or byte string a function makes. PostgreSQL stops at 1 GiB; here values are made on a partition's
 /// core and rows have at most 8 MiB, so that a loop that doubles a text must end sooner.
@@ -17,7 +71,7 @@ pub(crate) fn check_size(bytes: usize) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {
         [Value::Text(text)] => Ok(Value::Int4(text.chars().count() as i32)),
         [Value::Bytea(bytes)] => Ok(Value::Int4(bytes.len() as i32)),
@@ -25,15 +79,15 @@ pub(super) fn length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     }
 }
 
-pub(super) fn octet_length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn octet_length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {
-        [Value::Text(text)] => Ok(Value::Int4(text.len() as i32)),
+        [Value::Text(text) | Value::Bpchar(text)] => Ok(Value::Int4(text.len() as i32)),
         [Value::Bytea(bytes)] => Ok(Value::Int4(bytes.len() as i32)),
         _ => Err(mismatch(args)),
     }
 }
 
-pub(super) fn bit_length(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
+fn bit_length(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     match octet_length(args, context)? {
         Value::Int4(bytes) => Ok(Value::Int4(bytes.saturating_mul(8))),
         other => Ok(other),
@@ -41,15 +95,15 @@ pub(super) fn bit_length(args: &[Value], context: &mut FnCtx<'_>) -> Result<Valu
 }
 
 /// Letters of ASCII only, as in PostgreSQL's locale C, which text is sorted by too.
-pub(super) fn lower(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn lower(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(args.text(0)?.to_ascii_lowercase().into())
 }
 
-pub(super) fn upper(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn upper(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(args.text(0)?.to_ascii_uppercase().into())
 }
 
-pub(super) fn initcap(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn initcap(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let mut inside = false;
     let shown = args.text(0)?.chars().map(|c| {
         let shown = match inside {
@@ -76,7 +130,7 @@ pub(super) fn window(start: i64, length: Option<i64>) -> Result<(usize, usize)> 
     Ok((from, to.max(from)))
 }
 
-pub(super) fn substr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn substr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let length = if args.len() > 2 {
         Some(args.int(2)?)
     } else {
@@ -109,22 +163,22 @@ fn trim_set(args: &[Value]) -> Result<Vec<char>> {
     }
 }
 
-pub(super) fn btrim(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn btrim(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(args.text(0)?.trim_matches(&trim_set(args)?[..]).into())
 }
 
-pub(super) fn ltrim(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn ltrim(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(args
         .text(0)?
         .trim_start_matches(&trim_set(args)?[..])
         .into())
 }
 
-pub(super) fn rtrim(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn rtrim(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(args.text(0)?.trim_end_matches(&trim_set(args)?[..]).into())
 }
 
-pub(super) fn replace(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn replace(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, from, to) = (args.text(0)?, args.text(1)?, args.text(2)?);
     if from.is_empty() {
         return Ok(args[0].clone());
@@ -142,7 +196,7 @@ pub(super) fn replace(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 /// strpos(text, part): 0 if the part does not occur.
-pub(super) fn strpos(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn strpos(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, part) = (args.text(0)?, args.text(1)?);
     let position = text
         .find(part)
@@ -151,7 +205,7 @@ pub(super) fn strpos(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 /// The first n characters; all but the last -n for a negative n.
-pub(super) fn left(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn left(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, n) = (args.text(0)?, args.int(1)?);
     let count = if n >= 0 {
         n
@@ -162,7 +216,7 @@ pub(super) fn left(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 /// The last n characters; all but the first -n for a negative n.
-pub(super) fn right(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn right(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, n) = (args.text(0)?, args.int(1)?);
     let skip = if n >= 0 {
         (text.chars().count() as i64 - n).max(0)
@@ -172,13 +226,13 @@ pub(super) fn right(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(text.chars().skip(skip as usize).collect::<String>().into())
 }
 
-pub(super) fn repeat(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn repeat(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, count) = (args.text(0)?, args.int(1)?.max(0) as usize);
     check_size(text.len().saturating_mul(count))?;
     Ok(text.repeat(count).into())
 }
 
-pub(super) fn reverse(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn reverse(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(args.text(0)?.chars().rev().collect::<String>().into())
 }
 
@@ -192,18 +246,18 @@ fn padding(args: &[Value]) -> Result<(String, String)> {
     Ok((kept, fill.chars().cycle().take(lacking).collect()))
 }
 
-pub(super) fn lpad(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn lpad(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (kept, filling) = padding(args)?;
     Ok((filling + &kept).into())
 }
 
-pub(super) fn rpad(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn rpad(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (kept, filling) = padding(args)?;
     Ok((kept + &filling).into())
 }
 
 /// concat(any...): NULLs are skipped.
-pub(super) fn concat(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn concat(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let mut out = String::new();
     for arg in args {
         text::write_text(arg, &mut out);
@@ -213,7 +267,7 @@ pub(super) fn concat(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 /// concat_ws(separator, any...): NULL only for a NULL separator.
-pub(super) fn concat_ws(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn concat_ws(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     if args[0].is_null() {
         return Ok(Value::Null);
     }
@@ -221,9 +275,12 @@ pub(super) fn concat_ws(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 /// The texts of all values that are not NULL, with a separator between them.
-pub(super) fn joined(separator: &str, values: &[Value]) -> Result<Value> {
+pub(super) fn joined<'a>(
+    separator: &str,
+    values: impl IntoIterator<Item = &'a Value>,
+) -> Result<Value> {
     let mut out = String::new();
-    for (at, value) in values.iter().filter(|v| !v.is_null()).enumerate() {
+    for (at, value) in values.into_iter().filter(|v| !v.is_null()).enumerate() {
         if at > 0 {
             out.push_str(separator);
         }
@@ -233,13 +290,13 @@ pub(super) fn joined(separator: &str, values: &[Value]) -> Result<Value> {
     Ok(out.into())
 }
 
-pub(super) fn concat_texts(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn concat_texts(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (a, b) = (args.text(0)?, args.text(1)?);
     check_size(a.len() + b.len())?;
     Ok([a, b].concat().into())
 }
 
-pub(super) fn concat_bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn concat_bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {
         [Value::Bytea(a), Value::Bytea(b)] => {
             check_size(a.len() + b.len())?;
@@ -249,7 +306,7 @@ pub(super) fn concat_bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     }
 }
 
-pub(super) fn split_part(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn split_part(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, separator, n) = (args.text(0)?, args.text(1)?, args.int(2)?);
     if n == 0 {
         return Err(Error::new("22023", "field position must not be zero"));
@@ -270,11 +327,11 @@ pub(super) fn split_part(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(part.unwrap_or("").into())
 }
 
-pub(super) fn starts_with(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn starts_with(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(args.text(0)?.starts_with(args.text(1)?).into())
 }
 
-pub(super) fn translate(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn translate(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let from: Vec<char> = args.text(1)?.chars().collect();
     let to: Vec<char> = args.text(2)?.chars().collect();
     let out: String = args
@@ -288,13 +345,13 @@ pub(super) fn translate(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(out.into())
 }
 
-pub(super) fn ascii(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn ascii(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(Value::Int4(
         args.text(0)?.chars().next().map_or(0, |c| c as i32),
     ))
 }
 
-pub(super) fn chr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+fn chr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let code = args.int(0)?;
     if code == 0 {
         return Err(Error::new("54000", "null character not permitted"));
@@ -312,24 +369,4 @@ pub(super) fn chr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             )
         })?;
     Ok(c.to_string().into())
-}
-
-fn matches(args: &[Value], ignore_case: bool) -> Result<bool> {
-    LikePattern::new(args.text(1)?, Some('\\'), ignore_case).matches(args.text(0)?)
-}
-
-pub(super) fn like(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    Ok(matches(args, false)?.into())
-}
-
-pub(super) fn not_like(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    Ok((!matches(args, false)?).into())
-}
-
-pub(super) fn ilike(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    Ok(matches(args, true)?.into())
-}
-
-pub(super) fn not_ilike(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    Ok((!matches(args, true)?).into())
 }

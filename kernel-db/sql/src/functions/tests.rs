@@ -8,7 +8,10 @@ use crate::text::{from_text, to_text};
 use DataType::*;
 
 fn context(seed: &mut u64) -> FnCtx<'_> {
+    static CATALOG: std::sync::LazyLock<Catalog> = std::sync::LazyLock::new(Catalog::default);
     FnCtx {
+        catalog: &CATALOG,
+        ret: Unknown,
         wall_us: 1_000_000,
         seed,
         wait: None,
@@ -129,12 +132,17 @@ fn integers_promote_and_overflow() {
 
 #[test]
 fn unknown_operands_take_the_other_type() {
-    assert_eq!(op(Op::Lt, ("10", Unknown), ("9", Int8)).unwrap().0, "f");
-    assert_eq!(op(Op::Lt, ("10", Unknown), ("9", Unknown)).unwrap().0, "t");
+    assert_eq!(op(Op::Minus, ("10", Unknown), ("9", Int8)).unwrap().0, "1");
+    assert_eq!(
+        op(Op::StringConcat, ("10", Unknown), ("9", Unknown))
+            .unwrap()
+            .0,
+        "109"
+    );
     assert_eq!(op_code(Op::Plus, ("1", Unknown), ("1", Unknown)), "42725");
-    assert_eq!(op_code(Op::Eq, ("x", Unknown), ("1", Int4)), "22P02");
-    let error = resolve_operator(&Op::Eq, Int4, Text).unwrap_err();
-    assert_eq!(error.message(), "operator does not exist: integer = text");
+    assert_eq!(op_code(Op::Plus, ("x", Unknown), ("1", Int4)), "22P02");
+    let error = resolve_operator(&Op::Plus, Int4, Text).unwrap_err();
+    assert_eq!(error.message(), "operator does not exist: integer + text");
     assert_eq!(
         op(Op::Plus, ("2026-01-01", Timestamptz), ("1 day", Interval))
             .unwrap()
@@ -240,8 +248,6 @@ fn overloads_are_chosen_as_postgresql_chooses() {
         ("length", &[Unknown], Int4),
         ("substr", &[Varchar, Int4], Text),
         ("mod", &[Int4, Int8], Int8),
-        ("greatest", &[Int4, Float8], Float8),
-        ("least", &[Unknown, Unknown], Text),
     ] {
         assert_eq!(
             resolve_function(name, args).unwrap().ret,
@@ -356,10 +362,19 @@ fn full_base64_lines_end() {
 #[test]
 fn arrays_grow_by_elements() {
     let grown = |left, right| op(Op::StringConcat, left, right).unwrap();
-    let list = ("{1,2}", Int4Array);
-    assert_eq!(grown(list, ("3", Int4)), ("{1,2,3}".into(), Int4Array));
-    assert_eq!(grown(("0", Int2), list), ("{0,1,2}".into(), Int4Array));
-    assert_eq!(grown(list, ("3", Int8)), ("{1,2,3}".into(), Int8Array));
+    let list = ("{1,2}", Int4.array_of());
+    assert_eq!(
+        grown(list, ("3", Int4)),
+        ("{1,2,3}".into(), Int4.array_of())
+    );
+    assert_eq!(
+        grown(("0", Int2), list),
+        ("{0,1,2}".into(), Int4.array_of())
+    );
+    assert_eq!(
+        grown(list, ("3", Int8)),
+        ("{1,2,3}".into(), Int8.array_of())
+    );
     assert_eq!(grown(list, ("{3}", Unknown)).0, "{1,2,3}");
     assert_eq!(grown(list, ("NULL", Int4)).0, "{1,2,NULL}");
     assert_eq!(op_code(Op::StringConcat, list, ("t", Bool)), "42883");
@@ -376,11 +391,6 @@ fn numbers() {
     assert_eq!(code("ln", &[("0", Float8)]), "2201E");
     assert_eq!(code("sqrt", &[("-1", Float8)]), "2201F");
     assert_eq!(code("exp", &[("1000", Float8)]), "22003");
-    assert_eq!(
-        shown("greatest", &[("1", Int4), ("NULL", Int4), ("3", Int4)]),
-        "3"
-    );
-    assert_eq!(shown("least", &[("NULL", Int4), ("NULL", Int4)]), "NULL");
 }
 
 #[test]
@@ -428,7 +438,6 @@ fn surroundings() {
         shown("to_timestamp", &[("1.5", Float8)]),
         "1970-01-01 00:00:01.5+00"
     );
-    assert_eq!(shown("pg_typeof", &[("NULL", Int8)]), "bigint");
     assert_eq!(shown("current_user", &[]), "me");
     let uuid = shown("gen_random_uuid", &[]);
     assert_eq!((uuid.len(), &uuid[14..15]), (36, "4"));

@@ -67,9 +67,11 @@ impl Routing {
         let mut slots = Slots::default();
         for site in sites {
             let added = match site {
-                Site::Key(expr) => add(expr, params, &mut slots),
-                Site::Elements(array) => add(array, params, &mut slots),
-                Site::AnyOf(list) => list.iter().try_for_each(|e| add(e, params, &mut slots)),
+                Site::Key(expr) => add(expr, false, params, &mut slots),
+                Site::Elements(array) => add(array, true, params, &mut slots),
+                Site::AnyOf(list) => list
+                    .iter()
+                    .try_for_each(|e| add(e, false, params, &mut slots)),
                 Site::Unknown => return Ok(everywhere),
             };
             match added {
@@ -111,7 +113,7 @@ impl Slots {
 }
 
 /// A null key matches no row: it asks for no slot.
-fn add(expr: &Expr, params: &[Value], slots: &mut Slots) -> Result<()> {
+fn add(expr: &Expr, is_list: bool, params: &[Value], slots: &mut Slots) -> Result<()> {
     let value = match expr {
         Expr::Param(i) => params
             .get(*i)
@@ -121,8 +123,7 @@ fn add(expr: &Expr, params: &[Value], slots: &mut Slots) -> Result<()> {
     };
     match value {
         Value::Null => {}
-        // No column is an array: these are its elements.
-        Value::Array { items, .. } => {
+        Value::Array { items, .. } if is_list => {
             let keys = items.iter().filter(|i| !i.is_null());
             keys.for_each(|key| slots.add(key));
         }

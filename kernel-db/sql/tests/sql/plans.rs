@@ -267,7 +267,7 @@ fn an_array_parameter_is_a_list_of_keys() {
         .unwrap()
     };
     let prepared = prepare(&db.catalog, sql, &[]).unwrap();
-    assert_eq!(prepared.params, [DataType::Int4Array]);
+    assert_eq!(prepared.params, [DataType::Int4.array_of()]);
     let route = |items: &[i32]| prepared.route(&[list(items)]).unwrap();
     assert_eq!(route(&[5, 3, 5]), Route::Slots(vec![3, 5]));
     assert_eq!(route(&[7]), Route::Slot(7));

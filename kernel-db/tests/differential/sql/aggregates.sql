@@ -9,7 +9,6 @@ SELECT pg_typeof(array_agg(x)), pg_typeof(array_agg(v)), (array_agg(k ORDER BY k
 SELECT k, array_agg(x) OVER (ORDER BY k), array_agg(k) OVER (ORDER BY k ROWS BETWEEN 2 PRECEDING AND 1 PRECEDING) FROM a;
 SELECT array_agg(NULL);
 SELECT array_agg(x, k) FROM a;
--- differs: not built: arrays of several dimensions
 SELECT array_agg(ARRAY[x]) FROM a;
 -- differs: not built: this aggregate
 SELECT stddev(DISTINCT x) FROM a;

@@ -6,9 +6,9 @@ SELECT second_of();
 CREATE FUNCTION sliced() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN (ARRAY[1, 2])[1:1]; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 -- differs: not built: slices
 SELECT sliced();
-CREATE FUNCTION parsed(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN t::numeric; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
+CREATE FUNCTION parsed(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN t::numeric::int; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 SELECT parsed('x');
--- differs: not built: numeric NaN
+-- differs: WHEN others does not catch 0A000
 SELECT parsed('NaN');
 CREATE FUNCTION formatted() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN to_char(1, '9'); EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 -- differs: not built: this function

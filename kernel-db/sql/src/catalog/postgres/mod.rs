@@ -221,7 +221,7 @@ pub(super) fn rows(catalog: &Catalog, table: &Table, user: &str) -> Result<Vec<V
             .collect(),
         "pg_attribute" => attributes(catalog),
         "pg_attrdef" => defaults(catalog),
-        "pg_type" => DataType::ALL.iter().map(|t| type_row(*t)).collect(),
+        "pg_type" => DataType::built_in().map(type_row).collect(),
         "pg_index" => indexes(catalog).map(|i| index(&i)).collect::<Result<_>>()?,
         "pg_constraint" => constraints(catalog)?,
         "pg_proc" => catalog
@@ -333,18 +333,7 @@ fn defaults(catalog: &Catalog) -> Vec<Vec<(&'static str, Value)>> {
 }
 
 fn type_row(t: DataType) -> Vec<(&'static str, Value)> {
-    use crate::Category;
-    let category = match t.category() {
-        Category::Bool => "B",
-        Category::Number => "N",
-        Category::String => "S",
-        Category::DateTime => "D",
-        Category::Timespan => "T",
-        Category::User => "U",
-        Category::Unknown => "X",
-        Category::Array => "A",
-        Category::Pseudo => "P",
-    };
+    let category = &t.category().letter().to_string();
     let pseudo = matches!(t, DataType::Unknown | DataType::Void | DataType::Record);
     let number = |t: Option<DataType>| Value::Int8(t.map_or(0, |t| t.oid().into()));
     let collation = t.is_string() || t.element().is_some_and(DataType::is_string);
@@ -361,7 +350,10 @@ fn type_row(t: DataType) -> Vec<(&'static str, Value)> {
         ("typisdefined", Value::Bool(true)),
         ("typdelim", text(",")),
         ("typelem", number(t.element())),
-        ("typarray", number(t.array().ok())),
+        (
+            "typarray",
+            number(t.array().ok().filter(|array| *array != t)),
+        ),
         ("typtypmod", Value::Int4(-1)),
         (
             "typcollation",

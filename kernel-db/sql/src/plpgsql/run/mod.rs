@@ -202,7 +202,7 @@ impl Run<'_> {
             value = convert(&value, to)?;
         }
         if let Some(length) = place.max_len {
-            value = cast::fit_varchar(value, length, CastContext::Assignment)?;
+            value = cast::fit(value, length, CastContext::Assignment)?;
         }
         if let (Value::Null, Some(name)) = (&value, &place.not_null) {
             let message =

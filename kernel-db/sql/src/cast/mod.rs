@@ -2,10 +2,27 @@
 //!
 //! Whether a cast is allowed where it stands is decided when a statement is bound ([`can_cast`]); [`cast`] converts.
 
-use bigdecimal::BigDecimal;
+mod fit;
+mod named;
+mod number;
 
-use super::{DataType, Value, array, numeric, text};
+pub use fit::fit;
+pub(crate) use number::to_float;
+
+use super::catalog::Catalog;
+use super::compare::unpadded;
+use super::types::{json, temporal};
+use super::{Category, DataType, Value, array, text};
 use kernel_base::error::{Error, Result};
+
+/// What a cast may depend on beside the value and the session's time zone.
+#[derive(Clone, Copy)]
+pub struct Session<'a> {
+    /// For the labels of enums and the names of objects.
+    pub catalog: &'a Catalog,
+    /// The transaction's time in microseconds since the epoch, for `now`, `today` and the like.
+    pub now: Option<i64>,
+}
 
 /// Where a cast stands: PostgreSQL allows more the more visibly it was asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,27 +43,44 @@ fn least_context(from: DataType, to: DataType) -> Option<CastContext> {
     if from == to || from == Unknown {
         return Some(Implicit);
     }
+    let is_string = |data_type: DataType| data_type.category() == Category::String;
+    let is_oid = |data_type: DataType| data_type == Oid || data_type.is_reg();
     Some(match (from, to) {
-        (Text | Varchar, Text | Varchar) => Implicit,
-        (Int2, Int4 | Int8 | Float8 | Numeric) => Implicit,
-        (Int4, Int8 | Float8 | Numeric) => Implicit,
-        (Int8, Float8 | Numeric) => Implicit,
-        (Numeric, Float8) => Implicit,
-        (Int4 | Int8 | Float8 | Numeric, Int2 | Int4 | Int8 | Numeric) => Assignment,
-        (Int4, Bool) | (Bool, Int4) => Explicit,
-        (Void | Record, _) | (_, Void | Record | Unknown) => return None,
-        // Element by element.
-        _ if from.element().is_some() && to.element().is_some() => {
-            match (from.element(), to.element()) {
-                (Some(from), Some(to)) => return least_context(from, to),
-                _ => return None,
-            }
+        (Text | Varchar | Bpchar, Text | Varchar | Bpchar | Name) | (Name | Char, Text) => Implicit,
+        (Text | Varchar | Bpchar, Char) => Assignment,
+        (Int2, Int4 | Int8 | Float4 | Float8 | Numeric) => Implicit,
+        (Int4, Int8 | Float4 | Float8 | Numeric) => Implicit,
+        (Int8, Float4 | Float8 | Numeric) => Implicit,
+        (Numeric | Float4, Float4 | Float8) => Implicit,
+        _ if from.is_number() && to.is_number() => Assignment,
+        (Int4, Bool | Char) | (Bool | Char, Int4) => Explicit,
+        (Int2 | Int4 | Int8 | Oid, _) if is_oid(to) => Implicit,
+        (_, Oid) if is_oid(from) => Implicit,
+        (_, Int4 | Int8) if is_oid(from) => Assignment,
+        (Regproc, Regprocedure) | (Regprocedure, Regproc) | (Text | Varchar, Regclass) => Implicit,
+        (Date, Timestamp | Timestamptz) | (Timestamp, Timestamptz) => Implicit,
+        (Time, Timetz | Interval) => Implicit,
+        (Timestamp, Date | Time) | (Timestamptz, Date | Time | Timetz | Timestamp) => Assignment,
+        (Timetz | Interval, Time) | (Json, Jsonb) | (Jsonb, Json) => Assignment,
+        (Jsonb, _) if to == Bool || to.is_number() => Explicit,
+        (Void | Any(_), _) | (_, Void | Record | Unknown | Any(_)) => return None,
+        (Array(_) | Int2Vector | OidVector, Array(_)) => {
+            return least_context(from.scalar(), to.scalar());
         }
         // Through the text representation: out in an assignment, in only when asked for.
-        (_, Text | Varchar) => Assignment,
-        (Text | Varchar, _) => Explicit,
+        _ if is_string(to) => Assignment,
+        _ if is_string(from) => Explicit,
         _ => return None,
     })
+}
+
+/// Whether the result can depend on the time zone, the time or the catalogue. Such a cast is not
+/// evaluated while a statement is planned.
+pub fn is_stable(from: DataType, to: DataType) -> bool {
+    let (from, to) = (from.scalar(), to.scalar());
+    let is_zoned = |data_type| matches!(data_type, DataType::Timestamptz | DataType::Timetz);
+    let reads_time = from.category() == Category::String && to.category() == Category::DateTime;
+    from != to && (to.needs_catalog() || is_zoned(from) || is_zoned(to) || reads_time)
 }
 
 pub fn can_cast(from: DataType, to: DataType, context: CastContext) -> bool {
@@ -57,117 +91,73 @@ pub fn cannot_cast(from: DataType, to: DataType) -> Error {
     Error::new("42846", format!("cannot cast type {from} to {to}"))
 }
 
-fn out_of_range(to: DataType) -> Error {
-    Error::new("22003", format!("{to} out of range"))
+/// Converts a value. Text converts to anything, since a literal of unknown type is held as text;
+/// NULL stays NULL. A cast to an enum or a `reg` type needs [`cast_in`].
+pub fn cast(value: &Value, to: DataType, context: CastContext) -> Result<Value> {
+    cast_in(value, to, context, None)
 }
 
-/// Converts a value. Text converts to anything, since a literal of unknown type is held as text; NULL stays NULL.
-pub fn cast(value: &Value, to: DataType, context: CastContext) -> Result<Value> {
+/// As [`cast`], with what stable casts depend on.
+pub fn cast_in(
+    value: &Value,
+    to: DataType,
+    context: CastContext,
+    session: Option<Session<'_>>,
+) -> Result<Value> {
     match (value, to) {
-        (Value::Null, _) => return Ok(Value::Null),
-        (Value::Text(_), DataType::Text | DataType::Varchar | DataType::Unknown) => {
+        (Value::Null, _)
+        | (Value::Text(_), DataType::Text | DataType::Varchar | DataType::Unknown) => {
             return Ok(value.clone());
         }
-        (Value::Text(text), _) => return text::from_text(text, to),
+        (Value::Text(text), _) => return from_string(text, to, session),
+        (Value::Bpchar(text), _) if to != DataType::Bpchar => {
+            return from_string(unpadded(text), to, session);
+        }
+        _ if value.is_of(to) => return Ok(value.clone()),
+        (Value::Array { .. }, DataType::Array(element)) => {
+            let element = element.data_type();
+            return array::map(value, element, |item| {
+                cast_in(item, element, context, session)
+            });
+        }
         _ => {}
     }
     let from = value.data_type();
-    if from == to {
-        return Ok(value.clone());
-    }
     if !can_cast(from, to, context) {
         return Err(cannot_cast(from, to));
     }
-    if let (Value::Array { items, .. }, Some(element)) = (value, to.element()) {
-        return array::cast(items, element, |item| cast(item, element, context));
+    match (value, to.category()) {
+        // The cast spells out what the output function abbreviates.
+        (Value::Bool(truth), Category::String) => to.parse(if *truth { "true" } else { "false" }),
+        (_, Category::String) => to.parse(&text::to_text(value).unwrap_or_default()),
+        (Value::Json(text) | Value::Jsonb(text), _) => json::cast(text, to),
+        (_, Category::DateTime | Category::Timespan) => temporal::cast(value, to),
+        _ if to.is_reg() => resolve(&number::cast(value, DataType::Oid)?, to, session),
+        _ => number::cast(value, to),
     }
+}
+
+fn from_string(text: &str, to: DataType, session: Option<Session<'_>>) -> Result<Value> {
+    let scalar = to.scalar();
+    let needs_session = to.needs_catalog() || scalar.category() == Category::DateTime;
     match to {
-        DataType::Int2 => {
-            let int = to_int(value, to)?;
-            Ok(Value::Int2(
-                i16::try_from(int).map_err(|_| out_of_range(to))?,
-            ))
+        _ if !needs_session => to.parse(text),
+        DataType::Array(_) => {
+            array::parse_with(text, scalar, &|item| from_string(item, scalar, session))
         }
-        DataType::Int4 => {
-            let int = to_int(value, to)?;
-            Ok(Value::Int4(
-                i32::try_from(int).map_err(|_| out_of_range(to))?,
-            ))
-        }
-        DataType::Int8 => Ok(Value::Int8(to_int(value, to)?)),
-        DataType::Float8 => match to_float(value) {
-            Some(float) if float.is_infinite() && from == DataType::Numeric => {
-                Err(out_of_range(to))
-            }
-            Some(float) => Ok(Value::Float8(float)),
-            None => Err(cannot_cast(from, to)),
-        },
-        DataType::Numeric => match value {
-            Value::Float8(number) => Ok(Value::numeric(numeric::from_f64(*number)?)),
-            other => other
-                .as_int()
-                .map(|int| Value::numeric(BigDecimal::from(int)))
-                .ok_or_else(|| cannot_cast(from, to)),
-        },
-        DataType::Bool => value
-            .as_int()
-            .map(|int| Value::Bool(int != 0))
-            .ok_or_else(|| cannot_cast(from, to)),
-        DataType::Text | DataType::Varchar => Ok(match value {
-            // The cast spells out what the output function abbreviates.
-            Value::Bool(truth) => Value::from(if *truth { "true" } else { "false" }),
-            other => Value::from(text::to_text(other)),
-        }),
-        _ => Err(cannot_cast(from, to)),
+        _ if to.needs_catalog() => resolve(&Value::from(text), to, session),
+        _ => temporal::parse_at(text, to, session.and_then(|session| session.now)),
     }
 }
 
-/// Floats round to even, numerics away from zero.
-fn to_int(value: &Value, to: DataType) -> Result<i64> {
-    match value {
-        Value::Float8(number) => {
-            let rounded = number.round_ties_even();
-            // Both bounds are powers of two and exact; NaN fails both.
-            if (-9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0).contains(&rounded) {
-                Ok(rounded as i64)
-            } else {
-                Err(out_of_range(to))
-            }
-        }
-        Value::Numeric(number) => numeric::to_i64(number).ok_or_else(|| out_of_range(to)),
-        Value::Bool(truth) => Ok(i64::from(*truth)),
-        other => other
-            .as_int()
-            .ok_or_else(|| cannot_cast(other.data_type(), to)),
+fn resolve(value: &Value, to: DataType, session: Option<Session<'_>>) -> Result<Value> {
+    match session {
+        Some(session) => named::resolve(value, to, session.catalog),
+        None => Err(
+            Error::unsupported(format!("an implicit conversion to {to} in this place"))
+                .hint("write the cast out"),
+        ),
     }
-}
-
-pub(super) fn to_float(value: &Value) -> Option<f64> {
-    match value {
-        Value::Float8(number) => Some(*number),
-        Value::Numeric(number) => Some(numeric::to_f64(number)),
-        other => other.as_int().map(|int| int as f64),
-    }
-}
-
-/// Fits a text to varchar(n): an explicit cast cuts, anything else fails with 22001 unless only blanks are cut.
-pub fn fit_varchar(value: Value, length: u32, context: CastContext) -> Result<Value> {
-    let Value::Text(text) = &value else {
-        return Ok(value);
-    };
-    let limit = length as usize;
-    // Bytes are never fewer than characters.
-    if text.len() <= limit {
-        return Ok(value);
-    }
-    let Some((end, _)) = text.char_indices().nth(limit) else {
-        return Ok(value);
-    };
-    if context != Explicit && text[end..].chars().any(|c| c != ' ') {
-        let message = format!("value too long for type character varying({length})");
-        return Err(Error::new("22001", message));
-    }
-    Ok(Value::from(&text[..end]))
 }
 
 /// The type that CASE, COALESCE, UNION, VALUES, IN, GREATEST and the like give their branches (PostgreSQL's
@@ -269,19 +259,11 @@ mod tests {
 
     #[test]
     fn varchar_is_cut_only_on_request() {
-        assert_eq!(fit_varchar("äöü".into(), 2, Explicit).unwrap(), "äö".into());
+        assert_eq!(fit("äöü".into(), 2, Explicit).unwrap(), "äö".into());
+        assert_eq!(fit("äö  ".into(), 2, Assignment).unwrap(), "äö".into());
+        assert_eq!(fit("äöü".into(), 3, Assignment).unwrap(), "äöü".into());
         assert_eq!(
-            fit_varchar("äö  ".into(), 2, Assignment).unwrap(),
-            "äö".into()
-        );
-        assert_eq!(
-            fit_varchar("äöü".into(), 3, Assignment).unwrap(),
-            "äöü".into()
-        );
-        assert_eq!(
-            fit_varchar("äöü".into(), 2, Assignment)
-                .unwrap_err()
-                .sqlstate(),
+            fit("äöü".into(), 2, Assignment).unwrap_err().sqlstate(),
             "22001"
         );
     }

@@ -1,0 +1,71 @@
+//! Applies a type modifier to a value.
+
+use bigdecimal::num_traits::Zero;
+
+use super::CastContext;
+use crate::types::{interval_modifier, precision_and_scale, temporal};
+use crate::{DataType, Value, array, numeric};
+use kernel_base::error::{Error, Result};
+
+/// Fits a value to a modifier of its type. An explicit cast cuts a string that is too long; any
+/// other fails with 22001, unless only blanks are cut. A numeric that is too large fails with 22003.
+pub fn fit(value: Value, modifier: u32, context: CastContext) -> Result<Value> {
+    let length = modifier as usize;
+    match &value {
+        // Bytes are never fewer than characters.
+        Value::Text(text) if text.len() <= length => Ok(value),
+        Value::Text(text) => cut(text, DataType::Varchar, length, context).map(Value::from),
+        Value::Bpchar(text) => {
+            let kept = cut(text, DataType::Bpchar, length, context)?;
+            let blanks = " ".repeat(length - kept.chars().count());
+            Ok(Value::Bpchar([kept, &blanks].concat().into()))
+        }
+        Value::Numeric(number) => {
+            let (precision, scale) = precision_and_scale(modifier);
+            let rounded = numeric::round(number, scale)?;
+            let whole_digits = rounded.digits() as i64 - numeric::scale_of(&rounded);
+            if whole_digits > precision - scale && !rounded.is_zero() {
+                let limit = match precision - scale {
+                    0 => "1".to_string(),
+                    digits => format!("10^{digits}"),
+                };
+                let rule = format!("must round to an absolute value less than {limit}");
+                return Err(overflow(modifier, &rule));
+            }
+            Ok(Value::numeric(rounded))
+        }
+        Value::NonFinite(number) if number.is_infinite() => {
+            Err(overflow(modifier, "cannot hold an infinite value"))
+        }
+        Value::Time(_) | Value::Timetz { .. } | Value::Timestamp(_) | Value::Timestamptz(_) => {
+            Ok(temporal::round(value, modifier))
+        }
+        &Value::Interval {
+            months,
+            days,
+            micros,
+        } => interval_modifier(modifier).apply((months, days, micros)),
+        Value::Array { element, .. } => array::map(&value, *element, |item| {
+            fit(item.clone(), modifier, context)
+        }),
+        _ => Ok(value),
+    }
+}
+
+fn cut(text: &str, data_type: DataType, length: usize, context: CastContext) -> Result<&str> {
+    let Some((end, _)) = text.char_indices().nth(length) else {
+        return Ok(text);
+    };
+    if context != CastContext::Explicit && text[end..].chars().any(|c| c != ' ') {
+        let message = format!("value too long for type {data_type}({length})");
+        return Err(Error::new("22001", message));
+    }
+    Ok(&text[..end])
+}
+
+fn overflow(modifier: u32, rule: &str) -> Error {
+    let (precision, scale) = precision_and_scale(modifier);
+    Error::new("22003", "numeric field overflow").detail(format!(
+        "A field with precision {precision}, scale {scale} {rule}."
+    ))
+}

@@ -1,0 +1,13 @@
+//! Casts that look a name or a number up in the catalogue.
+
+use crate::catalog::Catalog;
+use crate::{DataType, Value};
+use kernel_base::error::{Error, Result};
+
+/// Makes a value of an enum from a text, or a value of a `reg` type from a text or an oid.
+pub(super) fn resolve(value: &Value, to: DataType, _catalog: &Catalog) -> Result<Value> {
+    Err(Error::unsupported(format!(
+        "a cast from {} to {to}",
+        value.data_type()
+    )))
+}

@@ -1,0 +1,112 @@
+//! How a subject file declares its functions, operators and aggregates.
+//!
+//! The file has a `static FUNCTIONS: &[Overload]`, which [`super::registry`] lists. An operator is
+//! an overload whose name is its symbol; with one argument it is a prefix operator.
+
+use super::{Eval, Volatility};
+use crate::types::Polymorphic;
+use crate::{DataType, Value};
+use kernel_base::error::Result;
+
+/// Any type, whatever the other arguments are. A literal of unknown type becomes text.
+pub(crate) const ANY: DataType = DataType::Any(Polymorphic::Independent);
+/// These four stand for one and the same element type in a signature.
+pub(crate) const ANY_ELEMENT: DataType = DataType::Any(Polymorphic::Element);
+pub(crate) const ANY_ARRAY: DataType = DataType::Any(Polymorphic::Array);
+#[allow(dead_code)]
+pub(crate) const ANY_NON_ARRAY: DataType = DataType::Any(Polymorphic::NonArray);
+#[allow(dead_code)]
+pub(crate) const ANY_ENUM: DataType = DataType::Any(Polymorphic::Enum);
+/// Arguments of these two are cast to a common element type.
+pub(crate) const ANY_COMPATIBLE: DataType = DataType::Any(Polymorphic::Compatible);
+pub(crate) const ANY_COMPATIBLE_ARRAY: DataType = DataType::Any(Polymorphic::CompatibleArray);
+#[allow(dead_code)]
+pub(crate) const TEXT_ARRAY: DataType = DataType::Text.array_of();
+
+/// Computes an aggregate from the arguments of all rows, one row after another, NULLs included.
+/// An aggregate of no rows is NULL, and this is not called.
+pub type Finish = fn(&[Value]) -> Result<Value>;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Body {
+    Scalar(Eval),
+    Aggregate(Finish),
+}
+
+/// One signature of a built-in function.
+#[derive(Clone, Copy)]
+pub(crate) struct Overload {
+    pub name: &'static str,
+    pub args: &'static [DataType],
+    pub ret: DataType,
+    pub volatility: Volatility,
+    /// A NULL argument makes the result NULL without a call.
+    pub strict: bool,
+    /// The last argument stands for one or more.
+    pub variadic: bool,
+    pub body: Body,
+}
+
+/// A strict, immutable function.
+pub(crate) const fn f(
+    name: &'static str,
+    args: &'static [DataType],
+    ret: DataType,
+    eval: Eval,
+) -> Overload {
+    Overload::new(name, args, ret, Body::Scalar(eval))
+}
+
+/// An aggregate that keeps its inputs until the group ends.
+pub(crate) const fn collect(
+    name: &'static str,
+    args: &'static [DataType],
+    ret: DataType,
+    finish: Finish,
+) -> Overload {
+    Overload::new(name, args, ret, Body::Aggregate(finish))
+}
+
+impl Overload {
+    const fn new(name: &'static str, args: &'static [DataType], ret: DataType, body: Body) -> Self {
+        Self {
+            name,
+            args,
+            ret,
+            volatility: Volatility::Immutable,
+            strict: true,
+            variadic: false,
+            body,
+        }
+    }
+
+    /// The result depends on the session or the transaction.
+    pub const fn stable(mut self) -> Self {
+        self.volatility = Volatility::Stable;
+        self
+    }
+
+    pub const fn volatile(mut self) -> Self {
+        self.volatility = Volatility::Volatile;
+        self
+    }
+
+    pub const fn accepts_null(mut self) -> Self {
+        self.strict = false;
+        self
+    }
+
+    pub const fn variadic(mut self) -> Self {
+        self.variadic = true;
+        self
+    }
+
+    /// The declared types for a call with `count` arguments, if the overload takes so many.
+    pub fn parameters(&self, count: usize) -> Option<Vec<DataType>> {
+        let mut parameters = self.args.to_vec();
+        if self.variadic && count > parameters.len() {
+            parameters.resize(count, *self.args.last()?);
+        }
+        (parameters.len() == count).then_some(parameters)
+    }
+}

@@ -1,0 +1,161 @@
+//! Types as SQL writes them.
+
+use sqlparser::ast::{self, ArrayElemTypeDef, CharacterLength, ExactNumberInfo, TimezoneInfo};
+
+use super::{DataType, modifier};
+use kernel_base::error::{Error, Result};
+
+/// Finds a type of the catalogue by its name.
+pub type UserTypes<'a> = &'a dyn Fn(&ast::ObjectName) -> Option<DataType>;
+
+/// PostgreSQL's types that are not built and that the parser reports as custom names.
+const KNOWN_BUT_NOT_BUILT: &str = "aclitem anyarray anycompatible anycompatiblearray anyelement \
+    anyenum anynonarray cid cidr citext cstring datemultirange daterange hstore inet \
+    int4multirange int4range int8multirange int8range jsonpath macaddr macaddr8 money \
+    nummultirange numrange pg_lsn pg_snapshot refcursor regcollation regconfig regdictionary \
+    regoper regoperator tid tsmultirange tsrange tstzmultirange tstzrange txid_snapshot xid8 xml";
+
+impl DataType {
+    /// A built-in type as written in SQL, and its modifier. 42704 for an unknown name, 0A000 for
+    /// PostgreSQL's types that are not built.
+    pub fn from_sql(sql: &ast::DataType) -> Result<(DataType, Option<u32>)> {
+        DataType::from_sql_with(sql, &|_| None)
+    }
+
+    /// As [`Self::from_sql`]. `user_types` is asked for names that no built-in type has.
+    pub fn from_sql_with(
+        sql: &ast::DataType,
+        user_types: UserTypes<'_>,
+    ) -> Result<(DataType, Option<u32>)> {
+        use ast::DataType as Sql;
+        let (data_type, arguments) = match sql {
+            Sql::Varchar(length) | Sql::CharacterVarying(length) | Sql::CharVarying(length) => {
+                (DataType::Varchar, characters(length).into_iter().collect())
+            }
+            Sql::Char(length) | Sql::Character(length) => {
+                (DataType::Bpchar, vec![characters(length).unwrap_or(1)])
+            }
+            Sql::Numeric(info) | Sql::Decimal(info) | Sql::Dec(info) => {
+                let arguments = match *info {
+                    ExactNumberInfo::None => Vec::new(),
+                    ExactNumberInfo::Precision(digits) => vec![signed(digits)],
+                    ExactNumberInfo::PrecisionAndScale(digits, scale) => {
+                        vec![signed(digits), scale]
+                    }
+                };
+                (DataType::Numeric, arguments)
+            }
+            Sql::Time(precision, zone) | Sql::Timestamp(precision, zone) => {
+                let zoned = matches!(zone, TimezoneInfo::WithTimeZone | TimezoneInfo::Tz);
+                let data_type = match (sql, zoned) {
+                    (Sql::Time(..), false) => DataType::Time,
+                    (Sql::Time(..), true) => DataType::Timetz,
+                    (_, false) => DataType::Timestamp,
+                    (_, true) => DataType::Timestamptz,
+                };
+                (data_type, precision.map(signed).into_iter().collect())
+            }
+            Sql::Interval { fields, precision } => {
+                let modifier = modifier::of_interval(fields.as_ref(), *precision)?;
+                return Ok((DataType::Interval, modifier));
+            }
+            Sql::Array(ArrayElemTypeDef::SquareBracket(element, _)) => {
+                let (element, modifier) = DataType::from_sql_with(element, user_types)?;
+                return Ok((element.array()?, modifier));
+            }
+            Sql::Custom(name, arguments) => {
+                let numbers = arguments.iter().map(|argument| argument.parse::<i64>());
+                let numbers = numbers.collect::<std::result::Result<Vec<_>, _>>();
+                let invalid = |_| Error::new("42601", "type modifiers must be integer constants");
+                (custom(name, user_types)?, numbers.map_err(invalid)?)
+            }
+            other => (without_modifier(other)?, Vec::new()),
+        };
+        Ok((data_type, modifier::of_arguments(data_type, &arguments)?))
+    }
+
+    /// A built-in type by one of its names, as in a function's declaration.
+    pub fn from_name(name: &str) -> Option<DataType> {
+        if let Some(element) = name.trim_end().strip_suffix("[]") {
+            return DataType::from_name(element.trim_end())?.array().ok();
+        }
+        match name.to_ascii_lowercase().as_str() {
+            "int" => Some(DataType::Int4),
+            "float" => Some(DataType::Float8),
+            "decimal" | "dec" => Some(DataType::Numeric),
+            "char" => Some(DataType::Bpchar),
+            name => DataType::from_internal_name(name)
+                .or_else(|| DataType::built_in().find(|known| known.name() == name)),
+        }
+    }
+
+    /// A built-in type by its `typname`.
+    pub fn from_internal_name(name: &str) -> Option<DataType> {
+        DataType::built_in().find(|known| known.internal_name() == name)
+    }
+}
+
+fn without_modifier(sql: &ast::DataType) -> Result<DataType> {
+    use ast::DataType as Sql;
+    Ok(match sql {
+        Sql::Bool | Sql::Boolean => DataType::Bool,
+        Sql::Int2(None) | Sql::SmallInt(None) => DataType::Int2,
+        Sql::Int(None) | Sql::Int4(None) | Sql::Integer(None) => DataType::Int4,
+        Sql::Int8(None) | Sql::BigInt(None) => DataType::Int8,
+        Sql::Float4 | Sql::Real | Sql::Float(ExactNumberInfo::Precision(1..=24)) => {
+            DataType::Float4
+        }
+        Sql::Float8
+        | Sql::DoublePrecision
+        | Sql::Double(ExactNumberInfo::None)
+        | Sql::Float(ExactNumberInfo::None | ExactNumberInfo::Precision(25..=53)) => {
+            DataType::Float8
+        }
+        Sql::Float(_) => {
+            let message = "precision for type float must be between 1 and 53 bits";
+            return Err(Error::new("22023", message));
+        }
+        Sql::Text => DataType::Text,
+        Sql::Bytea => DataType::Bytea,
+        Sql::Date => DataType::Date,
+        Sql::Uuid => DataType::Uuid,
+        Sql::JSON => DataType::Json,
+        Sql::JSONB => DataType::Jsonb,
+        Sql::Regclass => DataType::Regclass,
+        other => return Err(unsupported(&other.to_string().to_lowercase())),
+    })
+}
+
+fn custom(name: &ast::ObjectName, user_types: UserTypes<'_>) -> Result<DataType> {
+    let parts = name.0.iter().filter_map(ast::ObjectNamePart::as_ident);
+    let fold = |part: &ast::Ident| match part.quote_style {
+        Some(_) => part.value.clone(),
+        None => part.value.to_lowercase(),
+    };
+    let written = parts.map(fold).collect::<Vec<_>>().join(".");
+    let bare = written.strip_prefix("pg_catalog.").unwrap_or(&written);
+    let built_in = DataType::from_internal_name(bare).or_else(|| DataType::from_name(bare));
+    match built_in.or_else(|| user_types(name)) {
+        Some(data_type) => Ok(data_type),
+        None if KNOWN_BUT_NOT_BUILT.split(' ').any(|known| known == bare) => Err(unsupported(bare)),
+        None => Err(Error::new(
+            "42704",
+            format!("type \"{bare}\" does not exist"),
+        )),
+    }
+}
+
+fn unsupported(name: &str) -> Error {
+    Error::unsupported(format!("type {name}")).hint("docs/sql.md lists the types available here")
+}
+
+fn characters(length: &Option<CharacterLength>) -> Option<i64> {
+    match length {
+        Some(CharacterLength::IntegerLength { length, .. }) => Some(signed(*length)),
+        Some(CharacterLength::Max) | None => None,
+    }
+}
+
+fn signed(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,141 @@
+//! Input, output and casts of the date and time types. [`crate::time`] has the calendar.
+
+use bytes::{BufMut, BytesMut};
+
+use crate::binary::{fixed, malformed};
+use crate::{DataType, Value, interval, time};
+use kernel_base::error::{Error, Result};
+
+/// From the Unix epoch to 2000-01-01, where PostgreSQL's binary format counts from.
+const POSTGRES_EPOCH_DAYS: i32 = 10_957;
+const POSTGRES_EPOCH_MICROS: i64 = POSTGRES_EPOCH_DAYS as i64 * interval::MICROS_PER_DAY;
+/// The offset of a time zone is less than this many seconds.
+const OFFSET_LIMIT: u32 = 16 * 3600;
+
+pub(super) fn parse(text: &str, to: DataType) -> Result<Value> {
+    parse_at(text, to, None)
+}
+
+/// With the transaction's time, `now`, `today` and the like are valid input.
+pub fn parse_at(text: &str, to: DataType, now: Option<i64>) -> Result<Value> {
+    Ok(match to {
+        DataType::Date => Value::Date(time::parse_date(text, now)?),
+        DataType::Time => Value::Time(time::parse_time(text, now)?),
+        DataType::Timetz => {
+            let (micros, offset) = time::parse_timetz(text, now)?;
+            Value::Timetz { micros, offset }
+        }
+        DataType::Timestamp => Value::Timestamp(time::parse_timestamp(text, now)?),
+        DataType::Timestamptz => Value::Timestamptz(time::parse(text, now)?),
+        _ => interval::parse(text)?,
+    })
+}
+
+/// Whether the value of a literal depends on the transaction's time or the session's time zone.
+pub fn depends_on_session(text: &str, to: DataType) -> bool {
+    time::style::if_independent(|| to.parse(text)).is_none()
+}
+
+pub fn write(value: &Value, out: &mut String) {
+    match *value {
+        Value::Date(days) => time::write_date(out, days),
+        Value::Time(micros) => time::write_time(out, micros),
+        Value::Timetz { micros, offset } => time::write_timetz(out, micros, offset),
+        Value::Timestamp(micros) => time::write_timestamp(out, micros),
+        Value::Timestamptz(micros) => time::write(out, micros),
+        Value::Interval {
+            months,
+            days,
+            micros,
+        } => interval::write(out, months, days, micros),
+        _ => {}
+    }
+}
+
+pub fn send(value: &Value, out: &mut BytesMut) {
+    match *value {
+        Value::Date(days @ (i32::MIN | i32::MAX)) => out.put_i32(days),
+        Value::Date(days) => out.put_i32(days.saturating_sub(POSTGRES_EPOCH_DAYS)),
+        Value::Time(micros) => out.put_i64(micros),
+        Value::Timetz { micros, offset } => {
+            out.put_i64(micros);
+            out.put_i32(-offset);
+        }
+        Value::Timestamp(micros) | Value::Timestamptz(micros) => match time::is_finite(micros) {
+            true => out.put_i64(micros.saturating_sub(POSTGRES_EPOCH_MICROS)),
+            false => out.put_i64(micros),
+        },
+        Value::Interval {
+            months,
+            days,
+            micros,
+        } => {
+            out.put_i64(micros);
+            out.put_i32(days);
+            out.put_i32(months);
+        }
+        _ => {}
+    }
+}
+
+pub(super) fn receive(bytes: &[u8], to: DataType) -> Result<Value> {
+    if to == DataType::Date {
+        return Ok(Value::Date(match i32::from_be_bytes(fixed(bytes)?) {
+            days @ (i32::MIN | i32::MAX) => days,
+            days => time::check_date(i64::from(days) + i64::from(POSTGRES_EPOCH_DAYS))?,
+        }));
+    }
+    let (micros, rest) = bytes.split_first_chunk::<8>().ok_or_else(malformed)?;
+    let micros = i64::from_be_bytes(*micros);
+    let timestamp = || match time::is_finite(micros) {
+        true => time::check_timestamp(i128::from(micros) + i128::from(POSTGRES_EPOCH_MICROS)),
+        false => Ok(micros),
+    };
+    Ok(match (to, rest.len()) {
+        (DataType::Time, 0) => Value::Time(time::check_time(micros)?),
+        (DataType::Timetz, 4) => {
+            let west = i32::from_be_bytes(fixed(rest)?);
+            if west.unsigned_abs() >= OFFSET_LIMIT {
+                return Err(Error::new("22009", "time zone displacement out of range"));
+            }
+            Value::Timetz {
+                micros: time::check_time(micros)?,
+                offset: -west,
+            }
+        }
+        (DataType::Timestamp, 0) => Value::Timestamp(timestamp()?),
+        (DataType::Timestamptz, 0) => Value::Timestamptz(timestamp()?),
+        (DataType::Interval, 8) => Value::Interval {
+            micros,
+            days: i32::from_be_bytes(fixed(&rest[..4])?),
+            months: i32::from_be_bytes(fixed(&rest[4..])?),
+        },
+        _ => return Err(malformed()),
+    })
+}
+
+/// A `timetz` sorts by its time in UTC, then by its zone's seconds west of UTC.
+pub fn timetz_order(micros: i64, offset: i32) -> (i64, i32) {
+    let utc = micros.saturating_sub(i64::from(offset) * interval::MICROS_PER_SECOND);
+    (utc, offset.saturating_neg())
+}
+
+/// Rounds a time or a timestamp to `precision` digits of a second.
+pub fn round(mut value: Value, precision: u32) -> Value {
+    if let Value::Time(micros)
+    | Value::Timetz { micros, .. }
+    | Value::Timestamp(micros)
+    | Value::Timestamptz(micros) = &mut value
+    {
+        *micros = time::round(*micros, precision);
+    }
+    value
+}
+
+/// A cast from one date or time type to another.
+pub fn cast(value: &Value, to: DataType) -> Result<Value> {
+    Err(Error::unsupported(format!(
+        "a cast from {} to {to}",
+        value.data_type()
+    )))
+}
