@@ -11,6 +11,7 @@ pub mod clock;
 pub mod context;
 pub mod error;
 pub mod locks;
+pub mod schema_version;
 pub mod transaction;
 pub mod unsent;
 

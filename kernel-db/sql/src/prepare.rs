@@ -1,7 +1,8 @@
 //! From text to something that can be executed again and again: parse, bind, plan, route.
 //!
-//! A [`Prepared`] belongs to one schema version. It knows its parameters' types, its result's columns, whether it may
-//! write, and, given parameters, which slots it touches.
+//! A [`Prepared`] is valid in every catalogue in which its dependencies hold. It knows its
+//! parameters' types, its result's columns, whether it may write, and, given parameters, which slots
+//! it touches.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,7 +10,9 @@ use std::sync::atomic::AtomicBool;
 
 use sqlparser::ast;
 
-use super::catalog::Catalog;
+use super::bind::Binder;
+use super::catalog::{Catalog, Dependencies, Flag};
+use super::ddl::DdlPlan;
 use super::exec::{Done, ExecCtx, Outcome, SystemTables};
 use super::plan::{Expr, Origin, Plan, Routing};
 use super::{DataType, Value};
@@ -17,7 +20,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 
 pub use super::bind::moment;
-pub use crate::ddl::is_ddl;
+pub use crate::ddl::Syntax;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +39,7 @@ pub enum Kind {
     Explain,
     /// A block of plpgsql without a name.
     Do,
-    /// Changes the catalogue: goes to the system group as a `CatalogChange` with this text.
+    /// Changes the catalogue: with its text.
     Ddl(String),
     /// Concerns the connection only.
     Session(SessionCommand),
@@ -135,6 +138,9 @@ pub struct Prepared {
     /// Schema version this was planned for.
     pub version: u64,
     pub(super) catalog: Arc<Catalog>,
+    /// What planning looked up in the catalogue.
+    pub dependencies: Dependencies,
+    pub(super) ddl: Option<Box<DdlPlan>>,
     pub(super) plan: Plan,
     pub(super) routing: Routing,
     pub(super) writes: bool,
@@ -158,8 +164,13 @@ pub struct PreparedExpr {
 }
 
 /// Splits a simple query into statements; each comes with its own text.
-pub fn parse_many(text: &str) -> Result<Vec<(ast::Statement, String)>> {
+pub fn parse_many(text: &str) -> Result<Vec<(Syntax, String)>> {
     super::bind::parse::parse_many(text)
+}
+
+/// True for statements that change the catalogue.
+pub fn is_ddl(statement: &Syntax) -> bool {
+    statement.is_ddl()
 }
 
 /// 42601 if `text` cannot be parsed; what its names mean is not looked at.
@@ -173,16 +184,40 @@ pub fn prepare(
     text: &str,
     param_types: &[Option<DataType>],
 ) -> Result<Prepared> {
-    super::bind::prepare_text(catalog, text, param_types)
+    recorded(catalog, || {
+        super::bind::prepare_text(catalog, text, param_types)
+    })
 }
 
-/// Prepares a parsed statement whose parameters are `scope`'s slots.
+/// Prepares a parsed statement, other than DDL, whose parameters are `scope`'s slots.
 pub fn prepare_ast(
     catalog: &Arc<Catalog>,
     statement: &ast::Statement,
     scope: &ParamScope,
 ) -> Result<Prepared> {
-    super::bind::prepare_statement(catalog, statement, scope)
+    let text = statement.to_string();
+    recorded(catalog, || {
+        Binder::over(catalog, scope).statement(statement, &text)
+    })
+}
+
+/// As `prepare_ast`, for one of the statements of [`parse_many`] with its text.
+pub fn prepare_syntax(
+    catalog: &Arc<Catalog>,
+    statement: &Syntax,
+    text: &str,
+    scope: &ParamScope,
+) -> Result<Prepared> {
+    recorded(catalog, || {
+        Binder::over(catalog, scope).syntax(statement, text)
+    })
+}
+
+fn recorded(catalog: &Catalog, plan: impl FnOnce() -> Result<Prepared>) -> Result<Prepared> {
+    let (prepared, dependencies) = Dependencies::record(catalog, plan);
+    let mut prepared = prepared?;
+    prepared.dependencies = dependencies;
+    Ok(prepared)
 }
 
 /// Prepares an expression over `scope`'s slots; with `want`, its value is cast to that type as in an assignment.
@@ -199,6 +234,12 @@ impl Prepared {
     /// True if running it may write.
     pub fn writes(&self) -> bool {
         self.writes
+    }
+
+    /// True if it is DDL, or calls a function that runs DDL or EXECUTE. It needs a
+    /// [`crate::schema::SchemaAccess`].
+    pub fn is_dynamic(&self) -> bool {
+        self.dependencies.has(Flag::DYNAMIC)
     }
 
     /// True if running it may read or write a table: such statements are numbered under a session.
@@ -289,6 +330,14 @@ impl Prepared {
             )
             .hint("send the SELECT on its own, or BEGIN READ ONLY"));
         }
+        if let Some(ddl) = &self.ddl {
+            let tag = ddl.run(ctx, params)?;
+            return Ok(Outcome {
+                count: Done::of_ddl(&tag).count,
+                tag,
+                ..Outcome::default()
+            });
+        }
         super::exec::run_plan(&self.plan, ctx, params)
     }
 
@@ -304,7 +353,10 @@ impl Prepared {
         ctx: &mut ExecCtx<'_>,
         params: &[Value],
     ) -> Result<Done> {
-        super::exec::run_quiet(&self.plan, ctx, params, rows_max)
+        match &self.ddl {
+            Some(ddl) => ddl.run(ctx, params).map(|tag| Done::of_ddl(&tag)),
+            None => super::exec::run_quiet(&self.plan, ctx, params, rows_max),
+        }
     }
 }
 

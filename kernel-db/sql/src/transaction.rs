@@ -13,6 +13,7 @@ use super::catalog::{Catalog, Dropped, Emptied, META_TABLE_ID};
 use super::ddl;
 use super::exec::{ExecCtx, Outcome, keys};
 use super::prepare::Prepared;
+use super::schema::SchemaAccess;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Store, Transaction, TxnEnv};
@@ -356,25 +357,38 @@ impl Transaction for CatalogChange {
         if let Self::Ddl { installed, .. } = self {
             before.dropped.retain(|d| d.version > *installed);
         }
-        let mut change = ddl::Change::new(before);
-        match self {
-            Self::Ddl {
-                statements,
-                history_s,
-                user,
-                ..
-            } => {
-                change.user.clone_from(user);
-                change.keep_history(env.wall_us, *history_s);
-                for (n, text) in statements.iter().enumerate() {
-                    let applied = change.apply(text);
-                    applied.map_err(|error| Outcomes::before(&change.done()[..n], error))?;
+        let pending = std::mem::take(&mut before.dropped);
+        let mut access = SchemaAccess::single_user(before.next_id);
+        access.is_alone = true;
+        let (before, mut rows) = (Arc::new(before), crate::testing::Memory::default());
+        if let Self::Ddl {
+            history_s, user, ..
+        } = self
+        {
+            access.history_s = *history_s;
+            env.context = user.as_deref().map(|user| Arc::new(Context::of_user(user)));
+        }
+        let mut ctx = ExecCtx::new(&mut rows, env, &before, None);
+        ctx.schema_access = Some(&mut access);
+        let mut outcomes = Vec::new();
+        match *self {
+            Self::Ddl { ref statements, .. } => {
+                for text in statements {
+                    let prepared = super::prepare::prepare(ctx.catalog(), text, &[]);
+                    let outcome = prepared.and_then(|p| p.run_alone(&mut ctx, &[]));
+                    outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
                 }
             }
-            Self::IndexReady { table, index } => change.index_ready(*table, *index),
-            Self::IndexFailed { table, index } => change.index_failed(*table, *index),
+            Self::IndexReady { table, index } | Self::IndexFailed { table, index } => {
+                let failed = matches!(self, Self::IndexFailed { .. });
+                ddl::end_backfill(&before, table, index, failed)?.run(&mut ctx, &[])?;
+            }
         }
-        let (catalog, outcomes) = change.finish()?;
+        let mut catalog = match &ctx.state.schema {
+            Some(schema) => schema.committed(),
+            None => Catalog::clone(&before),
+        };
+        catalog.dropped.extend(pending);
         if catalog.version != version {
             store.put(catalog_key(), catalog.to_bytes()?.into())?;
         }

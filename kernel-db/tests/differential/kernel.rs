@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kernel_db::Result;
-use kernel_db::sql::prepare::{Kind, prepare};
+use kernel_db::sql::prepare::prepare;
 use kernel_db::sql::testing::Database;
 use kernel_db::sql::text;
 
@@ -43,9 +43,6 @@ impl Kernel {
         self.database.rows.scanned = 0;
         let prepared = Arc::new(prepare(&self.database.catalog, sql, &[])?);
         let outcome = self.database.run_prepared(Arc::clone(&prepared), &[])?;
-        if let Kind::Ddl(_) = prepared.kind {
-            return Ok(Outcome::Touched(0));
-        }
         // Every row that a scan returns is a step.
         assert!(self.database.rows.scanned as u64 <= STEPS_MAX, "{sql}");
         if !prepared.returns_rows() {

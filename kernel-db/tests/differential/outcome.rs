@@ -3,7 +3,6 @@
 use std::fmt;
 
 use kernel_db::sql::prepare;
-use sqlparser::ast::Statement;
 
 type Row = Vec<Option<String>>;
 
@@ -79,7 +78,9 @@ impl fmt::Display for Outcome {
 /// True if the statement orders its result.
 pub fn is_ordered(sql: &str) -> bool {
     match prepare::parse_many(sql).as_deref() {
-        Ok([(Statement::Query(query), _)]) => query.order_by.is_some(),
+        Ok([(statement, _)]) => {
+            (statement.clone().into_query()).is_some_and(|q| q.order_by.is_some())
+        }
         _ => false,
     }
 }

@@ -77,10 +77,11 @@ pub(super) fn is_do(create: &ast::CreateFunction) -> bool {
 
 impl Binder<'_> {
     pub(super) fn do_block(self, create: &ast::CreateFunction) -> Result<Prepared> {
-        let mut change = ddl::Change::new(self.catalog.as_ref().clone());
-        change.block(create, self.text.unwrap_or_default())?;
-        let catalog = Arc::new(change.into_catalog());
+        let text = self.text.unwrap_or_default();
+        let catalog = ddl::Change::detached(self.catalog, |change| change.block(create, text))?;
+        let catalog = Arc::new(catalog);
         let mut prepared = prepare_text(&catalog, &format!("SELECT \"{NAME}\"()"), &[])?;
+        prepared.catalog = Arc::clone(self.catalog);
         prepared.kind = Kind::Do;
         prepared.columns.clear();
         prepared.plan = match prepared.plan {

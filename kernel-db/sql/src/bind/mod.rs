@@ -10,6 +10,7 @@ mod between;
 mod call;
 mod clause_order;
 mod coerce;
+mod ddl;
 mod dialect;
 mod do_block;
 mod expr;
@@ -43,7 +44,7 @@ use std::sync::atomic::AtomicBool;
 use sqlparser::ast::{self, SetExpr, Statement};
 use sqlparser::tokenizer::Span;
 
-use super::catalog::Catalog;
+use super::catalog::{Catalog, Dependencies};
 use super::functions::READ_TIME;
 use super::plan::{
     AggregateCall, Expr, Insert, InsertSource, Plan, Routing, Step, WindowCall, sites,
@@ -146,7 +147,7 @@ pub fn prepare_text(
                 Some(time) => Some(binder.as_of(time)?),
                 None => None,
             };
-            let mut prepared = binder.statement(&parsed.statement, &parsed.text)?;
+            let mut prepared = binder.syntax(&parsed.statement, &parsed.text)?;
             let reads = matches!(prepared.kind, Kind::Select | Kind::Explain) && !prepared.writes;
             if as_of.is_some() && !reads {
                 return Err(Error::new(
@@ -161,34 +162,13 @@ pub fn prepare_text(
     }
 }
 
-pub fn prepare_statement(
-    catalog: &Arc<Catalog>,
-    statement: &Statement,
-    scope: &ParamScope,
-) -> Result<Prepared> {
-    let mut binder = Binder::new(
-        catalog,
-        scope.types.clone(),
-        &scope.names,
-        scope.positional.clone(),
-    );
-    binder.columns_win = scope.columns_win;
-    binder.statement(statement, &statement.to_string())
-}
-
 pub fn prepare_expression(
     catalog: &Arc<Catalog>,
     expr: &ast::Expr,
     scope: &ParamScope,
     want: Option<DataType>,
 ) -> Result<PreparedExpr> {
-    let mut binder = Binder::new(
-        catalog,
-        scope.types.clone(),
-        &scope.names,
-        scope.positional.clone(),
-    );
-    binder.columns_win = scope.columns_win;
+    let mut binder = Binder::over(catalog, scope);
     let bound = binder.expr(expr)?;
     let (mut expr, data_type) = match want {
         Some(want) => (binder.assign(bound, want, None)?, want),
@@ -296,6 +276,15 @@ impl<'a> Binder<'a> {
         }
     }
 
+    /// A binder whose parameters are `scope`'s slots.
+    pub(crate) fn over(catalog: &'a Arc<Catalog>, scope: &'a ParamScope) -> Self {
+        let (types, positional) = (scope.types.clone(), scope.positional.clone());
+        Self {
+            columns_win: scope.columns_win,
+            ..Self::new(catalog, types, &scope.names, positional)
+        }
+    }
+
     fn at(&self, error: Error, span: Span) -> Error {
         parse::locate(error, self.text, span)
     }
@@ -326,7 +315,7 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    fn statement(mut self, statement: &Statement, own_text: &str) -> Result<Prepared> {
+    pub(crate) fn statement(mut self, statement: &Statement, own_text: &str) -> Result<Prepared> {
         self.nodes_left += own_text.len() * NODES_PER_BYTE;
         match statement {
             Statement::Query(query) => {
@@ -356,9 +345,6 @@ impl<'a> Binder<'a> {
                 statement, analyze, ..
             } => self.explain(statement, *analyze),
             Statement::CreateFunction(create) if do_block::is_do(create) => self.do_block(create),
-            other if super::ddl::is_ddl(other) => {
-                Ok(self.finish(Kind::Ddl(own_text.to_string()), Plan::Nothing, Vec::new()))
-            }
             other => {
                 let (command, columns) = session::command(other)?;
                 Ok(self.finish(Kind::Session(command), Plan::Nothing, columns))
@@ -367,6 +353,9 @@ impl<'a> Binder<'a> {
     }
 
     fn explain(self, statement: &Statement, analyze: bool) -> Result<Prepared> {
+        if crate::ddl::is_ddl(statement) {
+            return Err(Error::unsupported("EXPLAIN of DDL"));
+        }
         if analyze {
             return Err(Error::unsupported("EXPLAIN ANALYZE").hint("use EXPLAIN"));
         }
@@ -397,6 +386,8 @@ impl<'a> Binder<'a> {
             routing: Routing::Nothing,
             writes: false,
             as_of: None,
+            ddl: None,
+            dependencies: Dependencies::default(),
             has_waited: AtomicBool::new(false),
             is_plain_read: false,
             is_long: AtomicBool::new(false),
@@ -433,6 +424,8 @@ impl<'a> Binder<'a> {
             routing,
             writes,
             as_of: None,
+            ddl: None,
+            dependencies: Dependencies::default(),
             has_waited: AtomicBool::new(false),
             is_plain_read: !writes && !calls,
             is_long: AtomicBool::new(false),

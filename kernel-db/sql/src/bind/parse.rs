@@ -1,13 +1,12 @@
 //! Text to syntax trees, with PostgreSQL's error fields.
 
-use sqlparser::ast::Statement;
-
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
 
 use super::dialect::Grammar;
 use super::rewrite::{Parsed, Rewritten, rewrite};
+use crate::ddl::{self, Syntax};
 use kernel_base::error::{Error, Result};
 
 /// Longest statement text taken.
@@ -17,7 +16,7 @@ pub const TEXT_BYTES_MAX: usize = 16 << 20;
 pub const DIALECT: Grammar = Grammar;
 
 /// Splits `text` into statements, each with its own text. A statement AS OF SYSTEM TIME is refused: see [`parse_request`].
-pub fn parse_many(text: &str) -> Result<Vec<(Statement, String)>> {
+pub fn parse_many(text: &str) -> Result<Vec<(Syntax, String)>> {
     let one = |parsed: Parsed| match parsed.as_of {
         None => Ok((parsed.statement, parsed.text)),
         Some(_) => Err(Error::unsupported("AS OF SYSTEM TIME in this position")
@@ -109,9 +108,7 @@ fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parse
             as_of,
         } = rewrite(part)?;
         let mut parser = Parser::new(&DIALECT).with_tokens_with_locations(part);
-        let statement = parser
-            .parse_statement()
-            .map_err(|e| syntax_error(text, &e))?;
+        let statement = parse_one(&mut parser).map_err(|e| syntax_error(text, &e))?;
         let next = parser.next_token();
         if next.token != Token::EOF {
             return Err(near(text, &next.token.to_string(), Some(next.span.start)));
@@ -123,6 +120,13 @@ fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parse
         });
     }
     Ok(statements)
+}
+
+fn parse_one(parser: &mut Parser<'_>) -> std::result::Result<Syntax, ParserError> {
+    Ok(match ddl::parse_own(parser)? {
+        Some(statement) => Syntax::Ddl(statement),
+        None => Syntax::Standard(parser.parse_statement()?.into()),
+    })
 }
 
 fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {

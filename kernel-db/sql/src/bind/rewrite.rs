@@ -4,7 +4,7 @@
 //! order that the parser knows; AS OF SYSTEM TIME is taken out and handed over beside the statement; COST and ROWS of CREATE
 //! FUNCTION become SET clauses. DO: see `do_block`.
 
-use sqlparser::ast::{self, Expr};
+use sqlparser::ast::Expr;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -235,7 +235,7 @@ fn in_order<'t>(tokens: &[&'t TokenWithSpan]) -> Vec<&'t TokenWithSpan> {
 
 /// A statement with the time of its AS OF SYSTEM TIME.
 pub struct Parsed {
-    pub statement: ast::Statement,
+    pub statement: crate::ddl::Syntax,
     /// Its own text.
     pub text: String,
     pub as_of: Option<Expr>,

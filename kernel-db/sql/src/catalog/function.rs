@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, FunctionOptions, Meta, NameScope, serial};
+use super::{Catalog, Dependencies, FunctionOptions, Key, Meta, NameScope, serial};
 use crate::exec::ExecCtx;
 use crate::plan::Expr;
 use crate::{DataType, Value};
@@ -74,7 +74,7 @@ pub struct FunctionDef {
     scope: Option<Arc<NameScope>>,
     /// Compiled on first use at this schema version; a body that does not compile says so at each call.
     #[serde(skip)]
-    compiled: OnceLock<Result<Arc<dyn Procedure>>>,
+    compiled: OnceLock<(Result<Arc<dyn Procedure>>, Dependencies)>,
 }
 
 /// A compiled body.
@@ -180,24 +180,43 @@ impl FunctionDef {
     /// The compiled body, compiling it on first use. A call met while the same function is being compiled (recursion) must
     /// not ask for it: see [`FunctionDef::compiling`].
     pub fn compiled(&self, catalog: &Arc<Catalog>) -> Result<&Arc<dyn Procedure>> {
-        let compiled = match self.compiled.get() {
+        let (compiled, dependencies) = match self.compiled.get() {
             Some(compiled) => compiled,
             None => {
                 let scoped = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
                 let catalog = &scoped.borrowed();
-                let made = compiling::within(self.id, || match self.language {
+                let compile = || match self.language {
                     Language::Plpgsql => crate::plpgsql::compile(catalog, self),
                     Language::Sql => crate::exec::compile_sql_function(catalog, self),
-                })?;
+                };
+                let made = compiling::within(self.id, || Dependencies::record(catalog, compile))?;
                 self.compiled.get_or_init(|| made)
             }
         };
+        dependencies.note();
         compiled.as_ref().map_err(Error::clone)
+    }
+
+    /// The copy to call in `catalog`, if this one was compiled against definitions that differ there.
+    pub fn replacement_in(&self, catalog: &Arc<Catalog>) -> Result<Option<Arc<Self>>> {
+        let is_outdated = |(_, read): &(_, Dependencies)| !read.hold_in(catalog);
+        if !self.compiled.get().is_some_and(is_outdated) {
+            return Ok(None);
+        }
+        let catalog = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
+        let def = catalog.object(self.id).and_then(super::Object::as_function);
+        let dropped = || Error::new("42883", format!("function {} does not exist", self.name));
+        Ok(Some(catalog.callable(def.ok_or_else(dropped)?)))
     }
 
     /// True while this thread compiles this function: a recursive call has no known partition yet.
     pub fn compiling(&self) -> bool {
-        compiling::contains(self.id)
+        let is_compiling = compiling::contains(self.id);
+        if is_compiling && !compiling::is_innermost(self.id) {
+            // The caller cannot inherit dependencies that are still being collected.
+            super::dependencies::note(|| Key::ALL);
+        }
+        is_compiling
     }
 }
 
@@ -249,6 +268,10 @@ mod compiling {
     fn too_deep() -> Error {
         let message = format!("a chain of function calls is more than {CALL_DEPTH_MAX} deep");
         Error::new("54001", message).hint("merge some of the functions")
+    }
+
+    pub fn is_innermost(id: u32) -> bool {
+        STACK.with_borrow(|s| s.last() == Some(&id))
     }
 
     pub fn contains(id: u32) -> bool {

@@ -8,6 +8,7 @@
 //! A catalogue holds the objects of all databases. It also has a [`NameScope`]: the database and
 //! the search path in which it resolves names. [`Catalog::scoped`] gives a handle with another one.
 
+mod dependencies;
 mod enums;
 mod function;
 mod lookup;
@@ -28,6 +29,7 @@ use std::sync::Arc;
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use serde::{Deserialize, Serialize};
 
+pub use dependencies::{Dependencies, Flag, Key};
 pub use enums::EnumDef;
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
@@ -110,12 +112,18 @@ impl Catalog {
     }
 
     pub fn object(&self, oid: u32) -> Option<&Object> {
+        dependencies::note(|| Key::object(oid));
         self.objects.get(&oid)
     }
 
     /// The objects of all databases, by oid.
     pub fn objects(&self) -> impl Iterator<Item = &Object> {
+        dependencies::note(|| Key::ALL);
         self.objects.values()
+    }
+
+    fn stamp(&self, key: Key) -> u64 {
+        self.names.stamps.get(key)
     }
 
     pub fn take_id(&mut self) -> u32 {

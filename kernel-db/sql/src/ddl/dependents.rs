@@ -15,7 +15,7 @@ enum Part {
     Check(String),
 }
 
-impl Change {
+impl Change<'_> {
     /// Makes an object free to be dropped. 2BP01 if a table uses it; under CASCADE the defaults and checks that do so go.
     pub(super) fn release(&mut self, id: u32, what: &str, cascade: bool) -> Result<()> {
         let found = self.dependents(id);

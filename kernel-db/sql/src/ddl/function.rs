@@ -10,7 +10,7 @@ use crate::catalog::{ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Me
 use crate::functions::is_built_in;
 use kernel_base::error::{Error, Result};
 
-impl Change {
+impl Change<'_> {
     /// `text` is the statement's.
     pub(super) fn create_function(
         &mut self,
@@ -54,7 +54,6 @@ impl Change {
         }
         self.catalog.put(def.clone());
         self.check_body(&def, text)?;
-        self.changed = true;
         Ok(())
     }
 
@@ -83,7 +82,7 @@ impl Change {
         let meta = Meta::new(self.catalog.take_id(), schema.meta.oid);
         let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
         def.options = function_options(create, def.returns.set)?;
-        def.options.owner.clone_from(&self.user);
+        def.options.owner = Some(self.env.user().to_string());
         Ok(def)
     }
 
@@ -213,7 +212,6 @@ impl Change {
                     let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
                     self.release(*id, &what, cascade)?;
                     self.catalog.remove(*id);
-                    self.changed = true;
                 }
                 [] if drop.if_exists => {
                     self.tell("00000", format!("function {name} does not exist, skipping"))

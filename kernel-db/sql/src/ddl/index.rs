@@ -10,7 +10,7 @@ use kernel_base::error::{Error, Result};
 /// Columns of one index.
 const COLUMNS_MAX: usize = 32;
 
-impl Change {
+impl Change<'_> {
     pub(super) fn create_index(&mut self, create: &ast::CreateIndex) -> Result<()> {
         let table_name = Self::own_name(&create.table_name)?;
         let Some(table) = self.catalog.table(Some("public"), &table_name).cloned() else {
@@ -36,12 +36,6 @@ impl Change {
             return Ok(());
         }
         self.check_free(&name)?;
-        // A table made by the same change is empty: nothing to fill.
-        let state = if self.fresh.contains(&table.id) {
-            IndexState::Ready
-        } else {
-            IndexState::WriteOnly
-        };
         let mut table = Table::clone(&table);
         let id = table.next_index_id;
         table.next_index_id = id
@@ -52,13 +46,12 @@ impl Change {
             name,
             columns,
             unique: create.unique,
-            state,
+            state: IndexState::WriteOnly,
             since: Some(self.next_version()),
             ..Index::default()
         };
         table.indexes.push(index);
         self.catalog.put(table);
-        self.changed = true;
         Ok(())
     }
 

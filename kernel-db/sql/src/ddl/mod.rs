@@ -1,27 +1,38 @@
-//! Changes of the catalogue: CREATE, DROP and TRUNCATE.
+//! DDL statements.
 //!
-//! A change takes one catalogue and makes the next; several statements make one version. What a partition has to do about
-//! it (drop keys, fill indexes) follows from the new catalogue. ALTER is not built.
+//! The executor runs DDL like any other statement. A [`Change`] edits the transaction's private
+//! catalogue, and reads and writes rows through the transaction's store.
 
+mod backfill_end;
+mod change;
 mod dependents;
 mod function;
 mod index;
+mod lock_table;
 mod options;
 mod sequence;
+mod syntax;
 mod table;
 mod truncate;
 
-use std::sync::Arc;
-
 use sqlparser::ast::{ObjectName, ObjectType, Statement, TruncateIdentityOption};
+use sqlparser::parser::Parser;
 
-use super::bind::{object_name, parse};
-use super::catalog::{Catalog, Dropped, IndexState, Table};
-use super::exec::Outcome;
-use kernel_base::error::{Error, Notice, Result};
+use super::bind::object_name;
+use super::catalog::{IndexState, Table};
+pub use backfill_end::end_backfill;
+pub use change::{Change, DdlPlan};
+use kernel_base::error::{Error, Result};
 use sequence::largest_value;
+pub use syntax::{DdlStatement, Parse, Syntax, parse_own};
 
-/// True for statements that change the catalogue.
+/// Parsers that get each statement before `sqlparser` does, in this order.
+#[rustfmt::skip]
+const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
+    lock_table::try_parse,
+];
+
+/// True for the statements of `sqlparser` that change the catalogue.
 pub fn is_ddl(statement: &Statement) -> bool {
     matches!(
         statement,
@@ -36,78 +47,15 @@ pub fn is_ddl(statement: &Statement) -> bool {
     )
 }
 
-/// A catalogue being changed.
-pub struct Change {
-    catalog: Catalog,
-    changed: bool,
-    /// What the statements so far are answered.
-    done: Vec<Outcome>,
-    /// Of the statement under way.
-    notices: Vec<Notice>,
-    /// Tables made by this change: they are empty, so their indexes need no filling.
-    fresh: Vec<u32>,
-    /// How long what TRUNCATE takes can be read, in microseconds since the epoch. None: not at all.
-    kept_until_us: Option<i64>,
-    /// The owner of new functions.
-    pub user: Option<String>,
-}
-
-impl Change {
-    pub fn new(catalog: Catalog) -> Self {
-        Self {
-            catalog,
-            changed: false,
-            done: Vec::new(),
-            notices: Vec::new(),
-            fresh: Vec::new(),
-            kept_until_us: None,
-            user: None,
-        }
-    }
-
-    /// The new catalogue (the old version if nothing changed), and what each statement is answered.
-    pub fn finish(mut self) -> Result<(Catalog, Vec<Outcome>)> {
-        if self.changed {
-            self.catalog.bump();
-        }
-        Ok((self.catalog, self.done))
-    }
-
+impl Change<'_> {
     /// The body of a DO, as a function. What of it PostgreSQL would only find when it runs is found there too.
     /// `text` is the statement's.
     pub fn block(&mut self, create: &sqlparser::ast::CreateFunction, text: &str) -> Result<()> {
         self.create_function(create, text)
     }
 
-    /// The catalogue as it is now, under the version it had.
-    pub fn into_catalog(self) -> Catalog {
-        self.catalog
-    }
-
-    /// What the statements applied so far are answered.
-    pub fn done(&self) -> &[Outcome] {
-        &self.done
-    }
-
-    pub fn apply(&mut self, text: &str) -> Result<()> {
-        for (statement, _) in parse::parse_many(text)? {
-            let tag = self.statement(&statement, text);
-            let notices = std::mem::take(&mut self.notices);
-            let tag = match tag {
-                Ok(tag) => tag.to_string(),
-                Err(error) => return Err(error.said(notices)),
-            };
-            self.done.push(Outcome {
-                tag,
-                notices,
-                ..Outcome::default()
-            });
-        }
-        Ok(())
-    }
-
-    fn statement(&mut self, statement: &Statement, text: &str) -> Result<&'static str> {
-        match statement {
+    fn statement(&mut self, statement: &Statement, text: &str) -> Result<String> {
+        let tag = match statement {
             Statement::CreateTable(create) => self.create_table(create).map(|()| "CREATE TABLE"),
             Statement::CreateIndex(create) => self.create_index(create).map(|()| "CREATE INDEX"),
             Statement::CreateSequence {
@@ -152,28 +100,8 @@ impl Change {
                 "42601",
                 format!("{other} does not change the catalogue"),
             )),
-        }
-    }
-
-    /// The version that this change makes.
-    fn next_version(&self) -> u64 {
-        self.catalog.version + 1
-    }
-
-    /// The catalogue as it is so far, for binding expressions and bodies.
-    fn shared(&self) -> Arc<Catalog> {
-        Arc::new(self.catalog.clone())
-    }
-
-    /// A notice of the statement under way.
-    fn tell(&mut self, sqlstate: &str, message: String) {
-        self.notices.push(Notice {
-            severity: "NOTICE".to_string(),
-            sqlstate: sqlstate.to_string(),
-            message,
-            detail: None,
-            hint: None,
-        });
+        };
+        tag.map(str::to_string)
     }
 
     /// IF NOT EXISTS, and it does.
@@ -238,7 +166,7 @@ impl Change {
                 other => return Err(Error::unsupported(format!("DROP {other}"))),
             };
             match (dropped, if_exists) {
-                (true, _) => self.changed = true,
+                (true, _) => {}
                 (false, true) => self.tell(
                     "00000",
                     format!("{what} \"{name}\" does not exist, skipping"),
@@ -279,30 +207,20 @@ impl Change {
         true
     }
 
-    /// Partitions drop all rows and entries under the id when they take over this change.
-    fn drop_rows(&mut self, table: u32) {
-        let version = self.next_version();
-        self.catalog.dropped.push(Dropped {
-            table,
-            index: None,
-            version,
-        });
-    }
-
     fn edit_table(&mut self, id: u32, edit: impl FnOnce(&mut Table)) {
         let found = self.catalog.table_by_id(id).cloned();
         if let Some(table) = found {
             let mut table = Table::clone(&table);
             edit(&mut table);
             self.catalog.put(table);
-            self.changed = true;
         }
     }
 
     /// Two nodes may fill one index: what the second comes to is late.
     fn is_unfinished(&self, table: u32, index: u16) -> bool {
-        let mut unfinished = self.catalog.unfinished_indexes().into_iter();
-        unfinished.any(|(t, i)| (t.id, i) == (table, index))
+        let table = self.catalog.table_by_id(table);
+        let mut indexes = table.into_iter().flat_map(|table| &table.indexes);
+        indexes.any(|i| i.id == index && i.state == IndexState::WriteOnly)
     }
 
     /// An index could not be filled.
@@ -328,11 +246,6 @@ impl Change {
 
     pub fn remove_index(&mut self, table: u32, index: u16) {
         self.edit_table(table, |t| t.indexes.retain(|i| i.id != index));
-        let version = self.next_version();
-        self.catalog.dropped.push(Dropped {
-            table,
-            index: Some(index),
-            version,
-        });
+        self.drop_storage(table, Some(index));
     }
 }

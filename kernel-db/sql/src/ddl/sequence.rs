@@ -8,7 +8,7 @@ use crate::bind::object_name;
 use crate::catalog::{Meta, Sequence};
 use kernel_base::error::{Error, Result};
 
-impl Change {
+impl Change<'_> {
     pub(super) fn create_sequence(
         &mut self,
         name: &ObjectName,
@@ -150,7 +150,6 @@ impl Change {
             owner,
             ..Sequence::default()
         });
-        self.changed = true;
         Ok(())
     }
 }

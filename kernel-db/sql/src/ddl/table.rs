@@ -24,7 +24,7 @@ struct Constraints {
     checks: Vec<CheckDef>,
 }
 
-impl Change {
+impl Change<'_> {
     pub(super) fn create_table(&mut self, create: &ast::CreateTable) -> Result<()> {
         let name = Self::own_name(&create.name)?;
         if create.temporary
@@ -75,9 +75,7 @@ impl Change {
         table.id = self.catalog.take_id();
         let schema = self.catalog.creation_schema(Some(&table.schema))?;
         table.meta = Meta::new(table.id, schema.meta.oid);
-        self.fresh.push(table.id);
         self.catalog.put(table);
-        self.changed = true;
         Ok(())
     }
 

@@ -212,7 +212,7 @@ fn eval_array(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
         }
         Expr::Lookup { lookup, args } => {
             let values = eval_all(args, frame, ctx)?;
-            lookup.eval(&values, ctx.catalog)
+            lookup.eval(&values, ctx.catalog())
         }
         other => Err(Error::internal(format!("expression {other:?} is no array"))),
     }
@@ -231,7 +231,7 @@ fn cast_value(
         CastContext::Assignment
     };
     let session = cast::Session {
-        catalog: ctx.catalog,
+        catalog: ctx.catalog(),
         now: Some(ctx.env.wall_us),
     };
     let made = cast::cast_in(value, to, context, Some(session))?;
@@ -371,7 +371,13 @@ pub fn routine(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> 
 }
 
 fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Returned> {
-    let compiled = call.def.compiled(ctx.catalog);
+    // DDL earlier in the same statement may have changed what the body was compiled against.
+    let replacement = match ctx.state.schema {
+        Some(_) => call.def.replacement_in(ctx.catalog())?,
+        None => None,
+    };
+    let def = replacement.as_ref().unwrap_or(&call.def);
+    let compiled = def.compiled(ctx.catalog());
     let slots = compiled.as_ref().map_or(0, |made| made.slots());
     let mut args = Vec::with_capacity(slots.max(call.args.len()));
     for arg in &call.args {

@@ -17,6 +17,7 @@ pub(super) mod reply;
 mod routine;
 mod row_locks;
 mod scan;
+mod state;
 mod steps;
 mod truth;
 mod window;
@@ -30,6 +31,7 @@ pub use super::catalog::SystemTables;
 use super::catalog::{Catalog, FunctionDef};
 use super::functions::FnCtx;
 use super::plan::{Expr, Plan};
+use super::schema::SchemaAccess;
 pub use backfill::{dropped_index, run as backfill};
 pub use counters::{count_of, rollback_to};
 pub use kernel_base::error::Notice;
@@ -38,6 +40,7 @@ use kernel_base::transaction::{DEFAULT_USER, Store, TxnEnv};
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
+pub use state::TxnState;
 
 /// Calls of functions within functions.
 pub const CALL_DEPTH_MAX: u32 = 64;
@@ -59,7 +62,11 @@ pub struct Outcome {
 pub struct ExecCtx<'a> {
     pub store: &'a mut dyn Store,
     pub env: &'a mut TxnEnv,
-    pub catalog: &'a Arc<Catalog>,
+    /// The committed catalogue. Statements use [`ExecCtx::catalog`].
+    committed: &'a Arc<Catalog>,
+    pub state: TxnState,
+    /// None where no DDL can run.
+    pub schema_access: Option<&'a mut SchemaAccess>,
     pub system: Option<&'a dyn SystemTables>,
     pub notices: Vec<Notice>,
     /// Bytes of the notices of all statements so far.
@@ -90,7 +97,9 @@ impl<'a> ExecCtx<'a> {
         Self {
             store,
             env,
-            catalog,
+            committed: catalog,
+            state: TxnState::default(),
+            schema_access: None,
             system,
             notices: Vec::new(),
             notice_bytes: 0,
@@ -104,6 +113,21 @@ impl<'a> ExecCtx<'a> {
         }
     }
 
+    /// The catalogue with the transaction's own changes.
+    #[inline]
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        self.state.catalog(self.committed)
+    }
+
+    /// Functions being called.
+    pub(crate) fn depth(&self) -> u32 {
+        self.depth
+    }
+
+    pub(crate) fn set_depth(&mut self, depth: u32) {
+        self.depth = depth;
+    }
+
     /// Surroundings of the built-in functions.
     #[inline]
     pub fn functions(&mut self) -> FnCtx<'_> {
@@ -114,7 +138,7 @@ impl<'a> ExecCtx<'a> {
             .as_ref()
             .map(|def| def.options.owner.as_deref());
         FnCtx {
-            catalog: self.catalog,
+            catalog: self.state.catalog(self.committed),
             ret: crate::DataType::Unknown,
             wall_us: self.env.wall_us,
             seed: &mut self.env.seed,
@@ -293,6 +317,12 @@ impl Done {
         Self { rows, count, verb }
     }
 
+    /// Of a DDL statement. Only CREATE TABLE AS has a count in its tag.
+    pub(crate) fn of_ddl(tag: &str) -> Self {
+        let count = tag.strip_prefix("SELECT ").and_then(|n| n.parse().ok());
+        Self::new("", count.unwrap_or(0), Vec::new())
+    }
+
     /// The command tag, such as `INSERT 0 1`.
     fn tag(&self) -> String {
         let mut tag = String::with_capacity(self.verb.len() + 4);
@@ -313,10 +343,9 @@ pub fn eval_expr(expr: &Expr, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result
     as_statement(ctx, |ctx| eval::eval(expr, &Frame::new(params), ctx))
 }
 
-/// Evaluates an expression over constants and parameters alone, without a store: routing.
-pub fn eval_pure(expr: &Expr, params: &[Value]) -> Result<Value> {
-    let mut store = keys::NoStore;
-    let mut env = TxnEnv {
+/// The surroundings of short work outside of any transaction.
+pub(crate) fn detached_env() -> TxnEnv {
+    TxnEnv {
         wall_us: 0,
         seed: 0,
         partition: 0,
@@ -325,7 +354,13 @@ pub fn eval_pure(expr: &Expr, params: &[Value]) -> Result<Value> {
         wait: None,
         lease: None,
         context: None,
-    };
+    }
+}
+
+/// Evaluates an expression over constants and parameters alone, without a store: routing.
+pub fn eval_pure(expr: &Expr, params: &[Value]) -> Result<Value> {
+    let mut store = keys::NoStore;
+    let mut env = detached_env();
     let catalog = Arc::new(Catalog::default());
     let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
     eval_expr(expr, &mut ctx, params)

@@ -8,7 +8,7 @@ use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
 use crate::functions::Volatility;
 use crate::plan::{Expr, Plan, QueryBody, Routing};
-use crate::prepare::{Kind, Name, ParamScope, Prepared, parse_many, prepare_ast};
+use crate::prepare::{Kind, Name, ParamScope, Prepared, parse_many, prepare_syntax};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
@@ -47,12 +47,10 @@ pub fn compile_sql_function(
         }
     }
     let mut statements = Vec::new();
-    for (statement, _) in parse_many(&def.body)? {
-        let prepared = prepare_ast(catalog, &statement, &scope)?;
+    for (statement, text) in parse_many(&def.body)? {
+        let prepared = prepare_syntax(catalog, &statement, &text, &scope)?;
         if matches!(prepared.kind, Kind::Ddl(_) | Kind::Session(_)) {
-            return Err(Error::unsupported(format!(
-                "{statement} inside of a function"
-            )));
+            return Err(Error::unsupported(format!("{text} inside of a function")));
         }
         statements.push(prepared);
     }

@@ -297,7 +297,8 @@ fn source_rows(
             Ok(ControlFlow::Continue(()))
         }
         Source::System { table } => {
-            let rows = crate::catalog::system_rows(ctx.catalog, ctx.system, table, ctx.env.user())?;
+            let rows =
+                crate::catalog::system_rows(ctx.catalog(), ctx.system, table, ctx.env.user())?;
             each(rows, ctx, f)
         }
         Source::Working { id, name } => {

@@ -539,16 +539,12 @@ pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::Catalog;
-    use crate::ddl::Change;
+    use crate::testing::Database;
 
     #[test]
     fn a_value_of_another_type_is_never_stored() {
-        let mut change = Change::new(Catalog::new());
-        change
-            .apply("CREATE TABLE t (a int PRIMARY KEY, b varchar, c float8)")
-            .unwrap();
-        let catalog = change.into_catalog();
+        let sql = "CREATE TABLE t (a int PRIMARY KEY, b varchar, c float8)";
+        let catalog = Database::with(sql).catalog;
         let table = catalog.table(None, "t").unwrap();
         let record = |row: [Value; 3]| row_record(table, Vec::new(), &row);
         let text = || Value::text("x");

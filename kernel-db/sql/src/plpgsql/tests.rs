@@ -5,23 +5,23 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::catalog::{Catalog, Procedure};
-use crate::ddl::Change;
 use crate::prepare::parse_many;
+use crate::testing::Database;
 
 fn catalog_of(texts: &[String]) -> Arc<Catalog> {
-    let mut change = Change::new(Catalog::new());
+    let mut database = Database::new();
     for text in texts {
         for (_, statement) in parse_many(text).unwrap() {
             // A file may look whether tables that were there already fit.
             if statement.starts_with("SELECT") {
                 continue;
             }
-            change
-                .apply(&statement)
+            database
+                .run(&statement)
                 .unwrap_or_else(|e| panic!("{e} in {statement}"));
         }
     }
-    Arc::new(change.finish().unwrap().0)
+    database.catalog
 }
 
 fn compiled(catalog: &Arc<Catalog>, name: &str) -> Arc<dyn Procedure> {

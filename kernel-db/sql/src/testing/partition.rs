@@ -10,10 +10,11 @@ use kernel_base::{Error, Result};
 
 use crate::Value;
 use crate::catalog::Catalog;
-use crate::exec::Outcome;
-use crate::prepare::{Kind, Prepared};
+use crate::exec::{ExecCtx, Outcome};
+use crate::prepare::Prepared;
+use crate::schema::SchemaAccess;
 use crate::transaction::{
-    Backfill, CatalogChange, InstallSchema, Outcomes, SqlTransaction, read_catalog,
+    Backfill, CatalogChange, InstallSchema, Outcomes, SqlTransaction, catalog_key, read_catalog,
 };
 
 pub struct Database {
@@ -123,17 +124,29 @@ impl Database {
         Ok(())
     }
 
-    pub fn run_prepared(&mut self, prepared: Arc<Prepared>, params: &[Value]) -> Result<Outcome> {
-        if let Kind::Ddl(text) = &prepared.kind {
-            let mut outcomes = self.change(&CatalogChange::Ddl {
-                statements: vec![text.clone()],
-                installed: self.catalog.version,
-                history_s: 0,
-                user: None,
-            })?;
+    /// Runs a statement that may change the schema, as a transaction of its own.
+    fn run_dynamic(&mut self, prepared: &Prepared, params: &[Value]) -> Result<Outcome> {
+        let mut access = SchemaAccess::single_user(self.catalog.next_id);
+        access.is_alone = true;
+        let (mut env, mark) = (self.env(), self.rows.savepoint());
+        let mut ctx = ExecCtx::new(&mut self.rows, &mut env, prepared.catalog(), None);
+        ctx.schema_access = Some(&mut access);
+        let (outcome, state) = (prepared.run_alone(&mut ctx, params), ctx.state);
+        if outcome.is_err() {
+            self.rows.rollback_to(mark);
+        } else if let Some(schema) = state.schema {
+            let catalog = schema.committed();
+            self.system.put(catalog_key(), catalog.to_bytes()?.into())?;
+            self.catalog = Arc::new(read_catalog(&mut self.system)?);
+            self.install()?;
             self.fill_indexes()?;
-            let outcome = outcomes.pop();
-            return outcome.ok_or_else(|| Error::internal("no outcome"));
+        }
+        outcome
+    }
+
+    pub fn run_prepared(&mut self, prepared: Arc<Prepared>, params: &[Value]) -> Result<Outcome> {
+        if prepared.is_dynamic() {
+            return self.run_dynamic(&prepared, params);
         }
         let txn = SqlTransaction::new(vec![(prepared, params.to_vec())], "test");
         let reply = self.transact(&txn)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kernel_base::transaction::Transaction;
 use kernel_base::{Class, Error};
-use kernel_sql::catalog::{Catalog, IndexState};
+use kernel_sql::catalog::Catalog;
 use kernel_sql::transaction::{
     Backfill, CatalogChange, InstallSchema, Outcomes, SCHEMA_CHANGED, SqlTransaction,
 };
@@ -62,11 +62,6 @@ fn a_change_of_several_statements_is_one_version_or_none() {
     ];
     db.change(&change(&two)).unwrap();
     assert_eq!(db.catalog.version, version + 1);
-    assert_eq!(
-        db.catalog.index("i").unwrap().1.state,
-        IndexState::Ready,
-        "an index of a new table needs no filling"
-    );
     let bad = [
         "CREATE TABLE u (a int PRIMARY KEY)",
         "CREATE TABLE t (a int)",
@@ -230,9 +225,6 @@ fn what_truncate_took_stays_until_it_is_out_of_the_history() {
     db.wall_us += 100_000_000;
     db.install().unwrap();
     assert_eq!(db.rows.rows.len(), none);
-    assert_eq!(db.catalog.emptied().count(), 1);
-    db.run("CREATE TABLE u (a int PRIMARY KEY)").unwrap();
-    assert_eq!(db.catalog.emptied().count(), 0);
 
     db.run(insert).unwrap();
     truncate(&mut db);

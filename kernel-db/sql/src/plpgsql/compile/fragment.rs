@@ -15,14 +15,15 @@ impl Compiler<'_> {
     pub(super) fn prepare(&mut self, fragment: &Fragment) -> Result<Prepared> {
         let located = |error| self.locate(error, fragment);
         let statements = parse::parse_many(&fragment.text).map_err(located)?;
-        let [(statement, _)] = statements.as_slice() else {
+        let [(statement, text)] = statements.as_slice() else {
             return Err(located(Error::new(
                 "42601",
                 "one SQL statement is expected",
             )));
         };
         let prepared =
-            prepare::prepare_ast(self.catalog, statement, &self.scopes.params()).map_err(located);
+            prepare::prepare_syntax(self.catalog, statement, text, &self.scopes.params())
+                .map_err(located);
         self.deferred = prepared.is_err();
         let prepared = prepared?;
         if matches!(
@@ -113,10 +114,10 @@ pub(super) fn parse_expression(text: &str) -> Result<ast::Expr> {
         Err(error) => error,
     };
     match parse::parse_many(&format!("SELECT {text}")) {
-        Ok(mut statements) if statements.len() == 1 => match statements.pop() {
-            Some((ast::Statement::Query(query), _)) => Ok(ast::Expr::Subquery(query)),
-            _ => Err(error),
-        },
+        Ok(mut statements) if statements.len() == 1 => {
+            let query = statements.pop().and_then(|(parsed, _)| parsed.into_query());
+            query.map(ast::Expr::Subquery).ok_or(error)
+        }
         _ => Err(error),
     }
 }

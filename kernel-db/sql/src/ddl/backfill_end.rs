@@ -1,0 +1,46 @@
+//! The schema change that ends an online index backfill. It has no SQL syntax.
+
+use std::sync::Arc;
+
+use super::{Change, DdlStatement, Syntax};
+use crate::catalog::Catalog;
+use crate::prepare::{ParamScope, Prepared, prepare_syntax};
+use kernel_base::error::Result;
+
+#[derive(Debug)]
+struct BackfillEnd {
+    table: u32,
+    index: u16,
+    failed: bool,
+}
+
+impl DdlStatement for BackfillEnd {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        match self.failed {
+            true => change.index_failed(self.table, self.index),
+            false => change.index_ready(self.table, self.index),
+        }
+        Ok("ALTER INDEX".to_string())
+    }
+}
+
+/// A statement that makes an index readable, or removes it if its backfill has `failed`. It does
+/// nothing if the index is gone or readable already. `table` is a storage id.
+pub fn end_backfill(
+    catalog: &Arc<Catalog>,
+    table: u32,
+    index: u16,
+    failed: bool,
+) -> Result<Prepared> {
+    let statement = Syntax::Ddl(Arc::new(BackfillEnd {
+        table,
+        index,
+        failed,
+    }));
+    prepare_syntax(
+        catalog,
+        &statement,
+        "end index backfill",
+        &ParamScope::default(),
+    )
+}

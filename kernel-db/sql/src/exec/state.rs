@@ -1,0 +1,22 @@
+//! What the executor keeps for a transaction besides its rows.
+
+use std::sync::Arc;
+
+use crate::catalog::Catalog;
+use crate::schema::Uncommitted;
+
+/// State that lasts from statement to statement. Whoever marks a savepoint in the store clones
+/// this too, and restores both together. Cloning is cheap.
+#[derive(Clone, Debug, Default)]
+pub struct TxnState {
+    /// The transaction's schema changes, if it has made any.
+    pub schema: Option<Uncommitted>,
+}
+
+impl TxnState {
+    /// The transaction's private catalogue if it has one, else `committed`.
+    #[inline]
+    pub fn catalog<'a>(&'a self, committed: &'a Arc<Catalog>) -> &'a Arc<Catalog> {
+        self.schema.as_ref().map_or(committed, Uncommitted::catalog)
+    }
+}
