@@ -30,6 +30,7 @@ use super::settings::severity_rank;
 use kernel_base::error::{Error, Result};
 use kernel_base::unsent::{Taken, Unsent};
 use kernel_sql::exec::row_bytes;
+use kernel_sql::time::style;
 use kernel_sql::{DataType, Value};
 
 /// Requests' bytes whose replies are outstanding, past which the reader waits: one message of the largest size more.
@@ -138,6 +139,8 @@ pub enum Reply {
         formats: Formats,
         max_rows: usize,
         describe: bool,
+        /// The settings that the statement ran with. They decide how times are shown.
+        context: Arc<kernel_base::context::Context>,
     },
     /// Asks for the data of COPY FROM.
     CopyIn {
@@ -149,6 +152,7 @@ pub enum Reply {
         cursor: Rc<Cursor>,
         columns: Rc<[Column]>,
         options: Rc<copy::Options>,
+        context: Arc<kernel_base::context::Context>,
     },
     ParameterStatus {
         name: &'static str,
@@ -405,7 +409,9 @@ impl Queue {
                 formats,
                 max_rows,
                 describe,
+                context,
             } => {
+                let _style = style::enter(Some(&context));
                 let columns = columns.as_deref();
                 if describe && let Some(columns) = columns {
                     reply::row_description(out, columns, &formats)?;
@@ -417,7 +423,9 @@ impl Queue {
                 cursor,
                 columns,
                 options,
+                context,
             } => {
+                let _style = style::enter(Some(&context));
                 let CursorState::Open { rows, notices, .. } = cursor.state.take() else {
                     return Err(Error::internal("COPY TO has no result"));
                 };

@@ -356,6 +356,7 @@ impl Reader {
         }
         let formats = Formats::from_codes(bind.parameter_formats, types.len(), "parameter")?;
         let mut params = Vec::with_capacity(types.len());
+        let _style = kernel_sql::time::style::enter(Some(&self.info.context()));
         for (n, data_type) in types.iter().enumerate() {
             params.push(match bind.next_parameter() {
                 Some(bytes) => {
@@ -479,6 +480,7 @@ impl Reader {
             formats,
             max_rows,
             describe,
+            context: self.info.context(),
         });
     }
 

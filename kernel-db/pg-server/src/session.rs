@@ -123,6 +123,13 @@ fn set(words: &mut Words<'_>) -> Result<Command> {
         "time" => {
             words.expect("ZONE")?;
             name = "timezone".to_owned();
+            if words.eat("INTERVAL") {
+                let value = Some(format!("INTERVAL {}", words.next().ok_or_else(end)?));
+                if words.eat("HOUR") && words.eat("TO") {
+                    words.expect("MINUTE")?;
+                }
+                return Ok(Command::Set { name, value, local });
+            }
         }
         "names" => name = "client_encoding".to_owned(),
         "transaction" => {
@@ -220,7 +227,7 @@ impl Words<'_> {
             return Ok(None);
         }
         let mut value = unquoted(first);
-        let mut glue = first == "-";
+        let mut glue = first == "-" || first == "+";
         while let Some(word) = self.next() {
             if word == "," {
                 value.push_str(", ");

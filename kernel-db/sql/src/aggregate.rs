@@ -113,7 +113,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         (AggregateKind::Sum | AggregateKind::Avg, Int8 | Numeric) => (one, Numeric),
         (AggregateKind::Avg, Int2 | Int4) => (one, Numeric),
         (AggregateKind::Sum | AggregateKind::Avg, Float8) => (Float8, Float8),
-        (AggregateKind::Sum | AggregateKind::Avg, Interval) => (Interval, Interval),
+        (AggregateKind::Sum | AggregateKind::Avg, Interval | Time) => (Interval, Interval),
         (AggregateKind::Sum | AggregateKind::Avg | AggregateKind::ArrayAgg, Unknown) => {
             return Err(Error::new("42725", format!("function {name}(unknown) is not unique"))
                 .hint("Could not choose a best candidate function. You might need to add explicit type casts."));

@@ -22,6 +22,7 @@ pub mod numeric;
 pub mod plan;
 pub mod plpgsql;
 pub mod prepare;
+pub mod record;
 pub mod schema;
 pub mod settings;
 #[doc(hidden)]

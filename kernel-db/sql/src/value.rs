@@ -6,6 +6,7 @@ use bigdecimal::BigDecimal;
 use bytes::Bytes;
 
 use super::array::Shape;
+use super::record::Record;
 pub use super::types::DataType;
 
 /// One value. Equality here is representation equality; SQL comparison is [`super::compare`].
@@ -63,7 +64,7 @@ pub enum Value {
         rank: i64,
         label: Arc<str>,
     },
-    Record(Arc<[Value]>),
+    Record(Record),
     Array {
         element: DataType,
         /// Values of type `element` or NULLs. The last subscript varies fastest.
@@ -91,16 +92,8 @@ impl Value {
                 let (digits, scale) = number.as_bigint_and_scale();
                 (digits.bits() / 3).max(scale.unsigned_abs()).max(8) as usize
             }
-            Value::Record(items) | Value::Array { items, .. } => {
-                // Something for each, so that what nests empty ones is bounded too.
-                let one = |item: &Value| match item {
-                    // As text it is quoted: each level doubles the quotes of those within it.
-                    Value::Record(_) => item.bytes().saturating_mul(2),
-                    _ => item.bytes(),
-                };
-                let each = items.iter().map(|item| one(item).saturating_add(8));
-                each.fold(0, usize::saturating_add)
-            }
+            Value::Record(record) => list_bytes(record),
+            Value::Array { items, .. } => list_bytes(items),
             Value::Null
             | Value::Bool(_)
             | Value::Int2(_)
@@ -201,6 +194,17 @@ impl Value {
             _ => None,
         }
     }
+}
+
+fn list_bytes(items: &[Value]) -> usize {
+    // Something for each, so that what nests empty ones is bounded too.
+    let one = |item: &Value| match item {
+        // As text it is quoted: each level doubles the quotes of those within it.
+        Value::Record(_) => item.bytes().saturating_mul(2),
+        _ => item.bytes(),
+    };
+    let each = items.iter().map(|item| one(item).saturating_add(8));
+    each.fold(0, usize::saturating_add)
 }
 
 macro_rules! from {

@@ -75,7 +75,9 @@ impl Reader {
 
     async fn insert_records(&mut self, load: &mut Load, is_last: bool) -> Result<()> {
         loop {
+            let style = kernel_sql::time::style::enter(Some(&self.info.context()));
             let filled = load.fill(is_last);
+            drop(style);
             // An error in an earlier row of the batch is reported before a bad record.
             if is_last || filled != Ok(false) {
                 self.insert_batch(load).await?;

@@ -112,6 +112,7 @@ impl Reader {
         let mut values = vec![Value::Null; types.len()];
         let mut computed = Vec::new();
         for (n, text) in texts.iter().enumerate() {
+            let _style = kernel_sql::time::style::enter(Some(&self.info.context()));
             // A string constant and NULL have no type of their own.
             match string_value(text) {
                 Some(text) => values[n] = format::decode(&Bytes::from(text), types[n], false)?,

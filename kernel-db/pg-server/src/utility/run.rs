@@ -132,6 +132,7 @@ impl Reader {
             cursor,
             columns,
             options: Rc::clone(&copy.options),
+            context: self.info.context(),
         });
         Ok(())
     }
@@ -144,6 +145,7 @@ impl Reader {
             formats: Formats::TEXT,
             max_rows: 0,
             describe: false,
+            context: self.info.context(),
         });
     }
 }

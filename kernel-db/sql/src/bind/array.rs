@@ -145,12 +145,15 @@ impl Binder<'_> {
 
     /// `array[i]`.
     pub(super) fn subscript(&mut self, root: &ast::Expr, chain: &[AccessExpr]) -> Result<Typed> {
+        let root = self.expr(root)?;
+        if root.data_type == DataType::Jsonb {
+            return self.jsonb_subscript(root, chain);
+        }
         let [AccessExpr::Subscript(Subscript::Index { index })] = chain else {
             return Err(Error::unsupported(
                 "an array slice, or a chain of subscripts and fields",
             ));
         };
-        let root = self.expr(root)?;
         let Some(element) = root.data_type.element() else {
             let message = format!(
                 "cannot subscript type {} because it does not support subscripting",
@@ -169,6 +172,32 @@ impl Binder<'_> {
             index: Box::new(index),
         };
         Ok(Typed::new(expr, element))
+    }
+
+    /// `document['key'][0]`, which follows a path as the operator `#>` does.
+    fn jsonb_subscript(&mut self, root: Typed, chain: &[AccessExpr]) -> Result<Typed> {
+        let mut args = vec![root];
+        for access in chain {
+            let AccessExpr::Subscript(Subscript::Index { index }) = access else {
+                return Err(Error::new(
+                    "42804",
+                    "jsonb subscript does not support slices or fields",
+                ));
+            };
+            let index = self.expr(index)?;
+            let from = index.data_type;
+            let is_valid = from.is_string()
+                || matches!(from, DataType::Unknown | DataType::Int2 | DataType::Int4);
+            let step = self.coerce(index, DataType::Text, CastContext::Explicit)?;
+            let Some(step) = step.filter(|_| is_valid) else {
+                return Err(
+                    Error::new("42804", format!("subscript type {from} is not supported"))
+                        .hint("jsonb subscript must be coercible to either integer or text."),
+                );
+            };
+            args.push(Typed::new(step, DataType::Text));
+        }
+        self.builtin("jsonb_extract_path", args)
     }
 }
 

@@ -216,7 +216,7 @@ impl Binder<'_> {
             let arg = if to == DataType::Unknown {
                 self.settle(arg)?
             } else {
-                arg
+                super::rows::with_result_names(arg)
             };
             let (expr, from) = (arg.expr.clone(), arg.data_type);
             cast.push(match self.coerce(arg, to, CastContext::Explicit)? {
@@ -275,6 +275,10 @@ impl Binder<'_> {
                 let from = self.expr(expr)?;
                 return self.builtin("extract", vec![field, from]);
             }
+            E::AtTimeZone {
+                timestamp,
+                time_zone,
+            } => ("timezone", vec![time_zone, timestamp]),
             E::Ceil { expr, .. } => ("ceil", vec![expr]),
             E::Floor { expr, .. } => ("floor", vec![expr]),
             E::Position { expr, r#in } => ("strpos", vec![r#in, expr]),

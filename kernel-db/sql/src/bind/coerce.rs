@@ -1,8 +1,6 @@
 //! Settling types: unknown literals and parameters adopt their surroundings' type, other values are cast where
 //! PostgreSQL casts unasked.
 
-use std::sync::Arc;
-
 use sqlparser::ast;
 use sqlparser::tokenizer::Span;
 
@@ -10,7 +8,7 @@ use super::{Binder, Typed};
 use crate::cast::{self, CastContext, Session, can_cast};
 use crate::plan::{CompareOp, Expr};
 use crate::types::temporal;
-use crate::{Category, DataType, Value, functions, time};
+use crate::{Category, DataType, Value, functions};
 use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
@@ -311,17 +309,14 @@ pub fn cast_expr(expr: Expr, to: DataType, explicit: bool, max_len: Option<u32>)
         Expr::Const(Value::Text(text)) if to.scalar().category() == Category::DateTime => {
             temporal::depends_on_session(text, to)
         }
+        // Its text depends on IntervalStyle.
+        Expr::Const(Value::Interval { .. }) => to.is_string(),
         Expr::Const(value) => cast::is_stable(value.data_type(), to),
         _ => to.needs_catalog(),
     };
     let expr = match expr {
-        Expr::Const(Value::Text(ref text))
-            if to == DataType::Timestamptz && time::is_relative(text) =>
-        {
-            Expr::Function {
-                function: Arc::new(functions::read_time()),
-                args: vec![expr],
-            }
+        Expr::Const(Value::Text(ref text)) if is_stable && temporal::is_relative(text, to) => {
+            functions::read_time(to).applied_to(vec![expr])
         }
         _ if is_stable => stable_cast(expr, to),
         Expr::Const(value) => {

@@ -51,6 +51,11 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
             _ => named(root),
         },
         E::Exists { .. } => strong("exists"),
+        E::AtTimeZone { .. } => strong("timezone"),
+        E::BinaryOp {
+            op: ast::BinaryOperator::Overlaps,
+            ..
+        } => strong("overlaps"),
         E::Extract { .. } => strong("extract"),
         E::Ceil { .. } => strong("ceil"),
         E::Floor { .. } => strong("floor"),

@@ -9,7 +9,9 @@ use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments};
 
 use super::subquery::check_width;
 use super::{Binder, Typed, ident};
+use crate::functions::{NAMED_RECORD, named_record};
 use crate::plan::{CompareOp, Expr, SubqueryKind};
+use crate::record::Record;
 use crate::{DataType, Value, functions};
 use kernel_base::error::{Error, Result};
 
@@ -211,7 +213,7 @@ impl Binder<'_> {
             return Err(Error::new("42809", message));
         }
         match (unnested(record), &bound.expr) {
-            (ast::Expr::Identifier(table), Expr::Row(_)) => {
+            (ast::Expr::Identifier(table), row) if is_whole_row(row) => {
                 self.qualified_name(&[table.clone(), field.clone()])
             }
             (_, Expr::Routine(call)) if call.def.returns.columns.len() > 1 => {
@@ -234,4 +236,34 @@ fn field_of(record: Expr, index: usize, data_type: DataType) -> Typed {
     let function = Arc::new(functions::record_field(data_type));
     let args = vec![record, Expr::Const(Value::Int8(index as i64))];
     Typed::new(Expr::Function { function, args }, data_type)
+}
+
+/// Gives the fields of a record their names. If `may_be_missing`, an outer join can produce the
+/// record, and one whose fields are all NULL is taken for the missing row, which is NULL.
+pub(super) fn with_names(record: Expr, names: Vec<String>, may_be_missing: bool) -> Typed {
+    let names = Expr::Const(Value::Record(Record::of_names(names)));
+    let args = vec![record, names, Expr::Const(Value::Bool(may_be_missing))];
+    Typed::new(named_record().applied_to(args), DataType::Record)
+}
+
+/// Whether this is the whole row of a table or of a record variable.
+fn is_whole_row(expr: &Expr) -> bool {
+    matches!(expr, Expr::Function { function, .. } if function.name == NAMED_RECORD)
+}
+
+/// Names the fields of the result of a function with several OUT arguments.
+pub(super) fn with_result_names(arg: Typed) -> Typed {
+    match &arg.expr {
+        Expr::Routine(call) if call.def.returns.columns.len() > 1 => {
+            let names = call
+                .def
+                .returns
+                .columns
+                .iter()
+                .map(|column| column.0.clone())
+                .collect();
+            with_names(arg.expr, names, false)
+        }
+        _ => arg,
+    }
 }

@@ -2,6 +2,7 @@
 
 use sqlparser::ast;
 
+use super::rows::with_names;
 use super::{Binder, Typed, ident};
 use crate::plan::Expr;
 use crate::prepare::Name;
@@ -139,9 +140,27 @@ impl Binder<'_> {
             }
             Name::Row(slots) => {
                 let fields = slots.iter().map(|slot| Expr::Param(*slot));
-                Typed::new(Expr::Row(fields.collect()), DataType::Record)
+                with_names(
+                    Expr::Row(fields.collect()),
+                    self.field_names(name, slots),
+                    false,
+                )
             }
         })
+    }
+
+    /// The names of a record variable's fields, which are known as `record.field`.
+    fn field_names(&self, record: &str, slots: &[usize]) -> Vec<String> {
+        let fields = self
+            .names
+            .iter()
+            .filter_map(|(name, meaning)| match meaning {
+                Name::Slot(slot) => Some((*slot, name.strip_prefix(record)?.strip_prefix('.')?)),
+                Name::Row(_) => None,
+            });
+        let fields: std::collections::HashMap<_, _> = fields.collect();
+        let name = |slot| fields.get(slot).unwrap_or(&"?column?").to_string();
+        slots.iter().map(name).collect()
     }
 
     /// An unqualified name: a column of the nearest level that has it, or a variable; both is 42702 as in PostgreSQL.
@@ -172,10 +191,17 @@ impl Binder<'_> {
                 return Ok(Some(value));
             }
         }
+        let is_joined = |scope: &Scope| {
+            scope.tables.len() > 1 && scope.tables.iter().any(|table| table.alias == name)
+        };
+        let is_joined = self.scopes.iter().any(is_joined);
         Ok(self.nearest_table(name)?.map(|(depth, table)| {
+            let names = table.columns[..table.visible]
+                .iter()
+                .map(|column| column.0.clone());
             let fields = (0..table.visible)
                 .map(|i| Self::place(depth, table.offset + i, table.columns[i].1).expr);
-            Typed::new(Expr::Row(fields.collect()), DataType::Record)
+            with_names(Expr::Row(fields.collect()), names.collect(), is_joined)
         }))
     }
 

@@ -131,7 +131,9 @@ pub fn cast_in(
         (Value::Bool(truth), Category::String) => to.parse(if *truth { "true" } else { "false" }),
         (_, Category::String) => to.parse(&text::to_text(value).unwrap_or_default()),
         (Value::Json(text) | Value::Jsonb(text), _) => json::cast(text, to),
-        (_, Category::DateTime | Category::Timespan) => temporal::cast(value, to),
+        (_, Category::DateTime | Category::Timespan) => {
+            temporal::cast(value, to, session.and_then(|session| session.now))
+        }
         _ if to.is_reg() => resolve(&number::cast(value, DataType::Oid)?, to, session),
         _ => number::cast(value, to),
     }

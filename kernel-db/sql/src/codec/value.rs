@@ -56,10 +56,10 @@ pub fn encode(value: &Value) -> Vec<u8> {
 
 /// An upper bound for the length of [`encode`]'s result.
 pub fn length_max(value: &Value) -> usize {
+    let list = |items: &[Value]| 64 + items.iter().map(length_max).sum::<usize>();
     match value {
-        Value::Record(items) | Value::Array { items, .. } => {
-            64 + items.iter().map(length_max).sum::<usize>()
-        }
+        Value::Record(record) => list(record),
+        Value::Array { items, .. } => list(items),
         other => 20 + other.bytes(),
     }
 }

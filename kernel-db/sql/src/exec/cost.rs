@@ -10,6 +10,8 @@ use crate::functions::Function;
 
 /// Of texts, which are mostly gone through character by character.
 const TEXT_BYTES_PER_STEP: usize = 256;
+/// Of JSON, which is parsed or scanned.
+const JSON_BYTES_PER_STEP: usize = 64;
 /// Of byte strings, and of all that is in arrays and records.
 const BYTES_PER_STEP: usize = 512;
 /// Of rows that are read or written, which is a copy at most.
@@ -27,7 +29,9 @@ pub(super) fn of_value(value: &Value) -> u64 {
         Value::Numeric(number) => {
             (number.as_bigint_and_scale().0.bits() / NUMERIC_BITS_PER_STEP).pow(2)
         }
-        Value::Record(items) | Value::Array { items, .. } => {
+        Value::Json(text) | Value::Jsonb(text) => (text.len() / JSON_BYTES_PER_STEP) as u64,
+        Value::Record(_) => (value.bytes() / BYTES_PER_STEP) as u64,
+        Value::Array { items, .. } => {
             (items.len() / ELEMENTS_PER_STEP + value.bytes() / BYTES_PER_STEP) as u64
         }
         _ => 0,

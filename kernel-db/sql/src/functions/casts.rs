@@ -26,6 +26,17 @@ pub fn stable_cast(to: DataType) -> Function {
     }
 }
 
+/// The name of [`read_time`], which no call can mean.
+pub const READ_TIME: &str = "relative time";
+
+/// The stable cast of a literal such as `now` or `today`.
+pub fn read_time(to: DataType) -> Function {
+    Function {
+        name: READ_TIME,
+        ..stable_cast(to)
+    }
+}
+
 /// The cast from `"char"` to integer. The value alone does not tell it from the cast of a text.
 pub fn char_code() -> Function {
     Function {

@@ -11,9 +11,11 @@ mod bytes;
 mod casts;
 mod datetime;
 mod format;
+mod json;
 mod math;
 mod misc;
 mod missing;
+mod number_template;
 mod operators;
 mod overload;
 mod polymorphic;
@@ -21,14 +23,13 @@ mod regex;
 mod registry;
 mod resolve;
 mod string;
-mod time_table;
 
 #[cfg(test)]
 mod tests;
 
-pub use casts::{STABLE_CAST, char_code, stable_cast};
-pub use datetime::{READ_TIME, read_time, restrict_interval};
+pub use casts::{READ_TIME, STABLE_CAST, char_code, read_time, stable_cast};
 pub use format::identifier as quoted_identifier;
+pub use json::{NAMED_RECORD, named_record};
 pub use misc::{record_field, type_of};
 pub use missing::{is_missing_built_in, unknown_function};
 pub use operators::{resolve_operator, resolve_unary, wider};

@@ -8,13 +8,18 @@ use super::overload::Overload;
 static SUBJECTS: &[&[Overload]] = &[
     super::array::FUNCTIONS,
     super::bytes::FUNCTIONS,
+    super::datetime::FUNCTIONS,
+    super::datetime::clocks::FUNCTIONS,
+    super::datetime::operators::FUNCTIONS,
     super::format::FUNCTIONS,
+    super::json::FUNCTIONS,
+    super::json::build::FUNCTIONS,
     super::math::FUNCTIONS,
     super::misc::FUNCTIONS,
+    super::number_template::FUNCTIONS,
     super::operators::FUNCTIONS,
     super::regex::FUNCTIONS,
     super::string::FUNCTIONS,
-    super::time_table::FUNCTIONS,
 ];
 
 static BY_NAME: LazyLock<HashMap<&str, Vec<&Overload>>> = LazyLock::new(|| {

@@ -71,16 +71,23 @@ fn value_length(text: &str) -> usize {
 
 /// The elements of an array, or the keys and values of an object in turn. A scalar has none.
 pub fn children(text: &str) -> impl Iterator<Item = &str> {
-    let mut rest = text
-        .trim_ascii_start()
+    let mut rest = inside(text);
+    std::iter::from_fn(move || next_child(&mut rest))
+}
+
+/// What follows the opening bracket of an array or object.
+pub fn inside(text: &str) -> &str {
+    text.trim_ascii_start()
         .strip_prefix(['[', '{'])
-        .unwrap_or("");
-    std::iter::from_fn(move || {
-        let start = rest.trim_start_matches(is_filler);
-        let (child, after) = start.split_at(value_length(start));
-        rest = after;
-        (!child.is_empty()).then_some(child)
-    })
+        .unwrap_or("")
+}
+
+/// Takes the next child from the rest of an array or object.
+pub fn next_child<'a>(rest: &mut &'a str) -> Option<&'a str> {
+    let start = rest.trim_start_matches(is_filler);
+    let child;
+    (child, *rest) = start.split_at(value_length(start));
+    (!child.is_empty()).then_some(child)
 }
 
 /// The quoted keys and the values of an object.

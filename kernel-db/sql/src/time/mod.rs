@@ -23,7 +23,9 @@ mod tests;
 
 pub use arithmetic::{add_interval, difference, from_seconds};
 pub use civil::Civil;
-pub use parse::{parse, parse_date, parse_offset, parse_time, parse_timestamp, parse_timetz};
+pub use parse::{
+    offset_today, parse, parse_date, parse_offset, parse_time, parse_timestamp, parse_timetz,
+};
 pub use write::{
     write, write_date, write_fraction, write_iso_8601, write_time, write_timestamp, write_timetz,
 };
@@ -122,9 +124,4 @@ pub fn date_of(micros: i64) -> i32 {
 /// The time of day of a timestamp without time zone. An infinity has none.
 pub fn time_of(micros: i64) -> Option<i64> {
     is_finite(micros).then(|| micros.rem_euclid(MICROS_PER_DAY))
-}
-
-/// True for a timestamp that is written with `now`, `today`, `tomorrow` or `yesterday`.
-pub fn is_relative(text: &str) -> bool {
-    parse(text, None).is_err() && parse(text, Some(0)).is_ok()
 }

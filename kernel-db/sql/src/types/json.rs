@@ -3,6 +3,8 @@
 pub use crate::json::compare;
 
 use crate::binary::as_text;
+use crate::cast::CastContext;
+use crate::json::scan::Kind;
 use crate::{DataType, Value, json};
 use kernel_base::error::{Error, Result};
 
@@ -32,8 +34,14 @@ pub fn sort_key(text: &str) -> Vec<u8> {
 
 /// A cast between json and jsonb, or from jsonb to a boolean or a number.
 pub fn cast(text: &str, to: DataType) -> Result<Value> {
-    match to {
-        DataType::Json | DataType::Jsonb => parse(text, to),
-        _ => Err(Error::unsupported(format!("a cast from jsonb to {to}"))),
+    match (Kind::of(text), to) {
+        (_, DataType::Json | DataType::Jsonb) | (Kind::Boolean, DataType::Bool) => to.parse(text),
+        (Kind::Number, _) if to.is_number() => {
+            crate::cast::cast(&DataType::Numeric.parse(text)?, to, CastContext::Explicit)
+        }
+        (kind, _) => {
+            let message = format!("cannot cast jsonb {} to type {to}", kind.name());
+            Err(Error::new("22023", message))
+        }
     }
 }

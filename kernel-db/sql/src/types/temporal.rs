@@ -36,6 +36,12 @@ pub fn depends_on_session(text: &str, to: DataType) -> bool {
     time::style::if_independent(|| to.parse(text)).is_none()
 }
 
+/// Whether a literal is written with `now`, `today`, `tomorrow` or `yesterday`.
+pub fn is_relative(text: &str, to: DataType) -> bool {
+    let is_valid = |now| parse_at(text, to, now).is_ok();
+    to.category() == crate::Category::DateTime && !is_valid(None) && is_valid(Some(0))
+}
+
 pub fn write(value: &Value, out: &mut String) {
     match *value {
         Value::Date(days) => time::write_date(out, days),
@@ -132,10 +138,38 @@ pub fn round(mut value: Value, precision: u32) -> Value {
     value
 }
 
-/// A cast from one date or time type to another.
-pub fn cast(value: &Value, to: DataType) -> Result<Value> {
-    Err(Error::unsupported(format!(
-        "a cast from {} to {to}",
-        value.data_type()
-    )))
+/// A cast from one date or time type to another. `now` is the transaction's time.
+pub fn cast(value: &Value, to: DataType, now: Option<i64>) -> Result<Value> {
+    use DataType::{Date, Time, Timestamp, Timestamptz, Timetz};
+    let zone = time::style::zone;
+    Ok(match (value, to) {
+        (&Value::Date(days), Timestamp) => Value::Timestamp(time::midnight(days)?),
+        (&Value::Date(days), Timestamptz) => {
+            Value::Timestamptz(zone().to_utc(time::midnight(days)?)?)
+        }
+        (&Value::Timestamp(at), Date) => Value::Date(time::date_of(at)),
+        (&Value::Timestamp(at), Time) => time::time_of(at).map_or(Value::Null, Value::Time),
+        (&Value::Timestamp(at), Timestamptz) => Value::Timestamptz(zone().to_utc(at)?),
+        (&Value::Timestamptz(at), Timestamp) => Value::Timestamp(zone().to_local(at)?),
+        (&Value::Timestamptz(at), Date | Time) => {
+            cast(&Value::Timestamp(zone().to_local(at)?), to, now)?
+        }
+        (&Value::Timestamptz(at), Timetz) => match time::time_of(zone().to_local(at)?) {
+            Some(micros) => Value::Timetz {
+                micros,
+                offset: zone().offset_at(at),
+            },
+            None => Value::Null,
+        },
+        (&Value::Time(micros), DataType::Interval) => interval::make(0, 0, micros)?,
+        (&Value::Time(micros), Timetz) => Value::Timetz {
+            micros,
+            offset: time::offset_today(&zone(), micros, now)?,
+        },
+        (&Value::Timetz { micros, .. }, Time) => Value::Time(micros),
+        (&Value::Interval { micros, .. }, Time) => {
+            Value::Time(micros.rem_euclid(interval::MICROS_PER_DAY))
+        }
+        _ => return Err(crate::cast::cannot_cast(value.data_type(), to)),
+    })
 }

@@ -6,7 +6,7 @@
 mod decode;
 mod tokens;
 
-use super::{Civil, INFINITY, MINUS_INFINITY, check_date, check_timestamp, style};
+use super::{Civil, INFINITY, MINUS_INFINITY, Zone, check_date, check_timestamp, style};
 use decode::{Decoded, Special, decode};
 use kernel_base::error::{Error, Result};
 
@@ -80,22 +80,26 @@ pub fn parse_timetz(text: &str, now: Option<i64>) -> Result<(i64, i32)> {
     let invalid = |why: Invalid| why.error(text, "time with time zone");
     let decoded = decode(text, now, true).map_err(invalid)?;
     let (time, zone) = (decoded.civil.time, decoded.zone.unwrap_or_else(style::zone));
-    if let Some(offset) = zone.constant_offset() {
-        return Ok((time, offset));
+    match decoded.has_date {
+        true => Ok((time, zone.offset_of(&decoded.civil))),
+        false => Ok((time, offset_today(&zone, time, now)?)),
     }
-    let local = match now {
-        _ if decoded.has_date => decoded.civil,
-        Some(now) => Civil {
-            time,
-            ..style::zone().civil(now)
-        },
-        None => {
-            style::note_dependence();
-            let error = Error::unsupported("a time without an offset in a zone with daylight time");
-            return Err(error.hint("add an offset, as in 12:00+01"));
-        }
-    };
-    Ok((time, zone.offset_of(&local)))
+}
+
+/// The offset of a zone at a time of the current day.
+pub fn offset_today(zone: &Zone, time: i64, now: Option<i64>) -> Result<i32> {
+    if let Some(offset) = zone.constant_offset() {
+        return Ok(offset);
+    }
+    style::note_dependence();
+    let now = now.ok_or_else(|| {
+        Error::unsupported("a time without an offset in a zone with daylight time")
+            .hint("add an offset, as in 12:00+01")
+    })?;
+    Ok(zone.offset_of(&Civil {
+        time,
+        ..zone.civil(now)
+    }))
 }
 
 /// A signed offset such as `+05:30`.
