@@ -30,7 +30,7 @@ use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use serde::{Deserialize, Serialize};
 
 pub use dependencies::{Dependencies, Flag, Key};
-pub use enums::EnumDef;
+pub use enums::{EnumDef, EnumLabel};
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
 };

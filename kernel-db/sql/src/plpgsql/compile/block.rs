@@ -175,7 +175,7 @@ impl Compiler<'_> {
             .try_with_sql(text)
             .map_err(|_| unknown())?;
         let parsed = parser.parse_data_type().map_err(|_| unknown())?;
-        let (data_type, max_len) = DataType::from_sql(&parsed)?;
+        let (data_type, max_len) = self.catalog.data_type(&parsed)?;
         Ok(Declared::Scalar(data_type, max_len))
     }
 
