@@ -5,6 +5,7 @@
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`locks`]: row lock modes.
+//! * [`sequence`]: the state of a sequence.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
 pub mod clock;
@@ -12,6 +13,7 @@ pub mod context;
 pub mod error;
 pub mod locks;
 pub mod schema_version;
+pub mod sequence;
 pub mod transaction;
 pub mod unsent;
 

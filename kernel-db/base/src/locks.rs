@@ -14,14 +14,15 @@ pub enum LockMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum WaitPolicy {
-    /// Wait for a younger holder, and for one that is prepared; 40P01 before an older one.
+    /// Wait in the lock's queue.
     Wait = 0,
     /// 55P03 at once.
     NoWait = 1,
     /// Leave the row out.
     SkipLocked = 2,
-    /// Wait for any holder. Only for who holds no lock anywhere: nobody can be waiting for him, so no circle closes.
-    Patient = 3,
+    /// Wait briefly for implicit transactions, and fail with an internal error otherwise. An
+    /// implicit transaction then reads a snapshot instead of locking what it reads.
+    Yield = 3,
 }
 
 impl LockMode {

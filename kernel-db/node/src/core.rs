@@ -25,7 +25,6 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
 use super::State;
 use super::busy_poll::Activity;
-use super::chore::Chore;
 use super::clock::{NodeClock, wall_us};
 use super::metrics::Counters;
 use super::peers::Peers;
@@ -33,6 +32,7 @@ use super::placement::{Placement, SYSTEM};
 use super::threads::{Report, Threads, WriteJob, panicked};
 use crate::protocol::GroupMessage;
 use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::Chore;
 use kernel_replication::partition::{
     Input, Now, Output, Place, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction,
     Waited,

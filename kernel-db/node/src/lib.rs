@@ -16,7 +16,6 @@
 pub mod admin;
 mod arrivals;
 mod busy_poll;
-mod chore;
 mod clock;
 mod config;
 mod core;

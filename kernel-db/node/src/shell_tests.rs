@@ -315,7 +315,12 @@ async fn abandon(gateway: &Gateway, number: u64, key: &'static [u8], value: u8, 
         coordinator: 1,
     });
     let end = tokio::time::Instant::now() + Duration::from_secs(20);
-    let Answer::Prepared(stamp) = gateway.transact_until(2, prepare, end).await.unwrap() else {
+    let Answer::Prepared(stamp) = gateway
+        .txns
+        .call_until(2, prepare, end.into())
+        .await
+        .unwrap()
+    else {
         panic!("not prepared");
     };
     if commit {
@@ -325,7 +330,11 @@ async fn abandon(gateway: &Gateway, number: u64, key: &'static [u8], value: u8, 
             prepared_ts: stamp.ts,
             ..Commit::default()
         });
-        let answer = gateway.transact_until(1, commit, end).await.unwrap();
+        let answer = gateway
+            .txns
+            .call_until(1, commit, end.into())
+            .await
+            .unwrap();
         assert!(matches!(answer, Answer::Committed(committed) if committed.ts > stamp.ts));
     }
 }

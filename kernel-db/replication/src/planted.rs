@@ -70,6 +70,10 @@ pub enum Mutation {
     AppliedUnwritten,
     /// A follower votes while the leader's lease still counts on it. Was a bug once.
     VoteInsideLease,
+    /// Deadlock detection follows no wait from one partition into another.
+    LocalDeadlocksOnly,
+    /// A request that has timed out stays in its lock queue, where it can close a phantom cycle.
+    AbandonedWaitKept,
 }
 
 /// The fault planted in a replica, if any.
@@ -101,7 +105,7 @@ impl Planted {
 #[cfg(feature = "injected-bugs")]
 impl Mutation {
     /// Every mutation with its name on the command line.
-    pub const ALL: [(&'static str, Mutation); 32] = [
+    pub const ALL: [(&'static str, Mutation); 34] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -134,6 +138,8 @@ impl Mutation {
         ("locks-not-looked-at", Self::LocksNotLookedAt),
         ("applied-unwritten", Self::AppliedUnwritten),
         ("vote-inside-lease", Self::VoteInsideLease),
+        ("local-deadlocks-only", Self::LocalDeadlocksOnly),
+        ("abandoned-wait-kept", Self::AbandonedWaitKept),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

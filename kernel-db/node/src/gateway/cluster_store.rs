@@ -15,14 +15,13 @@ use tokio::sync::oneshot;
 
 use super::Gateway;
 use super::leader::gone;
-use crate::State;
 use crate::peers::OnLoss;
 use crate::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::{Far, Source, rest};
 use kernel_replication::partition::{Scan, Slot, Store};
 use kernel_sql::exec::rows_within;
-use kernel_storage::StateSnapshot;
 
 /// Rows of one partition read at once for a merged range, once its beginning was not enough.
 const READ_AHEAD_ROWS: usize = 4096;
@@ -33,35 +32,11 @@ const RANGES_KEPT: usize = 8;
 
 type Row = (Bytes, Bytes);
 
-/// Where one partition is read.
-#[derive(Clone)]
-pub(super) enum Source {
-    Here(Arc<State>),
-    Node(Far),
-}
-
-/// A replica of another node, or one here that is not read on the core.
-#[derive(Clone, Copy)]
-pub(super) struct Far {
-    pub node: u64,
-    /// The last entry that it had applied when its leader promised.
-    pub applied: u64,
-}
-
 /// A page wanted from another node.
 pub(super) struct Fetch {
     node: u64,
     scan: SnapshotScan,
     reply: oneshot::Sender<Result<Page>>,
-}
-
-/// Bounds of one statement's reads.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
-    pub rows: u64,
-    pub bytes: u64,
-    /// Rows of a partition that are locked at once: its leader would refuse more, and be kept busy by reading what they are.
-    pub locks: usize,
 }
 
 /// See the module's documentation.
@@ -400,17 +375,6 @@ impl Store for OnePartition<'_> {
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
         self.store.range(self.group, scan, out)
     }
-}
-
-/// What is left of a range after `last`.
-pub(super) fn rest(from: &Bytes, to: &Bytes, last: &Bytes, reverse: bool) -> (Bytes, Bytes) {
-    if reverse {
-        return (from.clone(), last.clone());
-    }
-    let mut next = Vec::with_capacity(last.len() + 1);
-    next.extend_from_slice(last);
-    next.push(0);
-    (next.into(), to.clone())
 }
 
 impl Gateway {

@@ -19,8 +19,9 @@ use crate::placement::SYSTEM;
 use crate::protocol::{
     self as peer, Execute, Maintain, Transact, answer, call, encode_values, maintain,
 };
-use kernel_base::error::{Class, Error, Result};
+use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
+pub(super) use kernel_replication::gateway::{gone, is_routing};
 use kernel_replication::partition::{Place, Transaction, Waited};
 use kernel_replication::txn::messages::{Answer, Work};
 
@@ -304,11 +305,6 @@ async fn local(receiver: oneshot::Receiver<Result<Bytes>>) -> Result<Bytes> {
     receiver.await.unwrap_or_else(|_| Err(gone()))
 }
 
-/// The core dropped the request: the node is stopping.
-pub(super) fn gone() -> Error {
-    Error::unknown("the node is stopping")
-}
-
 fn leaderless(group: u32) -> Error {
     let name = if group == 0 {
         "the system group".to_string()
@@ -321,12 +317,6 @@ fn leaderless(group: u32) -> Error {
 
 fn no_leader(group: u32) -> LocalBoxFuture<'static, Result<Bytes>> {
     async move { Err(leaderless(group)) }.boxed_local()
-}
-
-/// True if nothing happened and another node, or the same one a little later, may do it.
-pub(super) fn is_routing(error: &Error) -> bool {
-    error.class() == Class::Retry
-        && matches!(error.sqlstate(), "DB002" | "57P03" | "08006" | "08P01")
 }
 
 /// The node id in a not-leader error's detail: the only number there.

@@ -14,7 +14,6 @@ mod members;
 mod order;
 mod plans;
 mod reads;
-mod settle;
 mod submit;
 mod system;
 mod txn;
@@ -39,6 +38,7 @@ use kernel_base::error::{Error, Result};
 use kernel_pg_server::{
     self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Effect, Failed, Lane, Outcome,
 };
+use kernel_replication::gateway::TxnManager;
 use kernel_sql::catalog::{Catalog, NameScope};
 use kernel_sql::functions::is_missing_built_in;
 use order::Order;
@@ -93,11 +93,9 @@ pub struct Gateway {
     /// One change of the schema at a time on this node. Holds the version that the last one has installed in every partition.
     ddl: tokio::sync::Mutex<u64>,
     /// Transactions that run here.
-    registry: Rc<txn::Registry>,
+    pub(crate) txns: Rc<TxnManager>,
     /// The rollback that this node runs, or ran last.
     rollback: RefCell<Option<txn::Rollback>>,
-    /// Transactions that the coordinator may forget.
-    settled: UnboundedSender<txn::Settled>,
     /// Reads of blocking threads for the core to fetch from other nodes.
     fetches: UnboundedSender<cluster_store::Fetch>,
     this: Weak<Self>,
@@ -107,10 +105,9 @@ impl Gateway {
     /// Starts the gateway's own tasks on the current `LocalSet`.
     pub fn start(config: Rc<NodeConfig>, core: Rc<Core>, peers: Rc<Peers>) -> Rc<Self> {
         let (fetches, jobs) = tokio::sync::mpsc::unbounded_channel();
-        let (registry, released) = txn::Registry::new(config.node_id);
-        let (settled, forgotten) = tokio::sync::mpsc::unbounded_channel();
         let gateway = Rc::new_cyclic(|this: &Weak<Self>| Self {
             placement: core.placement().clone(),
+            txns: txn::start(this, &core, &config),
             plans: RefCell::new(PlanCache::new(config.plan_cache_max)),
             config,
             core,
@@ -121,21 +118,21 @@ impl Gateway {
             hints: RefCell::default(),
             connections: RefCell::default(),
             ddl: tokio::sync::Mutex::default(),
-            registry,
             rollback: RefCell::default(),
-            settled,
             fetches,
             this: Weak::clone(this),
         });
         tokio::task::spawn_local(Rc::clone(&gateway).serve_fetches(jobs));
         tokio::task::spawn_local(Rc::clone(&gateway).keep_schema());
         tokio::task::spawn_local(Rc::clone(&gateway).keep_topology());
-        tokio::task::spawn_local(Rc::clone(&gateway).serve_releases(released));
-        tokio::task::spawn_local(Rc::clone(&gateway).serve_settled(forgotten));
-        tokio::task::spawn_local(Rc::clone(&gateway).keep_locks());
-        let (chores, wanted) = tokio::sync::mpsc::unbounded_channel();
+        let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
         gateway.core.set_chores(chores);
-        tokio::task::spawn_local(Rc::clone(&gateway).serve_chores(wanted));
+        let txns = Rc::clone(&gateway.txns);
+        tokio::task::spawn_local(async move {
+            while let Some(chore) = wanted.recv().await {
+                txns.recover(chore);
+            }
+        });
         gateway
     }
 

@@ -19,11 +19,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::{LocalBoxFuture, try_join_all};
+use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
-use super::cluster_store::{ClusterStore, Far, Limits, Source};
+use super::cluster_store::ClusterStore;
 use super::leader::gone;
 use super::plans::{Plan, system_tables};
 use super::submit::{Txn, in_order};
@@ -32,6 +32,7 @@ use crate::clock::wall_us;
 use crate::protocol::{SnapshotAt, SnapshotTs, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
+use kernel_replication::gateway::{Far, Source};
 use kernel_replication::partition::{Budget, Scan, Slot, Store};
 use kernel_sql::Value;
 use kernel_sql::prepare::Prepared;
@@ -82,17 +83,17 @@ impl Gateway {
                 }
             };
             let sources = gateway.promised(&groups, ts, deadline).await?;
-            let (limits, run_limit) = (gateway.read_limits(), gateway.config.run_limit_steps);
+            let (config, run_limit) = (&gateway.config, gateway.config.run_limit_steps);
             let unsent = Arc::clone(&gateway.peers.unsent);
             // Beside the core the bound is the statement timeout, not the run limit.
-            env.budget = Budget::until(Arc::clone(&cancel)).with_results(limits.bytes);
+            env.budget = Budget::until(Arc::clone(&cancel)).with_results(config.result_bytes_max);
             let mut store = ClusterStore::new(
                 ts,
                 gateway.placement.clone(),
                 sources,
                 gateway.fetches.clone(),
                 cancel,
-                limits.rows,
+                config.read_rows_max,
             );
             let run = move || {
                 let until_us = match (past, &plan, statements.first_mut()) {
@@ -159,13 +160,7 @@ impl Gateway {
 
     /// A timestamp fresh in all of `groups`.
     async fn newest_of(&self, groups: &[u32], deadline: Instant) -> Result<u64> {
-        let asked = groups.iter().map(|&group| self.newest(group, deadline));
-        let newest = try_join_all(asked).await?.into_iter().max().unwrap_or(0);
-        // Causality: what is read comes after what was seen before, and before what is done from now on.
-        let clock = self.core.clock();
-        let ts = newest.max(clock.seen());
-        clock.learn(ts);
-        Ok(ts)
+        self.txns.fresh_ts(groups, deadline.into_std()).await
     }
 
     /// A stamp that includes everything acknowledged so far, and nothing that is committed after this. As late as the clock: the last
@@ -202,25 +197,6 @@ impl Gateway {
         Ok(())
     }
 
-    /// Bounds of what one statement reads beside the core.
-    pub(super) fn read_limits(&self) -> Limits {
-        Limits {
-            rows: self.config.read_rows_max,
-            bytes: self.config.result_bytes_max,
-            locks: self.config.locks_max as usize,
-        }
-    }
-
-    /// A timestamp fresh in all of `groups`, and where each can be read at it.
-    pub(super) async fn snapshot(
-        &self,
-        groups: &[u32],
-        deadline: Instant,
-    ) -> Result<(u64, BTreeMap<u32, Source>)> {
-        let ts = self.newest_of(groups, deadline).await?;
-        Ok((ts, self.promised(groups, ts, deadline).await?))
-    }
-
     /// Where each group can be read at `ts`: its leader has promised that nothing will be committed up to it any more.
     pub(super) async fn promised(
         &self,
@@ -228,32 +204,29 @@ impl Gateway {
         ts: u64,
         deadline: Instant,
     ) -> Result<BTreeMap<u32, Source>> {
-        let promised = groups.iter().map(|&group| async move {
-            let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
-            let (node, promise) = self.ask_leader(group, body, deadline).await?;
-            let here = self
-                .core
-                .group(group)
-                .filter(|_| node == self.config.node_id);
-            let source = match here {
-                Some(own) => Source::Here(Arc::clone(&own.store)),
-                None => Source::Node(Far {
-                    node,
-                    applied: match promise {
-                        answer::Body::Reply(index) => {
-                            <[u8; 8]>::try_from(&index[..]).map_or(0, u64::from_be_bytes)
-                        }
-                        // A node of an earlier version.
-                        _ => 0,
-                    },
-                }),
-            };
-            Ok::<_, Error>((group, source))
-        });
-        Ok(try_join_all(promised).await?.into_iter().collect())
+        self.txns.promised(groups, ts, deadline.into_std()).await
     }
 
-    async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
+    pub(super) async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
+        let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
+        let (node, promise) = self.ask_leader(group, body, deadline).await?;
+        let here = (self.core.group(group)).filter(|_| node == self.config.node_id);
+        Ok(match here {
+            Some(own) => Source::Here(own.store.clone()),
+            None => Source::Node(Far {
+                node,
+                applied: match promise {
+                    answer::Body::Reply(index) => {
+                        <[u8; 8]>::try_from(&index[..]).map_or(0, u64::from_be_bytes)
+                    }
+                    // A node of an earlier version.
+                    _ => 0,
+                },
+            }),
+        })
+    }
+
+    pub(super) async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
         let body = call::Body::SnapshotTs(SnapshotTs { group });
         match self.ask_leader(group, body, deadline).await? {
             (_, answer::Body::Ts(ts)) => Ok(ts),

@@ -166,6 +166,17 @@ impl Changes {
         Changed::No
     }
 
+    /// False if no uncommitted entry decides what `span` holds. The writes of a resolved transaction
+    /// do not count: its decision is committed elsewhere.
+    pub fn is_uncommitted(&mut self, span: &Span, committed_ts: u64, open: &Open<'_>) -> bool {
+        if committed_ts < self.floor || self.in_open(span, u64::MAX, open) {
+            return true;
+        }
+        let newest = self.groups.iter_mut().rev();
+        let mut in_flight = newest.take_while(|group| group.entry_ts > committed_ts);
+        in_flight.any(|group| group.ts == group.entry_ts && group.touches(span))
+    }
+
     fn in_open(&mut self, span: &Span, since: u64, open: &Open<'_>) -> bool {
         let new = open.records.get(self.seen..).unwrap_or(&[]);
         self.open

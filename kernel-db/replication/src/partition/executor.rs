@@ -6,8 +6,10 @@
 //! It names no raft: the replica proposes what `seal` gives, and tells what was committed.
 
 mod commit;
+mod counters;
 mod lease;
 mod promises;
+mod queueing;
 mod run;
 mod staged;
 mod work;
@@ -26,10 +28,10 @@ use super::in_doubt::InDoubt;
 use super::leases::Leases;
 use super::locks::Locks;
 use super::pipelines::{Pipelines, out_of_turn};
+use super::queues::Queues;
 use super::reads::{Answer, Reads};
 use super::replica::{Now, Output, ReplicaConfig, Request, Task};
 use super::sessions::{Outcome, Seen, Sessions};
-use super::tip::view::Blocked;
 use super::tip::{Tip, TipLimits, TipStats};
 use super::waits::Waits;
 use crate::planted::Mutation;
@@ -37,7 +39,6 @@ use crate::raft::Lease;
 use crate::txn::HybridClock;
 use kernel_base::error::{Class, Error, Result};
 use kernel_storage::StateStore;
-use run::Stopped;
 
 /// I13: commits and read promises stay within this time of the clock, at or below a ceiling that the log holds.
 const CEILING_AHEAD_US: u64 = 500_000;
@@ -60,6 +61,7 @@ pub struct Executor<S: StateStore> {
     fresh: VecDeque<(u64, u64)>,
     locks: Locks,
     leases: Leases,
+    queues: Queues,
     waits: Waits,
     pipelines: Pipelines,
     doubt: InDoubt,
@@ -72,6 +74,10 @@ pub struct Executor<S: StateStore> {
     ceiling_committed: u64,
     ceiling_proposed: u64,
     committed_ts: u64,
+    /// The highest commit timestamp of a prepared transaction that was resolved here.
+    resolved_ts: u64,
+    /// The open batch needs no entry while it has only this many records: they count row ids.
+    deferred: usize,
     /// The highest timestamp that an asker had seen elsewhere.
     seen: u64,
     /// The floor that the last entry told.
@@ -132,6 +138,7 @@ impl<S: StateStore> Executor<S> {
             fresh: VecDeque::new(),
             locks,
             leases,
+            queues: Queues::default(),
             waits: Waits::default(),
             pipelines: Pipelines::default(),
             doubt,
@@ -142,6 +149,8 @@ impl<S: StateStore> Executor<S> {
             ceiling_committed: meta.ceiling,
             ceiling_proposed: meta.ceiling,
             committed_ts: meta.last_ts,
+            resolved_ts: 0,
+            deferred: 0,
             seen: 0,
             floor_told: 0,
             requests: 0,
@@ -195,7 +204,11 @@ impl<S: StateStore> Executor<S> {
 
     /// True if the open batch needs an entry.
     pub fn has_batch(&self) -> bool {
-        self.is_dirty() || self.batch.wanted
+        let deferred = self.tip.records.len() == self.deferred
+            && self.tip.ranges.is_empty()
+            && self.batch.sessions.is_empty()
+            && self.batch.held.is_empty();
+        (self.is_dirty() && !deferred) || self.batch.wanted
     }
 
     fn is_dirty(&self) -> bool {
@@ -281,7 +294,7 @@ impl<S: StateStore> Executor<S> {
         request: Request,
         out: &mut Vec<Output>,
     ) {
-        let place = request.place;
+        let (id, place) = (request.id, request.place);
         if place.is_some_and(|place| !self.pipelines.admit(place)) {
             self.requests -= 1;
             out.push(refusal(request.id, out_of_turn()));
@@ -290,6 +303,11 @@ impl<S: StateStore> Executor<S> {
         {
             self.pipelines.ran(place);
         }
+        // A request that waits for the next batch keeps its turn.
+        if self.queue.front().is_none_or(|next| next.id != id) {
+            self.queues.ran(id);
+        }
+        self.requeue_woken();
     }
 
     /// False if the request is to be run again, here or elsewhere.
@@ -329,20 +347,11 @@ impl<S: StateStore> Executor<S> {
                 }
             }
         }
-        let (result, wrote) = match self.run(config, now, &*txn, request.waited.us) {
+        let (result, wrote) = match self.run(config, now, &*txn, &request) {
             Ok(ran) => ran,
             // Undone: it is run again from the start, others go on.
             Err(stopped) => {
-                match stopped {
-                    Stopped::Blocked(Blocked::By(txn, span)) => {
-                        self.park(txn, &[span], request, None);
-                    }
-                    Stopped::Blocked(Blocked::Batch) => self.batch_first(request),
-                    Stopped::Waits { spans, until_us } => {
-                        let now_us = now.mono_us;
-                        self.waits.park_for_change(request, spans, now_us, until_us);
-                    }
-                }
+                self.stop(now, request, stopped);
                 return false;
             }
         };
@@ -392,7 +401,7 @@ impl<S: StateStore> Executor<S> {
                 stamped: None,
             });
         } else {
-            self.reads.push(Answer::Reply { id, result });
+            self.reads.push(Answer::reply(id, result));
         }
     }
 
@@ -422,7 +431,7 @@ impl<S: StateStore> Executor<S> {
         self.changes.rewritten(ts, rewritten);
         self.changes.closed(ts, &ops, &sections);
         self.doubt.sealed(index, ts);
-        self.close_first = false;
+        (self.close_first, self.deferred) = (false, 0);
         let mut batch = std::mem::take(&mut self.batch);
         batch.stamp(ts);
         let stamp = Stamp { ts, ceiling, floor };
@@ -469,7 +478,7 @@ impl<S: StateStore> Executor<S> {
             } in entry.held
             {
                 if rests == Rests::TipLate {
-                    self.reads.push(Answer::Reply { id, result });
+                    self.reads.push(Answer::reply(id, result));
                 } else {
                     self.requests -= 1;
                     let ts = entry.ts;
@@ -537,7 +546,8 @@ impl<S: StateStore> Executor<S> {
         for held in self.batch.held {
             reply(held.id, not_leader);
         }
-        for request in self.queue.into_iter().chain(self.waits.all()) {
+        let parked = self.queues.into_requests().chain(self.waits.all());
+        for request in self.queue.into_iter().chain(parked) {
             reply(request.id, not_leader);
         }
         out.extend(self.fresh.into_iter().map(|(id, _)| Output::SnapshotTs {

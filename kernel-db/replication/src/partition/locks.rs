@@ -12,12 +12,14 @@
 //! Adjacent ranges are merged because every key access checks the range locks. With one lock per
 //! page, the cost of a large statement would grow quadratically.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
 
-use crate::txn::messages::{LockMode, Span, TxnId};
+use crate::txn::messages::{
+    HeldLock, LockMode, Requester, Span, TxnId, locked_table, user_table_of,
+};
 use kernel_base::error::Error;
 
 /// Who holds a lock.
@@ -35,6 +37,18 @@ pub struct Conflict {
     pub txn: TxnId,
     /// Its owner waits for nobody any more.
     pub prepared: bool,
+    /// Its owner is an implicit transaction.
+    pub implicit: bool,
+    /// It is an exclusive lock on a single key.
+    pub on_row: bool,
+}
+
+impl Conflict {
+    /// True for a lock that only protects what an implicit transaction has read. PostgreSQL takes
+    /// no such locks, so SKIP LOCKED and NOWAIT wait for them briefly.
+    pub fn is_read_lock(&self) -> bool {
+        self.implicit && !self.on_row
+    }
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +59,7 @@ struct Owner {
     /// When it was last heard of, on the monotonic clock.
     heard_us: u64,
     stay: u64,
+    requester: Requester,
 }
 
 impl Owner {
@@ -160,23 +175,73 @@ impl Locks {
         meets: impl Fn(&Holder) -> bool,
     ) -> Vec<Conflict> {
         let mut found = Vec::new();
-        let mut note = |holder: &Holder| {
-            let known = |conflict: &Conflict| conflict.txn == holder.txn;
-            if Some(holder.txn) != me && meets(holder) && !found.iter().any(known) {
+        let mut note = |holder: &Holder, of_key: bool| {
+            if Some(holder.txn) != me && meets(holder) {
                 let owner = self.owners.get(&holder.txn);
                 found.push(Conflict {
                     txn: holder.txn,
                     prepared: owner.is_some_and(|owner| owner.prepared),
+                    implicit: owner.is_some_and(|owner| owner.requester.implicit),
+                    on_row: of_key && holder.mode.is_exclusive(),
                 });
             }
         };
-        self.of_keys(span).for_each(&mut note);
+        self.of_keys(span).for_each(|holder| note(holder, true));
         for (range, holder) in &self.ranges {
             if range.overlaps(span) {
-                note(holder);
+                note(holder, false);
             }
         }
+        // One entry for each owner, with its lock on a row if it has one.
+        found.sort_by_key(|conflict| (conflict.txn, !conflict.on_row));
+        found.dedup_by_key(|conflict| conflict.txn);
         found
+    }
+
+    /// True if a lock of `txn` is in the way of one on `span`.
+    pub fn blocks(&self, txn: TxnId, span: &Span, mode: LockMode) -> bool {
+        self.any(span, |holder| {
+            holder.txn == txn && holder.mode.conflicts(mode)
+        })
+    }
+
+    /// Starts a lock epoch for `txn`, unless it has one.
+    pub fn enter(&mut self, txn: TxnId, now_us: u64) {
+        let owner = Owner::of(&mut self.owners, &mut self.stays, txn);
+        owner.heard_us = owner.heard_us.max(now_us);
+    }
+
+    /// Records who is behind an owner.
+    pub fn describe(&mut self, txn: TxnId, requester: Requester) {
+        if let Some(owner) = self.owners.get_mut(&txn) {
+            owner.requester = requester;
+        }
+    }
+
+    pub fn pid(&self, txn: TxnId) -> i32 {
+        self.owners.get(&txn).map_or(0, |o| o.requester.pid)
+    }
+
+    /// One lock for each owner, table and mode.
+    pub fn summary(&self) -> Vec<HeldLock> {
+        let keys = self
+            .keys
+            .iter()
+            .flat_map(|(key, holders)| holders.iter().map(move |h| (Span::key(key.clone()), h)));
+        let ranges = self.ranges.iter().map(|(span, h)| (span.clone(), h));
+        let (mut listed, mut held) = (BTreeSet::new(), Vec::new());
+        for (span, holder) in keys.chain(ranges) {
+            let table = (locked_table(&span.from), user_table_of(&span.from));
+            if listed.insert((holder.txn, table, holder.mode)) {
+                held.push(HeldLock {
+                    txn: holder.txn,
+                    pid: self.pid(holder.txn),
+                    span,
+                    mode: holder.mode.into(),
+                });
+            }
+        }
+        held
     }
 
     /// Takes a lock, or strengthens the one held. The caller has looked for conflicts.

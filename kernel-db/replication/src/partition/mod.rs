@@ -5,7 +5,7 @@
 //! * [`Tip`]: the leader's view of the current state, uncommitted writes included.
 //! * [`apply`]: committed entries become rows, on every member.
 //! * [`Transaction`], [`Store`]: what is executed, and what it sees.
-//! * `locks`, `waits`, `watches`, `changes`, `records`, `in_doubt`: what transactions that run elsewhere hold, wait for, may have missed,
+//! * `locks`, `queues`, `waits`, `watches`, `changes`, `records`, `in_doubt`: what transactions that run elsewhere hold, wait for, may have missed,
 //!   have prepared, and have decided here (`txn::messages`); `named`: their values are in the log once.
 
 pub mod apply;
@@ -19,6 +19,7 @@ mod leases;
 mod locks;
 mod named;
 mod pipelines;
+mod queues;
 mod reads;
 pub mod records;
 mod replica;

@@ -14,11 +14,22 @@ pub enum Answer {
     Reply {
         id: u64,
         result: Result<Bytes>,
+        /// It may rest on a resolved transaction with this timestamp, whose entry is in flight.
+        resolved_ts: u64,
     },
     /// The latest committed timestamp at the time of the answer.
-    SnapshotTs {
-        id: u64,
-    },
+    SnapshotTs { id: u64 },
+}
+
+impl Answer {
+    /// A reply that rests on committed entries only.
+    pub fn reply(id: u64, result: Result<Bytes>) -> Self {
+        Self::Reply {
+            id,
+            result,
+            resolved_ts: 0,
+        }
+    }
 }
 
 struct Waiting {
@@ -99,12 +110,16 @@ impl Reads {
                 break;
             };
             match waiting.answer {
-                Answer::Reply { id, result } => {
+                Answer::Reply {
+                    id,
+                    result,
+                    resolved_ts,
+                } => {
                     answered += 1;
                     out.push(Output::Reply {
                         id,
                         result,
-                        ts: committed_ts,
+                        ts: committed_ts.max(resolved_ts),
                     });
                 }
                 Answer::SnapshotTs { id } => out.push(Output::SnapshotTs {

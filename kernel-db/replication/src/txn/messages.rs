@@ -23,14 +23,19 @@
 //!   what was recorded earlier and changes nothing: the others must then be settled with an abort. A failure whose class is
 //!   Request is recorded by a `Commit` that holds nothing but the outcome. Before a failure is told to a client that numbers
 //!   its requests, `LookUp` says whether the number was executed already.
-//! * Errors: 40001 (changed after `since`, prepare or commit refused), 40P01 (wait-die: a younger one must not wait for an
-//!   older one), 55P03 (NOWAIT), DB001 (a guard differs), DB002 (not leader), 53300 (queue full). All of class Retry. After one
+//! * Errors: 40001 (changed after `since`, prepare or commit refused), 40P01 (the victim of a
+//!   deadlock), 55P03 (NOWAIT), DB001 (a guard differs), DB002 (not leader), 53300 (queue full). All of class Retry. After one
 //!   of them the transaction is to be aborted everywhere: `Release`, or `Settle` where it is or may be prepared.
+
+mod counters;
+mod queues;
 
 use bytes::Bytes;
 use prost::Message as _;
 
+pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues};
 pub use kernel_base::locks::{LockMode, WaitPolicy};
+pub use queues::*;
 
 use kernel_base::error::{Error, Result};
 
@@ -54,7 +59,7 @@ impl TxnId {
 }
 
 /// A key, or a range of keys.
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Message)]
 pub struct Span {
     /// Inclusive.
     #[prost(bytes = "bytes", tag = "1")]
@@ -81,9 +86,18 @@ pub struct Lock {
     /// Locked as the keys are; there is no row of them in the answer.
     #[prost(message, repeated, tag = "6")]
     pub ranges: Vec<Span>,
-    /// With `since`: what changed is locked too, and `Locked::changed` says so.
+    /// With `since`: what changed is locked too, and `Locked::changed` says so. `SkipLocked` leaves
+    /// it out instead, because its writer held it a moment ago.
     #[prost(bool, tag = "7")]
     pub changed_too: bool,
+    /// Tables to lock first (`table_lock_key`). The request waits for these whatever its policy.
+    #[prost(uint32, repeated, tag = "8")]
+    pub tables: Vec<u32>,
+    #[prost(message, required, tag = "9")]
+    pub requester: Requester,
+    /// It goes ahead of requests that wait for single keys, as FOR SHARE does in PostgreSQL.
+    #[prost(bool, tag = "10")]
+    pub overtakes: bool,
 }
 
 /// The newest rows of a range, which is locked as far as it was read. Answer: `Rows`.
@@ -94,7 +108,7 @@ pub struct Read {
     /// Inclusive.
     #[prost(bytes = "bytes", tag = "2")]
     pub from: Bytes,
-    /// Exclusive. A range lies in one table.
+    /// Exclusive; empty: the one key `from`. A range lies in one table.
     #[prost(bytes = "bytes", tag = "3")]
     pub to: Bytes,
     #[prost(bool, tag = "4")]
@@ -108,6 +122,11 @@ pub struct Read {
     /// `SkipLocked` is not for ranges: 0A000.
     #[prost(enumeration = "WaitPolicy", tag = "7")]
     pub wait: i32,
+    /// As in `Lock`.
+    #[prost(uint32, repeated, tag = "8")]
+    pub tables: Vec<u32>,
+    #[prost(message, required, tag = "9")]
+    pub requester: Requester,
 }
 
 /// A new row, or without value a deletion.
@@ -159,9 +178,14 @@ pub struct Part {
     /// With `term`, as `Locked::stay`. 0: the asking node's version does not know it.
     #[prost(uint64, tag = "9")]
     pub stay: u64,
+    /// It waits for prepared transactions that have read a key which it has locked and written.
+    /// Only for a transaction that is prepared nowhere or has no `reads`, so that no cycle closes.
+    #[prost(bool, tag = "10")]
+    pub waits_for_readers: bool,
 }
 
-/// Makes a part durable and certain to be able to commit. Waits for read leases only, else 40001. Answer: `Prepared`.
+/// Makes a part durable and certain to be able to commit. Waits for read leases and as `Part::waits_for_readers`
+/// says, else 40001. Answer: `Prepared`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Prepare {
     #[prost(message, required, tag = "1")]
@@ -291,6 +315,14 @@ pub enum Work {
     LookUp(LookUp),
     #[prost(message, tag = "11")]
     Stage(Stage),
+    #[prost(message, tag = "12")]
+    Withdraw(Withdraw),
+    #[prost(message, tag = "13")]
+    Inspect(Inspect),
+    #[prost(message, tag = "14")]
+    Interrupt(Interrupt),
+    #[prost(message, tag = "15")]
+    Counter(Counter),
 }
 
 /// One row of `Locked`.
@@ -318,6 +350,9 @@ pub struct Locked {
     /// As asked for by `Lock::changed_too`.
     #[prost(bool, tag = "4")]
     pub changed: bool,
+    /// The partition's schema version when the rows were read.
+    #[prost(uint64, tag = "5")]
+    pub schema_version: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -334,6 +369,9 @@ pub struct Rows {
     /// As `Locked::stay`; 0 if nothing is locked.
     #[prost(uint64, tag = "5")]
     pub stay: u64,
+    /// As in `Locked`.
+    #[prost(uint64, tag = "6")]
+    pub schema_version: u64,
 }
 
 /// Rows of a table or of an index.
@@ -419,7 +457,14 @@ pub enum Answer {
     Staged(Staged),
     #[prost(message, tag = "11")]
     More(Nothing),
+    #[prost(message, tag = "12")]
+    LockTable(LockTable),
+    #[prost(message, tag = "13")]
+    Counted(Counted),
 }
+
+/// SQLSTATE (class Retry) of a request with `WaitPolicy::Yield` that would have to wait long.
+pub const YIELDED: &str = "DB010";
 
 /// As `DEADLINE_AHEAD_US_MAX`, of a staged part.
 pub const STAGED_AHEAD_US_MAX: u64 = 3_600_000_000;
@@ -429,13 +474,16 @@ pub const DEADLINE_AHEAD_US_MAX: u64 = 60_000_000;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct WorkFrame {
-    #[prost(oneof = "Work", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(
+        oneof = "Work",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+    )]
     work: Option<Work>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct AnswerFrame {
-    #[prost(oneof = "Answer", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "Answer", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     answer: Option<Answer>,
 }
 
@@ -502,7 +550,9 @@ impl Work {
             Work::Forget(w) => Some(w.txn),
             Work::Release(w) => Some(w.txn),
             Work::Stage(w) => Some(w.txn),
-            Work::KeepAlive(_) | Work::LookUp(_) => None,
+            Work::Withdraw(w) => Some(w.txn),
+            Work::Counter(w) => Some(w.txn),
+            Work::KeepAlive(_) | Work::LookUp(_) | Work::Inspect(_) | Work::Interrupt(_) => None,
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Transactions over several partitions and transaction blocks: their time, what is asked of partitions for them, and how they
-//! commit. The partition's side of it is in `partition/`, the gateway's in `node/gateway/`.
+//! commit. The partition's side of it is in `partition/`, the gateway's in `gateway/`.
 
 mod clock;
 pub mod messages;

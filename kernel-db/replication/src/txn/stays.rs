@@ -21,7 +21,6 @@ pub struct Stays {
 }
 
 impl Stays {
-    #[cfg(feature = "injected-bugs")]
     pub fn with(planted: Planted) -> Self {
         Self {
             planted,

@@ -4,17 +4,19 @@
 //!
 //! | KIND | Then |
 //! |---|---|
-//! | `lock` | mode (`key-share`, `share`, `no-key`, `update`), counters or `FROM..TO`, `nowait`, `skip` or `patient`, `since` |
+//! | `lock` | mode (`key-share`, `share`, `no-key`, `update`), counters or `FROM..TO`, `nowait`, `skip` or `yield`, `since`, `implicit`, `overtakes`, `table` |
 //! | `read` | mode or `none`, the first counter and the one behind the last, `limit COUNT`, `reverse` |
 //! | `prepare` | `at GROUP` for the coordinator, and a part |
 //! | `commit` | `others GROUP,GROUP`, `session SESSION NUMBER`, and a part |
 //! | `settle`, `abort` | the first at the last timestamp answered to a prepare or commit plus one |
 //! | `stage` | `back` or `new`: one step of going back to the last snapshot timestamp |
 //! | `resolve` | `deadline MS` |
+//! | `inspect`, `withdraw` | |
+//! | `interrupt` | the term, the ticket, `abort` or `overtake` |
 //! | `forget`, `release`, `alive`, `lookup SESSION NUMBER` | |
 //!
 //! A part: `put COUNTER=VALUE`, `del COUNTER`, `check COUNTER` or `check FROM..TO` (what was read), `since` (at the last
-//! snapshot timestamp), `staged`, `held TERM` (locks were taken), `stay NUMBER` (in which stay), `guard COUNTER=VALUE`, `deadline MS` from now (10000 if not given).
+//! snapshot timestamp), `staged`, `waits` (for prepared readers), `held TERM` (locks were taken), `stay NUMBER` (in which stay), `guard COUNTER=VALUE`, `deadline MS` from now (10000 if not given).
 //!
 //! `take N ID COUNTER [nowait|skip]` is a transaction of the partition that asks for a row as FOR UPDATE does, then adds.
 //! `await N ID COUNTER MS [SESSION NUMBER] [remote]` is one that takes 1 from a counter; while that is 0 it waits for a
@@ -28,8 +30,9 @@ use crate::work::counter_key;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{Store, Transaction, TxnEnv, decode_outcome, encode_outcome};
 use kernel_replication::txn::messages::{
-    Answer, Commit, Forget, Guard, KeepAlive, Lock, LockMode, LookUp, Part, Prepare, Read, Release,
-    Resolve, Settle, Span, Stage, TxnId, WaitPolicy, Work, Write,
+    Answer, Blocker, Commit, Forget, Guard, Inspect, Interrupt, KeepAlive, Lock, LockMode, LookUp,
+    Part, Prepare, Read, Release, Resolve, Settle, Span, Stage, TxnId, WaitPolicy, Waiter,
+    Withdraw, Work, Write, user_table_of,
 };
 
 /// What a scenario has come to know.
@@ -89,6 +92,13 @@ pub fn work(words: &[&str], known: Known) -> Result<Work> {
             txn,
             more: Vec::new(),
         }),
+        "inspect" => Work::Inspect(Inspect::default()),
+        "withdraw" => Work::Withdraw(Withdraw { txn, request: 0 }),
+        "interrupt" => Work::Interrupt(Interrupt {
+            term: words.number()?,
+            ticket: words.number()?,
+            overtake: words.next()? == "overtake",
+        }),
         "release" => Work::Release(Release { txn }),
         "alive" => Work::KeepAlive(KeepAlive { txns: vec![txn] }),
         "lookup" => Work::LookUp(LookUp {
@@ -138,7 +148,10 @@ impl<'a> Words<'a> {
             match *word {
                 "nowait" => lock.set_wait(WaitPolicy::NoWait),
                 "skip" => lock.set_wait(WaitPolicy::SkipLocked),
-                "patient" => lock.set_wait(WaitPolicy::Patient),
+                "yield" => lock.set_wait(WaitPolicy::Yield),
+                "implicit" => lock.requester.implicit = true,
+                "overtakes" => lock.overtakes = true,
+                "table" => lock.tables.extend(user_table_of(&counter_key(0))),
                 "since" => lock.since = Some(self.known.snapshot_ts),
                 range if range.contains("..") => lock.ranges.push(span(range)?),
                 counter => lock.keys.push(counter_of(counter)?),
@@ -190,6 +203,7 @@ impl<'a> Words<'a> {
                 }),
                 "check" => part.reads.push(span(self.next()?)?),
                 "since" => part.since = Some(self.known.snapshot_ts),
+                "waits" => part.waits_for_readers = true,
                 "staged" => part.staged = true,
                 "held" => part.term = Some(self.number()?),
                 "stay" => part.stay = self.number()?,
@@ -292,7 +306,21 @@ pub fn told(reply: &Bytes) -> Result<String> {
             format!("staged {rows}{more}")
         }
         Answer::More(_) => "more".into(),
+        Answer::LockTable(table) => {
+            let waits: Vec<String> = table.waiters.iter().map(wait_told).collect();
+            format!("waits: {}", waits.join("; "))
+        }
+        Answer::Counted(counted) => format!("counted from {}", counted.run.first),
     })
+}
+
+fn wait_told(waiter: &Waiter) -> String {
+    let blocker = |blocker: &Blocker| match blocker.queued {
+        true => format!("behind ticket {}", blocker.epoch),
+        false => format!("for {}", blocker.txn.start),
+    };
+    let blockers: Vec<String> = waiter.blockers.iter().map(blocker).collect();
+    format!("ticket {} {}", waiter.ticket, blockers.join(", "))
 }
 
 /// The timestamp that an answer tells.

@@ -183,11 +183,6 @@ impl Attempt {
                     ..Lock::default()
                 };
                 lock.set_mode(*mode);
-                // Before the first lock it holds none.
-                lock.set_wait(match at {
-                    0 => WaitPolicy::Patient,
-                    _ => WaitPolicy::Wait,
-                });
                 work(*group, Work::Lock(lock))
             }
             Stage::Scan(at) => {

@@ -1,11 +1,9 @@
 //! Transaction blocks: the state between BEGIN and its end.
 
 use std::cell::{Cell, RefCell};
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
@@ -14,37 +12,26 @@ use tokio::time::Instant;
 use super::super::plans::{Plan, work_of};
 use super::super::submit::{Txn, plan_of};
 use super::super::{Connection, Gateway, lock_wait};
-use super::commit::may_pass;
-use super::drive::{Body, Job, Work, cancelled_by};
-use super::holds::{Holds, Refused};
-use super::known::{Known, Snapshot, View, cancelled};
-use super::store::Buffer;
+use super::body::{Program, SqlBody, schema_guard};
+use super::cancelled_by;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{Block, BlockMode, Bound, ConnInfo, Isolation, Outcome};
+use kernel_replication::gateway::{self, Bounds, Explicit, Job, cancelled, may_pass};
 use kernel_replication::partition::TxnEnv;
-use kernel_replication::txn::messages::LockMode;
 use kernel_sql::Value;
 use kernel_sql::prepare::{Kind, Prepared, Route};
 use kernel_sql::transaction::SCHEMA_CHANGED;
 
-/// How long a statement that was cancelled may take to end: all that it does looks for that.
-const GIVE_BACK: Duration = Duration::from_millis(200);
-
 /// What a block keeps between its statements. Dropping it gives its locks back.
 struct State {
     info: Rc<ConnInfo>,
-    holds: Holds,
-    work: Work,
+    txn: Explicit,
     env: TxnEnv,
-    /// The block's snapshot, once it has one.
-    view: Option<View>,
     /// The schema its statements were planned for.
     version: Option<u64>,
-    /// The newest savepoint's mark, or 0.
-    savepoint: usize,
 }
 
-/// See the module's documentation.
+/// An explicit transaction of one connection.
 pub(super) struct GatewayBlock {
     gateway: Rc<Gateway>,
     connection: Rc<Connection>,
@@ -63,18 +50,11 @@ impl Gateway {
         env.partition = self
             .any_group(info.session.map(|s| (s, 0)))
             .saturating_sub(1);
-        let buffer = Buffer::new(self.config.write_set_bytes_max as usize);
-        // Until the first statement nothing is read.
-        let view = View::Newest(LockMode::Share);
-        let known = Known::new(view, Arc::default(), self.read_limits());
         let state = State {
             info: Rc::clone(info),
-            holds: self.registry.open(self.registry.start()),
-            work: Work::new(buffer, known),
+            txn: self.txns.begin(info.pid),
             env,
-            view: None,
             version: None,
-            savepoint: 0,
         };
         Rc::new(GatewayBlock {
             gateway: self.own(),
@@ -91,67 +71,49 @@ impl Gateway {
         mode: BlockMode,
         plan: Arc<Plan>,
         params: Vec<Value>,
-        cancel: Arc<AtomicBool>,
-        deadline: Instant,
+        bounds: Bounds,
     ) -> Result<Outcome> {
         let plan = self.in_version(state, plan)?;
         if mode.read_only {
             refuse_write(&plan.prepared.kind)?;
         }
         if plan.prepared.is_timed() && mode.read_only {
-            let until = (cancel, deadline);
-            return self.past_statement(state, plan, params, until).await;
+            return within(&bounds, self.past_statement(state, plan, params, &bounds)).await;
         }
         let system = match plan.reads_system() {
-            true => Some(Arc::new(self.gather(&plan.system_tables).await)),
+            true => Some(within(&bounds, self.gather(&plan.system_tables).map(Ok)).await?),
             false => None,
         };
         state.env.seed = rand::random();
         state.env.context = Some(state.info.context());
-        let statements: Arc<[_]> = [(Arc::clone(&plan.prepared), params)].into();
+        let statements = vec![(Arc::clone(&plan.prepared), params)];
         let job = Job {
             scope: self.scope(&statements, &state.env)?,
-            body: Body::Statements(statements),
-            env: state.env.clone(),
-            system,
+            body: SqlBody {
+                program: Program::Statements(statements),
+                env: state.env.clone(),
+                system,
+                unsent: Arc::clone(&self.peers.unsent),
+            },
             read_only: mode.read_only,
-            cancel: Arc::clone(&cancel),
+            bounds,
         };
-        let mut refused = Refused::default();
-        let mark = state.work.buffer.mark();
-        let held_nothing = !state.holds.has_any();
-        loop {
-            let view = self.block_view(state, mode, &job, deadline).await?;
-            state.work.known.begin(view, Arc::clone(&cancel));
-            let ran = self
-                .drive(&mut state.holds, &mut state.work, &job, deadline)
-                .await;
-            let failure = state.holds.failure.take();
-            let error = match (ran, failure) {
-                (Ok(done), None) => {
-                    let first = done.into_iter().next().map(Outcome::from);
-                    return first.ok_or_else(|| Error::internal("a statement without an outcome"));
-                }
-                (_, Some(error)) => error,
-                (Err(error), None) => return Err(error),
-            };
-            // The body may have caught the error, and ended well.
-            state.work.buffer.rollback_to(mark);
-            let over = state.work.lost || state.holds.lost.get();
-            if over || Instant::now() >= deadline || cancel.load(Ordering::Relaxed) {
-                return Err(error);
-            }
-            match error.sqlstate() {
-                // READ COMMITTED looks again, at what the others have left. Locks that it has by now stay.
-                "40001" if mode.isolation == Isolation::ReadCommitted => {}
-                "40P01" if held_nothing => {
-                    // In nobody's way meanwhile.
-                    state.holds = self.registry.open_again(&state.holds);
-                    state.work.known.forget_locked();
-                    refused.wait(state.holds.lock_wait).await?;
-                }
-                _ => return Err(error),
-            }
+        let isolation = match mode.isolation {
+            Isolation::ReadCommitted => gateway::Isolation::ReadCommitted,
+            Isolation::RepeatableRead => gateway::Isolation::RepeatableRead,
+            Isolation::Serializable => gateway::Isolation::Serializable,
+        };
+        let done = state.txn.run(job, isolation).await?;
+        let first = done.into_iter().next().map(Outcome::from);
+        first.ok_or_else(|| Error::internal("a statement without an outcome"))
+    }
+
+    /// The bounds of a statement that begins now.
+    fn bounds(&self, connection: &Connection) -> Bounds {
+        Bounds {
+            cancel: connection.flag(),
+            deadline: (Instant::now() + self.timeout(&connection.info)).into_std(),
+            lock_wait: lock_wait(&connection.info),
         }
     }
 
@@ -161,7 +123,7 @@ impl Gateway {
         state: &State,
         plan: Arc<Plan>,
         params: Vec<Value>,
-        (cancel, deadline): (Arc<AtomicBool>, Instant),
+        bounds: &Bounds,
     ) -> Result<Outcome> {
         if plan.reads_system() {
             return Err(Error::unsupported(
@@ -174,12 +136,12 @@ impl Gateway {
             plans,
             session: None,
             may_repeat: false,
-            cancel,
+            cancel: Arc::clone(&bounds.cancel),
             began: Instant::now(),
-            deadline,
+            deadline: bounds.deadline.into(),
             info: Rc::clone(&state.info),
             ordered: false,
-            lock_wait: state.holds.lock_wait,
+            lock_wait: bounds.lock_wait,
             harmless: Rc::default(),
         };
         let scope = self.scope(&past.work.statements, &state.env)?;
@@ -227,36 +189,6 @@ impl Gateway {
         Ok(plan)
     }
 
-    /// What the statement reads.
-    async fn block_view(
-        &self,
-        state: &mut State,
-        mode: BlockMode,
-        job: &Job,
-        deadline: Instant,
-    ) -> Result<View> {
-        if let Some(view) = &mut state.view {
-            view.leave_core(self.config.node_id);
-            return Ok(view.clone());
-        }
-        let each = mode.isolation == Isolation::ReadCommitted;
-        let groups = match each {
-            true => job.scope.to_vec(),
-            false => self.placement.partition_groups().collect(),
-        };
-        let (ts, sources) = self.snapshot(&groups, deadline).await?;
-        let view = View::Snapshot(Snapshot {
-            ts,
-            sources: Arc::new(sources),
-            first_updater_wins: !each,
-            validated: mode.isolation == Isolation::Serializable && !mode.read_only,
-        });
-        if !each {
-            state.view = Some(view.clone());
-        }
-        Ok(view)
-    }
-
     /// Partitions that statements may touch.
     pub(super) fn scope(
         &self,
@@ -289,37 +221,13 @@ impl Block for GatewayBlock {
         async move {
             let plan = plan_of(&statement)?;
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
-            let cancel = connection.flag();
-            let deadline = Instant::now() + gateway.timeout(&connection.info);
-            let mark = state.work.buffer.mark();
-            state.holds.lock_wait = lock_wait(&connection.info);
-            let flag = Arc::clone(&cancel);
-            let result = {
-                let params = statement.params;
-                let run = gateway.block_statement(&mut state, mode, plan, params, flag, deadline);
-                let mut run = pin!(run);
-                tokio::select! {
-                    result = &mut run => result,
-                    () = cancelled_by(&cancel, deadline) => {
-                        cancel.store(true, Ordering::Relaxed);
-                        // A thread that has what the block has written gives it back.
-                        let _ = tokio::time::timeout(GIVE_BACK, run).await;
-                        Err(cancelled())
-                    }
-                }
-            };
-            // It is over, although its flag lives on in what is known: a cancel is for the next one.
+            let bounds = gateway.bounds(&connection);
+            let cancel = Arc::clone(&bounds.cancel);
+            let run = gateway.block_statement(&mut state, mode, plan, statement.params, bounds);
+            let result = run.await;
+            // It is over, although its flag lives on in the transaction: a cancel is for the next one.
             cancel.store(true, Ordering::Relaxed);
-            match &result {
-                Ok(_) => state.work.buffer.release(mark, state.savepoint),
-                Err(_) => {
-                    state.work.buffer.rollback_to(mark);
-                    state.work.known.take_needs();
-                }
-            }
-            state.work.known.forget_unlocked();
-            // With what a thread still has, earlier writes are gone: nobody may commit the rest.
-            *cell.borrow_mut() = (!state.work.lost).then_some(state);
+            *cell.borrow_mut() = (!state.txn.is_broken()).then_some(state);
             result
         }
         .boxed_local()
@@ -327,30 +235,24 @@ impl Block for GatewayBlock {
 
     fn savepoint(&self) -> usize {
         let mut state = self.state.borrow_mut();
-        state.as_mut().map_or(0, |state| {
-            state.savepoint = state.work.buffer.mark();
-            state.savepoint
-        })
+        state.as_mut().map_or(0, |state| state.txn.savepoint())
     }
 
     fn rollback_to(&self, mark: usize) {
         if let Some(state) = &mut *self.state.borrow_mut() {
-            state.work.buffer.rollback_to(mark);
-            state.savepoint = mark;
+            state.txn.rollback_to(mark);
         }
     }
 
     fn release(&self, mark: usize, older: usize) {
         if let Some(state) = &mut *self.state.borrow_mut() {
-            state.work.buffer.release(mark, older);
-            state.savepoint = older;
+            state.txn.release(mark, older);
         }
     }
 
     fn memory(&self) -> usize {
         let state = self.state.borrow();
-        let work = state.as_ref().map(|state| &state.work);
-        work.map_or(0, |work| work.buffer.memory() + work.known.memory())
+        state.as_ref().map_or(0, |state| state.txn.memory())
     }
 
     fn give_up(&self) {
@@ -363,14 +265,15 @@ impl Block for GatewayBlock {
 
     fn commit(&self) -> LocalBoxFuture<'static, Result<()>> {
         let gateway = Rc::clone(&self.gateway);
-        let cell = Rc::clone(&self.state);
+        let (cell, connection) = (Rc::clone(&self.state), Rc::clone(&self.connection));
         async move {
             let state = cell.borrow_mut().take().ok_or_else(over)?;
-            let version = state.version.unwrap_or(0);
-            let done = gateway
-                .commit(&state.holds, &state.work, version, None)
-                .await;
-            match done {
+            let guards = [schema_guard(state.version.unwrap_or(0))];
+            match state
+                .txn
+                .commit(&guards, &gateway.bounds(&connection))
+                .await
+            {
                 Ok(_) => Ok(()),
                 Err(error) if error.is_retry(SCHEMA_CHANGED) => Err(schema_changed()),
                 Err(error) if may_pass(&error) => Err(error.hint("run the transaction again")),
@@ -378,6 +281,14 @@ impl Block for GatewayBlock {
             }
         }
         .boxed_local()
+    }
+}
+
+/// The result of `work`, or 57014 if the statement is cancelled or times out first.
+async fn within<T>(bounds: &Bounds, work: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::select! {
+        result = work => result,
+        () = cancelled_by(&bounds.cancel, bounds.deadline.into()) => Err(cancelled()),
     }
 }
 

@@ -1,9 +1,7 @@
 //! The tables of the whole cluster as they were at an earlier time, by one transaction over all partitions.
 //!
-//! It locks every table everywhere, as the oldest transaction of all: what is prepared is settled first, nobody overtakes it.
-//! Then it prepares, which makes the locks outlive leaders, and lets every partition stage what must change; rows never
-//! travel. The system group decides. Until then nothing has happened, and whoever dies, partitions give it up by themselves;
-//! from then on they finish it by themselves (I12). Readers and writers of tables wait from the prepare to the end.
+//! `kernel_replication::gateway` runs it, and the system group decides. Readers and writers of
+//! tables wait from the prepare to the end.
 //!
 //! Not touched: the catalogue, sequences (a value is never given twice), sessions, members. What a DROP removed has no history, and what
 //! a TRUNCATE took is no longer the table's, so the schema must be today's.
@@ -15,35 +13,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::super::Gateway;
 use super::super::cluster_store::ClusterStore;
 use super::super::leader::gone;
-use super::commit::schema_guard;
-use super::holds::{Holds, now_us};
-use kernel_base::error::{Class, Error, Result};
-use kernel_replication::txn::messages::{
-    Answer, COUNT_PREFIX, Count, Forget, Lock, LockMode, Part, Settle, Span, Stage, TxnId,
-    WaitPolicy, Work as Message,
-};
-use kernel_replication::txn::stays::lost;
-use kernel_replication::txn::two_phase::{Ended, TwoPhase};
+use super::body::schema_guard;
+use crate::clock::wall_us;
+use crate::placement::SYSTEM;
+use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::{self, RollbackEvent};
+use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
 use kernel_sql::catalog::FIRST_TABLE_ID;
 use kernel_sql::prepare::moment;
 
-/// The system group decides: it has no part in it.
-const COORDINATOR: u32 = 0;
-/// For the transactions under way to end.
-const LOCK_WITHIN: Duration = Duration::from_secs(30);
-/// From the prepare to the decision at most.
-const DECIDE_WITHIN: Duration = Duration::from_secs(1_800);
 /// For a partition without a leader to get one.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
-/// Between two questions whether a partition has applied its prepare.
-const PAUSE: Duration = Duration::from_millis(5);
 
 /// How far going back to an earlier time is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,7 +94,7 @@ impl Gateway {
                 Error::new("55006", "a rollback is running already").hint("wait for it to end")
             );
         }
-        let to = moment(&kernel_sql::Value::Text(time.into()), now_us() as i64)?;
+        let to = moment(&kernel_sql::Value::Text(time.into()), wall_us())?;
         let progress = Rollback::default();
         progress.borrow_mut().to = to;
         *running = Some(Rc::clone(&progress));
@@ -147,44 +133,30 @@ impl Gateway {
         self.install(&groups, deadline).await?;
         let version = self.catalog().version;
         self.check_way_back(&groups, to, version, deadline).await?;
-        let holds = self.registry.open(TxnId::OLDEST);
-        self.lock_tables(&holds, &groups).await?;
-        tracing::info!(txn = ?holds.id, to, "rollback: every table is locked");
-        progress.borrow_mut().stage = Stages::Staging;
-        let txn = holds.id;
-        let mut commit = two_phase(&holds, &groups, version, self.deadline_ts(DECIDE_WITHIN));
-        self.prepare_all(&mut commit).await?;
-        let counts = match self.stage_all(txn, &groups, to, progress).await {
-            Ok(counts) => counts,
-            Err(error) => {
-                // No commit was asked for: what is prepared is given up.
-                let refused = Err(match error.class() {
-                    Class::Unknown => lost(),
-                    _ => error,
-                });
-                self.tell_all(&commit, &refused);
-                return refused.map(drop);
-            }
+        let plan = gateway::Rollback {
+            range: tables(),
+            to_ts: to,
+            coordinator: SYSTEM,
+            guards: vec![schema_guard(version)],
         };
-        progress.borrow_mut().stage = Stages::Deciding;
-        let commit_ts = match self.decide(&mut commit).await {
-            Ok(Ended::Committed(ts)) => ts,
-            Ok(Ended::Repeated(_)) => return Err(Error::internal("a rollback has no number")),
-            refused => {
-                self.tell_all(&commit, &refused);
-                return refused.map(drop);
-            }
-        };
-        holds.forget();
-        {
+        let totals = RefCell::new(Counts::new());
+        let observe = |event: RollbackEvent<'_>| {
             let mut progress = progress.borrow_mut();
-            progress.stage = Stages::Settling;
-            progress.before = Some(commit_ts - 1);
-            progress.tables = self.named(&counts);
-        }
-        tracing::info!(?txn, to, commit_ts, "rollback: decided");
-        self.settle_everywhere(txn, &groups, commit_ts).await;
-        Ok(())
+            match event {
+                RollbackEvent::Locked => progress.stage = Stages::Staging,
+                RollbackEvent::Staged { counts, inserted } => {
+                    progress.staged += counts.iter().map(|count| count.rows).sum::<u64>();
+                    add(&mut totals.borrow_mut(), counts, inserted);
+                }
+                RollbackEvent::Deciding => progress.stage = Stages::Deciding,
+                RollbackEvent::Decided { commit_ts } => {
+                    progress.stage = Stages::Settling;
+                    progress.before = Some(commit_ts - 1);
+                    progress.tables = self.named(&totals.borrow());
+                }
+            }
+        };
+        self.txns.roll_back(&plan, &observe).await.map(drop)
     }
 
     /// Before anybody waits: the time is in the window, and the schema was today's.
@@ -195,7 +167,7 @@ impl Gateway {
         version: u64,
         deadline: Instant,
     ) -> Result<()> {
-        self.check_past(to, now_us() as i64, deadline).await?;
+        self.check_past(to, wall_us(), deadline).await?;
         let sources = self.promised(groups, to, deadline).await?;
         let mut store = ClusterStore::new(
             to,
@@ -222,114 +194,6 @@ impl Gateway {
         checked.unwrap_or_else(|_| Err(gone()))
     }
 
-    async fn lock_tables(&self, holds: &Holds, groups: &[u32]) -> Result<()> {
-        let locked = groups.iter().map(|&group| async move {
-            holds.ask(group);
-            let mut lock = Lock {
-                txn: holds.id,
-                ranges: vec![tables()],
-                ..Lock::default()
-            };
-            lock.set_mode(LockMode::Update);
-            lock.set_wait(WaitPolicy::Wait);
-            let until = Instant::now() + LEADER_WITHIN;
-            match self
-                .transact_until(group, Message::Lock(lock), until)
-                .await?
-            {
-                Answer::Locked(locked) => holds.given(group, (locked.term, locked.stay)),
-                other => Err(unexpected(&other)),
-            }
-        });
-        let locked = tokio::time::timeout(LOCK_WITHIN, try_join_all(locked)).await;
-        locked.map_err(|_| {
-            let message = format!("open transactions did not end within {LOCK_WITHIN:?}");
-            Error::retry("55P03", message)
-                .hint("end open transaction blocks, then run the rollback again")
-        })??;
-        Ok(())
-    }
-
-    async fn stage_all(
-        &self,
-        txn: TxnId,
-        groups: &[u32],
-        to: u64,
-        progress: &Rollback,
-    ) -> Result<Counts> {
-        let staged = groups.iter().map(|&group| async move {
-            let mut counts = Counts::new();
-            for inserted in [false, true] {
-                self.stage_one(group, (txn, to, inserted), progress, &mut counts)
-                    .await?;
-            }
-            Ok::<_, Error>(counts)
-        });
-        let mut all = Counts::new();
-        for (table, (restored, removed)) in try_join_all(staged).await?.into_iter().flatten() {
-            let sums = all.entry(table).or_default();
-            *sums = (sums.0 + restored, sums.1 + removed);
-        }
-        Ok(all)
-    }
-
-    /// All steps of one kind in one partition.
-    async fn stage_one(
-        &self,
-        group: u32,
-        (txn, to_ts, inserted): (TxnId, u64, bool),
-        progress: &Rollback,
-        counts: &mut Counts,
-    ) -> Result<()> {
-        let mut after = Bytes::new();
-        loop {
-            let step = Message::Stage(Stage {
-                txn,
-                to_ts,
-                inserted,
-                after: after.clone(),
-            });
-            let until = Instant::now() + LEADER_WITHIN;
-            let staged = match self.transact_until(group, step, until).await {
-                Ok(Answer::Staged(staged)) => staged,
-                Ok(other) => return Err(unexpected(&other)),
-                // The log is full until more of it is flushed.
-                Err(error) if error.sqlstate().starts_with("53") => {
-                    tokio::time::sleep(PAUSE).await;
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
-            progress.borrow_mut().staged += staged.counts.iter().map(|c| c.rows).sum::<u64>();
-            for Count { prefix, rows } in &staged.counts {
-                if let Some(table) = table_of_rows(prefix) {
-                    let sums = counts.entry(table).or_default();
-                    let sum = if inserted { &mut sums.1 } else { &mut sums.0 };
-                    *sum += rows;
-                }
-            }
-            match staged.next {
-                None => return Ok(()),
-                Some(next) if next == after => tokio::time::sleep(PAUSE).await,
-                Some(next) => after = next,
-            }
-        }
-    }
-
-    /// It is decided: what this does not bring to an end, the partitions do.
-    async fn settle_everywhere(self: &Rc<Self>, txn: TxnId, groups: &[u32], commit_ts: u64) {
-        let end = Instant::now() + DECIDE_WITHIN;
-        let told = groups.iter().map(|&group| {
-            let commit_ts = Some(commit_ts);
-            self.tell(group, Message::Settle(Settle { txn, commit_ts }), end)
-        });
-        if join_all(told).await.into_iter().all(|told| told) {
-            let more = Vec::new();
-            self.tell(COORDINATOR, Message::Forget(Forget { txn, more }), end)
-                .await;
-        }
-    }
-
     fn named(&self, counts: &Counts) -> Vec<Restored> {
         let catalog = self.catalog();
         let name = |id: u32| match catalog.table_by_id(id) {
@@ -345,21 +209,14 @@ impl Gateway {
     }
 }
 
-/// Everywhere a staged part, and none where it is decided. Once prepared the locks outlive leaders.
-fn two_phase(holds: &Holds, groups: &[u32], version: u64, deadline_ts: u64) -> TwoPhase {
-    let staged = Part {
-        txn: holds.id,
-        staged: true,
-        ..Part::default()
-    };
-    let guarded = || Part {
-        guards: vec![schema_guard(version)],
-        ..staged.clone()
-    };
-    let mut parts: BTreeMap<u32, Part> = groups.iter().map(|g| (*g, guarded())).collect();
-    holds.stays(|stays| stays.stamp(&mut parts, guarded));
-    parts.insert(COORDINATOR, staged);
-    TwoPhase::new(holds.id, COORDINATOR, parts, deadline_ts)
+/// Adds the rows of one step. Index entries do not count.
+fn add(totals: &mut Counts, counts: &[Count], inserted: bool) {
+    for Count { prefix, rows } in counts {
+        if let Some(table) = table_of_rows(prefix) {
+            let (restored, removed) = totals.entry(table).or_default();
+            *(if inserted { removed } else { restored }) += rows;
+        }
+    }
 }
 
 /// All rows and index entries of tables, and nothing of the kernel's own.
@@ -372,10 +229,4 @@ fn tables() -> Span {
 fn table_of_rows(prefix: &[u8]) -> Option<u32> {
     let table = prefix.first_chunk().map(|id| u32::from_be_bytes(*id))?;
     (prefix.len() == COUNT_PREFIX && prefix[4..] == [0, 0]).then_some(table)
-}
-
-fn unexpected(answer: &Answer) -> Error {
-    Error::internal(format!(
-        "a partition sent an unexpected response: {answer:?}"
-    ))
 }

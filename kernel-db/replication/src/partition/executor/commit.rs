@@ -4,7 +4,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::Executor;
-use super::refusal;
+use super::queueing::wait_aside;
 use super::work::{Step, cancelled};
 use crate::partition::Store;
 use crate::partition::in_doubt::{self, Reminder, Verdict};
@@ -15,11 +15,10 @@ use crate::partition::records::{
 };
 use crate::partition::replica::{Now, Output, ReplicaConfig};
 use crate::partition::sessions::{self, Seen};
-use crate::partition::waits::Want;
 use crate::planted::Mutation;
 use crate::txn::messages::{
     Answer, Commit, DEADLINE_AHEAD_US_MAX, Decision, LockMode, LookUp, Nothing, Outcome, Part,
-    Prepare, Resolve, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
+    Prepare, Requester, Resolve, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
 };
 use kernel_base::error::{Class, Error, Result};
 use kernel_storage::StateStore;
@@ -48,8 +47,8 @@ impl<S: StateStore> Executor<S> {
             return Ok(at(prepared.ts, PREPARED));
         }
         self.check_deadline(now, part)?;
-        if let Some(lease) = self.check_part(config, part, true)? {
-            return Ok(waits_for(lease, part));
+        if let Some(holder) = self.check_part(config, part, true)? {
+            return Ok(self.wait_behind(holder, part));
         }
         let mut locks: Vec<KeptLock> = Vec::new();
         for (span, mode) in self.locks.held(part.txn) {
@@ -130,8 +129,8 @@ impl<S: StateStore> Executor<S> {
             // The commit timestamp is above every prepare's.
             self.clock.observe(commit.prepared_ts, now.wall_us)?;
         }
-        if let Some(lease) = self.check_part(config, part, false)? {
-            return Ok(waits_for(lease, part));
+        if let Some(holder) = self.check_part(config, part, false)? {
+            return Ok(self.wait_behind(holder, part));
         }
         let decision = (!commit.others.is_empty()).then(|| {
             let record = DecisionRecord {
@@ -193,6 +192,7 @@ impl<S: StateStore> Executor<S> {
             return Ok(step);
         }
         if let Some(ts) = settle.commit_ts {
+            self.resolved_ts = self.resolved_ts.max(ts);
             self.tip.named.extend(named);
             self.tip.stamp(keys.into_iter(), ts);
         }
@@ -252,6 +252,12 @@ impl<S: StateStore> Executor<S> {
         }
     }
 
+    /// The wait ends when the lock is released, or when the transaction is settled before that.
+    fn wait_behind(&mut self, holder: TxnId, part: &Part) -> Step {
+        self.recall_leases(holder, &[]);
+        Step::Wait(wait_aside(part.txn, Requester::default(), holder))
+    }
+
     /// Commits nothing after the deadline; what the log's time has passed stays so under any leader.
     fn check_deadline(&self, now: Now, part: &Part) -> Result<()> {
         let deadline_ts = part.deadline_ts;
@@ -277,8 +283,8 @@ impl<S: StateStore> Executor<S> {
         Ok(())
     }
 
-    /// Everything that can keep a part from committing. It waits for no transaction (I12); Some: for this read lease, which
-    /// waits for nobody.
+    /// Everything that can keep a part from committing. Some: it waits for this read lease or
+    /// prepared reader, which waits for nobody (I12).
     fn check_part(
         &mut self,
         config: &ReplicaConfig,
@@ -311,17 +317,18 @@ impl<S: StateStore> Executor<S> {
                 ));
             }
         }
-        let mut lease = None;
+        let mut holder = None;
         for write in &part.writes {
             let span = Span::key(write.key.clone());
             // What it has locked to write goes beside those that such a lock goes beside.
             let mode = self.locks.mode_of(txn, &write.key);
             let mode = mode.filter(|mode| mode.is_exclusive());
+            let waits = part.waits_for_readers && mode.is_some();
             let mode = mode.unwrap_or(LockMode::Update);
             let met = self.locks.conflicts(Some(txn), &span, mode);
-            let leased = |conflict: &&Conflict| self.leases.is_lease(conflict.txn);
-            refuse(met.iter().any(|conflict| !leased(&conflict)))?;
-            lease = lease.or(met.first().map(|conflict| conflict.txn));
+            let passes = |c: &Conflict| self.leases.is_lease(c.txn) || (waits && c.prepared);
+            refuse(!met.iter().all(passes))?;
+            holder = holder.or(met.first().map(|conflict| conflict.txn));
         }
         // A commit of one step keeps nobody from anything afterwards, so only what is not decided is in its way.
         let mode = prepare.then_some(LockMode::Share);
@@ -338,7 +345,7 @@ impl<S: StateStore> Executor<S> {
             self.refuse_read(txn, span, mode)?;
             self.check_unchanged(span, since)?;
         }
-        Ok(lease)
+        Ok(holder)
     }
 
     /// What was read may be locked by somebody who has not prepared: the first to commit wins, and that one is refused when
@@ -356,21 +363,17 @@ impl<S: StateStore> Executor<S> {
         let lease_us = config.lock_lease_ms * 1000;
         let before_us = now.mono_us.saturating_sub(lease_us);
         // Before the locks go, which these would get.
-        for request in self.waits.silent(before_us) {
-            self.requests -= 1;
-            out.push(refusal(request.id, owner_silent()));
-        }
+        let silent = self.queues.silent(before_us);
+        self.refuse_all(silent, owner_silent, out);
         for txn in self.locks.silent(before_us) {
             self.release(txn);
         }
         let locks = &self.locks;
-        for request in self.waits.for_nobody(|txn| locks.owns(txn)) {
-            self.queue.push_back(request);
-        }
-        for request in self.waits.cancelled() {
-            self.requests -= 1;
-            out.push(refusal(request.id, cancelled()));
-        }
+        self.queues.review(now.mono_us, |txn| locks.owns(txn));
+        let mut given_up = self.queues.cancelled();
+        given_up.extend(self.waits.cancelled());
+        self.refuse_all(given_up, cancelled, out);
+        self.deferred = 0;
         self.end_parks(now, out);
         self.end_leases(now)?;
         let committed_ts = match config.planted.is(Mutation::ToldBeforeCommit) {
@@ -403,18 +406,6 @@ impl<S: StateStore> Executor<S> {
         let rows = gone.into_iter().map(|txn| (decision_key(txn), None));
         self.put_all(rows).map(drop)
     }
-}
-
-/// Until it is given back or has ended; given up when the transaction is settled before.
-fn waits_for(lease: TxnId, part: &Part) -> Step {
-    let want = Want {
-        txn: part.txn,
-        spans: Vec::new(),
-        mode: LockMode::Update,
-        patient: false,
-        heard_us: 0,
-    };
-    Step::Wait(lease, Some(want))
 }
 
 fn refuse(conflict: bool) -> Result<()> {

@@ -5,12 +5,14 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Executor;
 use super::lease::{Asked, Leased, Pass};
-use crate::partition::replica::{Now, Output, ReplicaConfig};
+use super::queueing::Patience;
+use crate::partition::queues::{self, Behind, Want};
+use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
 use crate::partition::tip::view::{Blocked, TxnView};
 #[cfg(feature = "injected-bugs")]
 use crate::partition::waits::Parked;
 use crate::planted::{Mutation, Planted};
-use crate::txn::messages::Span;
+use crate::txn::messages::{Requester, Span};
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::transaction::{Budget, Store, Transaction, TxnEnv, WAITS, Wait};
 use kernel_storage::StateStore;
@@ -20,12 +22,10 @@ const WATCHED_MAX: usize = 1024;
 
 /// Why nothing of a run is kept or told.
 pub(super) enum Stopped {
-    Blocked(Blocked),
+    /// With the client's connection, or 0.
+    Blocked(Blocked, i32),
     /// It waits for a change in these spans until it has waited so long, all in all.
-    Waits {
-        spans: Vec<Span>,
-        until_us: u64,
-    },
+    Waits { spans: Vec<Span>, until_us: u64 },
 }
 
 impl<S: StateStore> Executor<S> {
@@ -35,10 +35,10 @@ impl<S: StateStore> Executor<S> {
         config: &ReplicaConfig,
         now: Now,
         txn: &dyn Transaction,
-        waited_us: u64,
+        request: &Request,
     ) -> Result<(Result<Bytes>, bool), Stopped> {
         let seed = self.next_seed(config);
-        let mut noted = txn.may_wait();
+        let (waited_us, mut noted) = (request.waited.us, txn.may_wait());
         let mut pass = Pass::default();
         loop {
             let mut env = TxnEnv {
@@ -56,6 +56,7 @@ impl<S: StateStore> Executor<S> {
             };
             let locks = (!self.locks.is_empty()).then_some(&self.locks);
             let mut view = self.tip.begin_under(locks);
+            view.set_patient(Patience::of(self.queues.turn(request.id), now).0.is_some());
             if noted || pass.plain.is_some() {
                 view.note_reads();
             }
@@ -64,7 +65,7 @@ impl<S: StateStore> Executor<S> {
             if let Some(blocked) = view.blocked() {
                 // Whatever it made of the error it got; nothing of this run is kept or told.
                 view.rollback();
-                return Err(Stopped::Blocked(blocked));
+                return Err(Stopped::Blocked(blocked, env.context.map_or(0, |c| c.pid)));
             }
             if let Some(until_us) = env.wait.and_then(|wait| wait.until_us) {
                 let spans = view.take_reads();
@@ -98,6 +99,41 @@ impl<S: StateStore> Executor<S> {
                 continue;
             }
             return Ok(finish(view, txn, result, config.planted));
+        }
+    }
+
+    /// Parks a request whose run was undone.
+    pub(super) fn stop(&mut self, now: Now, request: Request, stopped: Stopped) {
+        match stopped {
+            Stopped::Blocked(
+                Blocked::By {
+                    txn,
+                    span,
+                    mode,
+                    brief,
+                },
+                pid,
+            ) => {
+                let spans = std::slice::from_ref(&span);
+                self.recall_leases(txn, spans);
+                let turn = self.queues.turn(request.id);
+                let waited_us = turn.map_or(0, |turn| now.mono_us - turn.since_us);
+                let requester = Requester {
+                    pid,
+                    since_us: now.wall_us.unsigned_abs().saturating_sub(waited_us),
+                    ..Requester::default()
+                };
+                let wait = queues::Wait {
+                    behind: Behind::Holder(txn),
+                    want: Want::new(None, requester, mode, spans),
+                    until_us: Patience::of(turn, now).0.filter(|_| brief),
+                };
+                self.queues.park(request, wait, now.mono_us);
+            }
+            Stopped::Blocked(Blocked::Batch, _) => self.batch_first(request),
+            Stopped::Waits { spans, until_us } => {
+                (self.waits).park_for_change(request, spans, now.mono_us, until_us);
+            }
         }
     }
 

@@ -2,19 +2,20 @@
 
 use bytes::Bytes;
 
-use super::{Executor, refusal};
+use super::Executor;
+use super::queueing::{Asker, Patience, wait_aside};
 use crate::partition::batch::{Held, Rests};
 use crate::partition::changes::{Changed, Open};
 use crate::partition::locks::{Conflict, too_many_locks};
+use crate::partition::queues::{Parked, Wait};
 use crate::partition::reads::Answer as ReadAnswer;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
-use crate::partition::tip::view::{Blocked, lock_not_available, span_read};
-use crate::partition::waits::Want;
+use crate::partition::tip::view::{Blocked, span_read};
 use crate::partition::{Scan, Store};
 use crate::planted::Mutation;
 use crate::txn::messages::{
-    Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Rows, Span, TxnId, WaitPolicy,
-    Work,
+    Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, Span, TxnId,
+    WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
 };
 use kernel_base::error::{Error, Result};
 use kernel_storage::StateStore;
@@ -23,15 +24,20 @@ use kernel_storage::StateStore;
 const PAGE_ROWS_MAX: usize = 4096;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
+/// Rows, the span that they cover, and whether the range goes on.
+type Page = (Vec<(Bytes, Bytes)>, Span, bool);
+
 /// What a piece of work came to.
 pub(super) enum Step {
     /// Rests on the tip as it is.
     Answer(Answer),
+    /// Rests on no uncommitted entry, and needs only the leader lease.
+    Leased(Answer),
     /// Is, or may be, in the log: certain when that is committed.
     Settled(Answer),
     /// As `Settled`, and tells the timestamp of the entry.
     Stamped(fn(u64) -> Answer),
-    Wait(TxnId, Option<Want>),
+    Wait(Wait),
     /// Run again when the open batch is closed.
     BatchFirst,
 }
@@ -47,8 +53,21 @@ impl<S: StateStore> Executor<S> {
     ) {
         let id = request.id;
         let step = match work {
-            Work::Lock(lock) => self.lock(config, now, lock),
-            Work::Read(read) => self.read(config, now, read),
+            Work::Lock(lock) => self.lock(config, now, id, lock),
+            Work::Read(read) => self.read(config, now, id, read),
+            Work::Counter(counter) => self.counter(now, counter),
+            Work::Inspect(inspect) => {
+                let table = self.lock_table(config.group, inspect.held);
+                Ok(Step::Leased(Answer::LockTable(table)))
+            }
+            Work::Interrupt(interrupt) => {
+                self.interrupt(interrupt, out);
+                return self.tell(id, Answer::Done(Nothing {}), out);
+            }
+            Work::Withdraw(withdraw) => {
+                self.withdraw(withdraw, out);
+                return self.tell(id, Answer::Done(Nothing {}), out);
+            }
             Work::Prepare(prepare) => self.prepare(config, now, prepare),
             Work::Commit(commit) => {
                 // A lock that was given up is not for a transaction that is over.
@@ -74,7 +93,7 @@ impl<S: StateStore> Executor<S> {
             Work::KeepAlive(alive) => {
                 let kept = alive.txns.iter().try_for_each(|txn| self.keep(*txn, now));
                 let lost = |txn: &&TxnId| {
-                    let waits = self.waits.keep_alive(**txn, now.mono_us);
+                    let waits = self.queues.keep_alive(**txn, now.mono_us);
                     !self.locks.keep_alive(**txn, now.mono_us) && !waits
                 };
                 let lost = alive.txns.iter().filter(lost).copied().collect();
@@ -84,17 +103,26 @@ impl<S: StateStore> Executor<S> {
             Work::LookUp(ask) => self.look_up(ask),
             Work::Stage(stage) => self.stage(config, now, stage),
         };
+        self.take_step(now, request, step);
+    }
+
+    fn take_step(&mut self, now: Now, request: Request, step: Result<Step>) {
+        let id = request.id;
         match step {
-            Ok(Step::Answer(answer)) => self.hold(id, Ok(answer.into_bytes()), Rests::Tip),
+            // I13: the timestamp that the sender has seen must outlive this leader.
+            Ok(Step::Leased(answer)) if request.seen <= self.ceiling_committed => {
+                self.reads.push(ReadAnswer::Reply {
+                    id,
+                    result: Ok(answer.into_bytes()),
+                    resolved_ts: self.resolved_ts,
+                });
+            }
+            Ok(Step::Answer(answer) | Step::Leased(answer)) => {
+                self.hold(id, Ok(answer.into_bytes()), Rests::Tip);
+            }
             Ok(Step::Settled(answer)) => self.hold(id, Ok(answer.into_bytes()), Rests::Effect),
             Ok(Step::Stamped(answer)) => self.hold_stamped(id, answer),
-            Ok(Step::Wait(on, mut want)) => {
-                if let Some(want) = &mut want {
-                    want.heard_us = now.mono_us;
-                }
-                let spans = want.as_ref().map_or(Vec::new(), |want| want.spans.clone());
-                self.park(on, &spans, request, want);
-            }
+            Ok(Step::Wait(wait)) => self.queues.park(request, wait, now.mono_us),
             Ok(Step::BatchFirst) => self.batch_first(request),
             Err(error) => self.hold(id, Err(error), Rests::Tip),
         }
@@ -129,7 +157,7 @@ impl<S: StateStore> Executor<S> {
             });
         } else {
             let result = result(self.committed_ts);
-            self.reads.push(ReadAnswer::Reply { id, result });
+            self.reads.push(ReadAnswer::reply(id, result));
         }
     }
 
@@ -139,14 +167,6 @@ impl<S: StateStore> Executor<S> {
         self.queue.push_front(request);
     }
 
-    /// The request waits for whoever holds a lock in its way to `spans`.
-    pub(super) fn park(&mut self, on: TxnId, spans: &[Span], request: Request, want: Option<Want>) {
-        self.waits.park(on, request, want);
-        // Holders of leases are told as those who waited for a change are.
-        let told = self.leases.want(&self.locks, on, spans);
-        self.tip.written.extend(told);
-    }
-
     /// Ends locks of `txn`; those who waited for them run again, before what came later.
     pub(super) fn release(&mut self, txn: TxnId) {
         // I12: what is prepared is settled first, whatever a message that comes late says.
@@ -154,35 +174,70 @@ impl<S: StateStore> Executor<S> {
             return;
         }
         self.locks.release(txn);
-        for request in self.waits.freed(txn).into_iter().rev() {
-            self.queue.push_front(request);
-        }
+        self.queues.released(txn);
+        self.requeue_woken();
     }
 
     /// The transaction does not want any more what it waits for.
     fn end_waits(&mut self, txn: TxnId, out: &mut Vec<Output>) {
-        for request in self.waits.of(txn) {
-            self.requests -= 1;
-            out.push(refusal(request.id, cancelled()));
+        let left = (self.queues).remove(|parked| parked.wait.want.txn == Some(txn));
+        self.refuse_all(left, cancelled, out);
+    }
+
+    fn withdraw(&mut self, withdraw: &Withdraw, out: &mut Vec<Output>) {
+        let left = self.queues.remove(|Parked { wait, .. }| {
+            wait.want.txn == Some(withdraw.txn) && wait.want.requester.request == withdraw.request
+        });
+        self.refuse_all(left, cancelled, out);
+    }
+
+    fn asker(&self, now: Now, request: u64, txn: TxnId, requester: Requester) -> Asker {
+        let turn = self.queues.turn(request);
+        Asker {
+            txn,
+            requester,
+            patience: Patience::of(turn, now),
+            turn,
+            overtakes: false,
         }
     }
 
-    fn lock(&mut self, config: &ReplicaConfig, now: Now, lock: &Lock) -> Result<Step> {
-        let (txn, mode, wait) = (lock.txn, lock.mode(), lock.wait());
+    /// The transaction keeps its table locks while the request waits for rows.
+    fn lock_tables(&mut self, now: Now, asker: &Asker, tables: &[u32]) -> Result<Option<Wait>> {
+        if tables.is_empty() {
+            return Ok(None);
+        }
+        let keys = tables.iter().map(|table| Span::key(table_lock_key(*table)));
+        let (spans, mode): (Vec<Span>, _) = (keys.collect(), LockMode::KeyShare);
+        let wait = self.contend(asker, &spans, mode, WaitPolicy::Wait)?;
+        if wait.is_none() {
+            self.grant(now, asker, spans, mode);
+        }
+        Ok(wait)
+    }
+
+    fn grant(&mut self, now: Now, asker: &Asker, spans: Vec<Span>, mode: LockMode) {
+        for span in spans {
+            self.locks.acquire(asker.txn, span, mode, now.mono_us);
+        }
+        self.locks.describe(asker.txn, asker.requester);
+    }
+
+    fn lock(&mut self, config: &ReplicaConfig, now: Now, id: u64, lock: &Lock) -> Result<Step> {
+        let (txn, mode, policy) = (lock.txn, lock.mode(), lock.wait());
         self.check_unprepared(txn)?;
         self.check_room(config, txn, lock.keys.len() + lock.ranges.len())?;
+        let mut asker = self.asker(now, id, txn, lock.requester);
+        if let Some(wait) = self.lock_tables(now, &asker, &lock.tables)? {
+            return Ok(Step::Wait(wait));
+        }
+        asker.overtakes = lock.overtakes;
         let mut spans = Vec::with_capacity(lock.keys.len());
         let mut skipped = vec![false; lock.keys.len()];
         for (key, skipped) in lock.keys.iter().zip(&mut skipped) {
             // Copied: the message's bytes belong to a larger buffer.
             let span = Span::key(Bytes::copy_from_slice(key));
-            let held = |conflict: &Conflict| !conflict.prepared;
-            *skipped = wait == WaitPolicy::SkipLocked
-                && self
-                    .locks
-                    .conflicts(Some(txn), &span, mode)
-                    .iter()
-                    .any(held);
+            *skipped = policy == WaitPolicy::SkipLocked && self.skips(&asker, lock, &span);
             if !*skipped {
                 spans.push(span);
             }
@@ -191,8 +246,8 @@ impl<S: StateStore> Executor<S> {
             from: Bytes::copy_from_slice(&range.from),
             to: Bytes::copy_from_slice(&range.to),
         }));
-        if let Some(step) = self.contend(txn, &spans, Some(mode), wait)? {
-            return Ok(step);
+        if let Some(wait) = self.contend(&asker, &spans, mode, policy)? {
+            return Ok(Step::Wait(wait));
         }
         let mut changed = false;
         if let Some(since) = lock.since {
@@ -210,26 +265,77 @@ impl<S: StateStore> Executor<S> {
             rows.push(LockedRow { value, skipped });
         }
         drop(view);
-        for span in spans {
-            self.locks.acquire(txn, span, mode, now.mono_us);
-        }
-        Ok(Step::Answer(Answer::Locked(Locked {
+        let respond = self.response_about(&spans);
+        self.grant(now, &asker, spans, mode);
+        Ok(respond(Answer::Locked(Locked {
             term: self.term,
             rows,
             stay: self.locks.stay(txn),
             changed,
+            schema_version: self.schema_version()?,
         })))
     }
 
-    fn read(&mut self, config: &ReplicaConfig, now: Now, read: &Read) -> Result<Step> {
-        let (txn, wait) = (read.txn, read.wait());
-        if wait == WaitPolicy::SkipLocked {
+    /// True if SKIP LOCKED leaves the key out.
+    fn skips(&mut self, asker: &Asker, lock: &Lock, span: &Span) -> bool {
+        let conflicts = self.locks.conflicts(Some(asker.txn), span, lock.mode());
+        let waits = |c: &Conflict| self.waits_for(asker, WaitPolicy::SkipLocked, c);
+        let since = lock.since.filter(|_| lock.changed_too);
+        !conflicts.iter().all(waits)
+            || since.is_some_and(|since| self.changed(span, since) == Changed::Yes)
+    }
+
+    fn read(&mut self, config: &ReplicaConfig, now: Now, id: u64, read: &Read) -> Result<Step> {
+        let (txn, policy) = (read.txn, read.wait());
+        if policy == WaitPolicy::SkipLocked {
             return Err(Error::unsupported("SKIP LOCKED for a range"));
         }
         let mode = read.mode.map(|_| read.mode());
         if mode.is_some() {
             self.check_unprepared(txn)?;
             self.check_room(config, txn, 1)?;
+        }
+        let asker = self.asker(now, id, txn, read.requester);
+        if let Some(wait) = self.lock_tables(now, &asker, &read.tables)? {
+            return Ok(Step::Wait(wait));
+        }
+        let (found, span, more) = self.page(read)?;
+        let spans = std::slice::from_ref(&span);
+        let wait = match mode {
+            Some(mode) => self.contend(&asker, spans, mode, policy)?,
+            None => (self.locks.undecided(Some(txn), &span).first())
+                .map(|writer| wait_aside(txn, read.requester, writer.txn)),
+        };
+        if let Some(wait) = wait {
+            return Ok(Step::Wait(wait));
+        }
+        let respond = self.response_about(spans);
+        if let Some(mode) = mode
+            && (span.is_key() || read.from < read.to)
+        {
+            let span = match config.planted.is(Mutation::RangeNotLocked) {
+                true => Span::range(span.from.clone(), [&span.from[..], &[0]].concat().into()),
+                false => span,
+            };
+            self.grant(now, &asker, vec![span], mode);
+        }
+        let (keys, values) = found.into_iter().unzip();
+        Ok(respond(Answer::Rows(Rows {
+            term: self.term,
+            keys,
+            values,
+            more,
+            stay: self.locks.stay(txn),
+            schema_version: self.schema_version()?,
+        })))
+    }
+
+    fn page(&mut self, read: &Read) -> Result<Page> {
+        if read.to.is_empty() {
+            let key = Bytes::copy_from_slice(&read.from);
+            let row = self.tip.begin().get(&key, None)?;
+            let found = row.map(|value| (key.clone(), value));
+            return Ok((found.into_iter().collect(), Span::key(key), false));
         }
         let limit = (read.limit as usize).min(PAGE_ROWS_MAX);
         let scan = Scan {
@@ -253,80 +359,42 @@ impl<S: StateStore> Executor<S> {
         let limit = if cut { kept } else { limit };
         // What follows the last row was not read, so it is not locked.
         let span = span_read(&Scan { limit, ..scan }, &found);
-        if let Some(step) = self.contend(txn, std::slice::from_ref(&span), mode, wait)? {
-            return Ok(step);
-        }
-        if let Some(mode) = mode
-            && read.from < read.to
-        {
-            let span = match config.planted.is(Mutation::RangeNotLocked) {
-                true => Span::range(span.from.clone(), [&span.from[..], &[0]].concat().into()),
-                false => span,
-            };
-            self.locks.acquire(txn, span, mode, now.mono_us);
-        }
-        let (keys, values) = found.into_iter().unzip();
-        Ok(Step::Answer(Answer::Rows(Rows {
-            term: self.term,
-            keys,
-            values,
-            more,
-            stay: self.locks.stay(txn),
-        })))
+        Ok((found, span, more))
     }
 
-    /// Wait-die: an older transaction waits for a younger one, a younger one ends, unless it holds nothing. None: nothing is in
-    /// the way. A prepared transaction waits for nobody, so anybody may wait for it.
-    fn contend(
-        &self,
-        txn: TxnId,
-        spans: &[Span],
-        mode: Option<LockMode>,
-        wait: WaitPolicy,
-    ) -> Result<Option<Step>> {
-        let of_span = |span| match mode {
-            Some(mode) => self.locks.conflicts(Some(txn), span, mode),
-            None => self.locks.undecided(Some(txn), span),
-        };
-        let conflicts: Vec<Conflict> = spans.iter().flat_map(of_span).collect();
-        // Asked again after a lost answer, it may hold what others wait for, and would wait for itself.
-        let patient = wait == WaitPolicy::Patient && !self.locks.owns(txn);
-        let older = |conflict: &Conflict| !conflict.prepared && conflict.txn < txn;
-        // Who does not wait takes what is free.
-        let waits = mode.filter(|_| matches!(wait, WaitPolicy::Wait | WaitPolicy::Patient));
-        let on = match conflicts.first() {
-            // Else a stream of newcomers could keep an older one waiting for ever.
-            None => match waits.and_then(|mode| self.waits.older_wants(txn, spans, mode)) {
-                // Behind it: he whom it waits for ends, or is given up, whatever becomes of it.
-                Some(holder) if patient => holder,
-                Some(_) => return Err(deadlock()),
-                None => return Ok(None),
-            },
-            // What is prepared was perhaps acknowledged already, and is settled at once: to its client that is nobody's lock.
-            Some(_) if wait == WaitPolicy::NoWait && conflicts.iter().any(|c| !c.prepared) => {
-                return Err(lock_not_available());
-            }
-            Some(_) if !patient && conflicts.iter().any(older) => return Err(deadlock()),
-            Some(first) => first.txn,
-        };
-        let want = mode.map(|mode| Want {
-            txn,
-            spans: spans.to_vec(),
-            mode,
-            patient,
-            heard_us: 0,
-        });
-        Ok(Some(Step::Wait(on, want)))
+    fn schema_version(&mut self) -> Result<u64> {
+        let row = self.tip.begin().get(&schema_version_key(), None)?;
+        let version = row.and_then(|row| row.first_chunk().copied());
+        Ok(version.map_or(0, u64::from_be_bytes))
     }
 
-    /// 40001 if `span` changed after `since`, by what is not committed yet too.
-    pub(super) fn check_unchanged(&mut self, span: &Span, since: u64) -> Result<()> {
+    /// I4: a response waits for the entries in flight only if they change what it shows.
+    fn response_about(&mut self, spans: &[Span]) -> fn(Answer) -> Step {
         let open = Open {
             records: &self.tip.records,
             ranges: &self.tip.ranges,
             stamped: &self.tip.stamped,
         };
-        match self.changes.after(span, since, &open) {
+        let schema = Span::key(schema_version_key());
+        let mut shown = spans.iter().chain([&schema]);
+        match shown.any(|span| self.changes.is_uncommitted(span, self.committed_ts, &open)) {
+            true => Step::Answer,
+            false => Step::Leased,
+        }
+    }
+
+    fn changed(&mut self, span: &Span, since: u64) -> Changed {
+        let open = Open {
+            records: &self.tip.records,
+            ranges: &self.tip.ranges,
+            stamped: &self.tip.stamped,
+        };
+        self.changes.after(span, since, &open)
+    }
+
+    /// 40001 if `span` changed after `since`, by what is not committed yet too.
+    pub(super) fn check_unchanged(&mut self, span: &Span, since: u64) -> Result<()> {
+        match self.changed(span, since) {
             Changed::No => Ok(()),
             Changed::Yes => Err(Error::retry(
                 "40001",
@@ -342,7 +410,7 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// A prepared transaction has ended its work.
-    fn check_unprepared(&self, txn: TxnId) -> Result<()> {
+    pub(super) fn check_unprepared(&self, txn: TxnId) -> Result<()> {
         let over = self.doubt.prepared(txn).is_some() || self.doubt.verdict(txn).is_some();
         if over {
             return Err(Error::new(
@@ -392,12 +460,4 @@ impl<S: StateStore> Executor<S> {
 /// 57014: whoever waited was told to stop.
 pub(super) fn cancelled() -> Error {
     Error::new("57014", "canceled while waiting")
-}
-
-fn deadlock() -> Error {
-    Error::retry(
-        "40P01",
-        "deadlock avoided: an older transaction holds or wants the row",
-    )
-    .hint("run the transaction again; it keeps its age if the client library retries it")
 }

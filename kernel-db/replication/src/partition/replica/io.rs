@@ -159,7 +159,9 @@ impl Task {
         match self {
             Task::Run(_) => false,
             Task::Txn(work) => match **work {
-                Work::Lock(_) | Work::Read(_) | Work::LookUp(_) => work.txn().is_some_and(holds),
+                Work::Lock(_) | Work::Read(_) | Work::LookUp(_) | Work::Counter(_) => {
+                    work.txn().is_some_and(holds)
+                }
                 _ => true,
             },
         }
@@ -169,9 +171,10 @@ impl Task {
     pub fn read_only(&self) -> bool {
         match self {
             Task::Run(txn) => txn.read_only(),
-            Task::Txn(work) => {
-                !matches!(**work, Work::Prepare(_) | Work::Commit(_) | Work::Stage(_))
-            }
+            Task::Txn(work) => !matches!(
+                **work,
+                Work::Prepare(_) | Work::Commit(_) | Work::Stage(_) | Work::Counter(_)
+            ),
         }
     }
 }

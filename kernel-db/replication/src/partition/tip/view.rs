@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::table::{LEFT, Residency, RowKey, Slot, Table, Written};
 use super::{Record, Tip, Undo, table_of};
-use crate::partition::locks::Locks;
+use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot as PartitionSlot, Store};
@@ -25,14 +25,23 @@ pub struct TxnView<'a, S: StateStore> {
     unbounded: bool,
     /// What was read, if that is to be known.
     reads: Option<Vec<Span>>,
+    /// SKIP LOCKED and NOWAIT wait for the read locks of implicit transactions.
+    patient: bool,
 }
 
 /// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
 /// what it must not see, and nothing of it may stay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Blocked {
-    /// By a lock of this transaction, on its way to what is named.
-    By(TxnId, Span),
+    /// By a lock of `txn`, on its way to `span`.
+    By {
+        txn: TxnId,
+        span: Span,
+        /// The lock that the access amounts to.
+        mode: LockMode,
+        /// It waits despite SKIP LOCKED or NOWAIT, and so only for a moment.
+        brief: bool,
+    },
     /// The open batch has changed a key at another timestamp: it must be closed first.
     Batch,
 }
@@ -45,6 +54,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             blocked: None,
             unbounded: false,
             reads: None,
+            patient: false,
         }
     }
 
@@ -52,6 +62,10 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     pub(crate) fn unbounded(mut self) -> Self {
         self.unbounded = true;
         self
+    }
+
+    pub(crate) fn set_patient(&mut self, patient: bool) {
+        self.patient = patient;
     }
 
     /// From now on what is read is noted.
@@ -77,8 +91,13 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         ))
     }
 
-    fn block_by<T>(&mut self, txn: TxnId, key: &[u8]) -> Result<T> {
-        self.block(Blocked::By(txn, Span::key(Bytes::copy_from_slice(key))))
+    fn block_by<T>(&mut self, txn: TxnId, span: Span, mode: LockMode) -> Result<T> {
+        self.block(Blocked::By {
+            txn,
+            span,
+            mode,
+            brief: false,
+        })
     }
 
     /// Nothing is read or written any more once the run is to be undone.
@@ -96,7 +115,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         };
         self.check_blocked()?;
         match locks.read_conflict(None, key) {
-            Some(txn) => self.block_by(txn, key),
+            Some(txn) => self.block_by(txn, span_of(key), LockMode::KeyShare),
             None => Ok(()),
         }
     }
@@ -106,13 +125,15 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             return Ok(());
         };
         self.check_blocked()?;
-        let met = if write {
-            locks.conflicts(None, &span, LockMode::Update)
-        } else {
-            locks.undecided(None, &span)
+        let (met, mode) = match write {
+            true => (
+                locks.conflicts(None, &span, LockMode::Update),
+                LockMode::Update,
+            ),
+            false => (locks.undecided(None, &span), LockMode::KeyShare),
         };
         match met.first() {
-            Some(conflict) => self.block(Blocked::By(conflict.txn, span)),
+            Some(conflict) => self.block_by(conflict.txn, span, mode),
             None => Ok(()),
         }
     }
@@ -132,7 +153,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             LockMode::NoKeyUpdate
         };
         match locks.write_conflict(key, mode) {
-            Some(txn) => self.block_by(txn, key),
+            Some(txn) => self.block_by(txn, span_of(key), mode),
             None => Ok(()),
         }
     }
@@ -356,11 +377,22 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             return Ok(true);
         };
         self.check_blocked()?;
-        match (locks.write_conflict(key, mode), wait) {
-            (None, _) => Ok(true),
-            (Some(_), WaitPolicy::SkipLocked) => Ok(false),
-            (Some(_), WaitPolicy::NoWait) => Err(lock_not_available()),
-            (Some(txn), WaitPolicy::Wait | WaitPolicy::Patient) => self.block_by(txn, key),
+        let Some(txn) = locks.write_conflict(key, mode) else {
+            return Ok(true);
+        };
+        let span = span_of(key);
+        let passing = |c: &Conflict| c.prepared || c.is_read_lock();
+        let brief = self.patient && locks.conflicts(None, &span, mode).iter().all(passing);
+        match wait {
+            WaitPolicy::Wait | WaitPolicy::Yield => self.block_by(txn, span, mode),
+            _ if brief => self.block(Blocked::By {
+                txn,
+                span,
+                mode,
+                brief,
+            }),
+            WaitPolicy::SkipLocked => Ok(false),
+            WaitPolicy::NoWait => Err(lock_not_available()),
         }
     }
 
@@ -372,6 +404,10 @@ impl<S: StateStore> Store for TxnView<'_, S> {
     fn rollback_to(&mut self, savepoint: usize) {
         self.tip.undo_to(savepoint);
     }
+}
+
+fn span_of(key: &[u8]) -> Span {
+    Span::key(Bytes::copy_from_slice(key))
 }
 
 /// What a scan that gave `rows` says something about: up to its last row, if the limit stopped it.

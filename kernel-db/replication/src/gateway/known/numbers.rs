@@ -1,4 +1,4 @@
-//! Numbers of counters that a transaction has drawn ahead.
+//! Row ids that a transaction has drawn ahead.
 
 use std::ops::Range;
 

@@ -9,12 +9,12 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::placement::Placement;
+use crate::txn::messages::{LockMode, WaitPolicy, user_table_of};
 use kernel_base::error::{Error, Result};
-use kernel_replication::partition::{RowLock, Scan, Slot, Store};
-use kernel_replication::txn::messages::{LockMode, WaitPolicy};
+use kernel_base::sequence::{Position, Series};
+use kernel_base::transaction::{RowLock, Scan, Slot, Store};
 
-pub(super) type Row = (Bytes, Bytes);
+pub type Row = (Bytes, Bytes);
 
 /// Each is a question of its own to a partition.
 const RANGES_AT_ONCE: usize = 200;
@@ -45,8 +45,14 @@ pub(super) trait Rows {
     }
     /// One answer for each key: false, leave the row out.
     fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
-    /// The next number of a counter.
+    /// As `lock`, for keys that the transaction has written, perhaps under a weaker lock.
+    fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
+    /// The next row id of a counter.
     fn draw(&mut self, group: u32, key: &[u8]) -> Result<u64>;
+    /// These three are the methods of `Store` for sequences.
+    fn next_value(&mut self, group: u32, key: &[u8], series: Series) -> Result<Option<i64>>;
+    fn set_position(&mut self, group: u32, key: &[u8], position: Position) -> Result<()>;
+    fn counter_row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>>;
 }
 
 /// A buffered write.
@@ -69,6 +75,8 @@ struct Before {
 /// The writes of a transaction.
 pub(super) struct Buffer {
     rows: BTreeMap<Bytes, Written>,
+    /// The tables that were written, each with one of the groups.
+    tables: BTreeMap<u32, u32>,
     /// In ascending order of numbers.
     undo: Vec<Before>,
     /// Number of the next entry.
@@ -87,6 +95,7 @@ impl Buffer {
     pub fn new(bytes_max: usize) -> Self {
         Self {
             rows: BTreeMap::new(),
+            tables: BTreeMap::new(),
             undo: Vec::new(),
             next: 0,
             marked: 0,
@@ -104,6 +113,10 @@ impl Buffer {
 
     pub fn rows(&self) -> &BTreeMap<Bytes, Written> {
         &self.rows
+    }
+
+    pub fn tables(&self) -> impl Iterator<Item = (u32, u32)> {
+        self.tables.iter().map(|(table, group)| (*table, *group))
     }
 
     /// To return to.
@@ -175,6 +188,9 @@ impl Buffer {
             ));
         }
         self.bytes = bytes;
+        if let Some(table) = user_table_of(&key) {
+            self.tables.entry(table).or_insert(group);
+        }
         let before = self.rows.insert(key.clone(), written);
         if !is_noted {
             self.undo_bytes += before_bytes;
@@ -209,7 +225,7 @@ fn size(key: &Bytes, written: &Written) -> usize {
 pub(super) struct TxnStore<'a> {
     pub buffer: &'a mut Buffer,
     pub rows: &'a mut dyn Rows,
-    pub placement: &'a Placement,
+    pub partitions: u32,
     /// Partitions that the statements may touch: where a key of unknown slot is looked for.
     pub scope: &'a [u32],
     pub read_only: bool,
@@ -220,23 +236,27 @@ impl<'a> TxnStore<'a> {
     pub fn new(
         buffer: &'a mut Buffer,
         rows: &'a mut dyn Rows,
-        placement: &'a Placement,
+        partitions: u32,
         scope: &'a [u32],
         read_only: bool,
     ) -> Self {
         Self {
             buffer,
             rows,
-            placement,
+            partitions,
             scope,
             read_only,
             intent: Intent::Look,
         }
     }
 
+    fn group_of(&self, slot: Slot) -> u32 {
+        u32::from(slot) % self.partitions + 1
+    }
+
     fn groups(&self, slot: Option<Slot>) -> Vec<u32> {
         match slot {
-            Some(slot) => vec![self.placement.group_of(slot)],
+            Some(slot) => vec![self.group_of(slot)],
             None => self.scope.to_vec(),
         }
     }
@@ -313,7 +333,7 @@ impl<'a> TxnStore<'a> {
         let Some(slot) = slot else {
             return Err(Error::internal("a row was written without its slot"));
         };
-        let group = self.placement.group_of(slot);
+        let group = self.group_of(slot);
         self.buffer.write(key, group, value)
     }
 }
@@ -359,7 +379,7 @@ impl Store for TxnStore<'_> {
     fn expect(&mut self, keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
         let known = |(key, slot): &(Bytes, Option<Slot>)| {
             let slot = slot.filter(|_| !self.buffer.rows.contains_key(key))?;
-            Some((self.placement.group_of(slot), key.clone()))
+            Some((self.group_of(slot), key.clone()))
         };
         let keys: Vec<_> = keys.iter().filter_map(known).collect();
         self.rows.expect(&keys)
@@ -368,7 +388,7 @@ impl Store for TxnStore<'_> {
     fn expect_ranges(&mut self, ranges: &[Scan<'_>]) -> Result<()> {
         let slots = ranges.iter().filter_map(|scan| Some((scan.slot?, *scan)));
         let ranges: Vec<_> = slots
-            .map(|(slot, scan)| (self.placement.group_of(slot), scan))
+            .map(|(slot, scan)| (self.group_of(slot), scan))
             .collect();
         let mut pieces = ranges.chunks(RANGES_AT_ONCE);
         pieces.try_for_each(|some| self.rows.expect_ranges(some))
@@ -395,20 +415,25 @@ impl Store for TxnStore<'_> {
             ));
         }
         let mut taken = vec![true; rows.len()];
-        let (mut asked, mut places) = (Vec::new(), Vec::new());
-        for (place, (key, slot)) in rows.iter().enumerate() {
-            // A row that this transaction has written is its own.
-            if self.buffer.rows.contains_key(key) {
-                continue;
+        for written in [false, true] {
+            // A row that this transaction has written is locked, but perhaps not against FOR KEY SHARE.
+            if written && lock.mode != LockMode::Update {
+                break;
             }
-            let Some(slot) = slot else {
-                return Err(Error::internal("a row was locked without its slot"));
+            let (mut asked, mut places) = (Vec::new(), Vec::new());
+            for (place, (key, slot)) in rows.iter().enumerate() {
+                if self.buffer.rows.contains_key(key) == written {
+                    let slot =
+                        slot.ok_or_else(|| Error::internal("a row was locked without its slot"))?;
+                    asked.push((self.group_of(slot), key.clone()));
+                    places.push(place);
+                }
+            }
+            let answers = match written {
+                _ if asked.is_empty() => continue,
+                true => self.rows.strengthen(&asked, lock)?,
+                false => self.rows.lock(&asked, lock)?,
             };
-            asked.push((self.placement.group_of(*slot), key.clone()));
-            places.push(place);
-        }
-        if !asked.is_empty() {
-            let answers = self.rows.lock(&asked, lock)?;
             for (place, answer) in places.into_iter().zip(answers) {
                 taken[place] = answer;
             }
@@ -446,7 +471,7 @@ impl Store for TxnStore<'_> {
 
     fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
         self.check_writes()?;
-        self.rows.draw(self.placement.group_of(slot), key)
+        self.rows.draw(self.group_of(slot), key)
     }
 
     fn delete_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {

@@ -6,22 +6,15 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::store::{Buffer, Intent, Row, Rows, TxnStore};
-use crate::NodeConfig;
-use crate::placement::Placement;
 use kernel_base::error::Result;
-use kernel_replication::partition::{RowLock, Scan, Slot, Store};
+use kernel_base::sequence::{Position, Series};
+use kernel_base::transaction::{RowLock, Scan, Slot, Store};
 
 /// Rows of three partitions: key `n` belongs to slot `n`.
 struct Base(BTreeMap<Bytes, Bytes>);
 
-fn placement() -> Placement {
-    Placement::new(
-        NodeConfig {
-            partitions: 3,
-            ..NodeConfig::default()
-        }
-        .first_topology(),
-    )
+fn group_of(slot: Slot) -> u32 {
+    u32::from(slot) % 3 + 1
 }
 
 fn key(n: u8) -> Bytes {
@@ -34,15 +27,14 @@ fn slot(key: &[u8]) -> Slot {
 
 impl Rows for Base {
     fn get(&mut self, group: u32, key: &[u8], _: Intent) -> Result<Option<Bytes>> {
-        let here = placement().group_of(slot(key)) == group;
+        let here = group_of(slot(key)) == group;
         Ok(self.0.get(key).filter(|_| here).cloned())
     }
 
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, _: Intent) -> Result<Vec<Vec<Row>>> {
-        let place = placement();
         let of = |group: &u32| {
             let rows = self.0.iter().filter(|(k, _)| {
-                place.group_of(slot(k)) == *group && scan.from <= &k[..] && &k[..] < scan.to
+                group_of(slot(k)) == *group && scan.from <= &k[..] && &k[..] < scan.to
             });
             let mut rows: Vec<Row> = rows.map(|(k, v)| (k.clone(), v.clone())).collect();
             if scan.reverse {
@@ -64,6 +56,22 @@ impl Rows for Base {
 
     fn lock(&mut self, keys: &[(u32, Bytes)], _: RowLock) -> Result<Vec<bool>> {
         Ok(vec![true; keys.len()])
+    }
+
+    fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
+        self.lock(keys, lock)
+    }
+
+    fn next_value(&mut self, _: u32, _: &[u8], _: Series) -> Result<Option<i64>> {
+        unreachable!("nothing is counted here")
+    }
+
+    fn set_position(&mut self, _: u32, _: &[u8], _: Position) -> Result<()> {
+        unreachable!("nothing is counted here")
+    }
+
+    fn counter_row(&mut self, _: u32, _: &[u8]) -> Result<Option<Bytes>> {
+        unreachable!("nothing is counted here")
     }
 
     fn draw(&mut self, _: u32, _: &[u8]) -> Result<u64> {
@@ -124,8 +132,7 @@ proptest! {
         let mut model = base.clone();
         let mut rows = Base(base);
         let mut buffer = Buffer::new(1 << 20);
-        let placement = placement();
-        let mut store = TxnStore::new(&mut buffer, &mut rows, &placement, &[1, 2, 3], false);
+        let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
         let mut marks = Vec::new();
         for step in steps {
             match step {
@@ -163,12 +170,12 @@ proptest! {
                     let scan = Scan { from: &from, to: &to, reverse, limit, slot: only };
                     let mut found = Vec::new();
                     store.scan(scan, &mut found).unwrap();
-                    let group = only.map(|s| placement.group_of(s));
+                    let group = only.map(group_of);
                     let mut expected: Vec<Row> = model
                         .iter()
                         .filter(|(k, _)| from <= **k && **k < to)
                         // Another partition's own writes are merged too: a range has rows of its slot only.
-                        .filter(|(k, _)| group.is_none_or(|g| placement.group_of(slot(k)) == g))
+                        .filter(|(k, _)| group.is_none_or(|g| group_of(slot(k)) == g))
                         .map(|(k, v)| (k.clone(), v.clone()))
                         .collect();
                     if reverse {
@@ -186,8 +193,7 @@ proptest! {
 fn the_buffer_is_bounded_and_gives_room_back() {
     let mut rows = Base(BTreeMap::new());
     let mut buffer = Buffer::new(20);
-    let placement = placement();
-    let mut store = TxnStore::new(&mut buffer, &mut rows, &placement, &[1, 2, 3], false);
+    let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
     let mark = store.savepoint();
     let value = |n: usize| Bytes::from(vec![0; n]);
     store.put_at(key(1), value(18), Some(1)).unwrap();
@@ -203,8 +209,7 @@ fn the_buffer_is_bounded_and_gives_room_back() {
 fn a_row_that_is_written_again_and_again_takes_its_room_once() {
     let mut rows = Base(BTreeMap::new());
     let mut buffer = Buffer::new(1_000);
-    let placement = placement();
-    let mut store = TxnStore::new(&mut buffer, &mut rows, &placement, &[1, 2, 3], false);
+    let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
     let value = || Bytes::from(vec![0; 900]);
     for _ in 0..100 {
         let mark = store.savepoint();
@@ -226,8 +231,7 @@ fn a_row_that_is_written_again_and_again_takes_its_room_once() {
 fn a_read_only_transaction_writes_and_locks_nothing() {
     let mut rows = Base(BTreeMap::new());
     let mut buffer = Buffer::new(20);
-    let placement = placement();
-    let mut store = TxnStore::new(&mut buffer, &mut rows, &placement, &[1, 2, 3], true);
+    let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], true);
     let error = store.put_at(key(1), Bytes::new(), Some(1)).unwrap_err();
     assert_eq!(error.sqlstate(), "25006");
     assert!(buffer.rows().is_empty());

@@ -5,35 +5,25 @@
 //! moves to a thread of its own and waits there for each row instead. What is read at a snapshot is forgotten after the
 //! statement; what is read under a lock stays true until the transaction ends, and is kept.
 
+mod needs;
 mod numbers;
 mod rows;
+mod sequences;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::ops::Range as Numbers;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use tokio::sync::{mpsc::UnboundedSender, oneshot};
 
-use super::super::cluster_store::{Far, Limits, Source};
-use super::super::leader::gone;
-use super::holds::now_us;
 use super::store::Row;
+use super::{Far, Limits, Source, cancelled};
+use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy};
 use kernel_base::error::{Error, Result};
-use kernel_replication::partition::{RowLock, Scan};
-use kernel_replication::txn::messages::{LockMode, Span, WaitPolicy};
-use kernel_storage::StateSnapshot;
+use kernel_base::transaction::{RowLock, Scan};
+pub(super) use needs::{Got, How, Need, Range};
 use numbers::Drawn;
-
-/// What a key that is about to be written is locked with.
-const WRITE: RowLock = RowLock {
-    mode: LockMode::Update,
-    wait: WaitPolicy::Wait,
-};
-
-/// How a range that is about to be written into is read.
-const TO_WRITE: How = How::Newest(Some((LockMode::Update, false)));
+use sequences::Sequences;
 
 /// Of a key, a row or a span that is kept, beside its bytes.
 const KEPT_OVERHEAD: usize = 64;
@@ -41,59 +31,20 @@ const KEPT_OVERHEAD: usize = 64;
 /// Age of a snapshot up to which the core reads at it.
 const FRESH_US: u64 = 1_000_000;
 
-/// Something to fetch from one partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Need {
-    /// Keys to lock; their newest rows come with the locks. `checked`: not if they changed after the snapshot.
-    Lock {
-        group: u32,
-        keys: Vec<Bytes>,
-        lock: RowLock,
-        checked: bool,
-    },
-    /// A range of the newest rows, locked if so said.
-    Range { range: Range, limit: usize },
-    /// A row at the snapshot, from another node.
-    Point { group: u32, key: Bytes },
-    /// The next numbers of a counter.
-    Numbers { group: u32, key: Bytes, count: u64 },
-}
-
-/// What was asked for.
-pub(super) enum Got {
-    /// As the keys; None: left out because it is locked. True: some changed after the snapshot.
-    Locked(Vec<Option<Option<Bytes>>>, bool),
-    Rows(Vec<Row>),
-    Point(Option<Bytes>),
-    Numbers(Numbers<u64>),
-    /// A lock that somebody else has, and that is not waited for any longer: the body may catch the error.
-    Refused(Error),
-}
-
-/// A range of one partition and how it is read.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Range {
-    pub group: u32,
-    pub from: Bytes,
-    pub to: Bytes,
-    pub reverse: bool,
-    pub how: How,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum How {
-    Snapshot,
-    Newest(Option<(LockMode, bool)>),
-}
-
-/// A question of a thread, and where it waits for the answer.
-pub(super) type Question = (Vec<Need>, oneshot::Sender<Result<Vec<Got>>>);
+/// Fetches for a thread, which blocks meanwhile.
+type Fetcher = Box<dyn Fn(Vec<Need>) -> Result<Vec<Got>> + Send>;
 
 /// What the transaction reads.
 #[derive(Clone)]
 pub(super) enum View {
-    /// The newest rows, each under a lock of this mode.
-    Newest(LockMode),
+    /// The newest rows, each under a lock of this mode. `yields`: with `WaitPolicy::Yield`.
+    Newest {
+        mode: LockMode,
+        yields: bool,
+    },
+    /// READ COMMITTED before it needs a snapshot. Rows that the transaction has locked, and one
+    /// further row, are consistent without one.
+    Latest,
     Snapshot(Snapshot),
 }
 
@@ -108,14 +59,12 @@ pub(super) struct Snapshot {
     pub validated: bool,
 }
 
-impl View {
+impl Snapshot {
     /// A read at an old snapshot walks what was changed since: from then on a thread of its own does it, not the core of `node`.
-    pub fn leave_core(&mut self, node: u64) {
-        let Self::Snapshot(Snapshot { ts, sources, .. }) = self else {
-            return;
-        };
+    pub fn leave_event_loop(&mut self, node: u64, wall_us: u64) {
+        let Self { ts, sources, .. } = self;
         let is_here = |source: &Source| matches!(source, Source::Here(_));
-        if now_us() > *ts + FRESH_US && sources.values().any(is_here) {
+        if wall_us > *ts + FRESH_US && sources.values().any(is_here) {
             let there = |(group, source): (&u32, &Source)| {
                 let source = match source {
                     Source::Here(_) => Source::Node(Far { node, applied: 0 }),
@@ -156,7 +105,11 @@ pub(super) struct Known {
     skipped: HashSet<(usize, (u32, Bytes))>,
     /// Locks refused, by the call that asked.
     refused: Vec<(usize, Need, Error)>,
+    /// Row ids, by counter.
     drawn: HashMap<(u32, Bytes), Drawn>,
+    pub sequences: Sequences,
+    /// A run has used SKIP LOCKED or NOWAIT.
+    pub avoids_waits: bool,
     points: HashMap<(u32, Bytes), Option<Bytes>>,
     /// Rows, and the limit they were asked with.
     ranges: HashMap<Range, (Vec<Row>, usize)>,
@@ -165,9 +118,9 @@ pub(super) struct Known {
     /// Some of those have changed: they are read anew by the next scan.
     outdated: bool,
     needs: Vec<Need>,
-    ask: Option<UnboundedSender<Question>>,
+    ask: Option<Fetcher>,
     /// What a SERIALIZABLE block has looked at, by group.
-    spans: HashMap<u32, HashSet<Span>>,
+    spans: BTreeMap<u32, BTreeSet<Span>>,
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
     cancel: Arc<AtomicBool>,
@@ -176,29 +129,31 @@ pub(super) struct Known {
 }
 
 impl Known {
-    pub fn new(view: View, cancel: Arc<AtomicBool>, limits: Limits) -> Self {
+    pub fn new(limits: Limits) -> Self {
         Self {
-            view,
+            view: View::Latest,
             held: HashMap::new(),
             calls: 0,
             skipped: HashSet::new(),
             refused: Vec::new(),
             drawn: HashMap::new(),
+            sequences: Sequences::default(),
+            avoids_waits: false,
             points: HashMap::new(),
             ranges: HashMap::new(),
             unlocked: 0,
             outdated: false,
             needs: Vec::new(),
             ask: None,
-            spans: HashMap::new(),
+            spans: BTreeMap::new(),
             kept: 0,
-            cancel,
+            cancel: Arc::default(),
             left: limits,
             limits,
         }
     }
 
-    /// A new statement: its bounds, its way of being cancelled, and its snapshot.
+    /// A new attempt at a statement: its bounds, its way of being cancelled, and its snapshot.
     pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>) {
         self.view = view;
         self.cancel = cancel;
@@ -206,17 +161,35 @@ impl Known {
         self.forget_unlocked();
         self.skipped.clear();
         self.refused.clear();
+        self.needs.clear();
+    }
+
+    /// The row ids and sequence values that the last run has used are not used again.
+    pub fn end_statement(&mut self) {
         self.drawn.values_mut().for_each(Drawn::begin_statement);
+        self.sequences.end_statement();
+        self.forget_unlocked();
     }
 
     /// A statement runs, perhaps not for the first time.
     pub fn begin_run(&mut self) {
         self.calls = 0;
         self.drawn.values_mut().for_each(Drawn::begin_run);
+        self.sequences.begin_run();
     }
 
-    pub fn spans(&self) -> &HashMap<u32, HashSet<Span>> {
+    pub fn spans(&self) -> &BTreeMap<u32, BTreeSet<Span>> {
         &self.spans
+    }
+
+    /// What was read at an earlier snapshot needs no validation.
+    pub fn forget_reads(&mut self) {
+        self.spans.clear();
+    }
+
+    pub fn holds_exclusively(&self, group: u32, key: &Bytes) -> bool {
+        let held = self.held.get(&(group, key.clone()));
+        held.is_some_and(|held| held.mode.is_exclusive())
     }
 
     /// True if the last run has asked for any row.
@@ -228,7 +201,11 @@ impl Known {
     pub fn may_have_met_newer(&self) -> bool {
         let serializable = matches!(&self.view, View::Snapshot(at) if at.validated);
         let keys = || self.held.values().any(|held| !held.checked);
-        let ranges = || self.ranges.keys().any(|range| range.how == TO_WRITE);
+        let ranges = || {
+            self.ranges
+                .keys()
+                .any(|range| matches!(range.how, How::Newest(Some(_))))
+        };
         serializable && (keys() || ranges())
     }
 
@@ -254,13 +231,15 @@ impl Known {
     }
 
     /// From now on misses are asked for, and waited for: for a thread of its own.
-    pub fn wait_for(&mut self, ask: Option<UnboundedSender<Question>>) {
+    pub fn wait_with(&mut self, ask: Option<Fetcher>) {
         self.ask = ask;
     }
 
     /// Its locks were given back: nothing that was read under them is known any more.
     pub fn forget_locked(&mut self) {
         self.held.clear();
+        // Row ids belong to a lock epoch.
+        self.drawn.clear();
         self.skipped.clear();
         self.refused.clear();
         self.ranges.clear();
@@ -272,7 +251,7 @@ impl Known {
     }
 
     /// What was read without a lock is good for one statement.
-    pub fn forget_unlocked(&mut self) {
+    fn forget_unlocked(&mut self) {
         self.points.clear();
         self.ranges
             .retain(|range, _| matches!(range.how, How::Newest(Some(_))));
@@ -301,9 +280,17 @@ impl Known {
                         self.learn_lock(group, key, lock, checked, row)?;
                     }
                 }
-                (Need::Numbers { group, key, .. }, Got::Numbers(numbers)) => {
-                    let drawn = self.drawn.entry((group, key)).or_default();
-                    drawn.learn(numbers);
+                (Need::Counter(request), Got::Counted(counted)) => match request.op {
+                    Some(CounterOp::RowIds(count)) => {
+                        let first = counted.run.first.unsigned_abs();
+                        let drawn = self.drawn.entry((request.group, request.key));
+                        drawn.or_default().learn(first..first + count);
+                    }
+                    _ => self.sequences.learn(request, counted),
+                },
+                (Need::Snapshot, Got::Snapshot(snapshot)) => {
+                    self.view = View::Snapshot(snapshot);
+                    self.points.clear();
                 }
                 (need, Got::Refused(error)) => self.refused.push((self.calls, need, error)),
                 (Need::Range { range, limit }, Got::Rows(rows)) => {
@@ -344,6 +331,10 @@ impl Known {
             return Ok(());
         };
         self.charge(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+        if matches!(self.view, View::Latest) {
+            // The row that was read without a lock must not be older than any locked one.
+            self.points.clear();
+        }
         // Found without a lock and changed before it was locked: the statement looks again.
         let differs = |(k, v): &Row| *k == key && Some(v) != value.as_ref();
         let stale = self.unlocked > 0
@@ -360,13 +351,11 @@ impl Known {
                 self.skipped.insert((self.calls, (group, key.clone())));
             }
         }
-        let mode = self
-            .held
-            .get(&(group, key.clone()))
-            .map_or(lock.mode, |h| h.mode.max(lock.mode));
+        let before = self.held.get(&(group, key.clone()));
+        let mode = before.map_or(lock.mode, |held| held.mode.max(lock.mode));
         let held = Held {
             mode,
-            checked,
+            checked: checked || before.is_some_and(|held| held.checked),
             value,
         };
         self.kept += held.bytes(&key);
@@ -389,9 +378,7 @@ impl Known {
         // A thread does not come to earlier calls again.
         let now = self.calls;
         self.refused.retain(|(call, ..)| *call == now);
-        let (reply, answer) = oneshot::channel();
-        ask.send((needs.clone(), reply)).map_err(|_| gone())?;
-        let got = answer.blocking_recv().unwrap_or_else(|_| Err(gone()))?;
+        let got = ask(needs.clone())?;
         self.learn(needs.clone(), got)?;
         self.check_refused(&needs)
     }
@@ -434,8 +421,8 @@ impl Known {
     /// What is read at its newest is read under a lock that keeps it so: FOR KEY SHARE alone would not.
     fn reading(&self, lock: RowLock) -> RowLock {
         let mode = match self.view {
-            View::Newest(_) => lock.mode.max(LockMode::Share),
-            View::Snapshot(_) => lock.mode,
+            View::Newest { .. } => lock.mode.max(LockMode::Share),
+            View::Latest | View::Snapshot(_) => lock.mode,
         };
         RowLock { mode, ..lock }
     }
@@ -462,6 +449,28 @@ impl Known {
                 checked: false,
             }])?;
         }
+    }
+
+    fn latest_row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>> {
+        let place = (group, Bytes::copy_from_slice(key));
+        // FOR KEY SHARE does not keep the row from changing.
+        if let Some(held) = self.held.get(&place).filter(|h| h.mode >= LockMode::Share) {
+            return Ok(held.value.clone());
+        }
+        if let Some(found) = self.points.get(&place) {
+            return Ok(found.clone());
+        }
+        let key = place.1;
+        self.start_over(match self.points.is_empty() {
+            true => Need::Point { group, key },
+            false => Need::Snapshot,
+        })
+    }
+
+    /// Ends a run of `View::Latest`, which never happens on a thread.
+    fn start_over<T>(&mut self, need: Need) -> Result<T> {
+        self.miss(vec![need])?;
+        Err(Error::internal("a thread reads without a snapshot"))
     }
 
     fn snapshot_row(&mut self, group: u32, key: &[u8], at: &Snapshot) -> Result<Option<Bytes>> {
@@ -570,12 +579,5 @@ fn covered(scan: Scan<'_>, rows: &[Row]) -> Span {
 }
 
 fn not_part(group: u32) -> Error {
-    Error::internal(format!("partition {} is not part of this read", group - 1))
-}
-
-pub(in super::super) fn cancelled() -> Error {
-    Error::new(
-        "57014",
-        "canceling statement due to user request or timeout",
-    )
+    Error::internal(format!("group {group} is not part of this read"))
 }

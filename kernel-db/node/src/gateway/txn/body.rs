@@ -1,0 +1,87 @@
+//! SQL as the body of a gateway transaction.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::super::system::SystemRows;
+use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::{Body, Respond};
+use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
+use kernel_replication::txn::messages::Guard;
+use kernel_sql::Value;
+use kernel_sql::exec::{self, ExecCtx, Outcome};
+use kernel_sql::prepare::Prepared;
+use kernel_sql::transaction::{Backfill, Outcomes, schema_version_key};
+
+/// What a transaction does.
+pub(super) enum Program {
+    Statements(Vec<(Arc<Prepared>, Vec<Value>)>),
+    /// Its outcome has a row if there is more to do: where to go on.
+    Backfill(Backfill),
+}
+
+/// A program and its surroundings: the same in every run.
+pub(super) struct SqlBody {
+    pub program: Program,
+    pub env: TxnEnv,
+    pub system: Option<SystemRows>,
+    pub unsent: Arc<Unsent>,
+}
+
+impl Body for SqlBody {
+    type Output = Vec<Outcome>;
+
+    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<Outcome>> {
+        let mut env = self.env.clone();
+        env.budget = budget;
+        let statements = match &self.program {
+            Program::Statements(statements) => statements,
+            Program::Backfill(step) => {
+                let next = exec::backfill(step, store, &mut env)?;
+                let rows = next.into_iter().map(|next| vec![Value::Bytea(next)]);
+                return Ok(vec![Outcome {
+                    rows: rows.collect(),
+                    ..Outcome::default()
+                }]);
+            }
+        };
+        let mut outcomes = Vec::with_capacity(statements.len());
+        let Some((first, _)) = statements.first() else {
+            return Ok(outcomes);
+        };
+        let system = self.system.as_ref().map(|s| s as _);
+        let mut ctx = ExecCtx::new(store, &mut env, first.catalog(), system);
+        for (statement, params) in statements {
+            let outcome = statement.run_alone(&mut ctx, params);
+            outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
+        }
+        Ok(outcomes)
+    }
+}
+
+impl Respond for SqlBody {
+    type Response = Vec<kernel_pg_server::Outcome>;
+
+    fn encode(&self, outcomes: &Vec<Outcome>) -> Bytes {
+        Outcomes::encode(outcomes)
+    }
+
+    fn admit(&self, outcomes: Vec<Outcome>) -> Result<Self::Response> {
+        let mut response: Self::Response = outcomes.into_iter().map(Into::into).collect();
+        kernel_pg_server::Outcome::hold(&mut response, &self.unsent)?;
+        Ok(response)
+    }
+
+    fn admit_error(&self, error: Error) -> Error {
+        self.unsent.told(error)
+    }
+}
+
+/// The partition must have the schema that the statements were planned for.
+pub(super) fn schema_guard(version: u64) -> Guard {
+    Guard {
+        key: schema_version_key(),
+        value: (version > 0).then(|| Bytes::copy_from_slice(&version.to_be_bytes())),
+    }
+}

@@ -1,0 +1,246 @@
+//! Runs a body until every row that it needs is cached.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use futures::channel::mpsc::{UnboundedReceiver, unbounded};
+use futures::{FutureExt, StreamExt};
+
+use super::env::before;
+use super::holds::Holds;
+use super::known::{Got, Known, Need, View};
+use super::store::{Buffer, TxnStore};
+use super::{TxnManager, cancelled, gone};
+use crate::txn::messages::Write;
+use kernel_base::error::{Error, Result, caught};
+use kernel_base::transaction::{Budget, Store, TOO_LONG};
+
+/// Runs on the event loop at most; then the statement gets a thread.
+const ROUNDS_INLINE: usize = 8;
+/// How long a thread may take to notice that it was cancelled.
+const CANCEL_WAIT: Duration = Duration::from_millis(200);
+
+/// What a statement does. It may run many times, and must do the same for the same rows.
+pub trait Body: Send + Sync + 'static {
+    type Output: Send + 'static;
+
+    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output>;
+}
+
+/// When a statement gives up.
+#[derive(Clone)]
+pub struct Bounds {
+    /// Set to cancel the statement.
+    pub cancel: Arc<AtomicBool>,
+    pub deadline: Instant,
+    /// For each lock request.
+    pub lock_wait: Option<Duration>,
+}
+
+/// A body and its surroundings: the same in every run.
+pub struct Job<B> {
+    pub body: B,
+    /// The partitions that the body may touch.
+    pub scope: Arc<[u32]>,
+    pub read_only: bool,
+    pub bounds: Bounds,
+}
+
+/// What a transaction has read and written so far.
+pub(super) struct Work {
+    pub buffer: Buffer,
+    pub known: Known,
+    /// Writes outside the buffer, by group. No read sees them, and no savepoint undoes them.
+    pub extra: Vec<(u32, Write)>,
+    /// Groups where it may have read something.
+    pub looked_in: BTreeSet<u32>,
+    /// A placeholder for the work that a thread has. It stays if the thread is given up.
+    pub lost: bool,
+}
+
+/// Why a statement has failed. In both cases the buffer is as before.
+pub(super) enum Failure {
+    Body(Error),
+    /// Rows or locks could not be fetched.
+    Fetch(Error),
+}
+
+/// What a thread tells the event loop.
+enum Event<T> {
+    Fetch(Vec<Need>, mpsc::SyncSender<Result<Vec<Got>>>),
+    Done(Box<Work>, Result<T>),
+}
+
+impl<B: Body> Job<B> {
+    /// One run. An error or a missing row leaves the buffer as it was.
+    fn run(&self, work: &mut Work, partitions: u32, budget: Budget) -> Result<B::Output> {
+        let mark = work.buffer.mark();
+        work.known.begin_run();
+        let mut store = TxnStore::new(
+            &mut work.buffer,
+            &mut work.known,
+            partitions,
+            &self.scope,
+            self.read_only,
+        );
+        let result = caught(|| self.body.run(&mut store, budget));
+        if result.is_err() || work.known.misses() {
+            work.buffer.rollback_to(mark);
+        }
+        if work.known.has_looked() {
+            work.looked_in.extend(&*self.scope);
+        }
+        result
+    }
+}
+
+impl TxnManager {
+    pub(super) fn new_work(&self) -> Work {
+        Work {
+            buffer: Buffer::new(self.config.write_set_bytes_max),
+            known: Known::new(self.config.limits),
+            extra: Vec::new(),
+            looked_in: BTreeSet::new(),
+            lost: false,
+        }
+    }
+
+    /// Runs `job` to its end, reading through `view`.
+    pub(super) async fn drive<B: Body>(
+        self: &Rc<Self>,
+        holds: &mut Holds,
+        work: &mut Work,
+        job: &Arc<Job<B>>,
+        view: View,
+    ) -> Result<B::Output, Failure> {
+        let mark = work.buffer.mark();
+        work.known.begin(view, Arc::clone(&job.bounds.cancel));
+        let ran = self.drive_inline(holds, work, job).await;
+        if ran.is_ok() && holds.failure.is_none() {
+            let locked = self.lock_written_tables(holds, &work.buffer, &job.bounds);
+            holds.failure = locked.await.err();
+        }
+        match holds.failure.take() {
+            None => ran.map_err(Failure::Body),
+            Some(error) => {
+                // The body may have caught the error, and ended well.
+                work.buffer.rollback_to(mark);
+                Err(Failure::Fetch(error))
+            }
+        }
+    }
+
+    async fn drive_inline<B: Body>(
+        self: &Rc<Self>,
+        holds: &mut Holds,
+        work: &mut Work,
+        job: &Arc<Job<B>>,
+    ) -> Result<B::Output> {
+        let config = &self.config;
+        for _ in 0..ROUNDS_INLINE {
+            let budget = Budget::new(config.run_limit_steps).with_results(config.limits.bytes);
+            let result = job.run(work, config.partitions, budget);
+            let needs = work.known.take_needs();
+            if needs.is_empty() {
+                match result {
+                    Err(error) if error.is_retry(TOO_LONG) => break,
+                    result => return result,
+                }
+            }
+            self.fetch_into(holds, &mut work.known, job, needs).await?;
+        }
+        if matches!(work.known.view, View::Latest) {
+            // A thread does not start over, so its view must not change.
+            let needs = vec![Need::Snapshot];
+            self.fetch_into(holds, &mut work.known, job, needs).await?;
+        }
+        self.drive_on_thread(holds, work, job).await
+    }
+
+    async fn fetch_into<B>(
+        self: &Rc<Self>,
+        holds: &mut Holds,
+        known: &mut Known,
+        job: &Job<B>,
+        needs: Vec<Need>,
+    ) -> Result<()> {
+        let fetched = self.fetch(holds, &known.view, &job.scope, &needs, &job.bounds);
+        let got = fetched.await?;
+        known.learn(needs, got)?;
+        holds.failure.clone().map_or(Ok(()), Err)
+    }
+
+    /// The thread waits for each row, which is fetched here.
+    async fn drive_on_thread<B: Body>(
+        self: &Rc<Self>,
+        holds: &mut Holds,
+        work: &mut Work,
+        job: &Arc<Job<B>>,
+    ) -> Result<B::Output> {
+        let view = work.known.view.clone();
+        let placeholder = Work {
+            lost: true,
+            ..self.new_work()
+        };
+        let mut events = self.start_thread(std::mem::replace(work, placeholder), job);
+        loop {
+            let next = self.next_event(&mut events);
+            let event = match self.within(&job.bounds, next.map(Ok)).await {
+                Ok(event) => event,
+                Err(error) => {
+                    job.bounds.cancel.store(true, Ordering::Relaxed);
+                    holds.failure.get_or_insert_with(cancelled);
+                    let last = before(self.next_event(&mut events), self.sleep(CANCEL_WAIT));
+                    last.await.ok_or(error)?
+                }
+            };
+            match event.ok_or_else(gone)? {
+                Event::Done(own, result) => {
+                    *work = *own;
+                    return result;
+                }
+                Event::Fetch(needs, reply) => {
+                    let got = self.fetch(holds, &view, &job.scope, &needs, &job.bounds);
+                    // The thread waits for it.
+                    let _ = reply.send(got.await);
+                }
+            }
+        }
+    }
+
+    fn start_thread<B: Body>(
+        &self,
+        mut work: Work,
+        job: &Arc<Job<B>>,
+    ) -> UnboundedReceiver<Event<B::Output>> {
+        let (sender, events) = unbounded();
+        let asker = sender.clone();
+        work.known.wait_with(Some(Box::new(move |needs| {
+            let (reply, response) = mpsc::sync_channel(1);
+            let sent = asker.unbounded_send(Event::Fetch(needs, reply));
+            sent.map_err(|_| gone())?;
+            response.recv().unwrap_or_else(|_| Err(gone()))
+        })));
+        let (job, partitions) = (Arc::clone(job), self.config.partitions);
+        let budget = Budget::until(Arc::clone(&job.bounds.cancel));
+        let budget = budget.with_results(self.config.limits.bytes);
+        self.env.run_on_thread(Box::new(move || {
+            let result = job.run(&mut work, partitions, budget);
+            work.known.wait_with(None);
+            // The statement may have been given up.
+            let _ = sender.unbounded_send(Event::Done(Box::new(work), result));
+        }));
+        events
+    }
+
+    /// None if the thread is gone.
+    async fn next_event<T>(&self, events: &mut UnboundedReceiver<Event<T>>) -> Option<Event<T>> {
+        let mut event = None;
+        let wait = async { event = events.next().await };
+        self.env.await_thread(wait.boxed_local()).await;
+        event
+    }
+}

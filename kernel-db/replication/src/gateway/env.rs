@@ -1,0 +1,99 @@
+//! What transactions need from their surroundings: messages, time, tasks, threads and randomness.
+
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use futures::future::{Either, FutureExt, LocalBoxFuture, select};
+
+use super::{Bounds, Far, Page, PageRequest, Source, TxnManager, cancelled};
+use crate::txn::messages::{Answer, Work};
+use kernel_base::error::{Error, Result};
+
+/// Between two checks of a cancel flag.
+const CANCEL_CHECK: Duration = Duration::from_millis(20);
+
+pub type Task<T> = LocalBoxFuture<'static, T>;
+
+/// A node implements this with its event loop and sockets, the simulator with its event queue.
+/// All methods are called on one thread.
+pub trait Env {
+    /// Sends `work` to the leader of `group`, once and before this returns. An error for which
+    /// [`super::is_routing`] holds means that the work was not done, or that it may be repeated.
+    fn call(&self, group: u32, work: Work) -> Task<Result<Answer>>;
+    /// After a routing error: notes the leader that it names, and waits a little.
+    fn pause(&self, group: u32, error: &Error) -> Task<()>;
+    /// True if the leader of `group` is on this node.
+    fn leads(&self, group: u32) -> bool;
+
+    /// The latest commit timestamp of `group`.
+    fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>>;
+    /// Makes the leader of `group` promise to commit nothing at or below `ts` any more.
+    fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Task<Result<Source>>;
+    /// Reads rows of a snapshot from the replica that promised it.
+    fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>>;
+
+    fn now(&self) -> Instant;
+    /// Microseconds since the epoch.
+    fn wall_us(&self) -> u64;
+    /// The highest timestamp that this node has seen. Every call carries it.
+    fn seen(&self) -> u64;
+    fn observe(&self, ts: u64);
+    fn sleep_until(&self, deadline: Instant) -> Task<()>;
+    fn random(&self) -> u64;
+
+    fn spawn(&self, task: Task<()>);
+    /// Runs `work` on a thread that may block.
+    fn run_on_thread(&self, work: Box<dyn FnOnce() + Send>);
+    /// Wraps a wait that only such a thread ends. The simulator blocks here to stay deterministic.
+    fn await_thread<'a>(&self, wait: LocalBoxFuture<'a, ()>) -> LocalBoxFuture<'a, ()> {
+        wait
+    }
+}
+
+/// The output of `work`, or None if `limit` ends first.
+pub(super) async fn before<T>(work: impl Future<Output = T>, limit: impl Future) -> Option<T> {
+    match select(pin!(work), pin!(limit)).await {
+        Either::Left((output, _)) => Some(output),
+        Either::Right(_) => None,
+    }
+}
+
+impl TxnManager {
+    pub(super) fn now(&self) -> Instant {
+        self.env.now()
+    }
+
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        self.env.spawn(task.boxed_local());
+    }
+
+    pub(super) async fn sleep(&self, duration: Duration) {
+        self.env.sleep_until(self.now() + duration).await;
+    }
+
+    /// Sends `work` once, and ignores the response.
+    pub(super) fn send(&self, group: u32, work: Work) {
+        self.spawn(self.env.call(group, work).map(drop));
+    }
+
+    /// True if the statement was cancelled or its time is up.
+    pub(super) fn is_over(&self, bounds: &Bounds) -> bool {
+        bounds.cancel.load(Ordering::Relaxed) || self.now() >= bounds.deadline
+    }
+
+    /// The result of `work`, or 57014 if the statement is over first.
+    pub(super) async fn within<T>(
+        &self,
+        bounds: &Bounds,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let over = async {
+            while !self.is_over(bounds) {
+                let next = bounds.deadline.min(self.now() + CANCEL_CHECK);
+                self.env.sleep_until(next).await;
+            }
+        };
+        before(work, over).await.unwrap_or_else(|| Err(cancelled()))
+    }
+}

@@ -1,0 +1,264 @@
+//! Implicit transactions that one partition cannot run alone. They are serializable, and are
+//! repeated until they commit or time out.
+//!
+//! An attempt normally reads the newest rows under locks, which always makes progress. But a lock
+//! on what it merely reads would make it wait for open transactions that PostgreSQL does not wait
+//! for. So when it meets such a transaction it yields, and the next attempt reads a snapshot, locks
+//! only rows, and has its reads validated at commit. If validation keeps failing, it waits for its
+//! read locks after all, unless it uses SKIP LOCKED or NOWAIT.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+
+use super::commit::Recorded;
+use super::drive::{Failure, Work};
+use super::holds::Holds;
+use super::known::{Snapshot, View};
+use super::{Body, Job, TxnManager, cancelled, may_pass};
+use crate::partition::encode_outcome;
+use crate::txn::messages::{Guard, LockMode, Requester, YIELDED};
+use crate::txn::two_phase::Ended;
+use kernel_base::error::{Class, Error, Result};
+
+/// Failed attempts on a snapshot after which the transaction waits for its read locks.
+const SNAPSHOT_FAILURES_MAX: u32 = 2;
+/// Longest pause before another attempt, in microseconds.
+const PAUSE_US_MAX: u64 = 16_000;
+
+/// How the output of a body becomes a client's response.
+pub trait Respond: Body {
+    type Response;
+
+    /// What is stored for a request with an id (I11).
+    fn encode(&self, output: &Self::Output) -> Bytes;
+    /// Called before the commit, so that a lack of memory for the response changes nothing.
+    fn admit(&self, output: Self::Output) -> Result<Self::Response>;
+    /// The same for an error of the body.
+    fn admit_error(&self, error: Error) -> Error {
+        error
+    }
+}
+
+/// An implicit transaction to run.
+pub struct Implicit<B> {
+    pub job: Arc<Job<B>>,
+    /// Names the client's connection in lists of locks.
+    pub pid: i32,
+    /// The session and the request id.
+    pub request: Option<(u128, u64)>,
+    /// The group that stores the response to `request`.
+    pub home: u32,
+    /// An earlier attempt of `request` may have stored its response in another group.
+    pub may_have_moved: bool,
+    pub guards: Vec<Guard>,
+    /// Kept true while dropping the transaction's future leaves no effect.
+    pub harmless: Rc<Cell<bool>>,
+}
+
+pub enum Finished<R> {
+    Ran(R),
+    /// The request was executed before. This is its stored response, or empty if that is unreadable.
+    Repeated(Bytes),
+}
+
+enum Failed {
+    /// Another attempt may get through.
+    Conflict(Error),
+    Final(Error),
+}
+
+impl From<Error> for Failed {
+    fn from(error: Error) -> Self {
+        match may_pass(&error) || error.is_retry(YIELDED) {
+            true => Self::Conflict(error),
+            false => Self::Final(error),
+        }
+    }
+}
+
+/// What the failed attempts say about the next one.
+#[derive(Default)]
+struct Strategy {
+    on_snapshot: bool,
+    snapshot_failures: u32,
+    lock_failures: u32,
+    /// The body uses SKIP LOCKED or NOWAIT.
+    avoids_waits: bool,
+}
+
+impl Strategy {
+    fn locking(&self) -> View {
+        View::Newest {
+            // Two readers that go on to write the same row would deadlock again and again.
+            mode: match self.lock_failures {
+                0 => LockMode::Share,
+                _ => LockMode::Update,
+            },
+            yields: self.avoids_waits || self.snapshot_failures < SNAPSHOT_FAILURES_MAX,
+        }
+    }
+
+    fn failed(&mut self, error: &Error) {
+        let yielded = error.is_retry(YIELDED);
+        self.snapshot_failures += u32::from(self.on_snapshot);
+        self.lock_failures += u32::from(!self.on_snapshot && !yielded);
+        self.on_snapshot = yielded;
+    }
+}
+
+impl TxnManager {
+    pub async fn run_implicit<B: Respond>(
+        self: &Rc<Self>,
+        txn: &Implicit<B>,
+    ) -> Result<Finished<B::Response>> {
+        let mut holds = self.open(Requester {
+            pid: txn.pid,
+            implicit: true,
+            restartable: true,
+            ..Requester::default()
+        });
+        let (mut work, mut strategy) = (self.new_work(), Strategy::default());
+        loop {
+            let error = match self.attempt(txn, &mut holds, &mut work, &strategy).await {
+                Ok(finished) => return Ok(finished),
+                Err(Failed::Final(error)) => return Err(error),
+                Err(Failed::Conflict(error)) => error,
+            };
+            tracing::debug!(txn = ?holds.id, %error, "another attempt");
+            self.reopen(&mut holds);
+            if self.is_over(&txn.job.bounds) {
+                return Err(Some(error).filter(may_pass).unwrap_or_else(cancelled));
+            }
+            strategy.failed(&error);
+            strategy.avoids_waits |= work.known.avoids_waits;
+            // The next attempt uses the same sequence values, so that a retry leaves no gap.
+            let sequences = std::mem::take(&mut work.known.sequences);
+            work = self.new_work();
+            work.known.sequences = sequences;
+            if error.sqlstate() == "40001" {
+                let failures = strategy.snapshot_failures + strategy.lock_failures;
+                let most = (500 << failures.min(5)).min(PAUSE_US_MAX);
+                (self.sleep(Duration::from_micros(self.env.random() % most))).await;
+            }
+        }
+    }
+
+    async fn attempt<B: Respond>(
+        self: &Rc<Self>,
+        txn: &Implicit<B>,
+        holds: &mut Holds,
+        work: &mut Work,
+        strategy: &Strategy,
+    ) -> Result<Finished<B::Response>, Failed> {
+        let (job, body) = (&txn.job, &txn.job.body);
+        let ran = match strategy.on_snapshot {
+            true => self.drive_on_snapshot(holds, work, job).await,
+            false => self.drive(holds, work, job, strategy.locking()).await,
+        };
+        let ran = match ran {
+            Ok(output) => Ok(output),
+            Err(Failure::Body(error)) => Err(error),
+            Err(Failure::Fetch(error)) => return Err(error.into()),
+        };
+        self.return_unused(holds, &mut work.known);
+        // Not before its rows are locked: an earlier attempt is over by now, or will be refused.
+        if let Some(request) = txn.request.filter(|_| txn.may_have_moved) {
+            let stored = self.stored_anywhere(request, job.bounds.deadline).await;
+            if let Some(stored) = stored.map_err(Failed::Final)? {
+                return Ok(Finished::Repeated(stored));
+            }
+        }
+        let output = match ran {
+            Ok(output) => output,
+            // Given up, and so not recorded: another attempt may do it.
+            Err(_) if self.is_over(&job.bounds) => return Err(Failed::Final(cancelled())),
+            Err(error) => {
+                // The error is true only if what the body has read was consistent.
+                self.still_locked(holds).await?;
+                return self.refused(txn, error).await.map_err(Failed::Final);
+            }
+        };
+        let record = txn.request.map(|request| Recorded {
+            request,
+            home: txn.home,
+            outcome: encode_outcome(&Ok(body.encode(&output))).unwrap_or_default(),
+        });
+        let response = body.admit(output).map_err(Failed::Final)?;
+        txn.harmless.set(false);
+        let committed = self.commit(holds, work, &txn.guards, record).await;
+        (txn.harmless).set(matches!(&committed, Err(e) if e.class() != Class::Unknown));
+        Ok(match committed? {
+            Ended::Committed(_) => Finished::Ran(response),
+            Ended::Repeated(stored) => Finished::Repeated(stored),
+        })
+    }
+
+    /// After waiting for a row that has changed, it keeps the lock and reads a new snapshot.
+    async fn drive_on_snapshot<B: Body>(
+        self: &Rc<Self>,
+        holds: &mut Holds,
+        work: &mut Work,
+        job: &Arc<Job<B>>,
+    ) -> Result<B::Output, Failure> {
+        let groups: Vec<u32> = (1..=self.config.partitions).collect();
+        loop {
+            let fresh = self.within(&job.bounds, self.snapshot(&groups, job.bounds.deadline));
+            let snapshot = Snapshot {
+                validated: true,
+                ..fresh.await.map_err(Failure::Fetch)?
+            };
+            work.known.forget_reads();
+            match self.drive(holds, work, job, View::Snapshot(snapshot)).await {
+                Err(Failure::Fetch(error))
+                    if error.is_retry("40001") && !holds.lost.get() && !work.lost => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// The response that any partition has stored for `request` (I11).
+    pub async fn stored_anywhere(
+        &self,
+        request: (u128, u64),
+        deadline: std::time::Instant,
+    ) -> Result<Option<Bytes>> {
+        let groups = 1..=self.config.partitions;
+        let asked = groups.map(|group| self.look_up(group, request, deadline));
+        Ok(try_join_all(asked).await?.into_iter().flatten().next())
+    }
+
+    /// The body has failed. A request with an id gets the response of its first execution. If there
+    /// was none, this error is stored as its response (I11).
+    async fn refused<B: Respond>(
+        self: &Rc<Self>,
+        txn: &Implicit<B>,
+        error: Error,
+    ) -> Result<Finished<B::Response>> {
+        let error = txn.job.body.admit_error(error);
+        let Some(request) = txn.request.filter(|_| error.class() == Class::Request) else {
+            return Err(error);
+        };
+        let (home, deadline) = (txn.home, txn.job.bounds.deadline);
+        if let Some(stored) = self.look_up(home, request, deadline).await? {
+            return Ok(Finished::Repeated(stored));
+        }
+        let Some(outcome) = encode_outcome(&Err(error.clone())) else {
+            return Err(error);
+        };
+        let record = Some(Recorded {
+            request,
+            home,
+            outcome,
+        });
+        let (holds, nothing) = (self.open(Requester::default()), self.new_work());
+        match self.commit(&holds, &nothing, &txn.guards, record).await? {
+            Ended::Repeated(stored) => Ok(Finished::Repeated(stored)),
+            Ended::Committed(_) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Snapshots over several partitions: their timestamp, and where their rows are read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+
+use super::known::{Range, Snapshot, View};
+use super::store::Row;
+use super::{TxnManager, unexpected};
+use kernel_base::error::Result;
+use kernel_storage::StateSnapshot;
+
+/// Where one partition is read.
+#[derive(Clone)]
+pub enum Source {
+    Here(Arc<dyn StateSnapshot>),
+    Node(Far),
+}
+
+/// A replica of another node, or a local one that is not read on the event loop.
+#[derive(Clone, Copy, Debug)]
+pub struct Far {
+    pub node: u64,
+    /// The last entry that it had applied when it promised the snapshot.
+    pub applied: u64,
+}
+
+/// Rows of one partition at a timestamp.
+#[derive(Clone, Debug, Default)]
+pub struct PageRequest {
+    pub group: u32,
+    pub ts: u64,
+    pub from: Bytes,
+    /// Exclusive. None: the one key `from`.
+    pub to: Option<Bytes>,
+    pub reverse: bool,
+    pub limit: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Page {
+    pub rows: Vec<Row>,
+    /// The page is shorter than requested although the range goes on.
+    pub more: bool,
+}
+
+impl TxnManager {
+    /// A timestamp that includes everything acknowledged in `groups`.
+    pub async fn fresh_ts(&self, groups: &[u32], deadline: Instant) -> Result<u64> {
+        let asked = groups.iter().map(|g| self.env.latest_ts(*g, deadline));
+        let latest = try_join_all(asked).await?.into_iter().max().unwrap_or(0);
+        // Causality: the read follows what this node has seen, and precedes what it does next.
+        let ts = latest.max(self.env.seen());
+        self.env.observe(ts);
+        Ok(ts)
+    }
+
+    /// Where each of `groups` can be read at `ts`.
+    pub async fn promised(
+        &self,
+        groups: &[u32],
+        ts: u64,
+        deadline: Instant,
+    ) -> Result<BTreeMap<u32, Source>> {
+        let asked = groups.iter().map(|g| self.env.promise(*g, ts, deadline));
+        let sources = try_join_all(asked).await?;
+        Ok(groups.iter().copied().zip(sources).collect())
+    }
+
+    /// A fresh snapshot with the rules of READ COMMITTED.
+    pub(super) async fn snapshot(&self, groups: &[u32], deadline: Instant) -> Result<Snapshot> {
+        let ts = self.fresh_ts(groups, deadline).await?;
+        Ok(Snapshot {
+            ts,
+            sources: Arc::new(self.promised(groups, ts, deadline).await?),
+            first_updater_wins: false,
+            validated: false,
+        })
+    }
+
+    pub(super) async fn snapshot_range(
+        &self,
+        view: &View,
+        range: &Range,
+        limit: usize,
+    ) -> Result<Vec<Row>> {
+        let (mut from, mut to) = (range.from.clone(), range.to.clone());
+        let mut rows: Vec<Row> = Vec::new();
+        loop {
+            let left = limit - rows.len();
+            let request = PageRequest {
+                group: range.group,
+                ts: 0,
+                from: from.clone(),
+                to: Some(to.clone()),
+                reverse: range.reverse,
+                limit: u32::try_from(left).unwrap_or(u32::MAX),
+            };
+            let page = self.snapshot_page(view, request).await?;
+            if page.rows.len() > left {
+                return Err(unexpected(range.group));
+            }
+            rows.extend(page.rows);
+            match rows.last().filter(|_| page.more && rows.len() < limit) {
+                Some((last, _)) => (from, to) = rest(&from, &to, last, range.reverse),
+                None => return Ok(rows),
+            }
+        }
+    }
+
+    /// Reads at the timestamp of `view`.
+    pub(super) async fn snapshot_page(&self, view: &View, request: PageRequest) -> Result<Page> {
+        let View::Snapshot(at) = view else {
+            return Err(unexpected(request.group));
+        };
+        let Some(Source::Node(far)) = at.sources.get(&request.group) else {
+            return Err(unexpected(request.group));
+        };
+        let ts = at.ts;
+        self.env
+            .read_page(*far, PageRequest { ts, ..request })
+            .await
+    }
+}
+
+/// What is left of a range after `last`.
+pub fn rest(from: &Bytes, to: &Bytes, last: &Bytes, reverse: bool) -> (Bytes, Bytes) {
+    match reverse {
+        true => (from.clone(), last.clone()),
+        false => ([&last[..], &[0]].concat().into(), to.clone()),
+    }
+}
