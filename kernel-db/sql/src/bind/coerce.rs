@@ -69,7 +69,7 @@ impl Binder<'_> {
 
     /// A type as written in a statement, and its modifier.
     pub(super) fn data_type(&mut self, sql: &ast::DataType) -> Result<(DataType, Option<u32>)> {
-        DataType::from_sql(sql)
+        self.catalog.data_type(sql)
     }
 
     /// `type 'text'`.

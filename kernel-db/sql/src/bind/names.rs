@@ -21,6 +21,13 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
         if matches!(t, ast::DataType::Interval { .. }) {
             return Some(("interval".to_string(), false));
         }
+        let element = match t {
+            ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(element, _)) => element,
+            scalar => scalar,
+        };
+        if let (ast::DataType::Custom(name, _), Err(_)) = (element, DataType::from_sql(t)) {
+            return Some((super::object_name(name).ok()?.1, false));
+        }
         // An array's name is that of its elements, behind an underscore.
         DataType::from_sql(t)
             .ok()
