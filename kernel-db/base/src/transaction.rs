@@ -75,6 +75,15 @@ pub trait Store {
     fn expect_ranges(&mut self, _ranges: &[Scan<'_>]) -> Result<()> {
         Ok(())
     }
+    /// True if a read may be a request to another node, so that `prefetch` saves round trips.
+    fn prefetches(&self) -> bool {
+        false
+    }
+    /// Says that `get` and `scan` are about to ask for these keys and ranges, so that they can be
+    /// fetched together. All ranges have the same limit.
+    fn prefetch(&mut self, _keys: &[(Bytes, Option<Slot>)], _ranges: &[Scan<'_>]) -> Result<()> {
+        Ok(())
+    }
     /// As `scan`, for a range that is about to be written into.
     fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
         self.scan(scan, out)

@@ -2,39 +2,34 @@
 
 use std::sync::Arc;
 
-use sqlparser::ast::{
-    self, BinaryOperator, FunctionArg, FunctionArgExpr, FunctionArguments, UnaryOperator,
-};
+use sqlparser::ast::{self, BinaryOperator, FunctionArguments, UnaryOperator};
 
+use super::arguments::{self, Chosen};
 use super::coerce::{cast_expr, compared_as};
 use super::inline::inlined;
 use super::names::column_parts;
-use super::set_call::misplaced;
+use super::set_function::returns_rows;
+use super::table_function::expression_call;
 use super::window::check_has_over;
 use super::{Binder, Typed, name_span, object_name, parse};
 use crate::aggregate::is_aggregate;
 use crate::cast::CastContext;
-use crate::catalog::{FunctionDef, Lookup, Sequence};
+use crate::catalog::{Lookup, Sequence};
 use crate::functions::{
-    Function, choose_own, is_function, resolve_function, resolve_operator, resolve_unary,
-    unknown_function,
+    Function, is_function, resolve_function, resolve_operator, resolve_unary, unknown_function,
 };
-use crate::plan::{Expr, RoutineCall, Source};
+use crate::plan::{Expr, RoutineCall};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
-
-/// Where a call stands.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Position {
-    Expression,
-    /// In FROM, where a function may return a set.
-    From,
-}
 
 /// The parts of a call that matter here.
 pub struct Call<'a> {
     pub name: String,
     pub args: Vec<&'a ast::Expr>,
+    /// The names of the last arguments.
+    pub names: Vec<String>,
+    /// The last argument is marked VARIADIC.
+    pub variadic: bool,
     pub star: bool,
     pub distinct: bool,
     pub order: &'a [ast::OrderByExpr],
@@ -53,6 +48,8 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
     let mut parts = Call {
         name,
         args: Vec::new(),
+        names: Vec::new(),
+        variadic: false,
         star: false,
         distinct: false,
         order: &[],
@@ -72,11 +69,7 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
         Some(ast::DuplicateTreatment::Distinct)
     );
     for arg in &list.args {
-        match arg {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) => parts.args.push(e),
-            FunctionArg::Unnamed(FunctionArgExpr::Wildcard) => parts.star = true,
-            other => return Err(Error::unsupported(format!("argument {other}"))),
-        }
+        parts.add_argument(arg)?;
     }
     for clause in &list.clauses {
         match clause {
@@ -93,7 +86,7 @@ pub fn call_name(call: &ast::Function) -> String {
 }
 
 impl Binder<'_> {
-    pub(super) fn function(&mut self, call: &ast::Function, position: Position) -> Result<Typed> {
+    pub(super) fn function(&mut self, call: &ast::Function) -> Result<Typed> {
         if let FunctionArguments::Subquery(query) = &call.args
             && call_name(call) == "array"
         {
@@ -103,14 +96,16 @@ impl Binder<'_> {
             return self.qualified_name(&parts);
         }
         let call_parts = parts(call)?;
+        let is_special = call.over.is_some() || is_aggregate(&call_parts.name);
         let bound = match &call.over {
+            _ if is_special && !call_parts.is_positional() => Err(self.unknown_call(&call_parts)?),
             Some(over) => self.window(&call_parts, over),
-            None => self.call(call_parts, position),
+            None => self.call(call_parts),
         };
         bound.map_err(|e| self.at(e, name_span(&call.name)))
     }
 
-    fn call(&mut self, call: Call<'_>, position: Position) -> Result<Typed> {
+    fn call(&mut self, call: Call<'_>) -> Result<Typed> {
         if is_aggregate(&call.name) {
             return self.aggregate(&call);
         }
@@ -118,6 +113,8 @@ impl Binder<'_> {
             return Err(self.no_aggregate(&call)?);
         }
         match call.name.as_str() {
+            _ if !call.is_positional() => {}
+            "grouping" => return self.grouping_call(&call),
             "coalesce" => return self.without_set_call(|b| b.coalesce(&call)),
             "greatest" | "least" => return self.extreme(&call),
             "nullif" => return self.null_if(&call),
@@ -129,13 +126,6 @@ impl Binder<'_> {
             }
             "dbos.partition_of" => return self.partition_of(&call),
             "row" => return self.row(call.args.iter().copied()),
-            "generate_series" | "unnest" => {
-                let factor = match call.name.as_str() {
-                    "unnest" => self.unnest(&call.args)?,
-                    _ => self.series(&call.args)?,
-                };
-                return self.set_call(factor.source, factor.columns[0].1);
-            }
             _ => {}
         }
         let mut args = Vec::with_capacity(call.args.len());
@@ -146,16 +136,17 @@ impl Binder<'_> {
                 args.push(arg);
             }
         }
-        if let Some(def) = self.overload(&call.name, &args)? {
-            let made = self.routine(&def, args)?;
-            if !def.returns.set || position == Position::From {
-                return Ok(made);
-            }
-            if made.data_type == DataType::Record {
-                return Err(misplaced());
-            }
-            let (call, columns) = (made.expr, 1);
-            return self.set_call(Source::Routine { call, columns }, made.data_type);
+        if let Some(chosen) = self.overload(&call, &args)? {
+            let made = self.routine(&chosen, args)?;
+            return match chosen.def.returns.set {
+                true => self.set_call(expression_call(&chosen.def.name, made.expr, made.data_type)),
+                false => Ok(made),
+            };
+        }
+        let args = arguments::positional(&call, args)?;
+        if returns_rows(&call.name) {
+            let rows = self.built_in_rows(&call.name, args)?;
+            return self.set_call(rows);
         }
         if let Some(lookup) = Lookup::named(&call.name, args.len()) {
             return self.lookup_call(lookup, args);
@@ -196,8 +187,7 @@ impl Binder<'_> {
 
     /// Whether a function of this name exists that is neither an aggregate nor a window function.
     pub(super) fn is_plain_function(&self, name: &str) -> bool {
-        let gives_rows = ["generate_series", "unnest"].contains(&name);
-        gives_rows || is_function(name) || !self.catalog.functions_named(name).is_empty()
+        returns_rows(name) || is_function(name) || !self.catalog.functions_named(name).is_empty()
     }
 
     /// The error for a call of a function that does not exist here.
@@ -451,40 +441,25 @@ impl Binder<'_> {
     }
 
     /// The overload of the user's that a call means, if it means one.
-    fn overload(&self, name: &str, args: &[Typed]) -> Result<Option<Arc<FunctionDef>>> {
+    fn overload(&self, call: &Call<'_>, args: &[Typed]) -> Result<Option<Chosen>> {
+        let name = call.name.as_str();
         let named = self.catalog.functions_named(name);
         if named.is_empty() {
             return Ok(None);
         }
-        let (mut taking, mut own) = (Vec::new(), Vec::new());
-        for def in named {
-            let required = def.inputs().filter(|a| a.default.is_none()).count();
-            let mut types = def.arg_types();
-            if (required..=types.len()).contains(&args.len()) {
-                types.truncate(args.len());
-                taking.push(def);
-                own.push(types);
-            }
-        }
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
-        match choose_own(name, &own, &types)? {
-            None if !is_function(name) => Err(unknown_function(name, &types)),
-            chosen => Ok(chosen.map(|at| Arc::clone(&taking[at]))),
+        match arguments::choose(&named, call, &types)? {
+            None if !is_function(name) && !returns_rows(name) => {
+                Err(unknown_function(name, &types))
+            }
+            chosen => Ok(chosen),
         }
     }
 
-    fn routine(&mut self, def: &Arc<FunctionDef>, args: Vec<Typed>) -> Result<Typed> {
+    fn routine(&mut self, chosen: &Chosen, args: Vec<Typed>) -> Result<Typed> {
+        let def = &chosen.def;
         self.uses.push(def.id);
-        let given = args.len();
-        let mut cast = Vec::with_capacity(given);
-        let inputs: Vec<_> = def.inputs().cloned().collect();
-        for (arg, input) in args.into_iter().zip(&inputs) {
-            cast.push(self.assign(arg, input.data_type, None)?);
-        }
-        for input in &inputs[given..] {
-            let text = input.default.as_deref().unwrap_or("NULL");
-            cast.push(self.default_value(text, input.data_type, None)?);
-        }
+        let cast = self.routine_arguments(chosen, args)?;
         let data_type = def.returns.data_type;
         if let Some(body) = inlined(def, self.catalog, &cast) {
             return self

@@ -21,6 +21,9 @@ const POSTGRES: PostgreSqlDialect = PostgreSqlDialect {};
 /// Stands before the lower bound of a BETWEEN that takes its bounds in either order.
 pub const SYMMETRIC: &str = "SYMMETRIC";
 
+/// Stands before an argument that is the whole array of a VARIADIC parameter.
+pub const VARIADIC: &str = "VARIADIC";
+
 /// Just below subscripts and casts.
 const UNARY_MINUS: u8 = 125;
 
@@ -67,6 +70,10 @@ impl Dialect for Grammar {
 
     /// `'a'` and in the next line `'b'` are one string.
     fn supports_string_literal_concatenation_with_newline(&self) -> bool {
+        true
+    }
+
+    fn supports_named_fn_args_with_assignment_operator(&self) -> bool {
         true
     }
 
@@ -132,7 +139,10 @@ impl Dialect for Grammar {
                 self.prec_value(Precedence::PgOther),
             ),
             _ => {
-                let found = name(parser).or_else(|| precise_interval(parser));
+                let found = query(parser)
+                    .or_else(|| variadic(parser))
+                    .or_else(|| name(parser))
+                    .or_else(|| precise_interval(parser));
                 return found.or_else(|| trim(parser));
             }
         };
@@ -220,6 +230,46 @@ fn list_or_query(parser: &mut Parser, expr: &Expr, negated: bool) -> Result<Expr
         expr,
         list,
         negated,
+    })
+}
+
+/// Subqueries that the parser does not expect in an expression: `(VALUES (1))`, and a set
+/// operation that begins with a parenthesis, `((SELECT 1) UNION (SELECT 2))`.
+fn query(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+    use Keyword::{EXCEPT, INTERSECT, SELECT, UNION, VALUES, WITH};
+    let opens = |n| parser.peek_nth_token_ref(n).token == Token::LParen;
+    if !opens(0) {
+        let found = parser.peek_keyword(VALUES) && opens(1);
+        return found.then(|| parser.parse_query().map(Expr::Subquery));
+    }
+    let is = |token: &Token, words: [Keyword; 3]| matches!(token, Token::Word(word) if words.contains(&word.keyword));
+    if !opens(1) || !is(&parser.peek_nth_token_ref(2).token, [SELECT, VALUES, WITH]) {
+        return None;
+    }
+    let tokens = (parser.index()..).map(|at| &parser.token_at(at).token);
+    let tokens = tokens.take_while(|token| **token != Token::EOF);
+    let mut tokens = tokens
+        .filter(|token| !matches!(token, Token::Whitespace(_)))
+        .skip(1);
+    let mut depth = 0;
+    tokens.find(|token| {
+        depth += i32::from(**token == Token::LParen) - i32::from(**token == Token::RParen);
+        depth == 0
+    })?;
+    is(tokens.next()?, [UNION, INTERSECT, EXCEPT]).then(|| {
+        parser.next_token();
+        let query = parser.parse_query()?;
+        parser.expect_token(&Token::RParen)?;
+        Ok(Expr::Subquery(query))
+    })
+}
+
+fn variadic(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+    parser.parse_keyword(Keyword::VARIADIC).then(|| {
+        Ok(Expr::Prefixed {
+            prefix: Ident::new(VARIADIC),
+            value: Box::new(parser.parse_expr()?),
+        })
     })
 }
 

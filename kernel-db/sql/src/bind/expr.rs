@@ -2,7 +2,6 @@
 
 use sqlparser::ast::{self, BinaryOperator, UnaryOperator};
 
-use super::call::Position;
 use super::coerce::{no_operator, parameter};
 use super::inline::is_plain;
 use super::rows::row_fields;
@@ -14,7 +13,8 @@ use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, e: &ast::Expr) -> Result<Typed> {
-        self.nested(|binder| binder.expr_inner(e))
+        let bound = self.nested(|binder| binder.expr_inner(super::rows::unnested(e)));
+        bound.map_err(|error| self.at_quoted(error, e))
     }
 
     fn expr_inner(&mut self, e: &ast::Expr) -> Result<Typed> {
@@ -22,7 +22,6 @@ impl Binder<'_> {
         match e {
             E::Identifier(id) => self.name(id),
             E::CompoundIdentifier(parts) => self.qualified_name(parts),
-            E::Nested(inner) => self.expr(inner),
             E::Value(value) => self.literal(value),
             E::BinaryOp { left, op, right } => self.binary(left, op, right),
             E::UnaryOp { op, expr } => self.unary(*op, expr),
@@ -44,7 +43,7 @@ impl Binder<'_> {
             }),
             E::Exists { subquery, negated } => self.exists(subquery, *negated),
             E::Subquery(query) => self.scalar_subquery(query),
-            E::Function(call) => self.function(call, Position::Expression),
+            E::Function(call) => self.function(call),
             E::Tuple(list) => self.row(list.iter()),
             E::Array(list) => self.array(&list.elem),
             E::CompoundFieldAccess { root, access_chain } => match access_chain.as_slice() {
@@ -77,8 +76,10 @@ impl Binder<'_> {
     fn predicate(&mut self, e: &ast::Expr) -> Result<Typed> {
         use ast::Expr as E;
         match e {
-            E::IsNull(x) | E::IsUnknown(x) => self.is_null(x, false),
-            E::IsNotNull(x) | E::IsNotUnknown(x) => self.is_null(x, true),
+            E::IsNull(x) => self.is_null(x, false),
+            E::IsNotNull(x) => self.is_null(x, true),
+            E::IsUnknown(x) => self.is_unknown(x, false),
+            E::IsNotUnknown(x) => self.is_unknown(x, true),
             E::IsTrue(x) => self.is_bool(x, true, false),
             E::IsNotTrue(x) => self.is_bool(x, true, true),
             E::IsFalse(x) => self.is_bool(x, false, false),
@@ -188,7 +189,7 @@ impl Binder<'_> {
             BinaryOperator::PGNotILikeMatch => self.like_bound(l, r, None, true, true),
             _ => {
                 let made = self.operator(op, l, r);
-                made.map_err(|e| self.at(e, sqlparser::ast::Spanned::span(right)))
+                made.map_err(|e| self.at_operator(e, &op.to_string(), right))
             }
         }
     }
@@ -205,7 +206,7 @@ impl Binder<'_> {
         }
         let (l, r) = (self.expr(left)?, self.expr(right)?);
         let compared = self.compare(op, l, r);
-        compared.map_err(|e| self.at(e, ast::Spanned::span(right)))
+        compared.map_err(|e| self.at_operator(e, op.symbol(), right))
     }
 
     /// A chain of ANDs, or of ORs, of any length: it is one level deep.
@@ -266,6 +267,12 @@ impl Binder<'_> {
             },
             DataType::Bool,
         ))
+    }
+
+    fn is_unknown(&mut self, x: &ast::Expr, negated: bool) -> Result<Typed> {
+        let bound = self.expr(x)?;
+        let expr = Box::new(self.condition(bound, "IS UNKNOWN")?);
+        Ok(Typed::new(Expr::IsNull { expr, negated }, DataType::Bool))
     }
 
     fn is_bool(&mut self, x: &ast::Expr, want: bool, negated: bool) -> Result<Typed> {

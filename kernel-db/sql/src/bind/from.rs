@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use sqlparser::ast::{self, TableFactor};
 
-use super::call::Position;
+use super::nested_join::keeps_right;
 use super::recursive::CteOf;
 use super::scope::ScopeTable;
 use super::{Binder, ident, name_span, object_name};
 use crate::DataType;
-use crate::cast::CastContext;
 use crate::catalog::Table;
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
@@ -27,9 +26,41 @@ pub struct From {
 /// A source before it has its place in the row.
 pub(super) struct Factor {
     pub(super) source: Source,
-    alias: String,
+    pub(super) alias: String,
     pub(super) columns: Vec<(String, DataType)>,
     visible: usize,
+    /// A function with one column, for which its alias stands too.
+    pub(super) is_scalar: bool,
+}
+
+impl Factor {
+    pub(super) fn new(source: Source, alias: String, columns: Vec<(String, DataType)>) -> Self {
+        Self {
+            source,
+            alias,
+            visible: columns.len(),
+            columns,
+            is_scalar: false,
+        }
+    }
+
+    pub(super) fn rename(&mut self, alias: Option<&ast::TableAlias>) -> Result<()> {
+        let Some(alias) = alias else { return Ok(()) };
+        self.alias = ident(&alias.name);
+        if alias.columns.len() > self.visible {
+            let message = format!(
+                "table \"{}\" has {} columns available but {} columns specified",
+                self.alias,
+                self.visible,
+                alias.columns.len()
+            );
+            return Err(Error::new("42P10", message));
+        }
+        for (column, new) in self.columns.iter_mut().zip(&alias.columns) {
+            column.0 = ident(&new.name);
+        }
+        Ok(())
+    }
 }
 
 impl Binder<'_> {
@@ -43,11 +74,13 @@ impl Binder<'_> {
     }
 
     fn table_with_joins(&mut self, item: &ast::TableWithJoins, from: &mut From) -> Result<()> {
-        let first = self.scope()?.tables.is_empty();
+        if keeps_right(item) && !self.scope()?.tables.is_empty() {
+            return self.nested_join(item, None, JoinKind::Inner, from);
+        }
         let left = self.scope()?.columns.len();
         self.relation(&item.relation, JoinKind::Inner, from)?;
         for join in &item.joins {
-            self.join(join, first, left, from)?;
+            self.join(join, left, from)?;
         }
         Ok(())
     }
@@ -60,46 +93,53 @@ impl Binder<'_> {
     ) -> Result<()> {
         if let TableFactor::NestedJoin {
             table_with_joins,
-            alias: None,
+            alias,
         } = relation
         {
-            if kind == JoinKind::Inner {
-                return self.table_with_joins(table_with_joins, from);
-            }
-            if table_with_joins.joins.is_empty() {
-                return self.relation(&table_with_joins.relation, kind, from);
-            }
-            return Err(Error::unsupported("an outer join of a join in parentheses")
-                .hint("put the inner join into a subquery: LEFT JOIN (SELECT ...) AS x"));
+            return match (kind, alias) {
+                (JoinKind::Inner, None) => {
+                    self.nested(|b| b.table_with_joins(table_with_joins, from))
+                }
+                _ => self.nested_join(table_with_joins, alias.as_ref(), kind, from),
+            };
         }
         let factor = self.factor(relation)?;
         self.add(factor, kind, from)
     }
 
-    fn add(&mut self, factor: Factor, kind: JoinKind, from: &mut From) -> Result<()> {
-        if from.steps.len() >= TABLES_MAX {
-            return Err(Error::new(
-                "54000",
-                format!("more than {TABLES_MAX} tables in one FROM"),
-            ));
-        }
+    pub(super) fn add(&mut self, factor: Factor, kind: JoinKind, from: &mut From) -> Result<()> {
+        self.check_new_table(&factor.alias, from)?;
         let scope = self.scope()?;
-        if scope.tables.iter().any(|t| t.alias == factor.alias) {
-            return Err(Error::new(
-                "42712",
-                format!("table name \"{}\" specified more than once", factor.alias),
-            ));
-        }
         let offset = scope.width();
-        let width = factor.columns.len();
+        let step = Step::new(factor.source, kind, offset, factor.columns.len());
+        for (index, (_, data_type)) in factor.columns.iter().enumerate() {
+            if *data_type == DataType::Record {
+                let fields = super::record_fields::of_step(&step, index);
+                scope
+                    .records
+                    .extend(fields.map(|fields| (offset + index, fields)));
+            }
+        }
+        scope.scalars.extend(factor.is_scalar.then_some(offset));
         scope.add(ScopeTable {
             alias: factor.alias,
             columns: factor.columns,
             visible: factor.visible,
             offset,
         });
-        from.steps
-            .push(Step::new(factor.source, kind, offset, width));
+        from.steps.push(step);
+        Ok(())
+    }
+
+    pub(super) fn check_new_table(&mut self, alias: &str, from: &From) -> Result<()> {
+        if from.steps.len() >= TABLES_MAX {
+            let message = format!("more than {TABLES_MAX} tables in one FROM");
+            return Err(Error::new("54000", message));
+        }
+        if self.scope()?.tables.iter().any(|t| t.alias == alias) {
+            let message = format!("table name \"{alias}\" specified more than once");
+            return Err(Error::new("42712", message));
+        }
         Ok(())
     }
 
@@ -117,16 +157,16 @@ impl Binder<'_> {
                 name,
                 alias,
                 args: Some(args),
-                with_ordinality: false,
+                with_ordinality,
                 ..
-            } => self.table_function(name, &args.args, alias.as_ref()),
+            } => self.table_function(name, &args.args, *with_ordinality, alias.as_ref()),
             TableFactor::Function {
                 name,
                 alias,
                 args,
-                with_ordinality: false,
+                with_ordinality,
                 ..
-            } => self.table_function(name, args, alias.as_ref()),
+            } => self.table_function(name, args, *with_ordinality, alias.as_ref()),
             TableFactor::Derived {
                 lateral,
                 subquery,
@@ -137,12 +177,13 @@ impl Binder<'_> {
                 alias,
                 array_exprs,
                 with_offset: false,
-                with_ordinality: false,
+                with_ordinality,
                 ..
             } => {
-                let arrays: Vec<&ast::Expr> = array_exprs.iter().collect();
-                let factor = self.unnest(&arrays)?;
-                named_function(factor, "unnest", alias.as_ref())
+                let name = ast::ObjectName::from(vec![ast::Ident::new("unnest")]);
+                let arrays = array_exprs.iter().cloned().map(ast::FunctionArgExpr::Expr);
+                let args: Vec<_> = arrays.map(ast::FunctionArg::Unnamed).collect();
+                self.table_function(&name, &args, *with_ordinality, alias.as_ref())
             }
             other => Err(Error::unsupported(format!("FROM {other}"))),
         }
@@ -184,8 +225,9 @@ impl Binder<'_> {
             alias: plain,
             columns,
             visible,
+            is_scalar: false,
         };
-        rename(&mut factor, alias)?;
+        factor.rename(alias)?;
         Ok(factor)
     }
 
@@ -205,20 +247,23 @@ impl Binder<'_> {
 
     /// A WITH query is bound anew at each use; it sees only those before it.
     fn cte(&mut self, position: usize, alias: Option<&ast::TableAlias>) -> Result<Factor> {
-        if let CteOf::Working { id, columns, uses } = &mut self.ctes[position].of {
-            *uses += 1;
-            let (id, columns) = (*id, columns.clone());
+        let rows = match &mut self.ctes[position].of {
+            CteOf::Working { id, columns, uses } => {
+                *uses += 1;
+                Some((*id, columns.clone(), true))
+            }
+            CteOf::Written { id, columns } => Some((*id, columns.clone(), false)),
+            CteOf::Query { .. } | CteOf::Hidden(_) => None,
+        };
+        if let Some((id, columns, recursive)) = rows {
             let name = self.ctes[position].name.clone();
-            let mut factor = Factor {
-                visible: columns.len(),
-                columns,
-                source: Source::Working {
-                    id,
-                    name: name.clone(),
-                },
-                alias: name,
+            let source = Source::Working {
+                id,
+                name: name.clone(),
+                recursive,
             };
-            rename(&mut factor, alias)?;
+            let mut factor = Factor::new(source, name, columns);
+            factor.rename(alias)?;
             return Ok(factor);
         }
         let hidden = self.ctes.split_off(position);
@@ -237,12 +282,14 @@ impl Binder<'_> {
                 }
             }),
             CteOf::Hidden(error) => Err((**error).clone()),
-            CteOf::Working { .. } => Err(Error::internal("a query inside of itself")),
+            CteOf::Working { .. } | CteOf::Written { .. } => {
+                Err(Error::internal("a query inside of itself"))
+            }
         };
         self.ctes.truncate(position);
         self.ctes.extend(hidden);
         let mut factor = made?;
-        rename(&mut factor, alias)?;
+        factor.rename(alias)?;
         Ok(factor)
     }
 
@@ -284,147 +331,10 @@ impl Binder<'_> {
             alias: unnamed,
             columns,
             visible,
+            is_scalar: false,
         };
-        rename(&mut factor, alias)?;
+        factor.rename(alias)?;
         Ok(factor)
-    }
-
-    fn table_function(
-        &mut self,
-        name: &ast::ObjectName,
-        args: &[ast::FunctionArg],
-        alias: Option<&ast::TableAlias>,
-    ) -> Result<Factor> {
-        let (_, plain) = object_name(name)?;
-        let mut exprs = Vec::with_capacity(args.len());
-        for arg in args {
-            match arg {
-                ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(e)) => exprs.push(e),
-                other => return Err(Error::unsupported(format!("argument {other}"))),
-            }
-        }
-        let factor = match plain.as_str() {
-            "generate_series" => self.series(&exprs)?,
-            "unnest" => self.unnest(&exprs)?,
-            _ => self.routine_table(name, args)?,
-        };
-        named_function(factor, &plain, alias)
-    }
-
-    pub(super) fn series(&mut self, args: &[&ast::Expr]) -> Result<Factor> {
-        if !(2..=3).contains(&args.len()) {
-            return Err(Error::new(
-                "42883",
-                "generate_series takes two or three arguments",
-            ));
-        }
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            bound.push(self.expr(arg)?);
-        }
-        let types: Vec<DataType> = bound.iter().map(|t| t.data_type).collect();
-        if types.contains(&DataType::Timestamptz) && args.len() == 2 {
-            return Err(crate::functions::does_not_exist("generate_series", &types));
-        }
-        let data_type = if types.contains(&DataType::Timestamptz) {
-            DataType::Timestamptz
-        } else if types.contains(&DataType::Int8) {
-            DataType::Int8
-        } else if types
-            .iter()
-            .all(|t| matches!(t, DataType::Int4 | DataType::Int2 | DataType::Unknown))
-        {
-            DataType::Int4
-        } else {
-            return Err(Error::unsupported(format!(
-                "generate_series over {}",
-                types[0]
-            )));
-        };
-        let mut exprs = Vec::with_capacity(bound.len());
-        for (i, arg) in bound.into_iter().enumerate() {
-            let to = if i == 2 && data_type == DataType::Timestamptz {
-                DataType::Interval
-            } else {
-                data_type
-            };
-            let from = arg.data_type;
-            let expr = self.coerce(arg, to, CastContext::Implicit)?;
-            exprs.push(expr.ok_or_else(|| {
-                Error::new("42883", format!("generate_series does not take {from}"))
-            })?);
-        }
-        let columns = vec![("generate_series".to_string(), data_type)];
-        Ok(Factor {
-            source: Source::Series(exprs),
-            alias: "generate_series".to_string(),
-            columns,
-            visible: 1,
-        })
-    }
-
-    pub(super) fn unnest(&mut self, args: &[&ast::Expr]) -> Result<Factor> {
-        let [list] = args else {
-            return Err(Error::unsupported("unnest of several arrays"));
-        };
-        let list = self.expr(list)?;
-        let Some(element) = list.data_type.element() else {
-            let types = [list.data_type];
-            return Err(crate::functions::does_not_exist("unnest", &types));
-        };
-        Ok(Factor {
-            source: Source::Unnest(list.expr),
-            alias: "unnest".to_string(),
-            columns: vec![("unnest".to_string(), element)],
-            visible: 1,
-        })
-    }
-
-    /// A function as a table: the rows of a set, or one row.
-    fn routine_table(
-        &mut self,
-        name: &ast::ObjectName,
-        args: &[ast::FunctionArg],
-    ) -> Result<Factor> {
-        let call = ast::Function {
-            name: name.clone(),
-            uses_odbc_syntax: false,
-            parameters: ast::FunctionArguments::None,
-            args: ast::FunctionArguments::List(ast::FunctionArgumentList {
-                duplicate_treatment: None,
-                args: args.to_vec(),
-                clauses: Vec::new(),
-            }),
-            filter: None,
-            null_treatment: None,
-            over: None,
-            within_group: Vec::new(),
-        };
-        let bound = self.function(&call, Position::From)?;
-        let (_, plain) = object_name(name)?;
-        let mut columns = vec![(plain.clone(), bound.data_type)];
-        if let Expr::Routine(call) = &bound.expr
-            && !call.def.returns.columns.is_empty()
-        {
-            columns = call
-                .def
-                .returns
-                .columns
-                .iter()
-                .map(|(n, t)| (n.clone(), t.0))
-                .collect();
-        }
-        let width = columns.len();
-        let source = Source::Routine {
-            call: bound.expr,
-            columns: width,
-        };
-        Ok(Factor {
-            source,
-            alias: plain,
-            columns,
-            visible: width,
-        })
     }
 
     /// Scope of the table a statement writes to.
@@ -456,36 +366,4 @@ impl Binder<'_> {
         }
         Ok(Arc::clone(table))
     }
-}
-
-/// A function as a table under its alias. With one unnamed column, the column is called like the table.
-fn named_function(
-    mut factor: Factor,
-    plain: &str,
-    alias: Option<&ast::TableAlias>,
-) -> Result<Factor> {
-    let scalar = factor.columns.len() == 1;
-    rename(&mut factor, alias)?;
-    if scalar && alias.is_some_and(|a| a.columns.is_empty()) && factor.columns[0].0 == plain {
-        factor.columns[0].0.clone_from(&factor.alias);
-    }
-    Ok(factor)
-}
-
-fn rename(factor: &mut Factor, alias: Option<&ast::TableAlias>) -> Result<()> {
-    let Some(alias) = alias else { return Ok(()) };
-    factor.alias = ident(&alias.name);
-    if alias.columns.len() > factor.visible {
-        let message = format!(
-            "table \"{}\" has {} columns available but {} columns specified",
-            factor.alias,
-            factor.visible,
-            alias.columns.len()
-        );
-        return Err(Error::new("42P10", message));
-    }
-    for (column, new) in factor.columns.iter_mut().zip(&alias.columns) {
-        column.0 = ident(&new.name);
-    }
-    Ok(())
 }

@@ -6,6 +6,7 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Span;
 
 use super::aggregate::AGGREGATE_PLACES;
+use super::set_call::SET_PLACES;
 use super::{Binder, ident};
 use crate::plan::{Expr, Source, Step, SubqueryKind};
 use kernel_base::error::{Error, Result};
@@ -47,8 +48,8 @@ impl Binder<'_> {
             };
             let named = last.filter(|id| error.message().contains(&format!(".{}\"", ident(id))));
             match named {
-                Some(id) => {
-                    span = id.span;
+                Some(_) => {
+                    span = ast::Spanned::span(e);
                     ControlFlow::Break(())
                 }
                 None => ControlFlow::Continue(()),
@@ -60,12 +61,12 @@ impl Binder<'_> {
 
 /// Rewrites `exprs`; may add keys that are decided by the others.
 pub fn regroup(
-    mut exprs: Vec<&mut Expr>,
+    exprs: &mut [&mut Expr],
     keys: &mut Vec<Expr>,
     dependent: &[usize],
     name: impl Fn(usize) -> String,
 ) -> Result<()> {
-    for expr in &exprs {
+    for expr in exprs.iter() {
         expr.columns(&mut |c| {
             if dependent.contains(&c)
                 && !keys.iter().any(|k| matches!(k, Expr::Column(p) if *p == c))
@@ -75,7 +76,7 @@ pub fn regroup(
         });
     }
     let shown: Vec<String> = keys.iter().map(|k| format!("{k:?}")).collect();
-    for expr in &mut exprs {
+    for expr in exprs {
         rewrite(expr, &shown, &name)?;
     }
     Ok(())
@@ -91,6 +92,8 @@ fn rewrite(expr: &mut Expr, keys: &[String], name: &dyn Fn(usize) -> String) -> 
     }
     match expr {
         Expr::Aggregate(i) => *expr = Expr::Column(keys.len() + *i),
+        // The result of a set-returning function or of GROUPING gets its place later.
+        Expr::Column(SET_PLACES..) => {}
         Expr::Column(c) => return Err(not_grouped(&name(*c))),
         Expr::Subquery { query, kind, .. } => {
             if let SubqueryKind::In { expr, .. } = kind {

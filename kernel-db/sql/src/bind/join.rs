@@ -11,15 +11,9 @@ use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
     /// Binds the right side and the condition of a join. The left side's columns begin at index
-    /// `left` of the scope. `first` is true if no other item of FROM precedes this chain of joins.
-    pub(super) fn join(
-        &mut self,
-        join: &ast::Join,
-        first: bool,
-        left: usize,
-        from: &mut From,
-    ) -> Result<()> {
-        let (kind, constraint) = kind_of(join, first)?;
+    /// `left` of the scope.
+    pub(super) fn join(&mut self, join: &ast::Join, left: usize, from: &mut From) -> Result<()> {
+        let (kind, constraint) = kind_of(join)?;
         let scope = self.scope()?;
         let (right, references) = (scope.columns.len(), scope.references);
         self.relation(&join.relation, kind, from)?;
@@ -85,7 +79,7 @@ impl Binder<'_> {
     }
 }
 
-fn kind_of(join: &ast::Join, first: bool) -> Result<(JoinKind, &JoinConstraint)> {
+fn kind_of(join: &ast::Join) -> Result<(JoinKind, &JoinConstraint)> {
     let (kind, constraint) = match &join.join_operator {
         JoinOperator::Join(c) | JoinOperator::Inner(c) | JoinOperator::CrossJoin(c) => {
             (JoinKind::Inner, c)
@@ -95,18 +89,6 @@ fn kind_of(join: &ast::Join, first: bool) -> Result<(JoinKind, &JoinConstraint)>
         JoinOperator::FullOuter(c) => (JoinKind::Full, c),
         _ => return Err(Error::unsupported("this kind of join")),
     };
-    if kind.keeps_right() && !first {
-        let error = Error::unsupported("RIGHT or FULL JOIN after another table of FROM");
-        return Err(error.hint("put the join first, or into a subquery"));
-    }
-    let merges = matches!(
-        constraint,
-        JoinConstraint::Using(_) | JoinConstraint::Natural
-    );
-    if kind.keeps_right() && merges {
-        let error = Error::unsupported("RIGHT or FULL JOIN with USING or NATURAL");
-        return Err(error.hint("write ON a.x = b.x, and COALESCE(a.x, b.x) for the column"));
-    }
     Ok((kind, constraint))
 }
 
@@ -134,18 +116,23 @@ fn take(columns: &mut Vec<ScopeColumn>, name: &str, side: &str) -> Result<ScopeC
 }
 
 /// The merged column has the common type of both sides. As in PostgreSQL, it is the left column,
-/// unless the join is an inner one and only the right column has that type.
+/// unless the join is an inner one and only the right column has that type. A right join takes the
+/// right column, and a full join the first that is not NULL.
 fn merged(left: ScopeColumn, right: ScopeColumn, kind: JoinKind) -> Result<ScopeColumn> {
     let data_type = common_type(&[left.data_type, right.data_type], "JOIN/USING")?;
-    Ok(if left.data_type == data_type {
-        left
-    } else if kind == JoinKind::Inner && right.data_type == data_type {
-        right
-    } else {
-        ScopeColumn {
-            data_type,
-            needs_cast: true,
-            ..left
+    let (left_fits, right_fits) = (left.data_type == data_type, right.data_type == data_type);
+    let (mut column, fits) = match kind {
+        JoinKind::Right => (right, right_fits),
+        JoinKind::Inner if right_fits && !left_fits => (right, true),
+        JoinKind::Inner | JoinKind::Left => (left, left_fits),
+        JoinKind::Full => {
+            let mut both = left;
+            both.fallbacks.push(right.place);
+            both.fallbacks.extend(right.fallbacks);
+            (both, left_fits && right_fits && !right.needs_cast)
         }
-    })
+    };
+    column.data_type = data_type;
+    column.needs_cast |= !fits;
+    Ok(column)
 }

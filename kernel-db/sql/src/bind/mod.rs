@@ -4,6 +4,7 @@
 //! The binder keeps a stack of scopes, one per query level; a name found further out becomes an `Expr::Outer`.
 
 mod aggregate;
+mod arguments;
 mod array;
 mod as_of;
 mod between;
@@ -13,44 +14,53 @@ mod coerce;
 mod ddl;
 mod dialect;
 mod do_block;
+mod explain;
 mod expr;
 mod from;
 mod group;
+mod grouping_sets;
 mod inline;
 mod interval;
 mod join;
 mod long_chains;
 mod named_windows;
 mod names;
+mod nested_join;
 pub mod parse;
+mod position;
 mod query;
+mod query_syntax;
+mod record_fields;
 mod recursive;
 mod rewrite;
 mod row_locks;
 mod rows;
 mod scope;
 mod select;
+mod select_plan;
 mod session;
 mod set_call;
+mod set_function;
 mod subquery;
 mod system;
+mod table_function;
 mod window;
+mod window_frame;
+mod with_writes;
 mod write;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use sqlparser::ast::{self, SetExpr, Statement};
+use sqlparser::ast::{self, Statement};
 use sqlparser::tokenizer::Span;
 
+use super::DataType;
 use super::catalog::{Catalog, Dependencies};
 use super::functions::READ_TIME;
-use super::plan::{
-    AggregateCall, Expr, Insert, InsertSource, Plan, Routing, Step, WindowCall, sites,
-};
+use super::plan::{AggregateCall, Expr, Plan, WindowCall, sites};
 use super::prepare::{Column, Kind, Name, ParamScope, Prepared, PreparedExpr};
-use super::{DataType, explain};
 pub use as_of::{moment, stamp};
 use kernel_base::error::{Error, Result};
 use named_windows::NamedWindows;
@@ -95,8 +105,9 @@ struct Aggregates {
     named_windows: NamedWindows,
     /// What the windows of the WINDOW clause are made of.
     defined: Vec<Expr>,
-    /// In a select list, the call there of a function that returns rows.
-    set_call: Option<Option<Step>>,
+    set_calls: set_call::SetCalls,
+    /// The arguments of each call of GROUPING.
+    groupings: Vec<Vec<Expr>>,
 }
 
 pub(super) struct Binder<'a> {
@@ -318,32 +329,23 @@ impl<'a> Binder<'a> {
     pub(crate) fn statement(mut self, statement: &Statement, own_text: &str) -> Result<Prepared> {
         self.nodes_left += own_text.len() * NODES_PER_BYTE;
         match statement {
-            Statement::Query(query) => {
-                if let SetExpr::Insert(inner) | SetExpr::Update(inner) | SetExpr::Delete(inner) =
-                    query.body.as_ref()
-                {
-                    self.with(query)?;
-                    return self.statement(inner, own_text);
-                }
-                let query = self.query(query)?;
-                let columns = query.columns.clone();
-                Ok(self.finish(Kind::Select, Plan::Query(query), columns))
-            }
-            Statement::Insert(insert) => {
-                let (insert, columns) = self.insert(insert)?;
-                Ok(self.finish(Kind::Insert, Plan::Insert(insert), columns))
-            }
-            Statement::Update(update) => {
-                let (update, columns) = self.update(update)?;
-                Ok(self.finish(Kind::Update, Plan::Update(update), columns))
-            }
-            Statement::Delete(delete) => {
-                let (delete, columns) = self.delete(delete)?;
-                Ok(self.finish(Kind::Delete, Plan::Delete(delete), columns))
+            Statement::Query(_)
+            | Statement::Insert(_)
+            | Statement::Update(_)
+            | Statement::Delete(_) => {
+                let bound = match statement {
+                    Statement::Query(query) => self.top_query(query),
+                    write => self.write(write),
+                };
+                let (kind, plan, columns) = bound.map_err(|e| self.at_quoted(e, statement))?;
+                Ok(self.finish(kind, plan, columns))
             }
             Statement::Explain {
-                statement, analyze, ..
-            } => self.explain(statement, *analyze),
+                statement,
+                analyze,
+                options,
+                ..
+            } => self.explain(statement, *analyze, options.as_deref().unwrap_or_default()),
             Statement::CreateFunction(create) if do_block::is_do(create) => self.do_block(create),
             other => {
                 let (command, columns) = session::command(other)?;
@@ -352,62 +354,13 @@ impl<'a> Binder<'a> {
         }
     }
 
-    fn explain(self, statement: &Statement, analyze: bool) -> Result<Prepared> {
-        if crate::ddl::is_ddl(statement) {
-            return Err(Error::unsupported("EXPLAIN of DDL"));
-        }
-        if analyze {
-            return Err(Error::unsupported("EXPLAIN ANALYZE").hint("use EXPLAIN"));
-        }
-        let catalog = self.catalog;
-        let inner = Binder {
-            depth: self.depth,
-            ..self
-        }
-        .statement(statement, "")?;
-        if matches!(inner.kind, Kind::Ddl(_) | Kind::Session(_) | Kind::Empty) {
-            return Err(Error::new(
-                "42601",
-                "EXPLAIN takes SELECT, INSERT, UPDATE or DELETE",
-            ));
-        }
-        let lines = explain::lines(&inner);
-        let columns = vec![Column {
-            name: "QUERY PLAN".to_string(),
-            data_type: DataType::Text,
-        }];
-        Ok(Prepared {
-            params: inner.params,
-            columns,
-            kind: Kind::Explain,
-            version: catalog.version,
-            catalog: Arc::clone(catalog),
-            plan: Plan::Explain(lines),
-            routing: Routing::Nothing,
-            writes: false,
-            as_of: None,
-            ddl: None,
-            dependencies: Dependencies::default(),
-            has_waited: AtomicBool::new(false),
-            is_plain_read: false,
-            is_long: AtomicBool::new(false),
-        })
-    }
-
     fn finish(self, kind: Kind, mut plan: Plan, columns: Vec<Column>) -> Prepared {
         let mut found = sites::Found::new(self.catalog);
         found.plan(&plan);
         let calls = found.calls;
         let (routing, writes) = found.finish();
         plan.fold();
-        match &mut plan {
-            Plan::Query(query) | Plan::Do(query) => query.note_wanted(),
-            Plan::Insert(Insert {
-                source: InsertSource::Query { query, .. },
-                ..
-            }) => query.note_wanted(),
-            _ => {}
-        }
+        plan.note_wanted();
         let writes =
             writes || self.writes || matches!(kind, Kind::Insert | Kind::Update | Kind::Delete);
         Prepared {

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use sqlparser::ast::{self, NamedWindowDefinition, NamedWindowExpr, WindowSpec};
 
 use super::window::windowing;
+use super::window_frame::order_and_exclusion;
 use super::{Binder, ident};
 use kernel_base::error::{Error, Result};
 
@@ -60,14 +61,18 @@ impl NamedWindows {
             let (at, base) = self.find(&name, known)?;
             check_base(&made, &name, !base.order_by.is_empty(), base)?;
             made.partition_by.clone_from(&base.partition_by);
-            if made.order_by.is_empty() {
-                made.order_by.clone_from(&base.order_by);
+            if !is_ordered(&made) {
+                made.order_by.splice(..0, base.order_by.iter().cloned());
             }
             made.window_name.clone_from(&base.window_name);
             known = at;
         }
         Ok(made)
     }
+}
+
+fn is_ordered(spec: &WindowSpec) -> bool {
+    !order_and_exclusion(spec).0.is_empty()
 }
 
 /// What `spec` may not say again. `ordered`: the base, or what that is based on, has an order.
@@ -80,7 +85,7 @@ fn check_base(
     let name = ident(name);
     let message = if !spec.partition_by.is_empty() {
         format!("cannot override PARTITION BY clause of window \"{name}\"")
-    } else if !spec.order_by.is_empty() && ordered {
+    } else if is_ordered(spec) && ordered {
         format!("cannot override ORDER BY clause of window \"{name}\"")
     } else if base.window_frame.is_some() {
         format!("cannot copy window \"{name}\" because it has a frame clause")
@@ -109,7 +114,7 @@ impl Binder<'_> {
                 let error = Error::new("42601", "a window definition must be in parentheses");
                 return Err(located(error));
             };
-            let mut has_order = !spec.order_by.is_empty();
+            let mut has_order = is_ordered(spec);
             if let Some(base) = &spec.window_name {
                 let (of, found) = windows.find(base, at).map_err(located)?;
                 check_base(spec, base, ordered[of], found).map_err(located)?;
@@ -117,11 +122,13 @@ impl Binder<'_> {
             }
             ordered.push(has_order);
             self.forbid_windows(Some(IN_DEFINITION));
-            let bound = self.window_keys(spec);
-            let frame = self.window_frame(spec.window_frame.as_ref());
+            // A frame is checked against the ORDER BY that the window inherits.
+            let bound = match spec.window_frame {
+                Some(_) => self.window_parts(&windows.resolve(spec, at)?),
+                None => self.window_parts(spec),
+            };
             self.forbid_windows(None);
-            let (partition, order) = bound?;
-            frame?;
+            let ((partition, order), _) = bound?;
             if let Some(level) = self.aggregates.last_mut() {
                 level.defined.extend(partition);
                 level.defined.extend(order.into_iter().map(|(key, ..)| key));

@@ -12,6 +12,9 @@ use kernel_base::error::{Error, Result};
 /// Longest statement text taken.
 pub const TEXT_BYTES_MAX: usize = 16 << 20;
 
+/// How deep the parser recurses. An operator in parentheses or a subquery takes two levels.
+const NESTING_MAX: usize = 256;
+
 /// The language of statements, functions and expressions.
 pub const DIALECT: Grammar = Grammar;
 
@@ -107,7 +110,7 @@ fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parse
             tokens: part,
             as_of,
         } = rewrite(part)?;
-        let mut parser = Parser::new(&DIALECT).with_tokens_with_locations(part);
+        let mut parser = parser_of(part);
         let statement = parse_one(&mut parser).map_err(|e| syntax_error(text, &e))?;
         let next = parser.next_token();
         if next.token != Token::EOF {
@@ -120,6 +123,11 @@ fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parse
         });
     }
     Ok(statements)
+}
+
+fn parser_of(tokens: Vec<TokenWithSpan>) -> Parser<'static> {
+    let parser = Parser::new(&DIALECT).with_recursion_limit(NESTING_MAX);
+    parser.with_tokens_with_locations(tokens)
 }
 
 fn parse_one(parser: &mut Parser<'_>) -> std::result::Result<Syntax, ParserError> {
@@ -184,7 +192,7 @@ pub(super) fn is_blank(token: &TokenWithSpan) -> bool {
 
 /// The expression in `text`, alone: defaults, checks, procedure expressions.
 pub fn parse_expression(text: &str) -> Result<sqlparser::ast::Expr> {
-    let mut parser = Parser::new(&DIALECT).with_tokens_with_locations(tokens_of(text)?);
+    let mut parser = parser_of(tokens_of(text)?);
     let expr = parser.parse_expr().map_err(|e| syntax_error(text, &e))?;
     let next = parser.next_token();
     if next.token == Token::EOF {
@@ -249,12 +257,12 @@ fn location_in(message: &str) -> Option<Location> {
 }
 
 /// Characters from the text's start, from 1, as PostgreSQL counts.
-fn position(text: &str, location: Location) -> u32 {
+pub(super) fn position(text: &str, location: Location) -> u32 {
     let offset = byte_offset(text, location);
     u32::try_from(text[..offset].chars().count() + 1).unwrap_or(u32::MAX)
 }
 
-fn byte_offset(text: &str, location: Location) -> usize {
+pub(super) fn byte_offset(text: &str, location: Location) -> usize {
     let line = usize::try_from(location.line).unwrap_or(1).max(1);
     let column = usize::try_from(location.column).unwrap_or(1).max(1);
     let mut start = 0;

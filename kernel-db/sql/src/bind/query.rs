@@ -4,7 +4,7 @@ use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
 
 use super::coerce::cast_expr;
 use super::scope::Scope;
-use super::select::{COLUMNS_MAX, ordinal, sort_key};
+use super::select::{COLUMNS_MAX, check_comparable, ordinal, sort_key};
 use super::{Aggregates, Binder, Typed, ident};
 use crate::cast::{self, CastContext};
 use crate::plan::{Expr, JoinKind, Query, QueryBody, SetKind, Source, Step};
@@ -14,19 +14,19 @@ use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
     pub(super) fn query(&mut self, query: &ast::Query) -> Result<Query> {
+        if let Some(statement) = super::with_writes::written(query) {
+            let error = Error::new("42601", "a statement that writes cannot be a subquery");
+            return Err(self.at(error, ast::Spanned::span(statement)));
+        }
         let ctes = self.ctes.len();
         let bound = self.nested(|b| b.with(query).and_then(|()| b.query_body(query)));
         self.ctes.truncate(ctes);
         bound
     }
 
-    fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
-        if query
-            .fetch
-            .as_ref()
-            .is_some_and(|f| f.with_ties || f.percent)
-        {
-            return Err(Error::unsupported("FETCH WITH TIES"));
+    pub(super) fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
+        if query.fetch.as_ref().is_some_and(|fetch| fetch.percent) {
+            return Err(Error::new("42601", "syntax error at or near \"PERCENT\""));
         }
         let order: &[ast::OrderByExpr] = match query.order_by.as_ref().map(|o| &o.kind) {
             None => &[],
@@ -42,9 +42,14 @@ impl Binder<'_> {
                     self.row_locks(query, &mut inner)?;
                     return Ok(inner);
                 }
-                if !inner.sort.is_empty() || inner.limit.is_some() || inner.offset.is_some() {
+                let sorted = !inner.sort.is_empty() || !inner.presorted.is_empty();
+                let has_limit = inner.limit.is_some() || inner.offset.is_some();
+                if sorted && !order.is_empty() {
+                    return Err(Error::new("42601", "multiple ORDER BY clauses not allowed"));
+                }
+                if has_limit {
                     return Err(Error::unsupported(
-                        "ORDER BY or LIMIT around a query that has its own",
+                        "ORDER BY or LIMIT around a query that has a LIMIT",
                     ));
                 }
                 self.sort_output(inner, order)?
@@ -93,6 +98,11 @@ impl Binder<'_> {
         let (limit, offset) = made?;
         bound.limit = limit.or(one);
         bound.offset = offset;
+        bound.with_ties = fetch.is_some_and(|fetch| fetch.with_ties);
+        if bound.with_ties && bound.sort.is_empty() && bound.presorted.is_empty() {
+            let message = "WITH TIES cannot be specified without ORDER BY clause";
+            return Err(Error::new("42601", message));
+        }
         Ok(())
     }
 
@@ -155,7 +165,7 @@ impl Binder<'_> {
                 data_type,
             });
         }
-        Ok(plain(QueryBody::Values(out), columns))
+        Ok(Query::new(QueryBody::Values(out), columns))
     }
 
     fn set_operation(
@@ -186,6 +196,9 @@ impl Binder<'_> {
         let mut types = Vec::with_capacity(left.columns.len());
         for (l, r) in left.columns.iter().zip(&right.columns) {
             let common = cast::common_type(&[l.data_type, r.data_type], &op.to_string())?;
+            if !all || kind != SetKind::Union {
+                check_comparable(common)?;
+            }
             types.push(match common {
                 DataType::Unknown => DataType::Text,
                 known => known,
@@ -200,7 +213,7 @@ impl Binder<'_> {
             kind,
             all,
         };
-        Ok(plain(body, columns))
+        Ok(Query::new(body, columns))
     }
 
     /// A side whose literals are of no type yet: the other side may have one for them.
@@ -263,6 +276,7 @@ impl Binder<'_> {
                     }
                 },
             };
+            check_comparable(query.columns[position].data_type)?;
             query.sort.push(sort_key(position, &key.options));
         }
         Ok(query)
@@ -271,22 +285,6 @@ impl Binder<'_> {
 
 pub(super) fn uneven_values() -> Error {
     Error::new("42601", "VALUES lists must all be the same length")
-}
-
-pub(super) fn plain(body: QueryBody, columns: Vec<Column>) -> Query {
-    Query {
-        body,
-        columns,
-        distinct: false,
-        distinct_on: Vec::new(),
-        sort: Vec::new(),
-        late: Vec::new(),
-        expands_late: false,
-        limit: None,
-        offset: None,
-        locks: Vec::new(),
-        shared: None,
-    }
 }
 
 /// A query that selects from this one, with its columns cast: for one whose own rows must stay as they are.
@@ -303,7 +301,7 @@ fn around(query: Query, types: &[DataType]) -> Query {
         project: (0..width).map(Expr::Column).collect(),
         known: Vec::new(),
     };
-    cast_columns(plain(body, columns), types)
+    cast_columns(Query::new(body, columns), types)
 }
 
 /// Casts a query's columns where their types differ.
@@ -345,7 +343,7 @@ pub fn cast_columns(mut query: Query, types: &[DataType]) -> Query {
         }
         QueryBody::SetOperation { left, right, .. } => {
             for side in [left, right] {
-                let empty = plain(QueryBody::Values(Vec::new()), Vec::new());
+                let empty = Query::new(QueryBody::Values(Vec::new()), Vec::new());
                 let taken = std::mem::replace(side.as_mut(), empty);
                 **side = cast_columns(taken, types);
             }

@@ -8,10 +8,11 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
 
-use super::query::{cast_columns, plain};
+use super::query::cast_columns;
+use super::with_writes::written;
 use super::{Binder, ident, object_name};
 use crate::DataType;
-use crate::plan::{JoinKind, Query, QueryBody, Recursive, Source, Step, sites};
+use crate::plan::{JoinKind, Part, Query, QueryBody, Recursive, Source, Step, sites};
 use kernel_base::error::{Error, Result};
 
 /// A name that FROM can use beside the tables.
@@ -31,6 +32,11 @@ pub enum CteOf {
     },
     /// A query that a WITH RECURSIVE names and that is not to be used: with the error of its use.
     Hidden(Box<Error>),
+    /// The RETURNING rows of a query that writes.
+    Written {
+        id: usize,
+        columns: Vec<(String, DataType)>,
+    },
     /// The query that is being bound, inside of itself: the rows of its last round.
     Working {
         id: usize,
@@ -58,22 +64,38 @@ fn refused(name: &str, why: &str) -> Error {
 
 impl Binder<'_> {
     pub(super) fn with(&mut self, query: &ast::Query) -> Result<()> {
+        self.with_clause(query, None)
+    }
+
+    /// Makes the names of WITH known. Only the top level of a statement has `parts`, which
+    /// receives the queries that write.
+    pub(super) fn with_clause(
+        &mut self,
+        query: &ast::Query,
+        mut parts: Option<&mut Vec<Part>>,
+    ) -> Result<()> {
         let Some(with) = &query.with else {
             return Ok(());
         };
         let first = self.ctes.len();
         let uses = uses_of(query);
         for cte in &with.cte_tables {
-            if !matches!(
-                cte.query.body.as_ref(),
-                SetExpr::Select(_)
-                    | SetExpr::Values(_)
-                    | SetExpr::Query(_)
-                    | SetExpr::SetOperation { .. }
-            ) {
-                return Err(Error::unsupported("a data-modifying statement in WITH"));
-            }
             let name = ident(&cte.alias.name);
+            if self.ctes[first..]
+                .iter()
+                .any(|earlier| earlier.name == name)
+            {
+                let message = format!("WITH query name \"{name}\" specified more than once");
+                return Err(self.at(Error::new("42712", message), cte.alias.name.span));
+            }
+            if let Some(statement) = written(&cte.query) {
+                let Some(parts) = parts.as_deref_mut() else {
+                    let message = "WITH clause containing a data-modifying statement must be at the top level";
+                    return Err(self.at(Error::new("0A000", message), cte.alias.name.span));
+                };
+                parts.push(self.writing_cte(cte, statement)?);
+                continue;
+            }
             let count = |uses: &HashMap<String, usize>| uses.get(&name).copied().unwrap_or(0);
             let shared = count(&uses) > count(&uses_of(&cte.query)) + 1;
             let place = self.next_working;
@@ -197,7 +219,7 @@ impl Binder<'_> {
         let step = self.set_side(right)?;
         let uses = match &self.ctes[place].of {
             CteOf::Working { uses, .. } => *uses,
-            CteOf::Query { .. } | CteOf::Hidden(_) => 0,
+            CteOf::Query { .. } | CteOf::Written { .. } | CteOf::Hidden(_) => 0,
         };
         if uses == 0 {
             return Ok(None);
@@ -213,7 +235,7 @@ impl Binder<'_> {
             step,
             all,
         }));
-        Ok(Some(plain(body, columns)))
+        Ok(Some(Query::new(body, columns)))
     }
 }
 

@@ -23,7 +23,7 @@ pub struct Rewritten {
 pub fn rewrite(tokens: &[TokenWithSpan]) -> Result<Rewritten> {
     let mut tokens = tokens.to_vec();
     let as_of = take_as_of(&mut tokens)?;
-    let tokens = tables(tokens);
+    let tokens = super::query_syntax::rewrite(tables(tokens));
     let tokens = sequence_options(tokens);
     let tokens = routine_options(tokens)?;
     let tokens = do_block::rewrite(tokens);
@@ -85,7 +85,7 @@ fn tables(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut out: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
     let begins_query = |before: Option<&TokenWithSpan>| match before {
         None => true,
-        Some(t) if t.token == Token::LParen => true,
+        Some(t) if matches!(t.token, Token::LParen | Token::RParen) => true,
         Some(t) => matches!(
             keyword(t),
             Some(
@@ -94,12 +94,22 @@ fn tables(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                     | Keyword::INTERSECT
                     | Keyword::ALL
                     | Keyword::DISTINCT
+                    | Keyword::EXPLAIN
+                    | Keyword::AS
             )
         ),
     };
-    for token in tokens {
-        let before = out.iter().rev().find(|t| !is_blank(t));
-        if keyword(&token) == Some(Keyword::TABLE) && begins_query(before) {
+    // `SELECT 1 AS table` has no name behind the word.
+    let is_name =
+        |t: &TokenWithSpan| matches!(t.token, Token::Word(_)) && keyword(t) != Some(Keyword::FROM);
+    for (at, token) in tokens.iter().cloned().enumerate() {
+        if keyword(&token) == Some(Keyword::TABLE)
+            && begins_query(out.iter().rev().find(|t| !is_blank(t)))
+            && tokens[at + 1..]
+                .iter()
+                .find(|t| !is_blank(t))
+                .is_some_and(is_name)
+        {
             let blank = Token::Whitespace(sqlparser::tokenizer::Whitespace::Space);
             for made in [
                 Token::make_keyword("SELECT"),

@@ -212,27 +212,21 @@ impl Binder<'_> {
             );
             return Err(Error::new("42809", message));
         }
-        match (unnested(record), &bound.expr) {
-            (ast::Expr::Identifier(table), row) if is_whole_row(row) => {
-                self.qualified_name(&[table.clone(), field.clone()])
-            }
-            (_, Expr::Routine(call)) if call.def.returns.columns.len() > 1 => {
-                let columns = &call.def.returns.columns;
-                let Some(index) = columns.iter().position(|(column, _)| *column == name) else {
-                    let message =
-                        format!("could not identify column \"{name}\" in record data type");
-                    return Err(self.at(Error::new("42703", message), field.span));
-                };
-                let data_type = columns[index].1.0;
-                Ok(field_of(bound.expr, index, data_type))
-            }
-            _ => Err(Error::unsupported("selecting a field of this record")
-                .hint("select the fields as columns in a subquery of FROM")),
+        if let ast::Expr::Identifier(table) = unnested(record)
+            && is_whole_row(&bound.expr)
+        {
+            return self.qualified_name(&[table.clone(), field.clone()]);
         }
+        let fields = self.fields_of(&bound.expr)?;
+        let Some(index) = fields.iter().position(|(column, _)| *column == name) else {
+            let message = format!("could not identify column \"{name}\" in record data type");
+            return Err(self.at(Error::new("42703", message), field.span));
+        };
+        Ok(field_of(bound.expr, index, fields[index].1))
     }
 }
 
-fn field_of(record: Expr, index: usize, data_type: DataType) -> Typed {
+pub(super) fn field_of(record: Expr, index: usize, data_type: DataType) -> Typed {
     let function = Arc::new(functions::record_field(data_type));
     let args = vec![record, Expr::Const(Value::Int8(index as i64))];
     Typed::new(Expr::Function { function, args }, data_type)

@@ -4,6 +4,7 @@ use sqlparser::ast;
 
 use super::rows::with_names;
 use super::{Binder, Typed, ident};
+use crate::functions::set::Columns;
 use crate::plan::Expr;
 use crate::prepare::Name;
 use crate::{DataType, Value};
@@ -25,6 +26,8 @@ pub struct ScopeTable {
 pub struct ScopeColumn {
     pub name: String,
     pub place: usize,
+    /// Of FULL JOIN USING: the places that count where those before them are NULL.
+    pub fallbacks: Vec<usize>,
     pub data_type: DataType,
     /// A column of JOIN USING has the common type of both sides, which the row may not have.
     pub needs_cast: bool,
@@ -35,7 +38,16 @@ pub struct ScopeColumn {
 impl ScopeColumn {
     /// The column's value, seen from `depth` query levels further in.
     pub(super) fn value(&self, depth: usize) -> Typed {
-        let mut value = Binder::place(depth, self.place, self.data_type);
+        if self.fallbacks.is_empty() {
+            return self.value_at(depth, self.place);
+        }
+        let places = std::iter::once(&self.place).chain(&self.fallbacks);
+        let values = places.map(|place| self.value_at(depth, *place).expr);
+        Typed::new(Expr::Coalesce(values.collect()), self.data_type)
+    }
+
+    fn value_at(&self, depth: usize, place: usize) -> Typed {
+        let mut value = Binder::place(depth, place, self.data_type);
         if self.needs_cast {
             value.expr = Expr::Cast {
                 expr: Box::new(value.expr),
@@ -59,6 +71,10 @@ pub struct Scope {
     pub references: usize,
     /// Of a SELECT, its index in `Binder::aggregates`.
     pub aggregates: Option<usize>,
+    /// Places of records, each with its fields.
+    pub records: Vec<(usize, Columns)>,
+    /// First places of the functions in FROM whose alias stands for their only column.
+    pub scalars: Vec<usize>,
 }
 
 impl Scope {
@@ -75,12 +91,30 @@ impl Scope {
             self.columns.push(ScopeColumn {
                 name: name.clone(),
                 place: table.offset + i,
+                fallbacks: Vec::new(),
                 data_type: *data_type,
                 needs_cast: false,
                 visible: i < table.visible,
             });
         }
         self.tables.push(table);
+    }
+
+    /// Adds the names of `other`, whose row continues this one. Returns the place where it begins.
+    pub fn append(&mut self, mut other: Scope) -> usize {
+        let offset = self.width();
+        let columns = other.columns.iter_mut();
+        let columns = columns.flat_map(|c| c.fallbacks.iter_mut().chain([&mut c.place]));
+        let places = columns.chain(other.tables.iter_mut().map(|table| &mut table.offset));
+        let places = places.chain(other.records.iter_mut().map(|(place, _)| place));
+        places
+            .chain(&mut other.scalars)
+            .for_each(|place| *place += offset);
+        self.tables.extend(other.tables);
+        self.columns.extend(other.columns);
+        self.records.extend(other.records);
+        self.scalars.extend(other.scalars);
+        offset
     }
 
     pub fn width(&self) -> usize {
@@ -195,7 +229,16 @@ impl Binder<'_> {
             scope.tables.len() > 1 && scope.tables.iter().any(|table| table.alias == name)
         };
         let is_joined = self.scopes.iter().any(is_joined);
-        Ok(self.nearest_table(name)?.map(|(depth, table)| {
+        let found = self
+            .nearest_table(name)?
+            .map(|(depth, table)| (depth, table.clone()));
+        Ok(found.map(|(depth, table)| {
+            if self.scopes[self.scopes.len() - 1 - depth]
+                .scalars
+                .contains(&table.offset)
+            {
+                return Self::place(depth, table.offset, table.columns[0].1);
+            }
             let names = table.columns[..table.visible]
                 .iter()
                 .map(|column| column.0.clone());

@@ -2,16 +2,15 @@
 
 use sqlparser::ast::{self, SelectItem};
 
-use super::aggregate::has_aggregate;
-use super::from::From;
-use super::group::regroup;
 use super::named_windows::NamedWindows;
 use super::names::column_name;
+use super::record_fields::expanded_record;
 use super::scope::Scope;
-use super::{Aggregates, Binder, Typed, ident, object_name, query};
+use super::select_plan::Bound;
+use super::set_call::Allowed;
+use super::{Aggregates, Binder, Typed, ident, object_name};
 use crate::DataType;
-use crate::plan::choose::{self, Order};
-use crate::plan::{Expr, Grouping, Query, QueryBody, SortKey, Step, SubqueryKind, WindowCall};
+use crate::plan::{Expr, Query, SortKey};
 use crate::prepare::Column;
 use kernel_base::error::{Error, Result};
 
@@ -19,20 +18,9 @@ use kernel_base::error::{Error, Result};
 pub const COLUMNS_MAX: usize = 1_664;
 
 /// A select list before grouping and sorting.
-struct Selected {
-    project: Vec<Expr>,
-    columns: Vec<Column>,
-}
-
-/// A bound SELECT before its access paths are chosen.
-struct Bound {
-    from: From,
-    selected: Selected,
-    keys: Vec<Expr>,
-    having: Option<Expr>,
-    distinct: bool,
-    distinct_on: Vec<usize>,
-    sort: Vec<SortKey>,
+pub(super) struct Selected {
+    pub project: Vec<Expr>,
+    pub columns: Vec<Column>,
 }
 
 impl Binder<'_> {
@@ -86,32 +74,35 @@ impl Binder<'_> {
                 .extend(self.condition(bound, "WHERE")?.conjuncts());
         }
         self.forbid(None);
-        let list = &select.projection;
-        let mut selected = self.with_set_call(&mut from, |b| b.select_list(list, types))?;
+        self.allow_set_calls(Allowed::InList);
+        let mut selected = self.select_list(&select.projection, types)?;
+        self.allow_set_calls(Allowed::InKeys);
         self.forbid(Some("GROUP BY"));
-        let keys = self.group_keys(select, &selected)?;
+        let group_by = self.group_by(select, &selected)?;
         self.forbid(None);
         self.forbid_windows(Some("window functions are not allowed in HAVING"));
         let having = match &select.having {
             Some(having) => {
-                let bound = self.expr(having)?;
+                let bound = self.without_set_call(|b| b.expr(having))?;
                 Some(self.condition(bound, "HAVING")?)
             }
             None => None,
         };
         self.forbid_windows(None);
         let distinct = matches!(select.distinct, Some(ast::Distinct::Distinct));
+        if distinct {
+            (0..selected.columns.len()).try_for_each(|at| selected.check_comparable(at))?;
+        }
         let sort = self.sort_keys(order, &mut selected, distinct)?;
         let distinct_on = match &select.distinct {
             Some(ast::Distinct::On(list)) => self.distinct_on(list, &mut selected, &sort)?,
             _ => Vec::new(),
         };
-        self.check_set_call(&keys, having.is_some())?;
         self.window_definitions()?;
         let bound = Bound {
             from,
             selected,
-            keys,
+            group_by,
             having,
             distinct,
             distinct_on,
@@ -125,116 +116,6 @@ impl Binder<'_> {
     pub(super) fn row_types(&mut self) -> Result<Vec<DataType>> {
         let columns = self.scope()?.tables.iter().flat_map(|t| &t.columns);
         Ok(columns.map(|(_, data_type)| *data_type).collect())
-    }
-
-    /// Chooses access paths, then rewrites what stands above a grouping.
-    fn plan_select(&mut self, bound: Bound, limited: bool) -> Result<Query> {
-        let late_set_call = self.late_set_call(&bound)?;
-        let Bound {
-            mut from,
-            selected,
-            keys,
-            having,
-            distinct,
-            distinct_on,
-            mut sort,
-        } = bound;
-        let level = self.aggregates.last_mut();
-        let level = level.ok_or_else(|| Error::internal("no query level"))?;
-        let calls = std::mem::take(&mut level.calls);
-        let mut windows = std::mem::take(&mut level.windows);
-        let grouped = !keys.is_empty() || !calls.is_empty() || having.is_some();
-        let Selected {
-            mut project,
-            columns,
-        } = selected;
-        let plain = !grouped && windows.is_empty();
-        let wanted = wanted_order(&sort, &project).filter(|_| plain);
-        let types = self.row_types()?;
-        let limited = limited && plain;
-        let joined = from.steps.len() - usize::from(late_set_call.is_some());
-        let steps = &mut from.steps[..joined];
-        let planned = choose::plan(steps, from.conditions, wanted.as_ref(), limited, &types);
-        if planned.sorted && wanted.is_some() {
-            sort.clear();
-        }
-        let mut width = types.len();
-        let mut grouping = None;
-        if grouped {
-            let mut made = Grouping {
-                keys,
-                calls,
-                having,
-            };
-            self.regroup(&from.steps, &mut made, &mut project, &mut windows)?;
-            width = made.keys.len() + made.calls.len();
-            grouping = Some(made);
-        }
-        for expr in &mut project {
-            window_places(expr, width);
-        }
-        let late = late_places(&project, &sort, distinct, &distinct_on, late_set_call);
-        let body = QueryBody::Select {
-            steps: from.steps,
-            filter: planned.filter,
-            grouping,
-            windows,
-            project,
-            known: planned.known,
-        };
-        Ok(Query {
-            distinct,
-            distinct_on,
-            sort,
-            late,
-            expands_late: late_set_call.is_some(),
-            ..query::plain(body, columns)
-        })
-    }
-
-    /// The place of the select list's set-returning function, if it runs after DISTINCT ON.
-    /// PostgreSQL postpones it past ORDER BY unless the rows are sorted, grouped or made distinct
-    /// by its result.
-    fn late_set_call(&mut self, bound: &Bound) -> Result<Option<usize>> {
-        if bound.distinct_on.is_empty() || bound.sort.is_empty() || !bound.keys.is_empty() {
-            return Ok(None);
-        }
-        let sorted = bound.sort.iter().map(|key| &key.column);
-        let mut keys = sorted.chain(&bound.distinct_on);
-        let project = &bound.selected.project;
-        let place = self.set_call_place()?;
-        Ok(place.filter(|place| !keys.any(|key| project[*key].reads(*place))))
-    }
-
-    /// What stands above the grouping sees the group's row.
-    fn regroup(
-        &mut self,
-        steps: &[Step],
-        grouping: &mut Grouping,
-        project: &mut [Expr],
-        windows: &mut [WindowCall],
-    ) -> Result<()> {
-        let dependent = self.dependent_columns(steps, &grouping.keys)?;
-        let level = self.aggregates.last_mut();
-        let mut defined = level.map_or_else(Vec::new, |l| std::mem::take(&mut l.defined));
-        let having = grouping.having.iter_mut();
-        let mut all: Vec<&mut Expr> = project.iter_mut().chain(having).collect();
-        all.extend(&mut defined);
-        for window in windows {
-            window.row_expressions(&mut |e| all.push(e));
-        }
-        let name = |place| self.column_name(place);
-        regroup(all, &mut grouping.keys, &dependent, name)
-    }
-
-    fn column_name(&self, place: usize) -> String {
-        let tables = self.scopes.last().map_or(&[][..], |s| s.tables.as_slice());
-        let found = tables
-            .iter()
-            .find(|t| (t.offset..t.offset + t.columns.len()).contains(&place));
-        found.map_or_else(String::new, |t| {
-            format!("{}.{}", t.alias, t.columns[place - t.offset].0)
-        })
     }
 
     /// `types`: what unknown literals and parameters become, by their place; they may stay unknown.
@@ -262,6 +143,12 @@ impl Binder<'_> {
                     selected.append(self.wildcard(Some(&table))?);
                 }
                 SelectItem::UnnamedExpr(e) => {
+                    if let Some(record) = expanded_record(e) {
+                        for (name, field) in self.all_fields(record)? {
+                            self.add_column(&mut selected, field, name, types)?;
+                        }
+                        continue;
+                    }
                     let bound = match self.shown_name(e)? {
                         Some(name) => name,
                         None => self.expr(e)?,
@@ -340,55 +227,6 @@ impl Binder<'_> {
         self.check_is_no_record(alias).map(|()| selected)
     }
 
-    fn group_keys(&mut self, select: &ast::Select, selected: &Selected) -> Result<Vec<Expr>> {
-        let list = match &select.group_by {
-            ast::GroupByExpr::Expressions(list, modifiers) if modifiers.is_empty() => list,
-            _ => return Err(Error::unsupported("this form of GROUP BY")),
-        };
-        let mut keys = Vec::with_capacity(list.len());
-        for e in list {
-            if let Some(position) = ordinal(e, selected.columns.len()).map_err(|_| {
-                Error::new(
-                    "42P10",
-                    format!("GROUP BY position {e} is not in select list"),
-                )
-            })? {
-                keys.push(selected.project[position].clone());
-                continue;
-            }
-            if let ast::Expr::Identifier(id) = e {
-                let name = ident(id);
-                let is_column = self
-                    .scope()?
-                    .tables
-                    .iter()
-                    .any(|t| t.columns.iter().any(|(n, _)| *n == name));
-                let alias = selected.columns.iter().position(|c| c.name == name);
-                if let (false, Some(position)) = (is_column, alias) {
-                    keys.push(selected.project[position].clone());
-                    continue;
-                }
-            }
-            let bound = self.expr(e)?;
-            keys.push(self.settle(bound)?.expr);
-        }
-        for key in &keys {
-            let mut window = false;
-            key.walk(&mut |e| window |= matches!(e, Expr::Window(_)));
-            if window {
-                let message = "window functions are not allowed in GROUP BY";
-                return Err(Error::new("42P20", message));
-            }
-            if has_aggregate(key) {
-                return Err(Error::new(
-                    "42803",
-                    "aggregate functions are not allowed in GROUP BY",
-                ));
-            }
-        }
-        Ok(keys)
-    }
-
     /// Sort keys as places of the projected row; expressions that are not selected become hidden columns.
     fn sort_keys(
         &mut self,
@@ -402,7 +240,7 @@ impl Binder<'_> {
                 Some(position) => position,
                 None => {
                     let bound = self.expr(&key.expr)?;
-                    let expr = self.settle(bound)?.expr;
+                    let expr = self.key(bound)?;
                     let place = selected.place_of(expr);
                     if distinct && place >= selected.columns.len() {
                         return Err(Error::new(
@@ -413,6 +251,7 @@ impl Binder<'_> {
                     place
                 }
             };
+            selected.check_comparable(position)?;
             sort.push(sort_key(position, &key.options));
         }
         Ok(sort)
@@ -431,10 +270,11 @@ impl Binder<'_> {
                 Some(place) => place,
                 None => {
                     let bound = self.expr(e)?;
-                    let expr = self.settle(bound)?.expr;
+                    let expr = self.key(bound)?;
                     selected.place_of(expr)
                 }
             };
+            selected.check_comparable(place)?;
             if !places.contains(&place) {
                 places.push(place);
             }
@@ -453,6 +293,12 @@ impl Binder<'_> {
             }
         }
         Ok(places)
+    }
+
+    /// A value that rows are sorted or grouped by.
+    pub(super) fn key(&mut self, bound: Typed) -> Result<Expr> {
+        let bound = self.settle(bound)?;
+        check_comparable(bound.data_type).map(|()| bound.expr)
     }
 
     /// A position or the name of an output column.
@@ -476,11 +322,25 @@ impl Binder<'_> {
             }
             return Ok(first);
         }
-        ordinal(e, selected.columns.len())
+        ordinal(e, selected.columns.len()).map_err(|error| self.at(error, ast::Spanned::span(e)))
     }
 }
 
+/// 42883 for a type without equality and order, such as json.
+pub(super) fn check_comparable(data_type: DataType) -> Result<()> {
+    if data_type.is_ordered() {
+        return Ok(());
+    }
+    let message = format!("could not identify an equality operator for type {data_type}");
+    Err(Error::new("42883", message))
+}
+
 impl Selected {
+    pub(super) fn check_comparable(&self, place: usize) -> Result<()> {
+        let column = self.columns.get(place);
+        column.map_or(Ok(()), |column| check_comparable(column.data_type))
+    }
+
     fn append(&mut self, other: Selected) {
         self.project.extend(other.project);
         self.columns.extend(other.columns);
@@ -495,43 +355,6 @@ impl Selected {
             self.project.len() - 1
         })
     }
-}
-
-/// Results of window calls become places behind the row of `width` places.
-fn window_places(expr: &mut Expr, width: usize) {
-    match expr {
-        Expr::Window(i) => *expr = Expr::Column(width + *i),
-        other => {
-            if let Expr::Subquery {
-                kind: SubqueryKind::In { expr, .. },
-                ..
-            } = other
-            {
-                return window_places(expr, width);
-            }
-            other.children_mut(&mut |e| window_places(e, width));
-        }
-    }
-}
-
-/// Columns that are computed after sorting: volatile ones that nothing is sorted by, and those
-/// that read the place of a postponed set-returning function.
-fn late_places(
-    project: &[Expr],
-    sort: &[SortKey],
-    distinct: bool,
-    distinct_on: &[usize],
-    late_set_call: Option<usize>,
-) -> Vec<usize> {
-    if (sort.is_empty() || distinct) && late_set_call.is_none() {
-        return Vec::new();
-    }
-    let is_late = |e: &Expr| e.is_volatile() || late_set_call.is_some_and(|place| e.reads(place));
-    let sorted = |place: &usize| sort.iter().any(|key| key.column == *place);
-    let places = (0..project.len()).filter(|place| is_late(&project[*place]));
-    places
-        .filter(|place| !sorted(place) && !distinct_on.contains(place))
-        .collect()
 }
 
 /// `ORDER BY 2`: the place of a column, from 0.
@@ -559,16 +382,4 @@ pub(super) fn sort_key(column: usize, options: &ast::OrderByOptions) -> SortKey 
         desc,
         nulls_first: options.nulls_first.unwrap_or(desc),
     }
-}
-
-/// The order as places of the row, if an index could give it. None if there is no ORDER BY.
-fn wanted_order(sort: &[SortKey], project: &[Expr]) -> Option<Order> {
-    if sort.is_empty() {
-        return None;
-    }
-    let place = |key: &SortKey| match project[key.column] {
-        Expr::Column(place) if key.nulls_first == key.desc => Some((place, key.desc)),
-        _ => None,
-    };
-    sort.iter().map(place).collect()
 }

@@ -87,7 +87,10 @@ pub(super) fn check_width(query: &Query, fields: usize) -> Result<()> {
 
 /// EXISTS asks for rows, not for what is in them: as in PostgreSQL, `SELECT 1/0` does not fail there.
 fn forget_values(query: &mut Query) {
-    let plain = !query.distinct && query.distinct_on.is_empty() && query.locks.is_empty();
+    let plain = !query.with_ties
+        && !query.distinct
+        && query.distinct_on.is_empty()
+        && query.locks.is_empty();
     if let QueryBody::Select {
         grouping: None,
         windows,
@@ -100,6 +103,7 @@ fn forget_values(query: &mut Query) {
         project.clear();
         query.columns.clear();
         query.sort.clear();
+        query.presorted.clear();
         query.late.clear();
     }
 }

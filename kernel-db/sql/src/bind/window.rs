@@ -1,6 +1,6 @@
 //! Window functions: calls with OVER.
 
-use sqlparser::ast::{self, WindowFrameBound, WindowFrameUnits, WindowType};
+use sqlparser::ast::{self, WindowType};
 
 use super::call::Call;
 use super::{Binder, Typed};
@@ -8,7 +8,7 @@ use crate::DataType;
 use crate::aggregate::is_aggregate;
 use crate::cast::{CastContext, common_type};
 use crate::functions::does_not_exist;
-use crate::plan::{Expr, FrameBound, WindowCall, WindowFrame, WindowFunction};
+use crate::plan::{Expr, WindowCall, WindowFunction};
 use kernel_base::error::{Error, Result};
 
 const NESTED: &str = "window function calls cannot be nested";
@@ -121,8 +121,7 @@ impl Binder<'_> {
     }
 
     fn window_call(&mut self, call: &Call<'_>, spec: &ast::WindowSpec) -> Result<WindowCall> {
-        let (partition, order) = self.window_keys(spec)?;
-        let frame = self.window_frame(spec.window_frame.as_ref())?;
+        let ((partition, order), frame) = self.window_parts(spec)?;
         let (function, args, filter, data_type) = match own_function(&call.name) {
             Some(function) => {
                 if call.filter.is_some() {
@@ -156,22 +155,6 @@ impl Binder<'_> {
             frame,
             data_type,
         })
-    }
-
-    pub(super) fn window_keys(&mut self, spec: &ast::WindowSpec) -> Result<Keys> {
-        let mut partition = Vec::with_capacity(spec.partition_by.len());
-        for e in &spec.partition_by {
-            let bound = self.expr(e)?;
-            partition.push(self.settle(bound)?.expr);
-        }
-        let mut order = Vec::with_capacity(spec.order_by.len());
-        for key in &spec.order_by {
-            let bound = self.expr(&key.expr)?;
-            let desc = key.options.asc == Some(false);
-            let nulls_first = key.options.nulls_first.unwrap_or(desc);
-            order.push((self.settle(bound)?.expr, desc, nulls_first));
-        }
-        Ok((partition, order))
     }
 
     /// Arguments, cast, and the result's type.
@@ -236,78 +219,4 @@ impl Binder<'_> {
         }
         Ok((exprs, data_type))
     }
-
-    pub(super) fn window_frame(&mut self, given: Option<&ast::WindowFrame>) -> Result<WindowFrame> {
-        let Some(given) = given else {
-            return Ok(WindowFrame {
-                rows: false,
-                start: FrameBound::Unbounded,
-                end: FrameBound::CurrentRow,
-            });
-        };
-        let rows = match given.units {
-            WindowFrameUnits::Rows => true,
-            WindowFrameUnits::Range => false,
-            WindowFrameUnits::Groups => return Err(Error::unsupported("GROUPS in a window frame")),
-        };
-        let current = WindowFrameBound::CurrentRow;
-        let end = given.end_bound.as_ref().unwrap_or(&current);
-        check_order(&given.start_bound, end)?;
-        Ok(WindowFrame {
-            rows,
-            start: self.frame_bound(&given.start_bound, rows)?,
-            end: self.frame_bound(end, rows)?,
-        })
-    }
-
-    fn frame_bound(&mut self, bound: &WindowFrameBound, rows: bool) -> Result<FrameBound> {
-        let (offset, make): (_, fn(Expr) -> FrameBound) = match bound {
-            WindowFrameBound::CurrentRow => return Ok(FrameBound::CurrentRow),
-            WindowFrameBound::Preceding(None) | WindowFrameBound::Following(None) => {
-                return Ok(FrameBound::Unbounded);
-            }
-            WindowFrameBound::Preceding(Some(offset)) => (offset, FrameBound::Preceding),
-            WindowFrameBound::Following(Some(offset)) => (offset, FrameBound::Following),
-        };
-        if !rows {
-            return Err(Error::unsupported("an offset in a RANGE frame").hint("use ROWS"));
-        }
-        let offset = match offset.as_ref() {
-            // The parser takes a string at this place as an interval.
-            ast::Expr::Interval(written) if written.leading_field.is_none() => &written.value,
-            _ => offset,
-        };
-        let before = self.forbid(Some("window ROWS"));
-        let bound = self.expr(offset);
-        self.forbid(before);
-        let bound = bound?;
-        let from = bound.data_type;
-        let expr = self.coerce(bound, DataType::Int8, CastContext::Assignment)?;
-        let expr = expr.ok_or_else(|| {
-            let message = format!("argument of ROWS must be type bigint, not type {from}");
-            Error::new("42804", message)
-        })?;
-        if expr.max_column().is_some() {
-            let message = "argument of ROWS must not contain variables";
-            return Err(Error::new("42P10", message));
-        }
-        Ok(make(expr))
-    }
-}
-
-/// A frame must not end before it starts, whatever the numbers.
-fn check_order(start: &WindowFrameBound, end: &WindowFrameBound) -> Result<()> {
-    use WindowFrameBound as B;
-    let message = match (start, end) {
-        (B::Following(None), _) => "frame start cannot be UNBOUNDED FOLLOWING",
-        (_, B::Preceding(None)) => "frame end cannot be UNBOUNDED PRECEDING",
-        (B::CurrentRow, B::Preceding(_)) => {
-            "frame starting from current row cannot have preceding rows"
-        }
-        (B::Following(_), B::Preceding(_) | B::CurrentRow) => {
-            "frame starting from following row cannot have preceding rows"
-        }
-        _ => return Ok(()),
-    };
-    Err(windowing(message))
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::functions::Volatility;
 
-/// Only `security_definer` changes how a function runs. The rest is kept for `pg_proc` and
+/// Only `security_definer` and `variadic` change how a function is called. The rest is kept for `pg_proc` and
 /// `pg_get_functiondef`. A function stored without options has the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -19,6 +19,8 @@ pub struct FunctionOptions {
     pub rows: Option<f64>,
     /// SET clauses as SQL text: `search_path TO 'public'`.
     pub settings: Vec<String>,
+    /// The last input parameter is VARIADIC.
+    pub variadic: bool,
 }
 
 /// The PARALLEL option.

@@ -82,6 +82,7 @@ impl Change<'_> {
         let meta = Meta::new(self.catalog.take_id(), schema.meta.oid);
         let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
         def.options = function_options(create, def.returns.set)?;
+        def.options.variadic = is_variadic(create, &def)?;
         def.options.owner = Some(self.env.user().to_string());
         Ok(def)
     }
@@ -104,10 +105,9 @@ impl Change<'_> {
 
     fn argument(&self, arg: &ast::OperateFunctionArg) -> Result<FunctionArg> {
         let mode = match arg.mode {
-            None | Some(ast::ArgMode::In) => ArgMode::In,
+            None | Some(ast::ArgMode::In | ast::ArgMode::Variadic) => ArgMode::In,
             Some(ast::ArgMode::Out) => ArgMode::Out,
             Some(ast::ArgMode::InOut) => ArgMode::InOut,
-            Some(ast::ArgMode::Variadic) => return Err(Error::unsupported("VARIADIC")),
         };
         let (data_type, _) = DataType::from_sql(&arg.data_type)?;
         let default = arg.default_expr.as_ref().map(ToString::to_string);
@@ -254,6 +254,26 @@ fn row_type(columns: Vec<(String, ColumnType)>, set: bool) -> Returns {
         data_type,
         set,
         columns,
+    }
+}
+
+/// Whether the last input parameter is VARIADIC; 42P13 if another one is, or it is no array.
+fn is_variadic(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> {
+    let modes = create.args.iter().flatten().map(|arg| arg.mode.as_ref());
+    let inputs = modes.filter(|mode| *mode != Some(&ast::ArgMode::Out));
+    let from_variadic = inputs.skip_while(|mode| *mode != Some(&ast::ArgMode::Variadic));
+    let is_array = def
+        .inputs()
+        .last()
+        .is_some_and(|arg| arg.data_type.element().is_some());
+    match from_variadic.count() {
+        0 => Ok(false),
+        1 if is_array => Ok(true),
+        1 => Err(Error::new("42P13", "VARIADIC parameter must be an array")),
+        _ => Err(Error::new(
+            "42P13",
+            "VARIADIC parameter must be the last input parameter",
+        )),
     }
 }
 

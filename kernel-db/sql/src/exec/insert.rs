@@ -268,7 +268,9 @@ impl Writer<'_> {
         let old = &both[..rules.types.len()];
         let old_key = || keys::row_key(table, old);
         let updated = self.updated.as_ref();
-        if updated.is_some_and(|updated| updated.contains(&old_key())) {
+        if updated.is_some_and(|updated| updated.contains(&old_key()))
+            || ctx.has_earlier_writes() && ctx.was_written(&old_key())
+        {
             return Err(Error::new("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time")
                 .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
         }

@@ -4,23 +4,32 @@
 //! row visited or written is a step of the budget, and large values take more (`cost.rs`). Nothing here reads a clock or a random source: the environment brings
 //! both, so that the same transaction on the same state does the same.
 
+mod analyze;
 mod backfill;
 mod cost;
 mod counters;
 mod eval;
+mod group;
+mod hashed;
 mod insert;
 mod kept;
 pub(super) mod keys;
+mod limit;
 mod query;
 mod recursive;
 pub(super) mod reply;
 mod routine;
 mod row_locks;
+mod rows_call;
 mod scan;
+mod source;
 mod state;
+mod statement;
 mod steps;
 mod truth;
 mod window;
+mod window_frame;
+mod with;
 mod write;
 
 use std::rc::Rc;
@@ -85,6 +94,7 @@ pub struct ExecCtx<'a> {
     operands: Vec<Value>,
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
+    statement: Option<Box<statement::StatementState>>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -110,6 +120,7 @@ impl<'a> ExecCtx<'a> {
             subqueries: Vec::new(),
             operands: Vec::new(),
             working: Vec::new(),
+            statement: None,
         }
     }
 
@@ -211,6 +222,15 @@ impl<'f> Frame<'f> {
         }
     }
 
+    /// The frame of a subquery, for which this one is the outer row.
+    fn inner(&'f self) -> Self {
+        Self {
+            params: self.params,
+            row: &[],
+            outer: Some(self),
+        }
+    }
+
     fn with_row<'g>(&self, row: &'g [Value]) -> Frame<'g>
     where
         'f: 'g,
@@ -257,9 +277,10 @@ fn as_statement<'c, T>(
     let before = (
         std::mem::take(&mut ctx.subqueries),
         std::mem::take(&mut ctx.working),
+        ctx.statement.take(),
     );
     let result = run(ctx);
-    (ctx.subqueries, ctx.working) = before;
+    (ctx.subqueries, ctx.working, ctx.statement) = before;
     result
 }
 
@@ -287,13 +308,8 @@ fn run_statement(
         Plan::Insert(insert) => insert::insert(insert, ctx, params),
         Plan::Update(update) => write::update(update, ctx, params),
         Plan::Delete(delete) => write::delete(delete, ctx, params),
-        Plan::Explain(lines) => {
-            let rows: Vec<Vec<Value>> = lines
-                .iter()
-                .map(|l| vec![Value::text(l.as_str())])
-                .collect();
-            Ok(Done::new(EXPLAIN, rows.len() as u64, rows))
-        }
+        Plan::With(with) => with::run(with, ctx, params, rows_max),
+        Plan::Explain(explain) => analyze::run(explain, ctx, params),
         Plan::Nothing => Err(Error::internal(
             "a statement without a plan reached a partition",
         )),

@@ -1,4 +1,4 @@
-//! Queries: rows of FROM, grouping, projection, DISTINCT, ORDER BY, LIMIT.
+//! Queries: rows of FROM or of its groups, projection, DISTINCT, ORDER BY, LIMIT.
 
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
@@ -6,13 +6,17 @@ use std::ops::ControlFlow;
 
 use super::eval::{eval, eval_all};
 use super::kept::Kept;
+use super::limit::Limit;
 use super::truth::truth;
-use super::{ExecCtx, Frame, cost, recursive, row_locks, steps, window};
+use super::{ExecCtx, Frame, group, recursive, row_locks, steps, window};
 use crate::Value;
-use crate::aggregate::{AggregateKind, State};
 use crate::compare::{GroupKey, compare};
-use crate::plan::{AggregateCall, Expr, Grouping, Query, QueryBody, SetKind, SortKey};
+use crate::explain::Operator;
+use crate::plan::{Query, QueryBody, SetKind, SortKey};
 use kernel_base::error::{Error, Result};
+
+/// Free stack for one level of subqueries, with its joins and expressions.
+const LEVEL_STACK_BYTES: usize = 512 << 10;
 
 /// Receives each result row; false stops the query.
 pub type Sink<'s> = dyn FnMut(&mut ExecCtx<'_>, Vec<Value>) -> Result<bool> + 's;
@@ -26,7 +30,13 @@ pub fn run(
 ) -> Result<()> {
     // Whoever asks from within a query that locks its rows only reads.
     let outer = ctx.store.will_lock(None);
-    let result = run_own(query, frame, ctx, sink);
+    ctx.count(query, Operator::Output, 1, 0);
+    let result = match frame.outer {
+        None => run_own(query, frame, ctx, sink),
+        Some(_) => stacker::maybe_grow(LEVEL_STACK_BYTES, 4 * LEVEL_STACK_BYTES, || {
+            run_own(query, frame, ctx, sink)
+        }),
+    };
     ctx.store.will_lock(outer);
     result
 }
@@ -37,32 +47,22 @@ fn run_own(
     ctx: &mut ExecCtx<'_>,
     sink: &mut Sink<'_>,
 ) -> Result<()> {
-    let limit = count(query.limit.as_ref(), "LIMIT", "2201W", frame, ctx)?;
-    let mut skip = count(query.offset.as_ref(), "OFFSET", "2201X", frame, ctx)?.unwrap_or(0);
-    let mut left = limit.unwrap_or(u64::MAX);
-    if left == 0 {
+    let Some(mut limit) = Limit::new(query, frame, ctx)? else {
         return Ok(());
-    }
-    let width = query.columns.len();
+    };
     let mut seen: Option<HashSet<GroupKey>> = query.distinct.then(HashSet::new);
     let mut firsts: HashSet<GroupKey> = HashSet::new();
     let (mut kept_firsts, mut kept_seen) = (Kept::new("DISTINCT ON"), Kept::new("DISTINCT"));
-    let mut emit = |ctx: &mut ExecCtx<'_>, mut row: Vec<Value>| {
-        if skip > 0 {
-            skip -= 1;
-            return Ok(true);
-        }
-        row.truncate(width);
-        left -= 1;
-        Ok(sink(ctx, row)? && left > 0)
-    };
+    let mut emit = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| limit.pass(row, ctx, sink);
     let mut last = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
+        ctx.count(query, Operator::Sort, 0, 1);
         if !query.distinct_on.is_empty() {
             let key = query.distinct_on.iter().map(|place| &row[*place]);
             if !firsts.insert(GroupKey::new(key)) {
                 return Ok(true);
             }
             kept_firsts.add(ctx, &row)?;
+            ctx.count(query, Operator::Unique, 0, 1);
         }
         match query.late.is_empty() {
             true => emit(ctx, row),
@@ -75,7 +75,9 @@ fn run_own(
             .is_none_or(|seen| seen.insert(GroupKey::new(row)));
         if new && query.distinct {
             kept_seen.add(ctx, row)?;
+            ctx.count(query, Operator::Unique, 0, 1);
         }
+        ctx.count(query, Operator::Body, 0, 1);
         Ok::<_, Error>(new)
     };
     if !query.locks.is_empty() && ctx.store.may_be_locked() {
@@ -117,23 +119,6 @@ fn sorted_rows(
     Ok(rows)
 }
 
-fn count(
-    e: Option<&Expr>,
-    what: &str,
-    code: &str,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<Option<u64>> {
-    let Some(e) = e else { return Ok(None) };
-    match eval(e, frame, ctx)?.as_int() {
-        None => Ok(None),
-        Some(n) => match u64::try_from(n) {
-            Ok(n) => Ok(Some(n)),
-            Err(_) => Err(Error::new(code, format!("{what} must not be negative"))),
-        },
-    }
-}
-
 /// Puts things in the order of their rows.
 pub(super) fn sort_rows<T>(things: &mut [T], keys: &[SortKey], row: impl Fn(&T) -> &Vec<Value>) {
     if !keys.is_empty() {
@@ -141,7 +126,7 @@ pub(super) fn sort_rows<T>(things: &mut [T], keys: &[SortKey], row: impl Fn(&T) 
     }
 }
 
-fn order(a: &[Value], b: &[Value], keys: &[SortKey]) -> Ordering {
+pub(super) fn order(a: &[Value], b: &[Value], keys: &[SortKey]) -> Ordering {
     for key in keys {
         let order = compare_key(&a[key.column], &b[key.column], key.desc, key.nulls_first);
         if order.is_ne() {
@@ -198,7 +183,7 @@ fn complete(
     ctx: &mut ExecCtx<'_>,
     sink: &mut Sink<'_>,
 ) -> Result<bool> {
-    let QueryBody::Select { steps, project, .. } = &query.body else {
+    let QueryBody::Select { project, .. } = &query.body else {
         return Err(Error::internal("late columns outside of a SELECT"));
     };
     let row = made.split_off(project.len());
@@ -208,10 +193,10 @@ fn complete(
         }
         sink(ctx, made)
     };
-    let Some(set_call) = steps.last().filter(|_| query.expands_late) else {
+    if !query.expands_late {
         return finish(ctx, made, &row);
-    };
-    let flow = steps::extend(set_call, &row, frame, ctx, &mut |ctx, row| {
+    }
+    let flow = steps::extend(&query.sets, &row, frame, ctx, &mut |ctx, row| {
         Ok(match finish(ctx, made.clone(), row)? {
             true => ControlFlow::Continue(()),
             false => ControlFlow::Break(()),
@@ -245,86 +230,81 @@ fn body(
             all,
         } => set_operation(left, right, *kind, *all, frame, ctx, sink),
         QueryBody::Recursive(query) => recursive::run(query, frame, ctx, sink),
-        QueryBody::Select {
-            steps,
-            filter,
-            grouping,
-            windows,
-            ..
-        } => {
-            if !windows.is_empty() {
-                return windowed(query, frame, ctx, sink);
-            }
-            if let Some(filter) = filter
-                && truth(filter, frame, ctx)? != Some(true)
-            {
-                return match grouping {
-                    Some(grouping) => grouped(query, &[], true, grouping, frame, ctx, sink),
-                    None => Ok(()),
-                };
-            }
-            if let Some(grouping) = grouping {
-                return grouped(query, steps, false, grouping, frame, ctx, sink);
-            }
-            let steps = &steps[..steps.len() - usize::from(query.expands_late)];
-            let _ = steps::run(steps, frame, ctx, &mut |ctx, row| {
-                let made = projected(query, row, frame, ctx)?;
-                Ok(if sink(ctx, made)? {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                })
+        QueryBody::Select { windows, .. } if windows.is_empty() => {
+            input_rows(query, frame, ctx, &mut |ctx, row| {
+                project(query, row, frame, ctx, sink)
+            })
+        }
+        QueryBody::Select { windows, .. } => {
+            let (mut rows, mut kept) = (Vec::new(), Kept::new("a window function"));
+            input_rows(query, frame, ctx, &mut |ctx, row| {
+                kept.add(ctx, row)?;
+                rows.push(row.clone());
+                Ok(ControlFlow::Continue(()))
             })?;
+            window::extend(&mut rows, windows, frame, ctx)?;
+            for row in rows {
+                if project(query, &row, frame, ctx, sink)?.is_break() {
+                    break;
+                }
+            }
             Ok(())
         }
     }
 }
 
-/// Rows of FROM, or of its groups, with the results of window functions behind them.
-fn windowed(
+/// Rows of FROM, or of its groups.
+fn input_rows(
     query: &Query,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-    sink: &mut Sink<'_>,
+    sink: &mut steps::RowSink<'_>,
 ) -> Result<()> {
     let QueryBody::Select {
         steps,
         filter,
         grouping,
-        windows,
         ..
     } = &query.body
     else {
-        return Err(Error::internal("windows outside of a SELECT"));
+        return Err(Error::internal("FROM outside of a SELECT"));
     };
-    let mut rows: Vec<Vec<Value>> = Vec::new();
-    let mut kept = Kept::new("a window function");
-    let mut keep = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
-        kept.add(ctx, &row)?;
-        rows.push(row);
-        Ok(true)
+    let has_rows = match filter {
+        Some(filter) => truth(filter, frame, ctx)? == Some(true),
+        None => true,
     };
-    let nothing = match filter {
-        Some(filter) => truth(filter, frame, ctx)? != Some(true),
-        None => false,
-    };
-    if let Some(grouping) = grouping {
-        group_rows(steps, nothing, grouping, frame, ctx, &mut |ctx, row| {
-            keep(ctx, row)
-        })?;
-    } else if !nothing {
-        let _ = steps::run(steps, frame, ctx, &mut |ctx, row| {
-            keep(ctx, row.to_vec()).map(|_| ControlFlow::Continue(()))
-        })?;
-    }
-    window::extend(&mut rows, windows, frame, ctx)?;
-    for row in rows {
-        let made = projected(query, &row, frame, ctx)?;
-        if !sink(ctx, made)? {
-            break;
+    match grouping {
+        Some(grouping) => {
+            let steps = has_rows.then_some(steps.as_slice());
+            group::rows(steps, grouping, frame, ctx, &mut |ctx, mut row| {
+                Ok(sink(ctx, &mut row)?.is_continue())
+            })
         }
+        None if has_rows => steps::run(steps, frame, ctx, sink).map(drop),
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// Passes on the select list of a row: once, or for each result of its set-returning functions.
+#[inline]
+fn project(
+    query: &Query,
+    row: &[Value],
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut Sink<'_>,
+) -> Result<ControlFlow<()>> {
+    let mut one = |ctx: &mut ExecCtx<'_>, row: &[Value]| {
+        let made = projected(query, row, frame, ctx)?;
+        Ok(match sink(ctx, made)? {
+            true => ControlFlow::Continue(()),
+            false => ControlFlow::Break(()),
+        })
+    };
+    match query.sets.is_empty() || query.expands_late {
+        true => one(ctx, row),
+        false => steps::extend(&query.sets, row, frame, ctx, &mut |ctx, row| one(ctx, row)),
+    }
 }
 
 fn set_operation(
@@ -390,153 +370,4 @@ fn set_operation(
         }
         sink(ctx, row)
     })
-}
-
-/// One group: its keys, and a state and the seen arguments (DISTINCT) or kept arguments (ORDER BY) per call.
-struct Group {
-    keys: Vec<Value>,
-    states: Vec<State>,
-    seen: Vec<HashSet<GroupKey>>,
-    kept: Vec<Vec<(Vec<Value>, Vec<Value>)>>,
-}
-
-impl Group {
-    fn new(keys: Vec<Value>, calls: &[AggregateCall]) -> Self {
-        Self {
-            keys,
-            states: calls.iter().map(|c| c.aggregate.start()).collect(),
-            seen: vec![HashSet::new(); calls.len()],
-            kept: vec![Vec::new(); calls.len()],
-        }
-    }
-
-    fn update(
-        &mut self,
-        calls: &[AggregateCall],
-        kept: &mut Kept,
-        frame: &Frame<'_>,
-        ctx: &mut ExecCtx<'_>,
-    ) -> Result<()> {
-        for (i, call) in calls.iter().enumerate() {
-            if let Some(filter) = &call.filter
-                && truth(filter, frame, ctx)? != Some(true)
-            {
-                continue;
-            }
-            let args = eval_all(&call.args, frame, ctx)?;
-            ctx.steps(cost::of_values(&args))?;
-            if call.distinct {
-                if !self.seen[i].insert(GroupKey::new(&args)) {
-                    continue;
-                }
-                kept.add(ctx, &args)?;
-            }
-            if call.order.is_empty() {
-                if call.aggregate.kind == AggregateKind::ArrayAgg {
-                    kept.add(ctx, &args)?;
-                }
-                call.aggregate.update(&mut self.states[i], &args)?;
-                continue;
-            }
-            let mut keys = Vec::with_capacity(call.order.len());
-            for (key, ..) in &call.order {
-                keys.push(eval(key, frame, ctx)?);
-            }
-            kept.add(ctx, &args)?;
-            kept.add(ctx, &keys)?;
-            self.kept[i].push((keys, args));
-        }
-        Ok(())
-    }
-
-    /// The group's row: keys, then results.
-    fn finish(self, calls: &[AggregateCall]) -> Result<Vec<Value>> {
-        let mut row = self.keys;
-        for ((call, mut state), mut kept) in calls.iter().zip(self.states).zip(self.kept) {
-            kept.sort_by(|(a, _), (b, _)| {
-                let keys = call.order.iter().enumerate();
-                let mut orders = keys.map(|(i, (_, desc, nulls_first))| {
-                    compare_key(&a[i], &b[i], *desc, *nulls_first)
-                });
-                orders.find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
-            });
-            for (_, args) in kept {
-                call.aggregate.update(&mut state, &args)?;
-            }
-            row.push(call.aggregate.finish(state)?);
-        }
-        Ok(row)
-    }
-}
-
-fn grouped(
-    query: &Query,
-    steps: &[crate::plan::Step],
-    nothing: bool,
-    grouping: &Grouping,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-    sink: &mut Sink<'_>,
-) -> Result<()> {
-    group_rows(steps, nothing, grouping, frame, ctx, &mut |ctx, row| {
-        let made = projected(query, &row, frame, ctx)?;
-        sink(ctx, made)
-    })
-}
-
-/// Rows of the groups that HAVING lets through: keys, then aggregates.
-fn group_rows(
-    steps: &[crate::plan::Step],
-    nothing: bool,
-    grouping: &Grouping,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-    sink: &mut Sink<'_>,
-) -> Result<()> {
-    let mut places: HashMap<GroupKey, usize> = HashMap::new();
-    let mut groups: Vec<Group> = Vec::new();
-    let (mut kept, mut kept_args) = (Kept::new("GROUP BY"), Kept::new("an aggregate"));
-    if grouping.keys.is_empty() {
-        groups.push(Group::new(Vec::new(), &grouping.calls));
-    }
-    if !nothing {
-        // Of the row at hand: nothing is allocated for a group that is there.
-        let (mut keys, mut bytes) = (Vec::new(), Vec::new());
-        let _ = steps::run(steps, frame, ctx, &mut |ctx, row| {
-            let frame = frame.with_row(row);
-            let place = if grouping.keys.is_empty() {
-                0
-            } else {
-                keys.clear();
-                for key in &grouping.keys {
-                    keys.push(eval(key, &frame, ctx)?);
-                }
-                GroupKey::write(&mut bytes, &keys);
-                match places.get(&bytes[..]) {
-                    Some(place) => *place,
-                    None => {
-                        places.insert(GroupKey::from(&bytes[..]), groups.len());
-                        kept.add(ctx, &keys)?;
-                        groups.push(Group::new(keys.clone(), &grouping.calls));
-                        groups.len() - 1
-                    }
-                }
-            };
-            groups[place].update(&grouping.calls, &mut kept_args, &frame, ctx)?;
-            Ok(ControlFlow::Continue(()))
-        })?;
-    }
-    for group in groups {
-        let row = group.finish(&grouping.calls)?;
-        let frame = frame.with_row(&row);
-        if let Some(having) = &grouping.having
-            && truth(having, &frame, ctx)? != Some(true)
-        {
-            continue;
-        }
-        if !sink(ctx, row)? {
-            break;
-        }
-    }
-    Ok(())
 }

@@ -42,25 +42,92 @@ fn point(
     ctx: &mut ExecCtx<'_>,
     f: &mut dyn FnMut(&mut ExecCtx<'_>, &Bytes) -> Result<ControlFlow<()>>,
 ) -> Result<ControlFlow<()>> {
-    let mut key = keys::start(table.id, 0);
-    let mut slot = None;
-    for part in parts {
-        let Fit::Value(value) = fit(part, frame, ctx)? else {
-            return Ok(ControlFlow::Continue(()));
-        };
-        if slot.is_none() {
-            slot = Some(codec::slot(&value));
-        }
-        key::encode_value(&mut key, &value, false);
-    }
+    let Some((key, slot)) = point_key(table, parts, frame, ctx)? else {
+        return Ok(ControlFlow::Continue(()));
+    };
     ctx.step()?;
-    match ctx.store.get(&key, slot)? {
+    match ctx.read(&key, slot)? {
         Some(row) => {
             ctx.steps(cost::of_row(row.len()))?;
             f(ctx, &row)
         }
         None => Ok(ControlFlow::Continue(())),
     }
+}
+
+/// The row's key and slot; none if no row can have these values.
+#[inline]
+fn point_key(
+    table: &Table,
+    parts: &[KeyPart],
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Option<(Vec<u8>, Option<Slot>)>> {
+    let mut key = keys::start(table.id, 0);
+    let mut slot = None;
+    for part in parts {
+        let Fit::Value(value) = fit(part, frame, ctx)? else {
+            return Ok(None);
+        };
+        if slot.is_none() {
+            slot = Some(codec::slot(&value));
+        }
+        key::encode_value(&mut key, &value, false);
+    }
+    Ok(Some((key, slot)))
+}
+
+/// The first reads of several walks along an access path, to be requested together.
+#[derive(Default)]
+pub struct Prefetch {
+    keys: Vec<(Bytes, Option<Slot>)>,
+    ranges: Vec<(KeyRange, bool)>,
+}
+
+impl Prefetch {
+    pub fn add(
+        &mut self,
+        table: &Table,
+        access: &Access,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        match access {
+            Access::Point { key } => {
+                let found = point_key(table, key, frame, ctx)?;
+                self.keys
+                    .extend(found.map(|(key, slot)| (key.into(), slot)));
+            }
+            Access::Range(range) => {
+                let found = bounds(table, range, frame, ctx)?;
+                self.ranges.extend(found.map(|keys| (keys, range.reverse)));
+            }
+            Access::Nothing => {}
+        }
+        Ok(())
+    }
+
+    pub fn request(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let ranges = self.ranges.iter().map(|((from, to, slot), reverse)| Scan {
+            from,
+            to,
+            reverse: *reverse,
+            limit: CHUNKS[FIRST_CHUNK],
+            slot: *slot,
+        });
+        ctx.store.prefetch(&self.keys, &ranges.collect::<Vec<_>>())
+    }
+}
+
+/// Requests the rows of index entries together.
+fn prefetch_rows(table: &Table, entries: &[(Bytes, Bytes)], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut rows = Vec::with_capacity(entries.len());
+    for (key, value) in entries {
+        let row_key = keys::row_key_of_entry(table.id, key, value)?;
+        let slot = keys::slot_of_key(table, &row_key);
+        rows.push((row_key.into(), slot));
+    }
+    ctx.store.prefetch(&rows, &[])
 }
 
 /// A key part's value in its column's type.
@@ -126,12 +193,12 @@ fn bounds(
         let columns = table.indexes[i].columns.len();
         slot = (range.equal.len() == columns).then(|| codec::slot_of_entry(&prefix));
     }
-    let Some(bound) = range.lower.as_ref().or(range.upper.as_ref()) else {
+    let bound = range.lower.as_ref().or(range.upper.as_ref());
+    let Some(desc) = bound.map(|bound| bound.part.desc).or(range.not_null) else {
         let to = end_of(&prefix);
         return Ok(Some((prefix, to, slot)));
     };
     // Only values that are not null can be within bounds; nulls are last, and first in a descending column.
-    let desc = bound.part.desc;
     let mut null = prefix.clone();
     key::encode_value(&mut null, &Value::Null, desc);
     let (mut from, mut to) = match desc {
@@ -193,7 +260,7 @@ fn range_rows(
     loop {
         let limit = CHUNKS[chunk].min(fit);
         found.clear();
-        ctx.store.scan(
+        ctx.read_range(
             Scan {
                 from: &from,
                 to: &to,
@@ -203,6 +270,10 @@ fn range_rows(
             },
             &mut found,
         )?;
+        if range.index.is_some() && !range.stops_early && found.len() > 1 && ctx.store.prefetches()
+        {
+            prefetch_rows(table, &found, ctx)?;
+        }
         for (key, value) in &found {
             ctx.steps(1 + cost::of_row(value.len()))?;
             let flow = if range.index.is_none() {
@@ -213,7 +284,7 @@ fn range_rows(
                     Some(slot) if !scattered => Some(slot),
                     _ => keys::slot_of_key(table, &row_key),
                 };
-                match ctx.store.get(&row_key, slot)? {
+                match ctx.read(&row_key, slot)? {
                     Some(row) if leads_to(table, range.index, key, &row, ctx)? => {
                         ctx.steps(cost::of_row(row.len()))?;
                         f(ctx, &row)?

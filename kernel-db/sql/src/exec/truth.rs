@@ -190,36 +190,60 @@ fn any_of(any: &AnyOf, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Optio
     Ok((!unknown).then_some(any.all))
 }
 
-/// As `in_query`, where the query has one column and is the same for all rows: it runs once.
-fn in_column(
+/// As `in_query`, where the query is the same for all rows: it runs once.
+fn in_kept(
     wanted: &Expr,
     query: &Query,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<bool>> {
+    let is_row = query.columns.len() > 1;
     let values = kept(query, true, ctx, |ctx| {
-        let (mut values, mut bound, mut fits) = (Vec::new(), Kept::new("IN"), true);
-        let inner = Frame {
-            params: frame.params,
-            row: &[],
-            outer: Some(frame),
-        };
-        query::run(query, &inner, ctx, &mut |ctx, row| {
+        // Rows with a NULL field are kept apart: they make some comparisons unknown.
+        let (mut values, mut partial) = (Vec::new(), Vec::new());
+        let (mut bound, mut fits) = (Kept::new("IN"), true);
+        query::run(query, &frame.inner(), ctx, &mut |ctx, row| {
             fits = match bound.add(ctx, &row) {
                 Err(error) if error.sqlstate() != "54000" => return Err(error),
                 added => added.is_ok(),
             };
-            values.extend(row);
+            match is_row {
+                false => values.extend(row),
+                true if row.iter().any(Value::is_null) => partial.push(Value::Record(row.into())),
+                true => values.push(Value::Record(row.into())),
+            }
             Ok(fits)
         })?;
-        Ok(if fits { in_order(values) } else { Value::Null })
+        let both = || Value::Record(vec![in_order(values), in_order(partial)].into());
+        Ok(fits.then(both).unwrap_or(Value::Null))
     })?;
-    let Value::Record(values) = &values else {
+    let [values, partial] = fields(&values) else {
         // More than may be kept: they are compared as they come.
         return in_query(wanted, query, false, frame, ctx);
     };
+    let (values, partial) = (fields(values), fields(partial));
     value!(wanted, wanted, frame, ctx);
-    Ok(is_among(wanted, values))
+    let found = is_among(wanted, values);
+    if !is_row || found == Some(true) {
+        return Ok(found);
+    }
+    let has_null = fields(wanted).iter().any(Value::is_null);
+    let whole = if has_null { values } else { &[] };
+    for row in partial.iter().chain(whole) {
+        ctx.step()?;
+        let mut pairs = fields(wanted).iter().zip(fields(row));
+        if pairs.all(|(a, b)| sql_compare(a, b).is_none_or(Ordering::is_eq)) {
+            return Ok(None);
+        }
+    }
+    Ok(Some(false))
+}
+
+fn fields(record: &Value) -> &[Value] {
+    match record {
+        Value::Record(fields) => fields,
+        _ => &[],
+    }
 }
 
 fn in_query(
@@ -229,8 +253,8 @@ fn in_query(
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<bool>> {
-    if once && query.columns.len() == 1 {
-        return in_column(wanted, query, frame, ctx);
+    if once {
+        return in_kept(wanted, query, frame, ctx);
     }
     let (mut found, mut unknown) = (false, false);
     let inner = Frame {

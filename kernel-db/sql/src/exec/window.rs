@@ -10,10 +10,11 @@ use std::ops::Range;
 use super::eval::{eval, eval_all};
 use super::query::compare_key;
 use super::truth::truth;
+use super::window_frame::{Bounds, FrameRows};
 use super::{ExecCtx, Frame};
 use crate::Value;
 use crate::aggregate::Aggregate;
-use crate::plan::{FrameBound, WindowCall, WindowFunction};
+use crate::plan::{WindowCall, WindowFunction};
 use kernel_base::error::{Error, Result};
 
 /// Most bytes that `string_agg` and `array_agg` may make for the rows of one query: over a growing frame each row has a longer text. As much as
@@ -21,28 +22,14 @@ use kernel_base::error::{Error, Result};
 const BYTES_MAX: usize = 256 << 20;
 
 /// What a call needs of a row.
-struct Entry {
+pub(super) struct Entry {
     /// Which row.
     at: usize,
     partition: Vec<Value>,
-    order: Vec<Value>,
+    pub order: Vec<Value>,
     args: Vec<Value>,
     /// FILTER lets it through.
     counts: bool,
-}
-
-/// The frame with its offsets: rows before (negative) or after the current one.
-#[derive(Clone, Copy)]
-enum Edge {
-    Unbounded,
-    Current,
-    Offset(i64),
-}
-
-struct Bounds {
-    rows: bool,
-    start: Edge,
-    end: Edge,
 }
 
 /// Adds each call's value to each row, in the order of the calls.
@@ -55,7 +42,7 @@ pub fn extend(
     let mut order: Vec<usize> = Vec::new();
     let mut left = BYTES_MAX;
     for call in calls {
-        let bounds = bounds(call, frame, ctx)?;
+        let bounds = Bounds::of(call, frame, ctx)?;
         let mut entries = Vec::with_capacity(rows.len());
         for (at, row) in rows.iter().enumerate() {
             ctx.step()?;
@@ -116,41 +103,14 @@ fn by_order(call: &WindowCall, a: &Entry, b: &Entry) -> Ordering {
     orders.find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
 }
 
-fn bounds(call: &WindowCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Bounds> {
-    let mut edge = |bound: &FrameBound, what: &str| {
-        let (offset, sign) = match bound {
-            FrameBound::Unbounded => return Ok(Edge::Unbounded),
-            FrameBound::CurrentRow => return Ok(Edge::Current),
-            FrameBound::Preceding(offset) => (offset, -1),
-            FrameBound::Following(offset) => (offset, 1),
-        };
-        match eval(offset, frame, ctx)?.as_int() {
-            None => Err(Error::new(
-                "22004",
-                format!("frame {what} offset must not be null"),
-            )),
-            Some(n) if n < 0 => Err(Error::new(
-                "22013",
-                format!("frame {what} offset must not be negative"),
-            )),
-            Some(n) => Ok(Edge::Offset(sign * n)),
-        }
-    };
-    Ok(Bounds {
-        rows: call.frame.rows,
-        start: edge(&call.frame.start, "starting")?,
-        end: edge(&call.frame.end, "ending")?,
-    })
-}
-
 /// Rows of one partition, in order.
-struct Partition<'a> {
-    call: &'a WindowCall,
-    rows: &'a [Entry],
+pub(super) struct Partition<'a> {
+    pub call: &'a WindowCall,
+    pub rows: &'a [Entry],
     /// For each row where its peers begin and end.
-    peers: Vec<Range<usize>>,
+    pub peers: Vec<Range<usize>>,
     /// For each row how many groups of peers begin at it or before it.
-    groups: Vec<i64>,
+    pub groups: Vec<i64>,
     /// ntile: the first row that says how many buckets there are. Those before it are in none.
     tiled_from: usize,
 }
@@ -197,31 +157,9 @@ impl<'a> Partition<'a> {
         }
         for i in 0..self.rows.len() {
             ctx.step()?;
-            out.push(self.own(i, bounds)?);
+            out.push(self.own(i, bounds, ctx)?);
         }
         Ok(())
-    }
-
-    /// Rows of the frame of row `i`; the range may be empty.
-    fn frame(&self, bounds: &Bounds, i: usize) -> Range<usize> {
-        let count = self.rows.len();
-        let beside = |offset: i64| {
-            let at = i64::try_from(i).unwrap_or(i64::MAX).saturating_add(offset);
-            usize::try_from(at.max(0)).unwrap_or(usize::MAX).min(count)
-        };
-        let start = match (bounds.start, bounds.rows) {
-            (Edge::Unbounded, _) => 0,
-            (Edge::Current, true) => i,
-            (Edge::Current, false) => self.peers[i].start,
-            (Edge::Offset(offset), _) => beside(offset),
-        };
-        let end = match (bounds.end, bounds.rows) {
-            (Edge::Unbounded, _) => count,
-            (Edge::Current, true) => i + 1,
-            (Edge::Current, false) => self.peers[i].end,
-            (Edge::Offset(offset), _) => beside(offset.saturating_add(1)),
-        };
-        start..end.max(start)
     }
 
     fn aggregates(
@@ -233,20 +171,23 @@ impl<'a> Partition<'a> {
         left: &mut usize,
     ) -> Result<()> {
         let mut state = aggregate.start();
-        let mut done = 0..0;
+        let mut done = FrameRows::default();
         let mut last: Option<Value> = None;
         for i in 0..self.rows.len() {
             ctx.step()?;
-            let frame = self.frame(bounds, i);
+            let frame = self.frame(bounds, i, ctx)?;
             if let Some(last) = last.as_ref().filter(|_| frame == done) {
                 out.push(last.clone());
                 continue;
             }
-            if frame.start != done.start || frame.end < done.end {
-                state = aggregate.start();
-                done = frame.start..frame.start;
-            }
-            for row in &self.rows[done.end..frame.end] {
+            let added = match frame.added_to(&done) {
+                Some(added) => FrameRows([added, 0..0, 0..0]),
+                None => {
+                    state = aggregate.start();
+                    frame.clone()
+                }
+            };
+            for row in added.iter().map(|at| &self.rows[at]) {
                 ctx.step()?;
                 if row.counts {
                     aggregate.update(&mut state, &row.args)?;
@@ -264,7 +205,7 @@ impl<'a> Partition<'a> {
     }
 
     /// What the functions that are no aggregates give for row `i`.
-    fn own(&self, i: usize, bounds: &Bounds) -> Result<Value> {
+    fn own(&self, i: usize, bounds: &Bounds, ctx: &mut ExecCtx<'_>) -> Result<Value> {
         use WindowFunction as W;
         let count = self.rows.len();
         let first = self.peers[i].start;
@@ -278,8 +219,8 @@ impl<'a> Partition<'a> {
             W::Ntile => self.ntile(i)?,
             W::Lag => self.beside(i, -1),
             W::Lead => self.beside(i, 1),
-            W::FirstValue => self.of_frame(self.frame(bounds, i).next()),
-            W::LastValue => self.of_frame(self.frame(bounds, i).next_back()),
+            W::FirstValue => self.of_frame(self.frame(bounds, i, ctx)?.iter().next()),
+            W::LastValue => self.of_frame(self.frame(bounds, i, ctx)?.iter().next_back()),
             W::NthValue => match self.rows[i].args[1].as_int() {
                 None => Value::Null,
                 Some(n) if n < 1 => {
@@ -288,7 +229,7 @@ impl<'a> Partition<'a> {
                 }
                 Some(n) => {
                     let n = usize::try_from(n - 1).unwrap_or(usize::MAX);
-                    self.of_frame(self.frame(bounds, i).nth(n))
+                    self.of_frame(self.frame(bounds, i, ctx)?.iter().nth(n))
                 }
             },
             W::Aggregate(_) => return Err(Error::internal("an aggregate among window functions")),

@@ -310,12 +310,12 @@ pub(super) fn store_row(
     let slot = keys::slot_of(table, row);
     let (key, value) = row_record(table, key, row)?;
     ctx.steps(cost::of_row(value.len()))?;
-    ctx.store.put_new_at(key, value, slot)?;
+    ctx.put_new(key, value, slot)?;
     for index in &table.indexes {
         // An entry ends with its row's primary key: as the row was absent, so is the entry.
         let (key, value) = keys::index_entry(table, index, row)?;
         let slot = keys::slot_of_entry(table, index, row);
-        ctx.store.put_new_at(key.into(), value, slot)?;
+        ctx.put_new(key.into(), value, slot)?;
     }
     Ok(())
 }
@@ -323,12 +323,12 @@ pub(super) fn store_row(
 fn remove_row(table: &Table, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
     ctx.step()?;
     let slot = keys::slot_of(table, row);
-    ctx.store.delete_at(&keys::row_key(table, row), slot)?;
+    ctx.delete(&keys::row_key(table, row), slot)?;
     for index in &table.indexes {
         hold_unique(table, index, row, ctx)?;
         let (key, _) = keys::index_entry(table, index, row)?;
         let slot = keys::slot_of_entry(table, index, row);
-        ctx.store.delete_at(&key, slot)?;
+        ctx.delete(&key, slot)?;
     }
     Ok(())
 }
@@ -383,18 +383,17 @@ pub(super) fn replace_row(
             }
             let slot_before = keys::slot_of_entry(table, index, old);
             let slot = keys::slot_of_entry(table, index, new);
-            ctx.store.delete_at(&before, slot_before)?;
-            ctx.store.put_at(after.into(), value, slot)?;
+            ctx.delete(&before, slot_before)?;
+            ctx.put(after.into(), value, slot)?;
         }
     }
     ctx.step()?;
     if moved {
-        ctx.store
-            .delete_at(&keys::row_key(table, old), slot_before)?;
+        ctx.delete(&keys::row_key(table, old), slot_before)?;
     }
     let (key, value) = row_record(table, key, new)?;
     ctx.steps(cost::of_row(value.len()))?;
-    ctx.store.put_at(key, value, slot)
+    ctx.put(key, value, slot)
 }
 
 /// As PostgreSQL: an update of other columns than keys leaves FOR KEY SHARE alone.
@@ -450,6 +449,10 @@ fn targets(
     });
     ctx.store.will_lock(outer);
     let _ = run?;
+    if ctx.has_earlier_writes() {
+        // As in PostgreSQL, a row that another part of the statement has changed is left alone.
+        found.retain(|row| !ctx.was_written(&keys::row_key(&rules.table, row)));
+    }
     if ctx.store.takes_locks() {
         let one = |row: &Vec<Value>| lock_of(&rules.table, row);
         let locks: Vec<_> = found.iter().map(one).collect();

@@ -22,7 +22,9 @@ mod polymorphic;
 mod regex;
 mod registry;
 mod resolve;
+pub mod set;
 mod string;
+mod unnest;
 
 #[cfg(test)]
 mod tests;

@@ -32,6 +32,8 @@ pub struct RangeAccess {
     /// Bounds of the next column.
     pub lower: Option<Bound>,
     pub upper: Option<Bound>,
+    /// The next column's NULLs are left out even without a bound. True if the column is descending.
+    pub not_null: Option<bool>,
     pub reverse: bool,
     /// Which of `equal` is the partition key.
     pub slot_from: Option<usize>,
@@ -49,6 +51,11 @@ impl Access {
     /// Everything, in primary key order.
     pub fn full() -> Self {
         Self::Range(RangeAccess::full())
+    }
+
+    /// Whether at least the key's first column is known.
+    pub fn has_equality(&self) -> bool {
+        !matches!(self, Self::Range(range) if range.equal.is_empty())
     }
 
     pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
@@ -83,6 +90,7 @@ impl RangeAccess {
             equal: Vec::new(),
             lower: None,
             upper: None,
+            not_null: None,
             reverse: false,
             slot_from: None,
             stops_early: false,

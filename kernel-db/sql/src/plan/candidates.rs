@@ -1,7 +1,8 @@
 //! Conditions that a key can serve: `column = value`, bounds, and lists of values.
 
-use super::expr::{CompareOp, Expr, InList};
-use super::query::{Each, JoinKind, Step};
+use super::expr::{CompareOp, Expr, InList, SubqueryKind};
+use super::join::{Reads, is_repeatable};
+use super::{Each, JoinKind, Step};
 
 /// An equality or range condition on one own column of a step.
 #[derive(Clone)]
@@ -16,16 +17,22 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    /// Whether its value comes from columns of other tables.
-    pub(super) fn reads_columns(&self) -> bool {
+    /// The index of the later step that its values come from.
+    pub(super) fn joined_step(&self) -> Option<usize> {
         match &self.each {
-            None => self.value.max_column().is_some(),
-            Some(each) => {
-                let mut reads = false;
-                each.expressions(&mut |e| reads |= e.max_column().is_some());
-                reads
-            }
+            Some(Each::Joined { step, .. }) => Some(*step),
+            _ => None,
         }
+    }
+
+    /// What its values depend on. `offset` is the step's first place.
+    pub(super) fn reads(&self, offset: usize) -> Reads {
+        let mut reads = Reads::default();
+        match &self.each {
+            None => reads.add(&self.value, offset),
+            Some(each) => each.expressions(&mut |e| reads.add(e, offset)),
+        }
+        reads
     }
 }
 
@@ -74,6 +81,7 @@ pub(super) fn candidates(
                 });
             }
         }
+        found.extend(of_subquery(step, condition, i).into_iter().flatten());
         let Expr::Compare { op, left, right } = condition else {
             continue;
         };
@@ -111,27 +119,82 @@ pub(super) fn candidates(
         }
     }
     // A constant beats a column of another table: it makes the partition known.
-    found.sort_by_key(|c| (c.reads_columns(), c.each.is_some()));
+    found.sort_by_key(|c| {
+        let reads = c.reads(step.offset);
+        (reads.unrepeatable, reads.prefix, c.each.is_some())
+    });
     found
 }
 
+/// For `column IN (subquery)` and `(a, b) IN (subquery)`, a candidate for each column.
+fn of_subquery(step: &Step, condition: &Expr, at: usize) -> Option<Vec<Candidate>> {
+    let Expr::Subquery {
+        kind: SubqueryKind::In {
+            expr,
+            negated: false,
+        },
+        query,
+        once,
+    } = condition
+    else {
+        return None;
+    };
+    let fields = match expr.as_ref() {
+        Expr::Row(fields) if fields.len() == query.columns.len() => fields.as_slice(),
+        one => std::slice::from_ref(one),
+    };
+    let own = |field: &Expr| match field {
+        Expr::Column(place) => place.checked_sub(step.offset),
+        _ => None,
+    };
+    let columns: Vec<usize> = fields.iter().map(own).collect::<Option<_>>()?;
+    let rows = Expr::Subquery {
+        kind: SubqueryKind::Rows,
+        query: query.clone(),
+        once: *once,
+    };
+    let candidate = |(index, column)| Candidate {
+        column,
+        op: CompareOp::Eq,
+        value: Expr::Column(step.offset + index),
+        condition: Some(at),
+        each: Some(Each::Rows(rows.clone())),
+    };
+    let candidates = columns.into_iter().enumerate().map(candidate);
+    reads_prefix_only(&rows, step.offset).then(|| candidates.collect())
+}
+
+/// Whether one evaluation before the step's rows are read does for all of them.
 fn reads_prefix_only(expr: &Expr, offset: usize) -> bool {
-    let mut fine = expr.max_column().is_none_or(|c| c < offset);
+    let mut fine = expr.max_column().is_none_or(|c| c < offset) && !expr.is_volatile();
     expr.walk(&mut |e| {
-        fine &= !matches!(
-            e,
-            Expr::Subquery { .. }
-                | Expr::Routine(_)
-                | Expr::NextVal(_)
-                | Expr::CurrVal(_)
-                | Expr::Aggregate(_)
-                | Expr::Window(_)
-        );
-        if let Expr::Function { function, .. } = e {
-            fine &= function.volatility != crate::functions::Volatility::Volatile;
-        }
+        fine &= match e {
+            Expr::Subquery { query, once, .. } => *once || is_repeatable(query),
+            Expr::Aggregate(_) | Expr::Window(_) => false,
+            _ => true,
+        };
     });
     fine
+}
+
+/// `a IN (x)` is `a = x`, which other columns that equal `a` can share.
+pub(super) fn single_value_as_equality(condition: Expr) -> Expr {
+    match condition {
+        Expr::In(mut list) if !list.negated && list.list.len() == 1 => Expr::Compare {
+            op: CompareOp::Eq,
+            right: Box::new(list.list.swap_remove(0)),
+            left: Box::new(match list.expr {
+                Expr::Cast {
+                    expr,
+                    keeps_slot: true,
+                    explicit: false,
+                    ..
+                } => *expr,
+                other => other,
+            }),
+        },
+        other => other,
+    }
 }
 
 /// `a = 1 OR a = 2` is `a IN (1, 2)`.

@@ -3,14 +3,18 @@
 //! Conditions go to the first step at which everything they read is there. A table is then reached by the key with the
 //! longest prefix of known columns; next count a range on the column after it, and an order that makes a sort needless
 //! (the other way round under LIMIT, which then stops early). A later table that no key reaches is hashed.
+//! A table that its own conditions do not narrow may get its keys from another relation (`semi_join`).
 
-use std::sync::Arc;
-
-use super::access::{Access, Bound, KeyPart, RangeAccess};
-use super::candidates::{Candidate, candidates, equalities_as_list, from_outside, list_condition};
+use super::access::Access;
+use super::candidates::{
+    Candidate, candidates, equalities_as_list, from_outside, list_condition,
+    single_value_as_equality,
+};
 use super::expr::{CompareOp, Expr};
-use super::query::{Each, HashKeys, JoinKind, SiteKeys, Source, Step};
-use crate::catalog::{IndexState, Table};
+use super::join::{Reads, hash_keys, is_lasting};
+use super::key_path::{Path, best_path};
+use super::{Each, JoinKind, SiteKeys, Source, Step, semi_join};
+use crate::catalog::Table;
 use crate::{DataType, Value};
 
 /// What the planner found out about a FROM.
@@ -35,7 +39,11 @@ pub fn plan(
     limited: bool,
     types: &[DataType],
 ) -> Planned {
-    let conditions: Vec<Expr> = conditions.into_iter().map(equalities_as_list).collect();
+    let conditions: Vec<Expr> = conditions
+        .into_iter()
+        .map(equalities_as_list)
+        .map(single_value_as_equality)
+        .collect();
     let mut planned = Planned {
         known: known_places(steps, &conditions, types),
         ..Planned::default()
@@ -58,10 +66,31 @@ pub fn plan(
     planned.filter = Expr::all(without_row);
     // Rows of a right join without a match come last, whatever the order of the others.
     let order = order.filter(|_| !steps.iter().any(|s| s.kind.keeps_right()));
-    let mut prefix = Before::Empty;
+    let mut joined = semi_join::of_joins(steps, &planned.known, types);
+    if limited {
+        // A scan may stop early. Lookups wait until the whole other table is read.
+        joined.retain(|c| {
+            c.joined_step()
+                .is_some_and(|i| is_narrow(&steps[i], &planned.known, types))
+        });
+    }
+    let (mut prefix, mut driver) = (Before::Empty, None);
     for (i, step) in steps.iter_mut().enumerate() {
-        let wanted = if i == 0 { order } else { None };
-        let sorted = plan_step(step, prefix, &planned.known, wanted, limited, types);
+        let given = Given {
+            prefix: if driver == Some(i) {
+                Before::Waiting
+            } else {
+                prefix
+            },
+            known: &planned.known,
+            order: order.filter(|_| i == 0),
+            limited,
+            types,
+        };
+        let sorted = plan_step(step, std::mem::take(&mut joined), &given);
+        if let Some(Each::Joined { step, .. }) = &step.each {
+            driver = Some(*step);
+        }
         if i == 0 {
             // The only row of a table, which a whole key names, says nothing of the order of what is joined to it.
             let own = step.offset..step.offset + step.width;
@@ -70,8 +99,13 @@ pub fn plan(
             };
             planned.sorted = sorted && order.is_some_and(|o| o.iter().all(settled));
         }
-        // Under LIMIT a nested loop may stop early, which a hashed table cannot.
-        let wide = matches!(step.source, Source::Table { .. }) && step.site.is_none() && !limited;
+        let wide = match &step.source {
+            Source::Table { access, .. } => {
+                let one_row = matches!(access, Access::Point { .. }) && step.each.is_none();
+                !one_row && step.site.is_none()
+            }
+            _ => false,
+        };
         prefix = if wide || prefix == Before::Wide {
             Before::Wide
         } else {
@@ -147,7 +181,7 @@ fn known_places(steps: &[Step], conditions: &[Expr], types: &[DataType]) -> Vec<
 }
 
 /// Equal values of the two types have equal slots and compare without a cast.
-fn compatible(a: DataType, b: DataType) -> bool {
+pub(super) fn compatible(a: DataType, b: DataType) -> bool {
     a == b || (a.is_int() && b.is_int()) || (a.is_string() && b.is_string())
 }
 
@@ -159,96 +193,143 @@ enum Before {
     Narrow,
     /// A table is read in every partition: a look-up for each of its rows would be a call to another node each.
     Wide,
+    /// The first step takes its keys from this step's rows, which are therefore read before it.
+    Waiting,
 }
 
-fn plan_step(
-    step: &mut Step,
+/// What the plan of one step depends on.
+struct Given<'g> {
     prefix: Before,
-    known: &[(usize, Expr)],
-    order: Option<&Order>,
+    known: &'g [(usize, Expr)],
+    order: Option<&'g Order>,
     limited: bool,
-    types: &[DataType],
-) -> bool {
-    let mut conditions = step.on.take().map(Expr::conjuncts).unwrap_or_default();
-    let found = candidates(step, &conditions, known);
-    let mut sorted = order.is_some_and(Vec::is_empty);
-    let mut used = Vec::new();
-    if step.kind.keeps_right() {
-        // All its rows are wanted: conditions decide only what matches.
-        step.hash = hash_keys(&found, step.offset, types);
-        step.keep = step.hash.is_none();
-        step.on = Expr::all(conditions);
-        return sorted;
-    }
-    if let Source::Table { table, access, .. } = &mut step.source {
-        let table = Arc::clone(table);
-        let hashed = prefix == Before::Wide && hash_keys(&found, step.offset, types).is_some();
-        let usable: Vec<Candidate> = match hashed {
-            true => found
-                .iter()
-                .filter(|c| !c.reads_columns())
-                .cloned()
-                .collect(),
-            false => found.clone(),
-        };
-        step.site = site(&table, step.offset, &found, &conditions, known);
-        let everywhere = step.site.is_none();
-        let best = best_path(
-            &table,
-            step.offset,
-            &usable,
-            order,
-            limited,
-            everywhere,
-            types,
-        );
-        sorted = sorted || best.sorted;
-        used.clone_from(&best.used);
-        *access = best.access;
-        step.each = best.each;
-    }
-    if prefix != Before::Empty && !depends_on_prefix(step) {
-        step.hash = hash_keys(&found, step.offset, types);
-        step.keep = step.hash.is_none();
-    }
-    used.sort_unstable();
-    for i in used.into_iter().rev() {
-        conditions.remove(i);
+    types: &'g [DataType],
+}
+
+/// Returns whether the rows come in the wanted order. `joined` are keys from later steps.
+fn plan_step(step: &mut Step, mut joined: Vec<Candidate>, given: &Given<'_>) -> bool {
+    let conditions = step.on.take().map(Expr::conjuncts).unwrap_or_default();
+    let mut conditions: Vec<Expr> = conditions
+        .into_iter()
+        .map(single_value_as_equality)
+        .collect();
+    let mut hash = hash_keys(step, &conditions);
+    let mut sorted = given.order.is_some_and(Vec::is_empty);
+    step.stops_early = given.limited;
+    // All rows of a right join are wanted: conditions decide only what matches.
+    if !step.kind.keeps_right() {
+        if hash.is_some() {
+            joined.clear();
+        }
+        let may_hash = hash.is_some() && given.prefix == Before::Wide;
+        if let Some((mut path, scan)) = table_path(step, &conditions, joined, may_hash, given) {
+            sorted |= path.sorted;
+            hash.iter_mut().for_each(|hash| hash.scan.clone_from(&scan));
+            path.used.sort_unstable();
+            path.used.dedup();
+            for i in path.used.into_iter().rev() {
+                conditions.remove(i);
+            }
+            step.each = path.each;
+            if let Source::Table { access, .. } = &mut step.source {
+                *access = path.access;
+            }
+        }
     }
     step.on = Expr::all(conditions);
+    let switches = hash.as_ref().is_some_and(|hash| hash.scan.is_some());
+    if switches || !Reads::of_source(step).prefix {
+        step.hash = hash;
+        step.lasting = is_lasting(step);
+        let is_catalogue = matches!(step.source, Source::System { .. });
+        if given.prefix == Before::Empty && !step.lasting {
+            step.hash = None;
+        }
+        step.keep = step.hash.is_none() && (given.prefix != Before::Empty || is_catalogue);
+    }
     sorted
 }
 
-/// Own columns that equal columns of earlier steps, without a cast.
-fn hash_keys(found: &[Candidate], offset: usize, types: &[DataType]) -> Option<HashKeys> {
-    let equal = found.iter().filter(|c| {
-        let (Expr::Column(probe), None) = (&c.value, &c.each) else {
-            return false;
-        };
-        c.op == CompareOp::Eq && compatible(types[*probe], types[offset + c.column])
-    });
-    let (own, probe): (Vec<usize>, Vec<Expr>) = equal.map(|c| (c.column, c.value.clone())).unzip();
-    (!own.is_empty()).then_some(HashKeys { own, probe })
+/// The access path of a table. With `may_hash`, a lookup by the prefix comes with the way to all
+/// rows, for hashing them instead.
+fn table_path(
+    step: &mut Step,
+    conditions: &[Expr],
+    joined: Vec<Candidate>,
+    may_hash: bool,
+    given: &Given<'_>,
+) -> Option<(Path, Option<Access>)> {
+    let Source::Table { table, .. } = &step.source else {
+        return None;
+    };
+    let (offset, mut found) = (step.offset, candidates(step, conditions, given.known));
+    if given.prefix == Before::Waiting {
+        found.retain(|c| !c.reads(offset).prefix);
+    }
+    step.site = site(table, offset, &found, conditions, given.known);
+    let everywhere = step.site.is_none();
+    let path = |found: &[Candidate]| {
+        let (order, limited) = (given.order, given.limited);
+        best_path(
+            table,
+            offset,
+            found,
+            order,
+            limited,
+            everywhere,
+            given.types,
+        )
+    };
+    let mut best = path(&found);
+    let reads = best.reads(offset);
+    let is_plain = best.each.is_none() && !reads.unrepeatable;
+    // A path with an alternative leaves all conditions to the filter, which serves both.
+    if may_hash && reads.prefix && is_plain {
+        let is_constant = |r: Reads| !r.prefix && !r.unrepeatable;
+        found.retain(|c| c.each.is_none() && is_constant(c.reads(offset)));
+        best.used.clear();
+        return Some((best, Some(path(&found).access)));
+    }
+    if !is_plain || matches!(best.access, Access::Point { .. }) {
+        return Some((best, None));
+    }
+    let own = found.len();
+    if !best.access.has_equality() {
+        found.extend(semi_join::of_exists(step, conditions));
+    }
+    found.extend(joined);
+    if found.len() == own {
+        return Some((best, None));
+    }
+    let mut other = path(&found);
+    let is_better = !best.access.has_equality() || matches!(other.access, Access::Point { .. });
+    match &mut other.each {
+        Some(Each::Joined { scan, .. }) if is_better && !has_subquery(&other.access) => {
+            **scan = best.access;
+            other.used.clear();
+        }
+        Some(Each::Rows(_)) => {}
+        _ => other = best,
+    }
+    Some((other, None))
 }
 
-fn depends_on_prefix(step: &Step) -> bool {
-    let mut depends = false;
-    // The place of the list's value is not one of the prefix.
-    let own = step.each.as_ref().map(|_| step.offset);
-    let mut check = |e: &Expr| {
-        e.columns(&mut |c| depends |= Some(c) != own);
+fn has_subquery(access: &Access) -> bool {
+    let mut found = false;
+    access.expressions(&mut |e| found |= e.has_subquery());
+    found
+}
+
+/// Whether a step that is not planned yet can be read without scanning a table.
+fn is_narrow(step: &Step, known: &[(usize, Expr)], types: &[DataType]) -> bool {
+    let Source::Table { table, .. } = &step.source else {
+        return true;
     };
-    step.each
-        .iter()
-        .for_each(|each| each.expressions(&mut check));
-    match &step.source {
-        Source::Table { access, .. } => access.expressions(&mut check),
-        Source::Series(args) => args.iter().for_each(check),
-        Source::Routine { call, .. } | Source::Unnest(call) => check(call),
-        Source::Query(query) => query.outer_columns(&mut |_| depends = true),
-        Source::System { .. } | Source::Working { .. } => {}
-    }
-    depends
+    let conditions = step.on.clone().map(Expr::conjuncts).unwrap_or_default();
+    let mut found = candidates(step, &conditions, known);
+    found.retain(|c| !c.reads(step.offset).prefix);
+    let path = best_path(table, step.offset, &found, None, false, true, types);
+    path.access.has_equality()
 }
 
 /// Possible partition keys of the rows this step reads.
@@ -280,230 +361,6 @@ fn site(
                 keys.map(SiteKeys::AnyOf)
             }
             Each::Elements(array) => resolve(&array).map(SiteKeys::Elements),
+            Each::Rows(_) | Each::Joined { .. } => None,
         })
-}
-
-struct Path {
-    access: Access,
-    /// Conditions that the access path itself keeps.
-    used: Vec<usize>,
-    each: Option<Each>,
-    sorted: bool,
-    score: (usize, bool, bool),
-}
-
-fn best_path(
-    table: &Table,
-    offset: usize,
-    found: &[Candidate],
-    order: Option<&Order>,
-    limited: bool,
-    everywhere: bool,
-    types: &[DataType],
-) -> Path {
-    let own_types = &types[offset..];
-    let primary: Vec<(usize, bool)> = table.primary_key.iter().map(|c| (*c, false)).collect();
-    let mut best = path(
-        table, None, &primary, offset, found, order, limited, own_types,
-    );
-    for (i, index) in table.indexes.iter().enumerate() {
-        // The entries of a global index are in other partitions than the rows.
-        if index.state != IndexState::Ready || (table.is_global(index) && !everywhere) {
-            continue;
-        }
-        // Rows of one index key follow in primary key order: its columns are part of the key.
-        let mut columns: Vec<(usize, bool)> =
-            index.columns.iter().map(|c| (c.column, c.desc)).collect();
-        columns.extend(table.primary_key.iter().map(|c| (*c, false)));
-        let other = path(
-            table,
-            Some(i),
-            &columns,
-            offset,
-            found,
-            order,
-            limited,
-            own_types,
-        );
-        let pointed = matches!(best.access, Access::Point { .. });
-        if !pointed && other.score > best.score {
-            best = other;
-        }
-    }
-    best
-}
-
-#[expect(
-    clippy::too_many_arguments,
-    reason = "one key's view of the planner's findings"
-)]
-fn path(
-    table: &Table,
-    index: Option<usize>,
-    columns: &[(usize, bool)],
-    offset: usize,
-    found: &[Candidate],
-    order: Option<&Order>,
-    limited: bool,
-    types: &[DataType],
-) -> Path {
-    let Prefix {
-        equal,
-        equal_columns,
-        slot_from,
-        each,
-        mut used,
-    } = equal_prefix(table, columns, found, types);
-    let indexed = index.map_or(columns.len(), |i| table.indexes[i].columns.len());
-    if index.is_none() && equal.len() == columns.len() && !columns.is_empty() {
-        return Path {
-            access: Access::Point { key: equal },
-            used,
-            sorted: each.is_none(),
-            each,
-            score: (usize::MAX, true, true),
-        };
-    }
-    // Rows of one value after another's are in no index's order.
-    let order = order.filter(|_| each.is_none());
-    let (sorted, reverse) = order.map_or((false, false), |o| {
-        delivers(columns, &equal_columns, offset, o)
-    });
-    let mut range = RangeAccess {
-        index,
-        equal,
-        reverse,
-        slot_from,
-        stops_early: limited,
-        ..RangeAccess::full()
-    };
-    let ranged = add_bounds(&mut range, columns, found, types, &mut used);
-    let length = range.equal.len();
-    // An index that neither narrows nor sorts is worse than the table itself.
-    let useful = index.is_none() || length > 0 || ranged || sorted;
-    let score = match (useful, limited) {
-        (false, _) => (0, false, false),
-        (true, true) => (length.min(indexed), sorted, ranged),
-        (true, false) => (length.min(indexed), ranged, sorted),
-    };
-    Path {
-        access: Access::Range(range),
-        used,
-        each,
-        sorted,
-        score,
-    }
-}
-
-/// Equalities on a key's first columns.
-struct Prefix {
-    equal: Vec<KeyPart>,
-    equal_columns: Vec<usize>,
-    slot_from: Option<usize>,
-    each: Option<Each>,
-    /// Conditions that the prefix keeps.
-    used: Vec<usize>,
-}
-
-fn equal_prefix(
-    table: &Table,
-    columns: &[(usize, bool)],
-    found: &[Candidate],
-    types: &[DataType],
-) -> Prefix {
-    let mut prefix = Prefix {
-        equal: Vec::new(),
-        equal_columns: Vec::new(),
-        slot_from: None,
-        each: None,
-        used: Vec::new(),
-    };
-    for (column, desc) in columns {
-        let taken = prefix.each.is_some();
-        let fits = |c: &&Candidate| {
-            c.column == *column && c.op == CompareOp::Eq && (c.each.is_none() || !taken)
-        };
-        let candidate = found
-            .iter()
-            .find(fits)
-            .filter(|_| !prefix.equal_columns.contains(column));
-        let Some(candidate) = candidate else { break };
-        if table.partition_column() == Some(*column) {
-            prefix.slot_from = Some(prefix.equal.len());
-        }
-        prefix.used.extend(candidate.condition);
-        if let Some(each) = &candidate.each {
-            prefix.each = Some(each.clone());
-        }
-        prefix.equal_columns.push(*column);
-        prefix.equal.push(KeyPart {
-            expr: candidate.value.clone(),
-            to: types[*column],
-            desc: *desc,
-        });
-    }
-    prefix
-}
-
-/// Bounds on the first column that has no equality. Only for values of the column's own type: the key is bytes.
-fn add_bounds(
-    range: &mut RangeAccess,
-    columns: &[(usize, bool)],
-    found: &[Candidate],
-    types: &[DataType],
-    used: &mut Vec<usize>,
-) -> bool {
-    let Some((column, desc)) = columns.get(range.equal.len()) else {
-        return false;
-    };
-    let mut ranged = false;
-    for candidate in found.iter().filter(|c| c.column == *column) {
-        let part = KeyPart {
-            expr: candidate.value.clone(),
-            to: types[*column],
-            desc: *desc,
-        };
-        let (target, inclusive) = match candidate.op {
-            CompareOp::Gt => (&mut range.lower, false),
-            CompareOp::Ge => (&mut range.lower, true),
-            CompareOp::Lt => (&mut range.upper, false),
-            CompareOp::Le => (&mut range.upper, true),
-            CompareOp::Eq | CompareOp::Ne => continue,
-        };
-        if target.is_none() {
-            *target = Some(Bound { part, inclusive });
-            used.extend(candidate.condition);
-            ranged = true;
-        }
-    }
-    ranged
-}
-
-/// Whether walking the key gives `order`, and whether backwards. Columns bound by equality do not matter.
-fn delivers(
-    columns: &[(usize, bool)],
-    equal: &[usize],
-    offset: usize,
-    order: &Order,
-) -> (bool, bool) {
-    let mut reverse = None;
-    let mut rest = columns.iter().filter(|(c, _)| !equal.contains(c));
-    for (place, desc) in order {
-        let Some(own) = place.checked_sub(offset) else {
-            return (false, false);
-        };
-        if equal.contains(&own) {
-            continue;
-        }
-        match rest.next() {
-            Some((column, key_desc)) if *column == own => {
-                let against = key_desc != desc;
-                if *reverse.get_or_insert(against) != against {
-                    return (false, false);
-                }
-            }
-            _ => return (false, false),
-        }
-    }
-    (true, reverse.unwrap_or(false))
 }

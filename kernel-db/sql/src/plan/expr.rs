@@ -171,6 +171,8 @@ pub enum SubqueryKind {
     Exists,
     /// All rows of one column, of this type.
     Array(DataType),
+    /// All rows, as the keys of `Each::Rows`.
+    Rows,
     In {
         expr: Box<Expr>,
         negated: bool,
@@ -195,6 +197,14 @@ pub struct AggregateCall {
     /// ORDER BY inside the call: (key, descending, nulls first).
     pub order: Vec<(Expr, bool, bool)>,
     pub data_type: DataType,
+}
+
+impl AggregateCall {
+    pub fn expressions_mut(&mut self, f: &mut dyn FnMut(&mut Expr)) {
+        self.args.iter_mut().for_each(&mut *f);
+        self.filter.iter_mut().for_each(&mut *f);
+        self.order.iter_mut().for_each(|(e, ..)| f(e));
+    }
 }
 
 impl Expr {

@@ -14,6 +14,7 @@ impl Plan {
     pub fn fold(&mut self) {
         let (steps, filter, returning) = match self {
             Plan::Query(query) | Plan::Do(query) => return query.fold(),
+            Plan::With(with) => return with.parts.iter_mut().for_each(|p| p.plan.fold()),
             Plan::Insert(insert) => return insert.fold(),
             Plan::Explain(_) | Plan::Nothing => return,
             Plan::Update(update) => {

@@ -8,23 +8,34 @@ mod candidates;
 pub mod choose;
 mod expr;
 mod fold;
+mod join;
+pub mod join_order;
+mod key_path;
+pub mod min_max;
 mod origin;
 mod query;
 mod route;
+mod rows_call;
+mod semi_join;
 pub mod sites;
+mod step;
 mod wanted;
 mod window;
+mod with;
 mod write;
 
 pub use access::{Access, Bound, KeyPart, RangeAccess};
 pub use expr::{AggregateCall, AnyOf, CompareOp, Expr, InList, RoutineCall, SubqueryKind};
 pub use origin::Origin;
-pub use query::{
-    Each, Grouping, HashKeys, JoinKind, Query, QueryBody, Recursive, SetKind, SiteKeys, SortKey,
-    Source, Step, TableLock,
-};
+pub use query::{Grouping, GroupingSet, Query, QueryBody, Recursive, SetKind, SortKey, TableLock};
 pub use route::{Routing, Site};
-pub use window::{FrameBound, WindowCall, WindowFrame, WindowFunction};
+pub use rows_call::{RowsCall, RowsFunction};
+pub use semi_join::Matches;
+pub use step::{Each, HashKeys, JoinKind, SiteKeys, Source, Step};
+pub use window::{
+    Exclusion, FrameBound, FrameUnits, RangeShift, WindowCall, WindowFrame, WindowFunction,
+};
+pub use with::{Part, With};
 pub use write::{
     Assignment, Conflict, ConflictAction, ConflictTarget, Delete, Insert, InsertSource, RowRules,
     Update,
@@ -39,8 +50,8 @@ pub enum Plan {
     Delete(Delete),
     /// DO: a call whose result nobody sees.
     Do(Query),
-    /// Lines of text, made when planned.
-    Explain(Vec<String>),
+    With(With),
+    Explain(Box<crate::explain::Explain>),
     /// DDL, session commands and empty statements: nothing to run in a partition.
     Nothing,
 }

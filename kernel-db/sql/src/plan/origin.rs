@@ -23,6 +23,7 @@ impl Plan {
         let data_type = column.data_type;
         let (steps, returning) = match self {
             Plan::Query(query) => return of_query(query, index, data_type),
+            Plan::With(with) => return with.main()?.origin(index, column),
             Plan::Insert(insert) => {
                 let place = place_of(insert.returning.as_ref()?.get(index)?)?;
                 return of_table(&insert.rules.table, place, data_type);

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::access::Access;
 use super::expr::{AggregateCall, Expr, SubqueryKind};
+use super::semi_join::Matches;
+use super::step::{SiteKeys, Source, Step};
 use super::window::WindowCall;
-use crate::DataType;
 use crate::catalog::Table;
 use crate::prepare::Column;
 use kernel_base::transaction::RowLock;
@@ -19,17 +19,24 @@ pub struct Query {
     /// DISTINCT ON: places of the projected row, of whose values only the first row is kept.
     pub distinct_on: Vec<usize>,
     pub sort: Vec<SortKey>,
+    /// ORDER BY, where the access path delivers it and `sort` is empty.
+    pub presorted: Vec<SortKey>,
     /// Places of the projected row that are evaluated for sorted rows only, up to LIMIT: they are volatile.
     pub late: Vec<usize>,
-    /// The last step is the select list's set-returning function. It runs after ORDER BY and
-    /// DISTINCT ON, and only `late` columns read its result.
+    /// Set-returning functions that extend the row behind the results of windows.
+    pub sets: Vec<Step>,
+    /// `sets` run after ORDER BY and DISTINCT ON, and only `late` columns read their results.
     pub expands_late: bool,
     pub limit: Option<Expr>,
+    /// Rows that sort as the last one within the limit are returned too.
+    pub with_ties: bool,
     pub offset: Option<Expr>,
     /// FOR UPDATE and the like.
     pub locks: Vec<TableLock>,
     /// Of a WITH query that is run once for all its uses: where its rows are kept, as in `Source::Working`.
     pub shared: Option<usize>,
+    /// Another way to answer EXISTS, which the planner of the outer query may take.
+    pub matches: Option<Box<Matches>>,
 }
 
 /// A table of FROM whose rows are locked before they are shown.
@@ -85,12 +92,24 @@ pub enum SetKind {
     Intersect,
 }
 
-/// GROUP BY. Rows after it are the keys, then the aggregates' results.
+/// GROUP BY. Rows after it are the keys, the aggregates' results, and those of GROUPING.
 #[derive(Clone, Debug)]
 pub struct Grouping {
     pub keys: Vec<Expr>,
     pub calls: Vec<AggregateCall>,
     pub having: Option<Expr>,
+    /// At least one.
+    pub sets: Vec<GroupingSet>,
+    /// The steps are not joined. Each is a scan of the same table, of which one row is read.
+    pub first_rows: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct GroupingSet {
+    /// For each key, whether the set groups by it. The other keys are NULL in its rows.
+    pub has_key: Vec<bool>,
+    /// The results of the query's GROUPING calls.
+    pub masks: Vec<i32>,
 }
 
 #[derive(Clone, Debug)]
@@ -101,118 +120,40 @@ pub struct SortKey {
     pub nulls_first: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum JoinKind {
-    Inner,
-    Left,
-    /// Rows of this step without a match come at the end, with nulls for all steps before it.
-    Right,
-    Full,
-}
-
-impl JoinKind {
-    /// Rows of this step are kept without a match: everything before it can be null.
-    pub fn keeps_right(self) -> bool {
-        matches!(self, Self::Right | Self::Full)
-    }
-
-    /// Rows before this step are kept without a match: its own columns can be null.
-    pub fn keeps_left(self) -> bool {
-        matches!(self, Self::Left | Self::Full)
-    }
-}
-
-/// One table, subquery or function of FROM.
-#[derive(Clone, Debug)]
-pub struct Step {
-    pub source: Source,
-    pub kind: JoinKind,
-    /// First place of its columns in the row, and their number.
-    pub offset: usize,
-    pub width: usize,
-    /// Decides whether a row of this step matches the prefix.
-    pub on: Option<Expr>,
-    /// WHERE conditions that see a left join's nulls.
-    pub after: Option<Expr>,
-    /// Own places (from 0) and what they must equal: rows are read once and hashed.
-    pub hash: Option<HashKeys>,
-    /// The source does not depend on the prefix and is read again and again: keep its rows.
-    pub keep: bool,
-    /// A table's possible partition keys, over constants, parameters and outer rows; none if not known.
-    pub site: Option<SiteKeys>,
-    /// The table's access path is walked once for each of these values, which it sees as place `offset` of the row.
-    pub each: Option<Each>,
-    /// Of a right or full join: conditions of the inner joins before it, until they are given their places.
-    pub early: Vec<Expr>,
-}
-
-/// Values of a condition `column IN (...)` or `column = ANY (array)` that an access path uses.
-#[derive(Clone, Debug)]
-pub enum Each {
-    List(Vec<Expr>),
-    Elements(Expr),
-}
-
-/// Partition keys that a step may read.
-#[derive(Clone, Debug)]
-pub enum SiteKeys {
-    AnyOf(Vec<Expr>),
-    /// Elements of an array.
-    Elements(Expr),
-}
-
-impl Each {
-    pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
-        match self {
-            Self::List(list) => list.iter().for_each(f),
-            Self::Elements(array) => f(array),
-        }
-    }
-
-    fn expressions_mut(&mut self, f: &mut dyn FnMut(&mut Expr)) {
-        match self {
-            Self::List(list) => list.iter_mut().for_each(f),
-            Self::Elements(array) => f(array),
-        }
-    }
-}
-
-#[derive(Clone, Debug)]
-pub struct HashKeys {
-    pub own: Vec<usize>,
-    pub probe: Vec<Expr>,
-}
-
-#[derive(Clone, Debug)]
-pub enum Source {
-    Table {
-        table: Arc<Table>,
-        alias: String,
-        /// Types of its columns; none for one that nobody reads. Those at the end may be missing.
-        wanted: Vec<Option<DataType>>,
-        access: Access,
-    },
-    System {
-        table: Arc<Table>,
-    },
-    Query(Box<Query>),
-    /// Rows of the last round of a recursive query, inside of it.
-    Working {
-        id: usize,
-        name: String,
-    },
-    /// generate_series(from, to [, step]).
-    Series(Vec<Expr>),
-    /// unnest(array).
-    Unnest(Expr),
-    /// A function of the user's that returns rows, or any scalar expression as a one-row table.
-    Routine {
-        call: Expr,
-        columns: usize,
-    },
-}
-
 impl Query {
+    /// The rows of `body` as they come.
+    pub fn new(body: QueryBody, columns: Vec<Column>) -> Self {
+        Self {
+            body,
+            columns,
+            distinct: false,
+            distinct_on: Vec::new(),
+            sort: Vec::new(),
+            presorted: Vec::new(),
+            late: Vec::new(),
+            sets: Vec::new(),
+            expands_late: false,
+            limit: None,
+            with_ties: false,
+            offset: None,
+            locks: Vec::new(),
+            shared: None,
+            matches: None,
+        }
+    }
+
+    /// Calls `f` on this query and then on all queries inside it.
+    pub fn walk(&self, f: &mut dyn FnMut(&Query)) {
+        f(self);
+        self.inner_queries(&mut |query| query.walk(f));
+        let sides = match &self.body {
+            QueryBody::SetOperation { left, right, .. } => [&**left, &**right],
+            QueryBody::Recursive(recursive) => [&recursive.base, &recursive.step],
+            QueryBody::Select { .. } | QueryBody::Values(_) => return,
+        };
+        sides.into_iter().for_each(|side| side.walk(f));
+    }
+
     /// Calls `f` on every expression evaluated in this query's own row context.
     pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
         self.expressions_below(f);
@@ -258,6 +199,7 @@ impl Query {
         if let QueryBody::Values(rows) = &self.body {
             rows.iter().flatten().for_each(&mut *f);
         }
+        self.sets.iter().for_each(|s| s.expressions(f));
         self.limit.iter().for_each(&mut *f);
         self.offset.iter().for_each(&mut *f);
     }
@@ -281,7 +223,7 @@ impl Query {
             return self.known_below();
         };
         let of_key = |(place, key): (usize, &Expr)| match key {
-            Expr::Column(c) => {
+            Expr::Column(c) if grouping.sets.iter().all(|set| set.has_key[place]) => {
                 let found = known.iter().find(|(k, _)| k == c);
                 found.map(|(_, value)| (place, value.clone()))
             }
@@ -388,11 +330,7 @@ impl Query {
             filter.iter_mut().for_each(&mut *f);
             if let Some(g) = grouping {
                 g.keys.iter_mut().for_each(&mut *f);
-                for call in &mut g.calls {
-                    call.args.iter_mut().for_each(&mut *f);
-                    call.filter.iter_mut().for_each(&mut *f);
-                    call.order.iter_mut().for_each(|(e, ..)| f(e));
-                }
+                g.calls.iter_mut().for_each(|call| call.expressions_mut(f));
                 g.having.iter_mut().for_each(&mut *f);
             }
             windows.iter_mut().for_each(|w| w.expressions_mut(f));
@@ -401,6 +339,7 @@ impl Query {
         if let QueryBody::Values(rows) = &mut self.body {
             rows.iter_mut().flatten().for_each(&mut *f);
         }
+        self.sets.iter_mut().for_each(|s| s.expressions_mut(f));
         self.limit.iter_mut().for_each(&mut *f);
         self.offset.iter_mut().for_each(&mut *f);
     }
@@ -419,55 +358,4 @@ fn map_outer(expr: &mut Expr, depth: usize, f: &mut dyn FnMut(&mut Expr)) {
         _ => {}
     }
     expr.children_mut(&mut |e| map_outer(e, depth, f));
-}
-
-impl Step {
-    /// Every row of `source`, with nothing known of it yet.
-    pub fn new(source: Source, kind: JoinKind, offset: usize, width: usize) -> Self {
-        Self {
-            source,
-            kind,
-            offset,
-            width,
-            on: None,
-            after: None,
-            hash: None,
-            keep: false,
-            site: None,
-            each: None,
-            early: Vec::new(),
-        }
-    }
-
-    pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
-        match &self.source {
-            Source::Table { access, .. } => access.expressions(f),
-            Source::Series(args) => args.iter().for_each(&mut *f),
-            Source::Routine { call, .. } | Source::Unnest(call) => f(call),
-            Source::System { .. } | Source::Query(_) | Source::Working { .. } => {}
-        }
-        self.each.iter().for_each(|each| each.expressions(f));
-        self.on.iter().for_each(&mut *f);
-        self.after.iter().for_each(&mut *f);
-        if let Some(hash) = &self.hash {
-            hash.probe.iter().for_each(&mut *f);
-        }
-    }
-
-    pub(super) fn expressions_mut(&mut self, f: &mut dyn FnMut(&mut Expr)) {
-        match &mut self.source {
-            Source::Table { access, .. } => access.expressions_mut(f),
-            Source::Series(args) => args.iter_mut().for_each(&mut *f),
-            Source::Routine { call, .. } | Source::Unnest(call) => f(call),
-            Source::System { .. } | Source::Query(_) | Source::Working { .. } => {}
-        }
-        self.each
-            .iter_mut()
-            .for_each(|each| each.expressions_mut(f));
-        self.on.iter_mut().for_each(&mut *f);
-        self.after.iter_mut().for_each(&mut *f);
-        if let Some(hash) = &mut self.hash {
-            hash.probe.iter_mut().for_each(&mut *f);
-        }
-    }
 }

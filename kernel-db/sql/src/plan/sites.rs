@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::expr::{Expr, RoutineCall};
-use super::query::{Query, QueryBody, SiteKeys, Source, Step};
 use super::route::{Routing, Site};
 use super::write::{Assignment, Insert, InsertSource};
 use super::{ConflictAction, Plan};
+use super::{Query, QueryBody, SiteKeys, Source, Step};
 use crate::catalog::{Catalog, Table};
 use crate::functions::Volatility;
 
@@ -21,6 +21,10 @@ pub struct Found<'a> {
     writes: bool,
     /// A function of the user's, or a volatile one, is called.
     pub calls: bool,
+    /// Ids of the tables that the plan itself reads or writes.
+    pub tables: Vec<u32>,
+    /// Ids of the `Source::Working` rows that it reads.
+    pub working: Vec<usize>,
     /// What is known of each query level's places, outermost first.
     levels: Vec<Vec<(usize, Expr)>>,
 }
@@ -32,6 +36,8 @@ impl<'a> Found<'a> {
             sites: Vec::new(),
             writes: false,
             calls: false,
+            tables: Vec::new(),
+            working: Vec::new(),
             levels: Vec::new(),
         }
     }
@@ -43,6 +49,10 @@ impl<'a> Found<'a> {
     pub fn plan(&mut self, plan: &Plan) {
         match plan {
             Plan::Query(query) | Plan::Do(query) => self.query(query),
+            Plan::With(with) => {
+                self.writes = true;
+                with.parts.iter().for_each(|part| self.plan(&part.plan));
+            }
             Plan::Insert(insert) => self.insert(insert),
             Plan::Update(update) => {
                 self.levels.push(update.known.clone());
@@ -124,16 +134,14 @@ impl<'a> Found<'a> {
     fn step_sites(&mut self, steps: &[Step]) {
         for step in steps {
             match &step.source {
-                Source::Table { .. } => {
+                Source::Table { table, .. } => {
+                    self.tables.push(table.id);
                     let site = self.step_site(step);
                     self.sites.push(site);
                 }
                 Source::Query(query) => self.query(query),
-                Source::System { .. }
-                | Source::Working { .. }
-                | Source::Series(_)
-                | Source::Unnest(_)
-                | Source::Routine { .. } => {}
+                Source::Working { id, .. } => self.working.push(*id),
+                Source::System { .. } | Source::Functions { .. } => {}
             }
         }
     }
@@ -155,6 +163,7 @@ impl<'a> Found<'a> {
     }
 
     fn insert(&mut self, insert: &Insert) {
+        self.tables.push(insert.rules.table.id);
         let key = insert
             .rules
             .table

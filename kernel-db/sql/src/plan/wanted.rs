@@ -3,7 +3,21 @@
 use std::collections::BTreeSet;
 
 use super::expr::Expr;
-use super::query::{Query, QueryBody, Source};
+use super::{Insert, InsertSource, Plan, Query, QueryBody, Source};
+
+impl Plan {
+    pub fn note_wanted(&mut self) {
+        match self {
+            Plan::Query(query) | Plan::Do(query) => query.note_wanted(),
+            Plan::Insert(Insert {
+                source: InsertSource::Query { query, .. },
+                ..
+            }) => query.note_wanted(),
+            Plan::With(with) => with.parts.iter_mut().for_each(|p| p.plan.note_wanted()),
+            _ => {}
+        }
+    }
+}
 
 impl Query {
     /// Notes the columns that are read, here and in all queries inside. Last of all: nothing may read more behind it.
@@ -19,6 +33,7 @@ impl Query {
             }
             QueryBody::Values(_) | QueryBody::Select { .. } => {}
         }
+        self.matches = None;
         self.expressions_mut(&mut |e| note_in(e));
         let read = self.places_read();
         let QueryBody::Select { steps, windows, .. } = &mut self.body else {
@@ -39,6 +54,7 @@ impl Query {
         // Nothing stands behind the last step's columns but results of windows: its rows may end with what is read.
         if let Some(Source::Table { wanted, .. }) = steps.last_mut().map(|step| &mut step.source)
             && windows.is_empty()
+            && self.sets.is_empty()
         {
             let last = wanted.iter().rposition(Option::is_some);
             wanted.truncate(last.map_or(0, |last| last + 1));
@@ -55,8 +71,6 @@ impl Query {
         }
         if let QueryBody::Select { steps, .. } = &self.body {
             for step in steps {
-                let hashed = step.hash.iter().flat_map(|hash| &hash.own);
-                read.extend(hashed.map(|own| step.offset + own));
                 if let Source::Query(query) = &step.source {
                     query.outer_columns(&mut |place| read.extend([place]));
                 }

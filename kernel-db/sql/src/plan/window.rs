@@ -37,17 +37,45 @@ pub enum WindowFunction {
 /// Rows of the partition that an aggregate, first_value and the like look at.
 #[derive(Clone, Debug)]
 pub struct WindowFrame {
-    /// ROWS: CURRENT ROW is the row alone. RANGE: it is the row with its peers.
-    pub rows: bool,
+    pub units: FrameUnits,
     pub start: FrameBound,
     pub end: FrameBound,
+    pub exclusion: Exclusion,
+    /// Present in a RANGE frame with an offset.
+    pub shift: Option<Box<RangeShift>>,
+}
+
+/// What an offset counts. Except with ROWS, CURRENT ROW is the row with its peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameUnits {
+    Rows,
+    /// The distance of the ORDER BY key's values.
+    Range,
+    /// Groups of peers.
+    Groups,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exclusion {
+    NoOthers,
+    CurrentRow,
+    Group,
+    Ties,
+}
+
+/// Arithmetic on the ORDER BY key (place 0) and an offset (place 1).
+#[derive(Clone, Debug)]
+pub struct RangeShift {
+    pub add: Expr,
+    pub subtract: Expr,
+    /// Of the offset's type.
+    pub zero: Expr,
 }
 
 #[derive(Clone, Debug)]
 pub enum FrameBound {
     /// UNBOUNDED PRECEDING as a start, UNBOUNDED FOLLOWING as an end.
     Unbounded,
-    /// So many rows before; a bigint.
     Preceding(Expr),
     CurrentRow,
     Following(Expr),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::expr::Expr;
-use super::query::{Query, Step};
+use super::{Query, Step};
 use crate::DataType;
 use crate::catalog::Table;
 

@@ -39,5 +39,4 @@ SELECT sum((SELECT max(o.k))) FROM a o;
 SELECT (SELECT max(o.k + min(o.k))) FROM a o;
 SELECT * FROM a o, LATERAL (SELECT max(o.k)) s;
 UPDATE a o SET x = (SELECT max(o.k));
--- differs: not built: rows made after grouping
 SELECT generate_series(1, (SELECT max(o.k))) FROM a o;

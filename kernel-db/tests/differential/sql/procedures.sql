@@ -264,7 +264,6 @@ CREATE FUNCTION strict_fn(a int4) RETURNS int4 LANGUAGE plpgsql STRICT AS $$ BEG
 SELECT strict_fn(NULL), strict_fn(2);
 CREATE FUNCTION dflt(a int4, b int4 DEFAULT 5) RETURNS int4 LANGUAGE plpgsql AS $$ BEGIN RETURN a + b; END $$;
 SELECT dflt(1), dflt(1, 1);
--- differs: not built: named arguments
 SELECT dflt(b => 2, a => 1);
 CREATE FUNCTION syn() RETURNS int4 LANGUAGE plpgsql AS $$ BEGIN x := ; END $$;
 CREATE FUNCTION syn() RETURNS int4 LANGUAGE plpgsql AS $$ BEGIN RETURN 1 END $$;

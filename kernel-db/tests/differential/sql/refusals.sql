@@ -35,7 +35,6 @@ SELECT catches(false);
 SELECT catches(true);
 -- The refusal does not wait for a row.
 CREATE FUNCTION pairs() RETURNS TABLE (p int, q int) LANGUAGE sql AS 'SELECT 1, 2';
--- differs: not built: a set of records in a select list
 SELECT pairs() FROM a;
 -- A user's function may have the name of a built-in function that is missing here.
 CREATE FUNCTION age(n int, m int, o int) RETURNS int LANGUAGE sql AS 'SELECT n + m + o';

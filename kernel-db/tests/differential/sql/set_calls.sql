@@ -28,16 +28,11 @@ SELECT COALESCE(generate_series(1, 2), 0);
 SELECT k FROM t LIMIT generate_series(1, 2);
 UPDATE t SET n = generate_series(1, 2);
 DELETE FROM e RETURNING generate_series(1, 2);
--- differs: not built: more than one
 SELECT generate_series(1, 2), generate_series(1, 2);
--- differs: not built: more than one
 SELECT generate_series(1, generate_series(1, 2));
--- differs: not built: rows made after grouping
 SELECT k, count(*), unnest(ARRAY[1, 2]) FROM t GROUP BY k;
--- differs: not built: rows made after window functions
 SELECT row_number() OVER (), generate_series(1, 2);
--- differs: not built: in ORDER BY alone
-SELECT k FROM t ORDER BY generate_series(1, 2);
+SELECT k FROM t ORDER BY generate_series(1, 2), k;
 CREATE FUNCTION squares(n int) RETURNS SETOF int LANGUAGE plpgsql AS $$ BEGIN FOR i IN 1..n LOOP RETURN NEXT i * i; END LOOP; END $$;
 SELECT squares(3);
 SELECT squares(3) - 1 AS s;

@@ -1,0 +1,35 @@
+//! What the executor keeps for the duration of one statement. A function that the statement calls
+//! starts with a state of its own.
+
+use std::collections::HashMap;
+
+use super::ExecCtx;
+use super::hashed::Cached;
+use super::with::Snapshot;
+use crate::explain::{Actuals, Operator};
+
+#[derive(Default)]
+pub(super) struct StatementState {
+    /// The rows of lasting steps, by the step's address.
+    pub steps: HashMap<usize, Cached>,
+    /// Present under EXPLAIN ANALYZE.
+    pub actuals: Option<Actuals>,
+    pub snapshot: Snapshot,
+}
+
+impl ExecCtx<'_> {
+    /// Allocated at the first use: most statements need none.
+    pub(super) fn statement_state(&mut self) -> &mut StatementState {
+        self.statement.get_or_insert_default()
+    }
+
+    /// Counts runs and rows of an operator of the plan node `node` for EXPLAIN ANALYZE.
+    #[inline]
+    pub(super) fn count<T>(&mut self, node: &T, operator: Operator, loops: u64, rows: u64) {
+        if let Some(state) = &mut self.statement
+            && let Some(actuals) = &mut state.actuals
+        {
+            actuals.add(node, operator, loops, rows);
+        }
+    }
+}

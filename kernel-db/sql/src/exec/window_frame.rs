@@ -1,0 +1,151 @@
+//! The frame of each row of a window's partition.
+
+use std::ops::Range;
+
+use super::eval::eval;
+use super::query::compare_key;
+use super::window::Partition;
+use super::{ExecCtx, Frame};
+use crate::Value;
+use crate::compare::compare;
+use crate::plan::{Exclusion, FrameBound, FrameUnits, WindowCall};
+use kernel_base::error::{Error, Result};
+
+/// One end of a frame, with its offset evaluated.
+enum Edge {
+    Unbounded,
+    Current,
+    Offset { by: Value, preceding: bool },
+}
+
+pub(super) struct Bounds {
+    start: Edge,
+    end: Edge,
+}
+
+/// The rows of a frame, in order. EXCLUDE cuts a gap into it, in which the current row may stay.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct FrameRows(pub [Range<usize>; 3]);
+
+impl FrameRows {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = usize> + use<> {
+        let [before, current, after] = self.0.clone();
+        before.chain(current).chain(after)
+    }
+
+    /// The rows that this frame adds at the end of `earlier`; none if it is no such extension.
+    pub fn added_to(&self, earlier: &Self) -> Option<Range<usize>> {
+        let whole = |frame: &Self| frame.0[1].is_empty() && frame.0[2].is_empty();
+        let (old, new) = (&earlier.0[0], &self.0[0]);
+        let extends = whole(self) && whole(earlier) && old.start == new.start && old.end <= new.end;
+        extends.then_some(old.end..new.end)
+    }
+}
+
+impl Bounds {
+    pub fn of(call: &WindowCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Self> {
+        let zero = match &call.frame.shift {
+            Some(shift) => eval(&shift.zero, frame, ctx)?,
+            None => Value::Int8(0),
+        };
+        let mut edge = |bound: &FrameBound, what: &str| {
+            let (offset, preceding) = match bound {
+                FrameBound::Unbounded => return Ok(Edge::Unbounded),
+                FrameBound::CurrentRow => return Ok(Edge::Current),
+                FrameBound::Preceding(offset) => (offset, true),
+                FrameBound::Following(offset) => (offset, false),
+            };
+            let refused = |code, not| {
+                let message = format!("frame {what} offset must not be {not}");
+                Err(Error::new(code, message))
+            };
+            match eval(offset, frame, ctx)? {
+                Value::Null => refused("22004", "null"),
+                by if compare(&by, &zero).is_lt() => refused("22013", "negative"),
+                by => Ok(Edge::Offset { by, preceding }),
+            }
+        };
+        Ok(Self {
+            start: edge(&call.frame.start, "starting")?,
+            end: edge(&call.frame.end, "ending")?,
+        })
+    }
+}
+
+impl Partition<'_> {
+    /// The frame of row `i`, which may be empty.
+    pub(super) fn frame(
+        &self,
+        bounds: &Bounds,
+        i: usize,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<FrameRows> {
+        let start = self.edge(&bounds.start, i, false, ctx)?;
+        let end = self.edge(&bounds.end, i, true, ctx)?.max(start);
+        let within = |rows: Range<usize>| rows.start.clamp(start, end)..rows.end.clamp(start, end);
+        let (gap, stays) = match self.call.frame.exclusion {
+            Exclusion::NoOthers => return Ok(FrameRows([start..end, 0..0, 0..0])),
+            Exclusion::CurrentRow => (within(i..i + 1), 0..0),
+            Exclusion::Group => (within(self.peers[i].clone()), 0..0),
+            Exclusion::Ties => (within(self.peers[i].clone()), within(i..i + 1)),
+        };
+        Ok(FrameRows([start..gap.start, stays, gap.end..end]))
+    }
+
+    /// The index of the frame's first row, or with `is_end` the one behind its last row.
+    fn edge(&self, edge: &Edge, i: usize, is_end: bool, ctx: &mut ExecCtx<'_>) -> Result<usize> {
+        let count = self.rows.len();
+        let side = |rows: &Range<usize>| if is_end { rows.end } else { rows.start };
+        let units = self.call.frame.units;
+        let (by, preceding) = match edge {
+            Edge::Unbounded => return Ok(side(&(0..count))),
+            Edge::Current if units == FrameUnits::Rows => return Ok(side(&(i..i + 1))),
+            Edge::Current => return Ok(side(&self.peers[i])),
+            Edge::Offset { by, preceding } => (by, *preceding),
+        };
+        let moved = |from: i64| {
+            let by = by.as_int().unwrap_or_default();
+            let to = from.saturating_add(if preceding { -by } else { by });
+            to.saturating_add(i64::from(is_end))
+        };
+        match units {
+            FrameUnits::Rows => {
+                let at = moved(i64::try_from(i).unwrap_or(i64::MAX)).max(0);
+                Ok(usize::try_from(at).unwrap_or(usize::MAX).min(count))
+            }
+            FrameUnits::Groups => {
+                let first = moved(self.groups[i]);
+                Ok(self.groups.partition_point(|group| *group < first))
+            }
+            // The frame of a NULL key is its peers.
+            FrameUnits::Range if self.rows[i].order[0].is_null() => Ok(side(&self.peers[i])),
+            FrameUnits::Range => self.range_edge(i, by, preceding, is_end, ctx),
+        }
+    }
+
+    fn range_edge(
+        &self,
+        i: usize,
+        by: &Value,
+        preceding: bool,
+        is_end: bool,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<usize> {
+        let (Some(shift), [(_, desc, nulls_first)]) =
+            (&self.call.frame.shift, &self.call.order[..])
+        else {
+            return Err(Error::internal("a RANGE offset without its key"));
+        };
+        let shifted = if preceding == *desc {
+            &shift.add
+        } else {
+            &shift.subtract
+        };
+        let operands = [self.rows[i].order[0].clone(), by.clone()];
+        let limit = eval(shifted, &Frame::new(&[]).with_row(&operands), ctx)?;
+        Ok(self.rows.partition_point(|row| {
+            let order = compare_key(&row.order[0], &limit, *desc, *nulls_first);
+            order.is_lt() || is_end && order.is_eq()
+        }))
+    }
+}

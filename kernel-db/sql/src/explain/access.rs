@@ -1,0 +1,115 @@
+//! Access paths and their conditions as text.
+
+use crate::catalog::Table;
+use crate::plan::{Access, Each, Expr, RangeAccess, Source, Step};
+
+pub(super) fn access_text(table: &Table, alias: &str, access: &Access) -> String {
+    let shown = if alias == table.name {
+        table.name.clone()
+    } else {
+        format!("{} {alias}", table.name)
+    };
+    match access {
+        Access::Point { .. } => format!("Point Get on {shown} using {}", table.primary_key_name),
+        Access::Nothing => format!("Nothing from {shown}"),
+        Access::Range(range) => {
+            let bounded = !range.equal.is_empty() || range.lower.is_some() || range.upper.is_some();
+            let backward = if range.reverse { " Backward" } else { "" };
+            match range.index {
+                Some(i) => format!(
+                    "Index Scan{backward} on {shown} using {}",
+                    table.indexes[i].name
+                ),
+                None if bounded => format!(
+                    "Index Scan{backward} on {shown} using {}",
+                    table.primary_key_name
+                ),
+                None => format!("Full Scan{backward} on {shown}"),
+            }
+        }
+    }
+}
+
+/// The conditions that the step's access path serves.
+pub(super) fn key_conditions(step: &Step) -> Option<String> {
+    let Source::Table { table, access, .. } = &step.source else {
+        return None;
+    };
+    let mut parts = Vec::new();
+    let name = |column: usize| table.columns[column].name.as_str();
+    match access {
+        Access::Point { key } => {
+            for (column, part) in table.primary_key.iter().zip(key) {
+                parts.push(equality(name(*column), &part.expr, step));
+            }
+        }
+        Access::Range(range) => range_parts(table, step, range, &mut parts),
+        Access::Nothing => {}
+    }
+    (!parts.is_empty()).then(|| format!("Index Cond: {}", parts.join(" AND ")))
+}
+
+/// `column = value`, or the list that the step goes through.
+fn equality(name: &str, value: &Expr, step: &Step) -> String {
+    match (value, &step.each) {
+        (Expr::Column(place), Some(Each::List(list))) if *place == step.offset => {
+            let shown: Vec<String> = list.iter().map(expr_text).collect();
+            format!("{name} IN ({})", shown.join(", "))
+        }
+        (Expr::Column(place), Some(Each::Elements(array))) if *place == step.offset => {
+            format!("{name} = ANY ({})", expr_text(array))
+        }
+        (Expr::Column(place), Some(Each::Rows(_))) if *place >= step.offset => {
+            format!("{name} IN (subquery)")
+        }
+        (Expr::Column(place), Some(Each::Joined { .. })) if *place == step.offset => {
+            format!("{name} IN (joined rows)")
+        }
+        _ => format!("{name} = {}", expr_text(value)),
+    }
+}
+
+fn range_parts(table: &Table, step: &Step, range: &RangeAccess, parts: &mut Vec<String>) {
+    let columns: Vec<usize> = match range.index {
+        Some(i) => {
+            let own = table.indexes[i].columns.iter().map(|c| c.column);
+            own.chain(table.primary_key.iter().copied()).collect()
+        }
+        None => table.primary_key.clone(),
+    };
+    let name = |i: usize| {
+        columns
+            .get(i)
+            .map_or("?", |c| table.columns[*c].name.as_str())
+    };
+    for (i, part) in range.equal.iter().enumerate() {
+        parts.push(equality(name(i), &part.expr, step));
+    }
+    let next = name(range.equal.len());
+    if let Some(bound) = &range.lower {
+        let op = if bound.inclusive { ">=" } else { ">" };
+        parts.push(format!("{next} {op} {}", expr_text(&bound.part.expr)));
+    }
+    if let Some(bound) = &range.upper {
+        let op = if bound.inclusive { "<=" } else { "<" };
+        parts.push(format!("{next} {op} {}", expr_text(&bound.part.expr)));
+    }
+}
+
+pub(super) fn expr_text(e: &Expr) -> String {
+    match e {
+        Expr::Const(value) => {
+            crate::text::to_text(value).map_or_else(|| "NULL".to_string(), |t| t.to_string())
+        }
+        Expr::Param(i) => format!("${}", i + 1),
+        Expr::Cast { expr, .. } => expr_text(expr),
+        Expr::Array { items, .. } => {
+            let items: Vec<String> = items.iter().map(expr_text).collect();
+            format!("[{}]", items.join(", "))
+        }
+        Expr::Routine(call) => call.def.name.clone(),
+        Expr::Column(_) | Expr::Outer { .. } => "(column)".to_string(),
+        Expr::Subquery { .. } => "(subquery)".to_string(),
+        _ => "(expression)".to_string(),
+    }
+}

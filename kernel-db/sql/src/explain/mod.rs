@@ -1,0 +1,127 @@
+//! EXPLAIN: the operators of a plan with their access paths, and the partitions that it touches.
+//! The planner has no statistics, so there are no estimates.
+
+mod access;
+mod operators;
+mod output;
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use crate::plan::{Expr, Plan, Routing, Site};
+use crate::{DataType, Value, text};
+use access::expr_text;
+use kernel_base::error::Result;
+
+#[derive(Debug)]
+pub struct Explain {
+    pub plan: Plan,
+    pub partitions: String,
+    pub options: Options,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// The statement runs.
+    pub analyze: bool,
+    /// The execution time is shown.
+    pub summary: bool,
+    pub json: bool,
+}
+
+/// What EXPLAIN ANALYZE has observed.
+pub struct Measured {
+    pub actuals: Actuals,
+    pub time: Duration,
+    pub steps: u64,
+}
+
+/// Tells the counters of one plan node apart.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Operator {
+    /// Of a query: its result. Its loops are those of all operators of the query.
+    Output,
+    Sort,
+    Unique,
+    /// Of a query: its rows before DISTINCT, ORDER BY and LIMIT.
+    Body,
+    Aggregate,
+    Step,
+    Write,
+}
+
+/// How often an operator ran, and how many rows it returned in all.
+#[derive(Clone, Copy, Default)]
+struct Actual {
+    loops: u64,
+    rows: u64,
+}
+
+/// Counters by the address of their plan node.
+#[derive(Default)]
+pub struct Actuals(HashMap<(usize, Operator), Actual>);
+
+impl Actuals {
+    #[cold]
+    pub fn add<T>(&mut self, node: &T, operator: Operator, loops: u64, rows: u64) {
+        let key = (std::ptr::from_ref(node).addr(), operator);
+        let actual = self.0.entry(key).or_default();
+        actual.loops += loops;
+        actual.rows += rows;
+    }
+
+    fn get<T>(&self, node: &T, operator: Operator) -> Actual {
+        let key = (std::ptr::from_ref(node).addr(), operator);
+        self.0.get(&key).copied().unwrap_or_default()
+    }
+}
+
+/// An operator. Its children are the following lines of greater depth.
+struct Line {
+    depth: usize,
+    title: String,
+    details: Vec<String>,
+    actual: Option<Actual>,
+}
+
+impl Explain {
+    /// The result: a row for each line of text, or one JSON value.
+    pub fn rows(&self, measured: Option<&Measured>) -> Result<Vec<Vec<Value>>> {
+        let lines = operators::lines(&self.plan, measured.map(|m| &m.actuals));
+        let summary = measured.filter(|_| self.options.summary);
+        if self.options.json {
+            let json = output::json(&lines, &self.partitions, summary);
+            return Ok(vec![vec![text::from_text(&json, DataType::Json)?]]);
+        }
+        let text = output::text(&lines, &self.partitions, summary);
+        Ok(text.into_iter().map(|l| vec![Value::text(l)]).collect())
+    }
+}
+
+/// The partitions that a statement touches, in words.
+pub fn partitions(routing: &Routing, writes: bool) -> String {
+    let sites = match routing {
+        Routing::Nothing if writes => return "any one".to_string(),
+        Routing::Nothing => return "none".to_string(),
+        Routing::Sites(sites) => sites,
+    };
+    let mut keys: Vec<String> = Vec::new();
+    for site in sites {
+        let mut add = |e: &Expr| {
+            let text = expr_text(e);
+            if !keys.contains(&text) {
+                keys.push(text);
+            }
+        };
+        match site {
+            Site::Key(e) => add(e),
+            Site::AnyOf(list) => list.iter().for_each(add),
+            Site::Elements(array) => return format!("those of the keys in {}", expr_text(array)),
+            Site::Unknown => return "all".to_string(),
+        }
+    }
+    match keys.as_slice() {
+        [only] => format!("one, of key {only}"),
+        several => format!("those of keys {}", several.join(", ")),
+    }
+}

@@ -1,0 +1,43 @@
+//! Functions that return the elements of an array as rows.
+
+use super::set::{Resolver, Rows, SetFunction};
+use crate::exec::ExecCtx;
+use crate::{DataType, Value, array};
+use kernel_base::error::Result;
+
+pub(super) const SETS: &[(&str, Resolver)] = &[
+    ("unnest", unnest),
+    ("_pg_expandarray", expand_array),
+    ("information_schema._pg_expandarray", expand_array),
+];
+
+fn unnest(args: &[DataType]) -> Option<SetFunction> {
+    let [array] = args else { return None };
+    Some(SetFunction {
+        name: "unnest",
+        args: vec![*array],
+        columns: vec![("unnest".to_string(), array.element()?)],
+        strict: true,
+        rows: elements,
+    })
+}
+
+/// Each element `x` with its position `n`, from 1.
+fn expand_array(args: &[DataType]) -> Option<SetFunction> {
+    let mut function = unnest(args)?;
+    function.name = "_pg_expandarray";
+    function.columns[0].0 = "x".to_string();
+    function.columns.push(("n".to_string(), DataType::Int4));
+    Some(function)
+}
+
+fn elements(function: &SetFunction, args: &[Value], _: &mut ExecCtx<'_>) -> Result<Rows> {
+    let items = args.first().and_then(array::items);
+    let items = items.map_or_else(Vec::new, |items| items.to_vec());
+    let numbered = function.columns.len() > 1;
+    let row = move |(item, n)| match numbered {
+        true => Ok(vec![item, Value::Int4(n)]),
+        false => Ok(vec![item]),
+    };
+    Ok(Box::new(items.into_iter().zip(1..).map(row)))
+}

@@ -1,0 +1,95 @@
+//! The order of inner joins. Tables are joined as they are written, except that a table which no
+//! condition connects to the earlier ones waits for one that is connected.
+
+use super::expr::Expr;
+use super::join::{Reads, equality_sides};
+use super::{JoinKind, Source, Step};
+
+/// The new place of each place of the row.
+pub struct Moves(Vec<usize>);
+
+impl Moves {
+    pub fn place(&self, old: usize) -> usize {
+        self.0.get(old).copied().unwrap_or(old)
+    }
+
+    pub fn apply(&self, expr: &mut Expr) {
+        match expr {
+            Expr::Column(place) => *place = self.place(*place),
+            Expr::Subquery { query, .. } => {
+                query.matches = None;
+                query.map_outer(1, &mut |e| self.apply_outer(e));
+            }
+            _ => {}
+        }
+        expr.children_mut(&mut |e| self.apply(e));
+    }
+
+    fn apply_outer(&self, expr: &mut Expr) {
+        if let Expr::Outer { column, .. } = expr {
+            *column = self.place(*column);
+        }
+    }
+}
+
+/// Reorders the leading inner joins to avoid cross products. The caller must apply the moves to
+/// all other expressions over the row. `steps` are not planned yet.
+pub fn reorder(steps: &mut Vec<Step>, conditions: &mut [Expr]) -> Option<Moves> {
+    let movable = |s: &&Step| s.kind == JoinKind::Inner && !Reads::of_source(s).prefix;
+    if steps.len() < 3 || steps.iter().any(|step| step.kind.keeps_right()) {
+        return None;
+    }
+    let count = steps.iter().take_while(movable).count();
+    let order = connected_order(steps, count, conditions);
+    if order.is_sorted() {
+        return None;
+    }
+    let mut old: Vec<Option<Step>> = steps.drain(..count).map(Some).collect();
+    steps.splice(..0, order.iter().filter_map(|index| old[*index].take()));
+    let mut moves = Moves(vec![0; steps.iter().map(|step| step.width).sum()]);
+    let mut offset = 0;
+    for step in steps.iter_mut() {
+        for own in 0..step.width {
+            moves.0[step.offset + own] = offset + own;
+        }
+        step.offset = offset;
+        offset += step.width;
+    }
+    for step in steps {
+        step.expressions_mut(&mut |e| moves.apply(e));
+        if let Source::Query(query) = &mut step.source {
+            query.map_outer(1, &mut |e| moves.apply_outer(e));
+        }
+    }
+    conditions.iter_mut().for_each(|e| moves.apply(e));
+    Some(moves)
+}
+
+fn connected_order(steps: &[Step], count: usize, conditions: &[Expr]) -> Vec<usize> {
+    // A bit for each step that the expression reads. FROM has at most 64 tables.
+    let read = |e: &Expr| {
+        let mut bits = 0_u128;
+        e.columns(&mut |place| {
+            let index = steps.iter().position(|s| place < s.offset + s.width);
+            bits |= 1 << index.unwrap_or(steps.len());
+        });
+        bits
+    };
+    let sides = conditions.iter().flat_map(equality_sides);
+    let equalities: Vec<(u128, u128)> = sides.map(|(a, b)| (read(a), read(b))).collect();
+    let others: Vec<u128> = conditions.iter().map(read).collect();
+    let (mut order, mut joined) = (vec![0], 1_u128);
+    while order.len() < count {
+        let within = |bits: u128| bits != 0 && bits & !joined == 0;
+        let equal = |i: &usize| equalities.iter().any(|(a, b)| *a == 1 << i && within(*b));
+        let related = |i: &usize| others.iter().any(|b| b >> i & 1 == 1 && within(b ^ 1 << i));
+        let left = || (1..count).filter(|i| joined >> i & 1 == 0);
+        let next = left().find(equal).or_else(|| left().find(related));
+        let Some(next) = next.or_else(|| left().next()) else {
+            break;
+        };
+        order.push(next);
+        joined |= 1 << next;
+    }
+    order
+}

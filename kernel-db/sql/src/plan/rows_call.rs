@@ -1,0 +1,36 @@
+//! Calls of functions whose results are rows: in FROM, and set-returning ones in a select list.
+
+use std::sync::Arc;
+
+use super::expr::Expr;
+use crate::functions::set::{Columns, SetFunction};
+
+#[derive(Clone, Debug)]
+pub struct RowsCall {
+    pub name: String,
+    pub function: RowsFunction,
+    pub args: Vec<Expr>,
+    pub columns: Columns,
+    /// Each row becomes one record value, as in a select list.
+    pub as_record: bool,
+}
+
+#[derive(Clone, Debug)]
+pub enum RowsFunction {
+    BuiltIn(Arc<SetFunction>),
+    /// `generate_series` with the arguments start, stop, step, and the zero of the step's type.
+    /// The expression adds the step (place 1) to a value (place 0).
+    Series(Box<Expr>),
+    /// The only argument is a call of a user's function, or any expression that gives one row.
+    Expression,
+}
+
+impl RowsCall {
+    /// The number of places that it fills in a row.
+    pub fn width(&self) -> usize {
+        match self.as_record {
+            true => 1,
+            false => self.columns.len(),
+        }
+    }
+}

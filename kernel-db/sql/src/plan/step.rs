@@ -1,0 +1,203 @@
+//! The steps of FROM: their sources and join methods.
+
+use std::sync::Arc;
+
+use super::access::Access;
+use super::expr::Expr;
+use super::query::Query;
+use super::rows_call::RowsCall;
+use crate::DataType;
+use crate::catalog::Table;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinKind {
+    Inner,
+    Left,
+    /// Rows of this step without a match come at the end, with nulls for all steps before it.
+    Right,
+    Full,
+}
+
+impl JoinKind {
+    /// Rows of this step are kept without a match: everything before it can be null.
+    pub fn keeps_right(self) -> bool {
+        matches!(self, Self::Right | Self::Full)
+    }
+
+    /// Rows before this step are kept without a match: its own columns can be null.
+    pub fn keeps_left(self) -> bool {
+        matches!(self, Self::Left | Self::Full)
+    }
+}
+
+/// One table, subquery or function of FROM.
+#[derive(Clone, Debug)]
+pub struct Step {
+    pub source: Source,
+    pub kind: JoinKind,
+    /// First place of its columns in the row, and their number.
+    pub offset: usize,
+    pub width: usize,
+    /// Decides whether a row of this step matches the prefix.
+    pub on: Option<Expr>,
+    /// WHERE conditions that see a left join's nulls.
+    pub after: Option<Expr>,
+    /// The rows are read once and hashed.
+    pub hash: Option<HashKeys>,
+    /// The source does not depend on the prefix and is read again and again: keep its rows.
+    pub keep: bool,
+    /// Hashed or kept rows serve all runs of the query within the statement.
+    pub lasting: bool,
+    /// A LIMIT may end the query before all rows are read.
+    pub stops_early: bool,
+    /// A table's possible partition keys, over constants, parameters and outer rows; none if not known.
+    pub site: Option<SiteKeys>,
+    /// The table's access path is walked once for each of these values, which it sees as place `offset` of the row.
+    pub each: Option<Each>,
+    /// Of a right or full join: conditions of the inner joins before it, until they are given their places.
+    pub early: Vec<Expr>,
+}
+
+/// Values of a condition `column IN (...)` or `column = ANY (array)` that an access path uses.
+#[derive(Clone, Debug)]
+pub enum Each {
+    List(Vec<Expr>),
+    Elements(Expr),
+    /// The rows of a subquery. Its columns are seen as consecutive places.
+    Rows(Expr),
+    /// The values in a column of the kept rows of a later step. If they are many, `scan` is used.
+    Joined {
+        step: usize,
+        column: usize,
+        scan: Box<Access>,
+    },
+}
+
+/// Partition keys that a step may read.
+#[derive(Clone, Debug)]
+pub enum SiteKeys {
+    AnyOf(Vec<Expr>),
+    /// Elements of an array.
+    Elements(Expr),
+}
+
+impl Each {
+    pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
+        match self {
+            Self::List(list) => list.iter().for_each(f),
+            Self::Elements(values) | Self::Rows(values) => f(values),
+            Self::Joined { scan, .. } => scan.expressions(f),
+        }
+    }
+
+    fn expressions_mut(&mut self, f: &mut dyn FnMut(&mut Expr)) {
+        match self {
+            Self::List(list) => list.iter_mut().for_each(f),
+            Self::Elements(values) | Self::Rows(values) => f(values),
+            Self::Joined { scan, .. } => scan.expressions_mut(f),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct HashKeys {
+    /// Expressions over the step's own row, and what they must equal.
+    pub own: Vec<Expr>,
+    pub probe: Vec<Expr>,
+    /// Rows that fail it are not kept.
+    pub filter: Option<Expr>,
+    /// The way to all rows, if the step's own access path is a lookup by the prefix. The executor
+    /// then changes from lookups to hashing when that is cheaper.
+    pub scan: Option<Access>,
+}
+
+#[derive(Clone, Debug)]
+pub enum Source {
+    Table {
+        table: Arc<Table>,
+        alias: String,
+        /// Types of its columns; none for one that nobody reads. Those at the end may be missing.
+        wanted: Vec<Option<DataType>>,
+        access: Access,
+    },
+    System {
+        table: Arc<Table>,
+    },
+    Query(Box<Query>),
+    /// The RETURNING rows of a WITH query, or those of the last round inside a recursive one.
+    Working {
+        id: usize,
+        name: String,
+        recursive: bool,
+    },
+    /// Functions that run in lockstep. With `ordinality` a last column numbers the rows.
+    Functions {
+        calls: Vec<RowsCall>,
+        ordinality: bool,
+    },
+}
+
+impl Step {
+    /// Every row of `source`, with nothing known of it yet.
+    pub fn new(source: Source, kind: JoinKind, offset: usize, width: usize) -> Self {
+        Self {
+            source,
+            kind,
+            offset,
+            width,
+            on: None,
+            after: None,
+            hash: None,
+            keep: false,
+            lasting: false,
+            stops_early: false,
+            site: None,
+            each: None,
+            early: Vec::new(),
+        }
+    }
+
+    /// The expressions that say which rows the source gives.
+    pub(super) fn source_expressions(&self, f: &mut dyn FnMut(&Expr)) {
+        match &self.source {
+            Source::Table { access, .. } => access.expressions(f),
+            Source::Functions { calls, .. } => calls.iter().flat_map(|c| &c.args).for_each(&mut *f),
+            Source::System { .. } | Source::Query(_) | Source::Working { .. } => {}
+        }
+        self.each.iter().for_each(|each| each.expressions(f));
+    }
+
+    pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
+        self.source_expressions(f);
+        self.on.iter().chain(&self.after).for_each(&mut *f);
+        if let Some(hash) = &self.hash {
+            hash.own
+                .iter()
+                .chain(&hash.probe)
+                .chain(&hash.filter)
+                .for_each(&mut *f);
+            hash.scan.iter().for_each(|scan| scan.expressions(f));
+        }
+    }
+
+    pub(super) fn expressions_mut(&mut self, f: &mut dyn FnMut(&mut Expr)) {
+        match &mut self.source {
+            Source::Table { access, .. } => access.expressions_mut(f),
+            Source::Functions { calls, .. } => {
+                calls.iter_mut().flat_map(|c| &mut c.args).for_each(&mut *f);
+            }
+            Source::System { .. } | Source::Query(_) | Source::Working { .. } => {}
+        }
+        self.each
+            .iter_mut()
+            .for_each(|each| each.expressions_mut(f));
+        self.on.iter_mut().chain(&mut self.after).for_each(&mut *f);
+        if let Some(hash) = &mut self.hash {
+            let keys = hash.own.iter_mut().chain(&mut hash.probe);
+            keys.chain(&mut hash.filter).for_each(&mut *f);
+            hash.scan
+                .iter_mut()
+                .for_each(|scan| scan.expressions_mut(f));
+        }
+    }
+}

@@ -1,0 +1,27 @@
+-- Named and mixed notation, defaults, and VARIADIC.
+CREATE FUNCTION f(a int, b text DEFAULT 'b', c int DEFAULT 3) RETURNS text LANGUAGE sql AS $$ SELECT a || b || c $$;
+CREATE FUNCTION f(x text) RETURNS text LANGUAGE sql AS $$ SELECT 'text ' || x $$;
+CREATE FUNCTION upto(last int, first int DEFAULT 1) RETURNS SETOF int LANGUAGE sql AS $$ SELECT generate_series(first, last) $$;
+SELECT f(a => 1), f(c => 5, a => 2), f(1, c := 7), f(x => '1'), f(a => '1', b => NULL);
+SELECT * FROM upto(first => 2, last => 3);
+SELECT f(b => 'x');
+SELECT f(1, a => 2);
+SELECT f(a => 1, a => 2);
+SELECT f(a => 1, 'x');
+SELECT f(1, d => 2);
+SELECT abs(x => 1);
+SELECT sum(x => 1);
+SELECT make_interval(days => 2, secs => 1.5), make_interval(1, 2, mins := 3), make_interval();
+SELECT make_date(day => 3, month => 2, year => 2026);
+SELECT make_interval(eons => 1);
+CREATE FUNCTION total(label text, VARIADIC n int[]) RETURNS text LANGUAGE sql AS $$ SELECT label || sum(x) FROM unnest(n) x $$;
+SELECT total('a', 1), total('b', 1, 2, '3'), total('c', VARIADIC ARRAY[4, 5]), total('d', NULL);
+SELECT total('a');
+SELECT total('a', ARRAY[1]);
+SELECT total('a', VARIADIC 1);
+CREATE FUNCTION total(label text, n int) RETURNS text LANGUAGE sql AS $$ SELECT 'fixed' $$;
+SELECT total('a', 1), total('a', 1, 2);
+CREATE FUNCTION bad(VARIADIC n int) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$;
+CREATE FUNCTION bad(VARIADIC n int[], m int) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$;
+SELECT concat_ws('-', VARIADIC ARRAY['a', NULL, 'b']), format('%s %s', VARIADIC '{1,2}'::int[]);
+SELECT concat(VARIADIC 1);

@@ -1,0 +1,26 @@
+-- ROLLUP, CUBE, GROUPING SETS and GROUPING.
+CREATE TABLE s (k int PRIMARY KEY, a text, b int, v int);
+INSERT INTO s VALUES (1, 'x', 1, 10), (2, 'x', 2, 20), (3, 'y', 1, 30), (4, NULL, 1, 40), (5, 'y', NULL, NULL);
+SELECT a, b, sum(v), GROUPING(a, b) FROM s GROUP BY ROLLUP (a, b);
+SELECT a, b, count(*), GROUPING(b), GROUPING(b, a) FROM s GROUP BY CUBE (a, b);
+SELECT a, b, count(DISTINCT v) FROM s GROUP BY GROUPING SETS ((a), (b), (), (a, b), a);
+SELECT a, b, k, count(*) FROM s GROUP BY a, ROLLUP ((b, k));
+SELECT a, b, count(*) FROM s GROUP BY ROLLUP (a), CUBE (b);
+SELECT a, b, count(*) FROM s GROUP BY GROUPING SETS (ROLLUP (a, b), CUBE (b));
+SELECT a, b, count(*) FROM s GROUP BY (a, b);
+SELECT 1 FROM s GROUP BY ();
+SELECT a, count(*) FROM s WHERE k > 9 GROUP BY ROLLUP (a);
+SELECT a, count(*) FROM s WHERE false GROUP BY GROUPING SETS ((), (), a);
+SELECT upper(a) AS u, b + 1, sum(v) FROM s GROUP BY ROLLUP (u, 2) ORDER BY GROUPING(upper(a)), 1, 2, 3;
+SELECT a, sum(v) FROM s GROUP BY ROLLUP (a) HAVING GROUPING(a) = 1 OR a = 'x';
+SELECT a, sum(v), rank() OVER (PARTITION BY GROUPING(a) ORDER BY sum(v)) FROM s GROUP BY ROLLUP (a);
+SELECT k, (SELECT count(*) FROM s i WHERE i.k = s.k) FROM s WHERE k = 1 GROUP BY ROLLUP (k);
+SELECT a, GROUPING(a) FROM s GROUP BY a;
+SELECT k, a, b FROM s GROUP BY k, ROLLUP (b);
+SELECT k, a FROM s GROUP BY ROLLUP (k);
+SELECT GROUPING(b) FROM s GROUP BY a;
+SELECT GROUPING(a) FROM s;
+SELECT a FROM s WHERE GROUPING(a) = 0 GROUP BY a;
+SELECT GROUPING(a) FROM s GROUP BY a, 1;
+SELECT 1 FROM s GROUP BY CUBE (k, k, k, k, k, k, k, k, k, k, k, k, k);
+SELECT 1 FROM s GROUP BY CUBE (k, k, k, k, k, k, k), CUBE (a, a, a, a, a, a);
