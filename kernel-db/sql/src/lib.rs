@@ -16,6 +16,7 @@ pub mod exec;
 mod explain;
 pub mod functions;
 pub mod interval;
+pub mod introspect;
 pub mod json;
 pub mod like;
 pub mod numeric;

@@ -38,6 +38,14 @@ impl SystemTables for SystemRows {
     fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>> {
         Ok(self.0.get(table).cloned().unwrap_or_default())
     }
+
+    fn signal(&self, _: i32, _: kernel_sql::introspect::Signal) -> Result<bool> {
+        Err(kernel_base::error::Error::unsupported("signalling a connection"))
+    }
+
+    fn snapshot(&self) -> Result<Option<Box<dyn kernel_base::transaction::Store + Send>>> {
+        Err(kernel_base::error::Error::unsupported("the size of a relation"))
+    }
 }
 
 impl Gateway {

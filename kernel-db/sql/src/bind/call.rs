@@ -14,7 +14,7 @@ use super::window::check_has_over;
 use super::{Binder, Typed, name_span, object_name, parse};
 use crate::aggregate::is_aggregate;
 use crate::cast::CastContext;
-use crate::catalog::{Lookup, Sequence};
+use crate::catalog::Sequence;
 use crate::functions::{
     Function, is_function, resolve_function, resolve_operator, resolve_unary, unknown_function,
 };
@@ -148,7 +148,7 @@ impl Binder<'_> {
             let rows = self.built_in_rows(&call.name, args)?;
             return self.set_call(rows);
         }
-        if let Some(lookup) = Lookup::named(&call.name, args.len()) {
+        if let Some(lookup) = super::system::lookup(&call.name, &args)? {
             return self.lookup_call(lookup, args);
         }
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();

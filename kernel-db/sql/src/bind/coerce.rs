@@ -92,9 +92,6 @@ impl Binder<'_> {
 
     /// CAST (x AS type), x::type.
     pub(super) fn cast(&mut self, inner: &ast::Expr, to: &ast::DataType) -> Result<Typed> {
-        if let Some(made) = self.name_cast(inner, to)? {
-            return Ok(made);
-        }
         let (to, max_len) = self.data_type(to)?;
         let bound = match (inner, to) {
             (ast::Expr::Array(list), DataType::Array(_)) => self.array_as(&list.elem, to)?,

@@ -15,9 +15,6 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
     use ast::Expr as E;
     let strong = |name: &str| Some((name.to_string(), true));
     let type_name = |t: &ast::DataType| {
-        if let Some(name) = super::system::name_type(t) {
-            return Some((name, false));
-        }
         if matches!(t, ast::DataType::Interval { .. }) {
             return Some(("interval".to_string(), false));
         }

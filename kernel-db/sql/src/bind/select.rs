@@ -149,10 +149,7 @@ impl Binder<'_> {
                         }
                         continue;
                     }
-                    let bound = match self.shown_name(e)? {
-                        Some(name) => name,
-                        None => self.expr(e)?,
-                    };
+                    let bound = self.expr(e)?;
                     self.add_column(&mut selected, bound, column_name(e), types)?;
                 }
                 SelectItem::ExprWithAlias { expr, alias } => {

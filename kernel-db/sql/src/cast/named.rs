@@ -2,15 +2,12 @@
 
 use crate::catalog::Catalog;
 use crate::{DataType, Value};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 
 /// Makes a value of an enum from a text, or a value of a `reg` type from a text or an oid.
 pub(super) fn resolve(value: &Value, to: DataType, catalog: &Catalog) -> Result<Value> {
     if let (Value::Text(label), DataType::Enum(_)) = (value, to) {
         return catalog.enum_of(to)?.parse(label);
     }
-    Err(Error::unsupported(format!(
-        "a cast from {} to {to}",
-        value.data_type()
-    )))
+    crate::introspect::reg::cast(catalog, value, to)
 }

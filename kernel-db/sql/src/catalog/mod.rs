@@ -11,17 +11,15 @@
 mod dependencies;
 mod enums;
 mod function;
-mod lookup;
 mod names;
 mod object;
 mod options;
 mod past;
-mod postgres;
 mod resolve;
 mod scope;
 mod serial;
 mod stored;
-mod system;
+pub(crate) mod system;
 mod table;
 
 use std::sync::Arc;
@@ -30,20 +28,18 @@ use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use serde::{Deserialize, Serialize};
 
 pub use dependencies::{Dependencies, Flag, Key};
+pub use crate::introspect::{Lookup, SystemTables, oid};
 pub use enums::{EnumDef, EnumLabel};
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
 };
-pub use lookup::Lookup;
 pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel};
 pub use past::Past;
-pub use postgres::oid;
 pub use resolve::{
     KERNEL_SCHEMA, PG_CATALOG, PG_TEMP, PUBLIC, Relation, is_built_in_schema, no_schema,
 };
 pub use scope::NameScope;
-pub use system::{SystemTables, rows as system_rows};
 pub use table::{
     CLOCKS_APART_US, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey, Identity, Index,
     IndexColumn, IndexMethod, IndexState, OnCommit, ReferentialAction, Sequence, SequenceType,

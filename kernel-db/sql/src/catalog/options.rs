@@ -37,7 +37,7 @@ const DEFAULT_ROWS: f64 = 1000.0;
 
 impl FunctionOptions {
     /// `pg_proc.provolatile`.
-    pub(super) fn volatility_code(&self) -> &'static str {
+    pub(crate) fn volatility_code(&self) -> &'static str {
         match self.volatility {
             Volatility::Immutable => "i",
             Volatility::Stable => "s",
@@ -46,7 +46,7 @@ impl FunctionOptions {
     }
 
     /// `pg_proc.proparallel`.
-    pub(super) fn parallel_code(&self) -> &'static str {
+    pub(crate) fn parallel_code(&self) -> &'static str {
         match self.parallel {
             Parallel::Unsafe => "u",
             Parallel::Restricted => "r",
@@ -55,17 +55,17 @@ impl FunctionOptions {
     }
 
     /// `pg_proc.procost`.
-    pub(super) fn cost(&self) -> f64 {
+    pub(crate) fn cost(&self) -> f64 {
         self.cost.unwrap_or(DEFAULT_COST)
     }
 
     /// `pg_proc.prorows` of a function that returns a set.
-    pub(super) fn rows(&self) -> f64 {
+    pub(crate) fn rows(&self) -> f64 {
         self.rows.unwrap_or(DEFAULT_ROWS)
     }
 
     /// The lines that `pg_get_functiondef` prints between the language and the body.
-    pub(super) fn definition(&self, strict: bool) -> String {
+    pub(crate) fn definition(&self, strict: bool) -> String {
         let (cost, rows) = (self.cost(), self.rows());
         let clauses = [
             (self.volatility == Volatility::Immutable, " IMMUTABLE"),

@@ -4,9 +4,10 @@
 //! callable copy of a function, and a change of the catalogue starts with an empty cache.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use super::{Catalog, DEFAULT_DATABASE, FunctionDef, PUBLIC};
+use crate::introspect::oid::PartOids;
 use kernel_base::transaction::DEFAULT_USER;
 
 /// Scoped handles that one catalogue caches. The cache is emptied when it is full.
@@ -46,6 +47,7 @@ struct Derived {
 pub(super) struct Cache {
     _owned: Option<Arc<Mutex<Derived>>>,
     shared: Weak<Mutex<Derived>>,
+    part_oids: OnceLock<PartOids>,
 }
 
 impl Default for Cache {
@@ -54,6 +56,7 @@ impl Default for Cache {
         Self {
             shared: Arc::downgrade(&owned),
             _owned: Some(owned),
+            part_oids: OnceLock::new(),
         }
     }
 }
@@ -116,10 +119,16 @@ impl Catalog {
         Arc::clone(copy.or_insert_with(|| Arc::new(def.under(&self.scope))))
     }
 
+    /// The oids of indexes, constraints and other parts of objects, computed on first use.
+    pub(crate) fn part_oids(&self) -> &PartOids {
+        self.cache.part_oids.get_or_init(|| PartOids::of(self))
+    }
+
     /// A handle for compiled code to keep. See [`Cache`].
     pub(super) fn borrowed(&self) -> Arc<Self> {
         let cache = Cache {
             _owned: None,
+            part_oids: OnceLock::new(),
             shared: Weak::clone(&self.cache.shared),
         };
         Arc::new(Self {

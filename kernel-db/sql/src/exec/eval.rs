@@ -212,7 +212,7 @@ fn eval_array(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
         }
         Expr::Lookup { lookup, args } => {
             let values = eval_all(args, frame, ctx)?;
-            lookup.eval(&values, ctx.catalog())
+            lookup.eval(&values, ctx)
         }
         other => Err(Error::internal(format!("expression {other:?} is no array"))),
     }

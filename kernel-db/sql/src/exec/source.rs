@@ -39,8 +39,7 @@ pub(super) fn rows(
             }
         },
         Source::System { table } => {
-            let rows =
-                crate::catalog::system_rows(ctx.catalog(), ctx.system, table, ctx.env.user())?;
+            let rows = crate::introspect::rows(ctx, table)?;
             listed(&rows, ctx, f)
         }
         Source::Working { id, name, .. } => {

@@ -17,7 +17,7 @@ mod misc;
 mod missing;
 mod number_template;
 mod operators;
-mod overload;
+pub(crate) mod overload;
 mod polymorphic;
 mod regex;
 mod registry;

@@ -20,6 +20,8 @@ static SUBJECTS: &[&[Overload]] = &[
     super::operators::FUNCTIONS,
     super::regex::FUNCTIONS,
     super::string::FUNCTIONS,
+    crate::introspect::functions::FUNCTIONS,
+    crate::introspect::privileges::FUNCTIONS,
 ];
 
 static BY_NAME: LazyLock<HashMap<&str, Vec<&Overload>>> = LazyLock::new(|| {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kernel_base::transaction::{Budget, Scan, Slot, Store, Transaction, TxnEnv};
 use kernel_base::{Error, Result};
 
+use crate::introspect::SinglePartition;
 use crate::Value;
 use crate::catalog::Catalog;
 use crate::exec::{ExecCtx, Outcome};
@@ -129,7 +130,7 @@ impl Database {
         let mut access = SchemaAccess::single_user(self.catalog.next_id);
         access.is_alone = true;
         let (mut env, mark) = (self.env(), self.rows.savepoint());
-        let mut ctx = ExecCtx::new(&mut self.rows, &mut env, prepared.catalog(), None);
+        let mut ctx = ExecCtx::new(&mut self.rows, &mut env, prepared.catalog(), Some(&SinglePartition));
         ctx.schema_access = Some(&mut access);
         let (outcome, state) = (prepared.run_alone(&mut ctx, params), ctx.state);
         if outcome.is_err() {
@@ -148,8 +149,14 @@ impl Database {
         if prepared.is_dynamic() {
             return self.run_dynamic(&prepared, params);
         }
-        let txn = SqlTransaction::new(vec![(prepared, params.to_vec())], "test");
-        let reply = self.transact(&txn)?;
+        let txn = SqlTransaction::new(vec![(Arc::clone(&prepared), params.to_vec())], "test");
+        let reply = match self.transact(&txn) {
+            // A gateway would run it again, with a view of the nodes.
+            Err(error) if error.is_retry(kernel_base::transaction::TOO_LONG) => {
+                return self.run_dynamic(&prepared, params);
+            }
+            reply => reply?,
+        };
         // Through the bytes that a session would keep.
         Outcomes::decode(&reply)?
             .pop()

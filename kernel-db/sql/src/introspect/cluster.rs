@@ -1,0 +1,186 @@
+//! What only the nodes know, and the functions that ask them: sizes, locks and signals.
+
+use super::functions::oid_of;
+use super::model::{Class, object_by_oid};
+use super::rows::Cell;
+use super::{reg, sizes};
+use crate::DataType::{self, Bool, Int4, Int8, Name, Oid, Regclass, Text};
+use crate::exec::{ExecCtx, Notice};
+use crate::{Value, array};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Store, TOO_LONG};
+
+/// One row per connection: pid, the database's `Meta::oid`, user, application name, client address,
+/// client port, the starts of the connection, its transaction and its query, the time of the last
+/// change of state, the state, and the query.
+pub const ACTIVITY: &str = "activity";
+/// One row per lock: pid, the table's storage id, whether it covers the table, whether it is
+/// exclusive, whether it is granted, and since when it has been awaited.
+pub const LOCKS: &str = "locks";
+/// One row per wait for a lock: the waiting pid and the blocking pid.
+pub const BLOCKERS: &str = "blockers";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// Ends the running statement with 57014.
+    Cancel,
+    /// Ends the connection with 57P01.
+    Terminate,
+}
+
+/// The executor's view of the nodes. A call may block. On the event loop it fails with `TOO_LONG`
+/// instead, and the gateway runs the statement again on another thread.
+pub trait SystemTables: Send + Sync {
+    /// The rows of a relation of the schema `dbos`, or [`ACTIVITY`], [`LOCKS`] or [`BLOCKERS`].
+    fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>>;
+
+    /// Signals a connection of any node. Returns false if there is no such connection.
+    fn signal(&self, pid: i32, signal: Signal) -> Result<bool>;
+
+    /// The committed rows of all partitions, read without locks. None means that the transaction's
+    /// own store is the only one.
+    fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>>;
+}
+
+/// One partition outside of any node, as in tests.
+pub struct SinglePartition;
+
+impl SystemTables for SinglePartition {
+    fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>> {
+        match table {
+            ACTIVITY | LOCKS | BLOCKERS => Ok(Vec::new()),
+            _ => Err(Error::unsupported(format!("dbos.{table} without a node"))),
+        }
+    }
+
+    fn signal(&self, _: i32, _: Signal) -> Result<bool> {
+        Ok(false)
+    }
+
+    fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>> {
+        Ok(None)
+    }
+}
+
+/// A partition's leader has no view of the nodes, so it returns the statement to the gateway.
+pub(super) fn cluster<'a>(ctx: &ExecCtx<'a>) -> Result<&'a dyn SystemTables> {
+    let elsewhere = || Error::retry(TOO_LONG, "the nodes' state cannot be read in a partition");
+    ctx.system.ok_or_else(elsewhere)
+}
+
+/// The pids of the connections to the database with this `Meta::oid`, on all reachable nodes.
+pub fn backends_in(ctx: &ExecCtx<'_>, database: u32) -> Result<Vec<i32>> {
+    let rows = cluster(ctx)?.rows(ACTIVITY)?;
+    let pid = |row: Vec<Value>| match row[..] {
+        [Value::Int4(pid), ref id, ..] if oid_of(id) == database => Some(pid),
+        _ => None,
+    };
+    Ok(rows.into_iter().filter_map(pid).collect())
+}
+
+macro_rules! lookups {
+    ($($variant:ident $name:literal ($($arg:ident),*) -> $ret:expr),* $(,)?) => {
+        /// A built-in function that asks the nodes.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Lookup { $($variant),* }
+
+        impl Lookup {
+            const ALL: &[Self] = &[$(Self::$variant),*];
+
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name),* }
+            }
+
+            pub fn args(self) -> &'static [DataType] {
+                match self { $(Self::$variant => &[$($arg),*]),* }
+            }
+
+            pub fn returns(self) -> DataType {
+                match self { $(Self::$variant => $ret),* }
+            }
+        }
+    };
+}
+
+lookups! {
+    RelationSize "pg_relation_size" (Regclass) -> Int8,
+    ForkSize "pg_relation_size" (Regclass, Text) -> Int8,
+    TableSize "pg_table_size" (Regclass) -> Int8,
+    IndexesSize "pg_indexes_size" (Regclass) -> Int8,
+    TotalSize "pg_total_relation_size" (Regclass) -> Int8,
+    DatabaseSize "pg_database_size" (Name) -> Int8,
+    DatabaseSizeByOid "pg_database_size" (Oid) -> Int8,
+    Cancel "pg_cancel_backend" (Int4) -> Bool,
+    Terminate "pg_terminate_backend" (Int4) -> Bool,
+    TerminateWithin "pg_terminate_backend" (Int4, Int8) -> Bool,
+    Blockers "pg_blocking_pids" (Int4) -> Int4.array_of(),
+}
+
+impl Lookup {
+    /// The overloads of a name, the preferred one first.
+    pub fn named(name: &str) -> impl Iterator<Item = Self> {
+        (Self::ALL.iter().copied()).filter(move |lookup| lookup.name() == name)
+    }
+
+    pub fn eval(self, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
+        if args.iter().any(Value::is_null) {
+            return Ok(Value::Null);
+        }
+        let number = oid_of(&args[0]);
+        let catalog = std::sync::Arc::clone(ctx.catalog());
+        let (own, indexes) = match self {
+            Self::Cancel => return signal(ctx, number as i32, Signal::Cancel),
+            Self::Terminate | Self::TerminateWithin => {
+                return signal(ctx, number as i32, Signal::Terminate);
+            }
+            Self::Blockers => return blockers(ctx, &args[0]),
+            Self::DatabaseSize | Self::DatabaseSizeByOid => {
+                let found = match args[0].as_str() {
+                    Some(name) => catalog.database(name),
+                    None => object_by_oid(&catalog, number).and_then(|o| o.as_database()),
+                };
+                let name = || crate::text::to_text(&args[0]).unwrap_or_default();
+                let found = found.ok_or_else(|| reg::missing("3D000", "database", &name()))?;
+                return Ok(sizes::database(ctx, found.meta.oid)?.value());
+            }
+            Self::ForkSize => match args[1].as_str() {
+                Some("main") => (true, false),
+                Some("fsm" | "vm" | "init") => (false, false),
+                _ => return Err(Error::new("22023", "invalid fork name")),
+            },
+            Self::RelationSize | Self::TableSize => (true, false),
+            Self::IndexesSize => (false, true),
+            Self::TotalSize => (true, true),
+        };
+        let class = Class::by_oid(&catalog, number);
+        let size = class.map(|class| sizes::relation(ctx, class.relation, own, indexes));
+        Ok(size.transpose()?.value())
+    }
+}
+
+fn signal(ctx: &mut ExecCtx<'_>, pid: i32, signal: Signal) -> Result<Value> {
+    let found = cluster(ctx)?.signal(pid, signal)?;
+    if !found {
+        ctx.notify(Notice {
+            severity: "WARNING".to_string(),
+            sqlstate: "01000".to_string(),
+            message: format!("PID {pid} is not a client connection"),
+            detail: None,
+            hint: None,
+        })?;
+    }
+    Ok(Value::Bool(found))
+}
+
+fn blockers(ctx: &ExecCtx<'_>, pid: &Value) -> Result<Value> {
+    let mut pids = Vec::new();
+    for row in cluster(ctx)?.rows(BLOCKERS)? {
+        if let [waiting, blocking] = &row[..]
+            && waiting == pid
+            && !pids.contains(blocking)
+        {
+            pids.push(blocking.clone());
+        }
+    }
+    array::value(Int4, pids)
+}

@@ -1,0 +1,26 @@
+//! Introspection: the rows of `pg_catalog`, `information_schema` and `dbos`, and the functions that
+//! describe objects.
+//!
+//! Nothing here is stored. A statement computes a relation's rows from its transaction's catalogue,
+//! so it sees that transaction's own DDL. What only the nodes know comes through [`SystemTables`].
+//!
+//! Left out on purpose: built-in functions, operators and casts are not listed, and tables have no
+//! row types. Roles and privileges are not stored, so `dbos` owns everything.
+
+mod cluster;
+mod definitions;
+mod deparse;
+pub(crate) mod functions;
+mod model;
+pub mod oid;
+pub(crate) mod privileges;
+pub(crate) mod reg;
+mod relations;
+mod rows;
+pub(crate) mod sets;
+mod sizes;
+
+pub use cluster::{
+    ACTIVITY, BLOCKERS, Lookup, LOCKS, Signal, SinglePartition, SystemTables, backends_in,
+};
+pub(crate) use relations::rows;
