@@ -6,10 +6,10 @@
 #   make uninstall   remove them [PREFIX=/usr/local]
 #   make dist        leave a .deb and a tarball in target/dist
 #
-#   make check       format, clippy, rustdoc, licences and repository rules
+#   make check       format, clippy, rustdoc, ruff, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug
-#   make test-long   seed searches, torture and the report's smoke run [MINUTES=10]
+#   make test-long   seed searches, torture, all clients and the report's smoke run [MINUTES=10]
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -38,8 +38,10 @@ unexport PROTOC
 TEST = $(CARGO) test --locked --workspace
 # The simulator has a build of its own, so that all other tests run the binary that is shipped.
 SIMULATOR = --features kernel-sim/injected-bugs --test simulator
+# The Python environment and the Node.js packages of the client suite.
+CLIENTS = $(CARGO_TARGET_DIR)/clients
 
-.PHONY: build demo install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-test clean
+.PHONY: build demo install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -47,8 +49,17 @@ SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 setup:
 	@scripts/setup.sh build
 
+setup-check:
+	@scripts/setup.sh check
+	@scripts/clients.sh check "$(CLIENTS)"
+
 setup-test:
 	@scripts/setup.sh test
+	@scripts/clients.sh test "$(CLIENTS)"
+
+setup-long:
+	@scripts/setup.sh long
+	@scripts/clients.sh long "$(CLIENTS)"
 
 rocksdb: setup
 	@scripts/build-rocksdb.sh "$(ROCKSDB_LIB_DIR)"
@@ -82,7 +93,7 @@ test: setup-test rocksdb
 	$(TEST) --release
 	$(TEST) --release $(SIMULATOR)
 
-test-long: setup-test torture
+test-long: setup-long torture
 	$(CARGO) build --release --locked --workspace --all-targets
 	$(TEST) --release $(SIMULATOR) -- --ignored long_
 	$(TEST) --release --tests -- --ignored long_
@@ -104,8 +115,10 @@ repro: setup-test build
 repro-publish:
 	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish
 
-check: rocksdb
+check: setup-check rocksdb
 	$(CARGO) fmt --all --check
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients
 	$(CARGO) clippy --release --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --release --locked --workspace $(SIMULATOR) -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items

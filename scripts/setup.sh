@@ -2,9 +2,9 @@
 # Checks the Rust toolchain and installs the packages that a build, or the tests, lack.
 # On Debian and Ubuntu by apt (with sudo when not root); on another system it names what is missing and stops.
 #
-# usage: setup.sh build|test|dist
+# usage: setup.sh build|check|test|long|dist
 set -euo pipefail
-goal=${1:?usage: setup.sh build|test|dist}
+goal=${1:?usage: setup.sh build|check|test|long|dist}
 here=$(cd "$(dirname "$0")/.." && pwd)
 
 needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/Cargo.toml")
@@ -43,9 +43,16 @@ missing=()
 command -v g++ >/dev/null || missing+=(g++)
 command -v ar >/dev/null || missing+=(binutils)
 has_libclang || missing+=(libclang-dev)
-[ "$goal" != test ] || has_postgres || missing+=(postgresql)
+[[ $goal != @(test|long) ]] || has_postgres || missing+=(postgresql)
+# The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
+[[ $goal == @(build|dist) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+if [ "$goal" = long ]; then
+  command -v npm >/dev/null || missing+=(npm)
+  command -v javac >/dev/null || missing+=(default-jdk-headless)
+  [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)
+fi
 # dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
-[ "$goal" = build ] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+[[ $goal == @(build|check) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get >/dev/null; then
@@ -57,7 +64,7 @@ sudo=
 echo "setup: installing ${missing[*]}" >&2
 $sudo apt-get update -q >&2
 $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}" >&2
-if [ "$goal" = test ] && ! has_postgres; then
+if [[ $goal == @(test|long) ]] && ! has_postgres; then
   echo "setup: the tests need PostgreSQL 15 or newer, and this system's package is older: apt.postgresql.org has newer ones" >&2
   exit 1
 fi

@@ -36,7 +36,7 @@ pub use dbos_client::local_postgres::LocalPostgres;
 pub use dbos_client::ports::{self, free as free_ports};
 pub use dbos_client::testing::{Engine, LocalCluster, binary, engines, leader};
 pub use home::{Ended, Home};
-pub use postgres::postgres;
+pub use postgres::{postgres, postgres_programs};
 pub use processes::{NodeProcesses, Program, child_config};
 pub use rustix::process::Signal;
 pub use thread::{NodeThread, Stop};

@@ -1,6 +1,8 @@
 //! PostgreSQL as the oracle of a test.
 
-use dbos_client::local_postgres::{LocalPostgres, Settings};
+use std::path::PathBuf;
+
+use dbos_client::local_postgres::{LocalPostgres, Settings, find_bin};
 
 /// The oldest major version whose behaviour the tests expect.
 const VERSION_MIN: u32 = 15;
@@ -21,4 +23,9 @@ pub fn postgres(config: &[(&str, &str)]) -> LocalPostgres {
         "this test needs PostgreSQL {VERSION_MIN} or later, not {version}: put its bin directory first on PATH"
     );
     server
+}
+
+/// The folder with that server's programs, such as `psql` and `pg_dump`.
+pub fn postgres_programs() -> PathBuf {
+    find_bin().unwrap_or_else(|error| panic!("{error}"))
 }

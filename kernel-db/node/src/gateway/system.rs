@@ -40,11 +40,15 @@ impl SystemTables for SystemRows {
     }
 
     fn signal(&self, _: i32, _: kernel_sql::introspect::Signal) -> Result<bool> {
-        Err(kernel_base::error::Error::unsupported("signalling a connection"))
+        Err(kernel_base::error::Error::unsupported(
+            "signalling a connection",
+        ))
     }
 
     fn snapshot(&self) -> Result<Option<Box<dyn kernel_base::transaction::Store + Send>>> {
-        Err(kernel_base::error::Error::unsupported("the size of a relation"))
+        Err(kernel_base::error::Error::unsupported(
+            "the size of a relation",
+        ))
     }
 }
 

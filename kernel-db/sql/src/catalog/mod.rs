@@ -27,8 +27,8 @@ use std::sync::Arc;
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use serde::{Deserialize, Serialize};
 
-pub use dependencies::{Dependencies, Flag, Key};
 pub use crate::introspect::{Lookup, SystemTables, oid};
+pub use dependencies::{Dependencies, Flag, Key};
 pub use enums::{EnumDef, EnumLabel};
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,

@@ -108,7 +108,12 @@ pub(super) fn constraint(catalog: &Catalog, constraint: Constraint<'_>, pretty: 
     let body = match constraint.kind {
         ConstraintKind::Key(index) => {
             let index = index_or_primary(table, index);
-            format!("{} ({}){}", nulls(&index), columns(), include(table, &index))
+            format!(
+                "{} ({}){}",
+                nulls(&index),
+                columns(),
+                include(table, &index)
+            )
         }
         ConstraintKind::Check(check) => {
             let text = deparse::expression(catalog, Some(table), &check.expr, pretty);
@@ -187,12 +192,12 @@ fn argument(catalog: &Catalog, def: &FunctionDef, arg: &FunctionArg) -> String {
 
 pub(super) fn arguments(catalog: &Catalog, def: &FunctionDef, with_defaults: bool) -> String {
     let declared = def.args.iter().filter(|arg| arg.mode != ArgMode::Table);
-    list(declared.map(|arg| {
-        match argument_default(catalog, arg).filter(|_| with_defaults) {
+    list(declared.map(
+        |arg| match argument_default(catalog, arg).filter(|_| with_defaults) {
             Some(default) => format!("{} DEFAULT {default}", argument(catalog, def, arg)),
             None => argument(catalog, def, arg),
-        }
-    }))
+        },
+    ))
 }
 
 pub(super) fn result(catalog: &Catalog, def: &FunctionDef) -> String {

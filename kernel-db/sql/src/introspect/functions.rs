@@ -227,7 +227,11 @@ fn object_comment(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     };
     let classes = [PG_CLASS, PG_NAMESPACE, PG_PROC, PG_CONSTRAINT, PG_TYPE];
     let comment = |class| comment_in(ctx.catalog, class, oid_of(&args[0]));
-    Ok(classes.into_iter().filter(is_asked).find_map(comment).value())
+    Ok(classes
+        .into_iter()
+        .filter(is_asked)
+        .find_map(comment)
+        .value())
 }
 
 fn database_comment(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
@@ -266,7 +270,9 @@ fn is_collation_visible(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 fn is_operator_class_visible(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let exists = all_operator_classes().iter().any(|c| c.0 == oid_of(&args[0]));
+    let exists = all_operator_classes()
+        .iter()
+        .any(|c| c.0 == oid_of(&args[0]));
     Ok(exists.then_some(true).value())
 }
 

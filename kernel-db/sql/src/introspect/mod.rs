@@ -21,6 +21,6 @@ pub(crate) mod sets;
 mod sizes;
 
 pub use cluster::{
-    ACTIVITY, BLOCKERS, Lookup, LOCKS, Signal, SinglePartition, SystemTables, backends_in,
+    ACTIVITY, BLOCKERS, LOCKS, Lookup, Signal, SinglePartition, SystemTables, backends_in,
 };
 pub(crate) use relations::rows;

@@ -3,8 +3,8 @@
 
 use super::functions::{column_number, oid_of, relation, stable};
 use super::model::{function_by_oid, object_by_oid, schema_by_oid};
-use super::rows::Cell;
 use super::reg;
+use super::rows::Cell;
 use crate::DataType::{self, Bool, Int2, Name, Oid, Text};
 use crate::functions::FnCtx;
 use crate::functions::overload::Overload;
@@ -94,7 +94,11 @@ fn on_database(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 fn on_function(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    let oid = oid_of(&reg::cast(ctx.catalog, object(args), DataType::Regprocedure)?);
+    let oid = oid_of(&reg::cast(
+        ctx.catalog,
+        object(args),
+        DataType::Regprocedure,
+    )?);
     held(args, function_by_oid(ctx.catalog, oid).is_some(), "EXECUTE")
 }
 

@@ -84,8 +84,17 @@ fn split_name(catalog: &Catalog, text: &str) -> Result<(Option<String>, String)>
     match &parts[..] {
         [] => {}
         [database] if database == super::model::database_name(catalog) => {}
-        [_] => return Err(Error::unsupported(format!("the cross-database name {text}"))),
-        _ => return Err(Error::new("42601", format!("too many dotted names: {text}"))),
+        [_] => {
+            return Err(Error::unsupported(format!(
+                "the cross-database name {text}"
+            )));
+        }
+        _ => {
+            return Err(Error::new(
+                "42601",
+                format!("too many dotted names: {text}"),
+            ));
+        }
     }
     match schema {
         Some(schema) if !catalog.has_schema(&schema) => Err(no_schema(&schema)),
@@ -183,7 +192,10 @@ fn function(catalog: &Catalog, text: &str) -> Result<u32> {
     let (schema, name) = split_name(catalog, text)?;
     let may_be_built_in = schema.as_deref().is_none_or(|schema| schema == PG_CATALOG);
     let built_in = io_functions().find(|(_, known)| may_be_built_in && *known == name);
-    match (built_in, &catalog.functions_in(schema.as_deref(), &name)[..]) {
+    match (
+        built_in,
+        &catalog.functions_in(schema.as_deref(), &name)[..],
+    ) {
         (Some((oid, _)), _) => Ok(oid),
         (None, [only]) => Ok(oid::object(&only.meta)),
         (None, []) => Err(no_function(&name, text)),
@@ -224,7 +236,9 @@ fn function_with_arguments(catalog: &Catalog, text: &str) -> Result<u32> {
     let types = types.collect::<Result<Vec<_>>>()?;
     let overloads = catalog.functions_in(schema.as_deref(), &name);
     let found = overloads.iter().find(|def| def.arg_types() == types);
-    Ok(oid::object(&found.ok_or_else(|| no_function(&name, text))?.meta))
+    Ok(oid::object(
+        &found.ok_or_else(|| no_function(&name, text))?.meta,
+    ))
 }
 
 /// Roles are not stored. These exist: the owner of all objects, the owner of `public`, and `user`.
@@ -234,7 +248,9 @@ pub(super) fn roles_of(user: &str) -> impl Iterator<Item = (u32, &str)> {
         (oid::DATABASE_OWNER, "pg_database_owner"),
     ];
     let is_other = fixed.iter().all(|(_, name)| *name != user);
-    fixed.into_iter().chain(is_other.then_some((oid::SESSION_ROLE, user)))
+    fixed
+        .into_iter()
+        .chain(is_other.then_some((oid::SESSION_ROLE, user)))
 }
 
 pub(super) fn role_name(user: &str, oid: u32) -> Option<&str> {

@@ -17,7 +17,9 @@ fn options_to_table(args: &[DataType]) -> Option<SetFunction> {
         columns: vec![("option_name".into(), Text), ("option_value".into(), Text)],
         strict: true,
         rows: |_, args, _| {
-            let options = array::items(&args[0]).into_iter().flat_map(|all| all.iter());
+            let options = array::items(&args[0])
+                .into_iter()
+                .flat_map(|all| all.iter());
             let rows = options.filter_map(Value::as_str).map(|option| {
                 Ok(match option.split_once('=') {
                     Some((name, value)) => vec![name.value(), value.value()],

@@ -67,7 +67,12 @@ impl Meter {
 
     fn rows(&mut self, ctx: &mut ExecCtx<'_>, table: &Table) -> Result<usize> {
         let extent = self.extent(ctx, table, 0)?;
-        Ok(extent.value_bytes + if table.hidden_row_id { extent.key_bytes } else { 0 })
+        Ok(extent.value_bytes
+            + if table.hidden_row_id {
+                extent.key_bytes
+            } else {
+                0
+            })
     }
 
     fn index(
@@ -100,7 +105,12 @@ pub(super) fn relation(
         Relation::Table(table) if !table.is_system => {
             let mut meter = Meter::new(ctx)?;
             let own = if own { meter.rows(ctx, table)? } else { 0 };
-            Ok(own + if indexes { meter.indexes(ctx, table)? } else { 0 })
+            Ok(own
+                + if indexes {
+                    meter.indexes(ctx, table)?
+                } else {
+                    0
+                })
         }
         Relation::Index(table, index) if own => Meter::new(ctx)?.index(ctx, table, index),
         _ => Ok(0),

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use kernel_base::transaction::{Budget, Scan, Slot, Store, Transaction, TxnEnv};
 use kernel_base::{Error, Result};
 
-use crate::introspect::SinglePartition;
 use crate::Value;
 use crate::catalog::Catalog;
 use crate::exec::{ExecCtx, Outcome};
+use crate::introspect::SinglePartition;
 use crate::prepare::Prepared;
 use crate::schema::SchemaAccess;
 use crate::transaction::{
@@ -130,7 +130,12 @@ impl Database {
         let mut access = SchemaAccess::single_user(self.catalog.next_id);
         access.is_alone = true;
         let (mut env, mark) = (self.env(), self.rows.savepoint());
-        let mut ctx = ExecCtx::new(&mut self.rows, &mut env, prepared.catalog(), Some(&SinglePartition));
+        let mut ctx = ExecCtx::new(
+            &mut self.rows,
+            &mut env,
+            prepared.catalog(),
+            Some(&SinglePartition),
+        );
         ctx.schema_access = Some(&mut access);
         let (outcome, state) = (prepared.run_alone(&mut ctx, params), ctx.state);
         if outcome.is_err() {

@@ -41,7 +41,10 @@ fn atom(text: String) -> Printed {
 }
 
 fn is_comparison(op: &Op) -> bool {
-    matches!(op, Op::Eq | Op::NotEq | Op::Lt | Op::LtEq | Op::Gt | Op::GtEq)
+    matches!(
+        op,
+        Op::Eq | Op::NotEq | Op::Lt | Op::LtEq | Op::Gt | Op::GtEq
+    )
 }
 
 /// The arguments of a call that has nothing but positional arguments.
@@ -215,7 +218,11 @@ impl Printer<'_> {
 
     /// A chain of only AND or only OR is one node.
     fn connective(&self, e: &Expr, op: &Op) -> Printed {
-        let shape = if *op == Op::And { Shape::And } else { Shape::Or };
+        let shape = if *op == Op::And {
+            Shape::And
+        } else {
+            Shape::Or
+        };
         let (mut pending, mut parts) = (vec![e], Vec::new());
         while let Some(next) = pending.pop() {
             match if parts.is_empty() { bare(next) } else { next } {
@@ -278,7 +285,11 @@ impl Printer<'_> {
             array = self.cast_of(array, wanted[1].array_of(), None);
         }
         let left = self.cast(left, types[0], wanted[0], None);
-        Some(self.infix(left, &op.to_string(), atom(format!("{word} ({})", array.text))))
+        Some(self.infix(
+            left,
+            &op.to_string(),
+            atom(format!("{word} ({})", array.text)),
+        ))
     }
 
     fn quantified(&self, left: &Expr, op: &Op, word: &str, right: &Expr) -> Option<Printed> {
@@ -289,7 +300,11 @@ impl Printer<'_> {
         let wanted = operand_types(op, [from, array.scalar()]);
         let array = self.cast(right, array, wanted[1].array().ok()?, None);
         let left = self.cast(left, from, wanted[0], None);
-        Some(self.infix(left, &op.to_string(), atom(format!("{word} ({})", array.text))))
+        Some(self.infix(
+            left,
+            &op.to_string(),
+            atom(format!("{word} ({})", array.text)),
+        ))
     }
 
     fn array(&self, items: &[Expr], element: DataType) -> Option<Printed> {
@@ -338,7 +353,10 @@ impl Printer<'_> {
                 let is_visible = self.catalog.functions_named(&name).len() == 1
                     && reg::is_function_visible(self.catalog, def);
                 let shown = is_visible.then(|| quoted_identifier(&name));
-                (shown.unwrap_or_else(|| call.name.to_string()), def.arg_types())
+                (
+                    shown.unwrap_or_else(|| call.name.to_string()),
+                    def.arg_types(),
+                )
             }
             ([], _) if schema.is_some_and(|schema| schema != PG_CATALOG) => return None,
             ([], "coalesce" | "greatest" | "least" | "nullif") => {
@@ -355,7 +373,10 @@ impl Printer<'_> {
         wanted.extend(given.iter().skip(wanted.len()));
         let args = args.iter().zip(given).zip(wanted);
         let args = args.map(|((arg, from), to)| self.cast(arg, from, to, None).text);
-        Some(atom(format!("{shown}({})", args.collect::<Vec<_>>().join(", "))))
+        Some(atom(format!(
+            "{shown}({})",
+            args.collect::<Vec<_>>().join(", ")
+        )))
     }
 }
 
@@ -365,7 +386,9 @@ fn operand_types(op: &Op, given: [DataType; 2]) -> [DataType; 2] {
     let is_float = |side: DataType| matches!(side, Float4 | Float8);
     match given {
         [left, right] if left.is_int() && right.is_int() => given,
-        [left, right] if left.is_number() && right.is_number() && (is_float(left) || is_float(right)) => {
+        [left, right]
+            if left.is_number() && right.is_number() && (is_float(left) || is_float(right)) =>
+        {
             given.map(|side| if is_float(side) { side } else { Float8 })
         }
         [left, right] if left.is_number() && right.is_number() => [Numeric; 2],

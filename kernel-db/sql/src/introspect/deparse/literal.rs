@@ -30,7 +30,10 @@ pub(super) fn number(e: &Expr) -> Option<String> {
         Expr::UnaryOp {
             op: ast::UnaryOperator::Minus,
             expr,
-        } => Some(format!("-{}", number(expr).filter(|n| !n.starts_with('-'))?)),
+        } => Some(format!(
+            "-{}",
+            number(expr).filter(|n| !n.starts_with('-'))?
+        )),
         _ => None,
     }
 }

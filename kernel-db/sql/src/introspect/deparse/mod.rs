@@ -62,7 +62,8 @@ impl<'a> Printer<'a> {
             }
             e => {
                 let (catalog, from) = (Arc::new(self.catalog.clone()), &self.from);
-                let prepared = crate::prepare::prepare(&catalog, &format!("SELECT {e} {from}"), &[]);
+                let prepared =
+                    crate::prepare::prepare(&catalog, &format!("SELECT {e} {from}"), &[]);
                 Some(prepared.ok()?.columns.first()?.data_type)
             }
         }
@@ -178,7 +179,10 @@ fn sequence_of(catalog: &Catalog, call: &ast::Function) -> Option<u32> {
         Expr::Cast { expr, .. } => expr,
         name => name,
     };
-    match reg::relation(catalog, literal::string(name)?).ok()?.relation {
+    match reg::relation(catalog, literal::string(name)?)
+        .ok()?
+        .relation
+    {
         Relation::Sequence(sequence) => Some(sequence.meta.oid),
         _ => None,
     }

@@ -77,7 +77,10 @@ fn laid_out(catalog: &Catalog, view: &View, pretty: bool) -> Option<String> {
     }
     let mut printer = Printer::over(catalog, None, pretty);
     for item in &select.from {
-        for factor in [&item.relation].into_iter().chain(item.joins.iter().map(|j| &j.relation)) {
+        for factor in [&item.relation]
+            .into_iter()
+            .chain(item.joins.iter().map(|j| &j.relation))
+        {
             let (class, alias) = relation(catalog, factor)?;
             let columns = match class.relation {
                 Relation::Table(table) => &table.columns[..],
@@ -97,7 +100,11 @@ fn laid_out(catalog: &Catalog, view: &View, pretty: bool) -> Option<String> {
         SelectItem::ExprWithAlias { expr, alias } => Some((expr, Some(ident(alias)))),
         _ => None,
     };
-    let outputs: Vec<_> = select.projection.iter().map(output).collect::<Option<_>>()?;
+    let outputs: Vec<_> = select
+        .projection
+        .iter()
+        .map(output)
+        .collect::<Option<_>>()?;
     let select = Select {
         printer,
         select,
@@ -142,7 +149,9 @@ impl Select<'_> {
         };
         let item = |((e, _), column): (&(&Expr, _), &ColumnDef)| {
             let text = match literal::is_untyped(bare(e)) {
-                true => self.printer.cast(e, DataType::Unknown, column.data_type, None),
+                true => self
+                    .printer
+                    .cast(e, DataType::Unknown, column.data_type, None),
                 false => self.printer.expr(e),
             };
             match column_name(e).as_ref() == Some(&column.name) {
@@ -202,11 +211,17 @@ impl Select<'_> {
     /// An item of GROUP BY or ORDER BY, which may name an output column or give its number.
     fn key(&self, e: &Expr, prefers_output: bool) -> Option<String> {
         let output = match (e, literal::number(e)) {
-            (_, Some(number)) => Some(self.outputs.get(number.parse::<usize>().ok()?.checked_sub(1)?)?),
+            (_, Some(number)) => Some(
+                self.outputs
+                    .get(number.parse::<usize>().ok()?.checked_sub(1)?)?,
+            ),
             (Expr::Identifier(name), _) => {
                 let name = ident(name);
                 let is_output = prefers_output || self.printer.column(&name).is_none();
-                let found = self.outputs.iter().find(|(_, own)| own.as_ref() == Some(&name));
+                let found = self
+                    .outputs
+                    .iter()
+                    .find(|(_, own)| own.as_ref() == Some(&name));
                 if found.is_none() && self.printer.column(&name).is_none() {
                     return None;
                 }
@@ -234,7 +249,10 @@ impl Select<'_> {
         };
         if !keys.is_empty() {
             let keys = keys.iter().map(|key| self.key(key, false));
-            text += &format!("\n  GROUP BY {}", keys.collect::<Option<Vec<_>>>()?.join(", "));
+            text += &format!(
+                "\n  GROUP BY {}",
+                keys.collect::<Option<Vec<_>>>()?.join(", ")
+            );
         }
         if let Some(condition) = &self.select.having {
             text += &format!("\n HAVING {}", self.printer.expr(condition).text);
@@ -257,7 +275,10 @@ impl Select<'_> {
                 };
                 Some(self.key(&key.expr, true)? + order)
             });
-            text += &format!("\n  ORDER BY {}", keys.collect::<Option<Vec<_>>>()?.join(", "));
+            text += &format!(
+                "\n  ORDER BY {}",
+                keys.collect::<Option<Vec<_>>>()?.join(", ")
+            );
         }
         match &query.limit_clause {
             None => {}

@@ -51,7 +51,12 @@ pub(super) fn connections(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> 
         }
         if waiting.contains(&oid_of(pid)) {
             set!(rows; wait_event_type = "Lock", wait_event = "transactionid");
-        } else if !rest.iter().rev().nth(1).is_some_and(|s| s.as_str() == Some("active")) {
+        } else if !rest
+            .iter()
+            .rev()
+            .nth(1)
+            .is_some_and(|s| s.as_str() == Some("active"))
+        {
             set!(rows; wait_event_type = "Client", wait_event = "ClientRead");
         }
     }
@@ -62,7 +67,14 @@ pub(super) fn connections(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> 
 pub(super) fn locks(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> {
     let catalog = ctx.catalog();
     for lock in cluster(ctx)?.rows(LOCKS)? {
-        let [pid, id, Value::Bool(whole), Value::Bool(exclusive), granted, since] = &lock[..]
+        let [
+            pid,
+            id,
+            Value::Bool(whole),
+            Value::Bool(exclusive),
+            granted,
+            since,
+        ] = &lock[..]
         else {
             continue;
         };

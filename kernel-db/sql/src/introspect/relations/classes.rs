@@ -129,7 +129,8 @@ pub(super) fn index_columns(catalog: &Catalog, table: &Table, index: &Index) -> 
         Some(text) => deparse::index_column(catalog, table, text),
         None => plain(key.column),
     });
-    keys.chain(index.include.iter().copied().map(plain)).collect()
+    keys.chain(index.include.iter().copied().map(plain))
+        .collect()
 }
 
 fn attribute(rows: &mut Rows<'_>, relation: u32, number: u16, column: &ColumnDef) {

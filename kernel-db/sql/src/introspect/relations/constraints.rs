@@ -22,7 +22,8 @@ pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
         let positions = positions.chain(index.include.iter().copied().map(Some));
         let numbers = positions.map(|position| position.map_or(0, |at| table.number_of(at)));
         let classes = keys().map(|(key, column)| operator_class(key, column.data_type));
-        let options = keys().map(|(key, _)| i16::from(key.desc) | i16::from(key.nulls_first()) << 1);
+        let options =
+            keys().map(|(key, _)| i16::from(key.desc) | i16::from(key.nulls_first()) << 1);
         let expressions = keys().filter_map(|(key, _)| key.expression.as_deref());
         let expressions = expressions.collect::<Vec<_>>().join(", ");
         row!(rows;

@@ -97,7 +97,10 @@ pub(super) fn tablespaces(rows: &mut Rows<'_>, _: &Catalog) {
 pub(super) fn extensions(rows: &mut Rows<'_>, catalog: &Catalog) {
     let kernel = (oid::KERNEL_EXTENSION, "dbos", env!("CARGO_PKG_VERSION"));
     let kernel = lists_kernel_schema(catalog).then_some(kernel);
-    for (oid, name, version) in kernel.into_iter().chain([(oid::PLPGSQL + 1, "plpgsql", "1.0")]) {
+    for (oid, name, version) in kernel
+        .into_iter()
+        .chain([(oid::PLPGSQL + 1, "plpgsql", "1.0")])
+    {
         row!(rows;
             oid = oid,
             extname = name,

@@ -47,7 +47,10 @@ static PROPERTIES: LazyLock<BTreeMap<&str, Properties>> = LazyLock::new(|| {
         Some((name, properties))
     };
     let lines = include_str!("types.txt").lines();
-    lines.filter(|l| !l.starts_with('#')).filter_map(one).collect()
+    lines
+        .filter(|l| !l.starts_with('#'))
+        .filter_map(one)
+        .collect()
 });
 
 impl Properties {
