@@ -5,6 +5,7 @@
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`locks`]: row lock modes.
+//! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
@@ -13,6 +14,7 @@ pub mod context;
 pub mod error;
 pub mod locks;
 pub mod schema_version;
+pub mod scratch;
 pub mod sequence;
 pub mod transaction;
 pub mod unsent;

@@ -130,9 +130,11 @@ settings! {
     /// Milliseconds for which a node retries a statement while its partition has no leader. It
     /// should be longer than a failover.
     leader_wait_ms: u64 = 5_000;
-    /// Bytes that one transaction may write. The writes must fit into one log entry and one
-    /// message.
+    /// Bytes that a transaction may write in one log entry and one message. A larger transaction
+    /// uses temporary files and commits in several entries.
     write_set_bytes_max: u64 = 16 << 20;
+    /// Bytes that one transaction may write, counting 21 more for each row and index entry.
+    transaction_bytes_max: u64 = 16 << 30;
     /// Bytes of one statement or protocol message from a client. The default easily holds a block
     /// of the file system.
     message_bytes_max: u64 = 64 << 20;

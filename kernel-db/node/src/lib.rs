@@ -31,6 +31,7 @@ mod peers;
 mod placement;
 pub mod protocol;
 mod run;
+mod scratch;
 mod server;
 #[cfg(test)]
 mod shell_tests;

@@ -60,9 +60,8 @@ impl TxnManager {
             return Err(lost());
         }
         // An INSERT that was taken back has told whether its key was free: what was read must have been so at that time too.
-        let wrote = !work.buffer.rows().is_empty()
-            || !work.extra.is_empty()
-            || work.known.may_have_met_newer();
+        let wrote =
+            !work.buffer.is_empty() || !work.extra.is_empty() || work.known.may_have_met_newer();
         if !wrote {
             let locked = self.still_locked(holds);
             try_join(locked, self.check_guards(holds, work, guards)).await?;
@@ -70,7 +69,10 @@ impl TxnManager {
         if !wrote && record.is_none() {
             return Ok(Ended::Committed(0));
         }
-        let mut parts = parts(holds, work, guards, wrote);
+        let mut parts = parts(holds, work, guards, wrote)?;
+        if work.buffer.is_large() {
+            return self.commit_large(holds, work, parts, record).await;
+        }
         let coordinator = match &record {
             Some(record) => record.home,
             None => self.coordinator(&parts),
@@ -269,7 +271,7 @@ impl TxnManager {
 }
 
 /// What the transaction comes to in each partition.
-fn parts(holds: &Holds, work: &Work, guards: &[Guard], wrote: bool) -> BTreeMap<u32, Part> {
+fn parts(holds: &Holds, work: &Work, guards: &[Guard], wrote: bool) -> Result<BTreeMap<u32, Part>> {
     let mut parts: BTreeMap<u32, Part> = BTreeMap::new();
     let new = || Part {
         txn: holds.id,
@@ -279,11 +281,11 @@ fn parts(holds: &Holds, work: &Work, guards: &[Guard], wrote: bool) -> BTreeMap<
     if wrote {
         holds.stays(|stays| stays.stamp(&mut parts, new));
     }
-    for (key, written) in work.buffer.rows() {
+    for (key, written) in work.direct_writes()? {
         let part = parts.entry(written.group).or_insert_with(new);
         part.writes.push(Write {
-            key: key.clone(),
-            value: written.value.clone(),
+            key,
+            value: written.value,
         });
     }
     for (group, write) in &work.extra {
@@ -300,7 +302,7 @@ fn parts(holds: &Holds, work: &Work, guards: &[Guard], wrote: bool) -> BTreeMap<
             part.reads = spans.iter().cloned().collect();
         }
     }
-    parts
+    Ok(parts)
 }
 
 /// A leader that has moved has lost the locks.

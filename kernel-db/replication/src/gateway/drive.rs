@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use futures::channel::mpsc::{UnboundedReceiver, unbounded};
 use futures::{FutureExt, StreamExt};
 
+use super::buffer::{Buffer, BufferLimits};
 use super::env::before;
 use super::holds::Holds;
 use super::known::{Got, Known, Need, View};
-use super::store::{Buffer, TxnStore};
+use super::store::TxnStore;
 use super::{TxnManager, cancelled, gone};
 use crate::txn::messages::Write;
 use kernel_base::error::{Error, Result, caught};
@@ -28,6 +29,11 @@ pub trait Body: Send + Sync + 'static {
     type Output: Send + 'static;
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output>;
+
+    /// True if it may write. Such a body may read any number of rows.
+    fn writes(&self) -> bool {
+        false
+    }
 }
 
 /// When a statement gives up.
@@ -100,7 +106,13 @@ impl<B: Body> Job<B> {
 impl TxnManager {
     pub(super) fn new_work(&self) -> Work {
         Work {
-            buffer: Buffer::new(self.config.write_set_bytes_max),
+            buffer: Buffer::new(BufferLimits {
+                memory_bytes: self.config.write_set_bytes_max,
+                memory_writes: self.config.limits.locks,
+                entry_writes: self.config.limits.locks / 2,
+                scratch_bytes: self.config.transaction_bytes_max,
+                scratch: self.env.scratch(),
+            }),
             known: Known::new(self.config.limits),
             extra: Vec::new(),
             looked_in: BTreeSet::new(),
@@ -118,10 +130,17 @@ impl TxnManager {
     ) -> Result<B::Output, Failure> {
         let mark = work.buffer.mark();
         work.known.begin(view, Arc::clone(&job.bounds.cancel));
+        if job.body.writes() {
+            work.known.lift_read_limits();
+        }
         let ran = self.drive_inline(holds, work, job).await;
         if ran.is_ok() && holds.failure.is_none() {
             let locked = self.lock_written_tables(holds, &work.buffer, &job.bounds);
             holds.failure = locked.await.err();
+        }
+        if ran.is_ok() && holds.failure.is_none() {
+            let owned = self.own_large_tables(holds, work, &job.bounds).await;
+            holds.failure = owned.err();
         }
         match holds.failure.take() {
             None => ran.map_err(Failure::Body),
@@ -140,7 +159,13 @@ impl TxnManager {
         job: &Arc<Job<B>>,
     ) -> Result<B::Output> {
         let config = &self.config;
-        for _ in 0..ROUNDS_INLINE {
+        // The buffer of a large transaction may have to read files.
+        let rounds = if work.buffer.is_large() {
+            0
+        } else {
+            ROUNDS_INLINE
+        };
+        for _ in 0..rounds {
             let budget = Budget::new(config.run_limit_steps).with_results(config.limits.bytes);
             let result = job.run(work, config.partitions, budget);
             let needs = work.known.take_needs();

@@ -9,6 +9,7 @@ use futures::future::{Either, FutureExt, LocalBoxFuture, select};
 use super::{Bounds, Far, Page, PageRequest, Source, TxnManager, cancelled};
 use crate::txn::messages::{Answer, Work};
 use kernel_base::error::{Error, Result};
+use kernel_base::scratch::{self, Scratch};
 
 /// Between two checks of a cancel flag.
 const CANCEL_CHECK: Duration = Duration::from_millis(20);
@@ -41,6 +42,11 @@ pub trait Env {
     fn observe(&self, ts: u64);
     fn sleep_until(&self, deadline: Instant) -> Task<()>;
     fn random(&self) -> u64;
+
+    /// Temporary files for large transactions.
+    fn scratch(&self) -> Scratch {
+        scratch::in_memory()
+    }
 
     fn spawn(&self, task: Task<()>);
     /// Runs `work` on a thread that may block.

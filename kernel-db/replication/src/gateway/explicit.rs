@@ -187,9 +187,9 @@ impl Explicit {
     /// wait for other transactions, so it would fail on the range lock of a concurrent scan.
     async fn lock_writes(&mut self, bounds: &Bounds) -> Result<()> {
         let mut unlocked: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
-        for (key, written) in self.work.buffer.rows() {
-            if !self.work.known.holds_exclusively(written.group, key) {
-                unlocked.entry(written.group).or_default().push(key.clone());
+        for (key, written) in self.work.direct_writes()? {
+            if !self.work.known.holds_exclusively(written.group, &key) {
+                unlocked.entry(written.group).or_default().push(key);
             }
         }
         let need = |(group, keys)| Need::Lock {

@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 
+use super::buffer::Buffer;
 use super::env::before;
 use super::holds::Holds;
 use super::known::{Got, How, Need, Range, View};
-use super::store::{Buffer, Row};
+use super::store::Row;
 use super::{
     Bounds, PageRequest, TxnManager, cancelled, is_routing, lock_timeout, rest, unexpected,
 };
@@ -160,6 +161,9 @@ impl TxnManager {
                 let page = self.snapshot_page(view, request).await?;
                 Got::Point(page.rows.into_iter().next().map(|(_, value)| value))
             }
+            Need::Table { table, mode } => {
+                (self.lock_whole_table(holds, (*table, *mode), view, bounds)).await?
+            }
             Need::Snapshot => Got::Snapshot(self.snapshot(scope, bounds.deadline).await?),
             Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
         })
@@ -192,15 +196,14 @@ impl TxnManager {
         buffer: &Buffer,
         bounds: &Bounds,
     ) -> Result<()> {
-        for (table, group) in buffer.tables() {
-            let locked = self.lock_tables(holds, group, std::iter::once(table), bounds);
+        for (table, writes) in buffer.tables() {
+            let locked = self.lock_tables(holds, writes.group, std::iter::once(table), bounds);
             self.within(bounds, locked).await?;
         }
         Ok(())
     }
 
-    /// Locks `keys` page by page, each as `request` says. 54000 before any is locked, if they are
-    /// more than `locks_max`.
+    /// Locks `keys` page by page, each as `request` says.
     async fn lock_keys(
         self: &Rc<Self>,
         holds: &Holds,
@@ -209,10 +212,6 @@ impl TxnManager {
         request: Lock,
         bounds: &Bounds,
     ) -> Result<Got> {
-        let most = self.config.limits.locks;
-        if keys.len() > most {
-            return Err(crate::partition::too_many_locks(most));
-        }
         let (mut rows, mut changed) = (Vec::with_capacity(keys.len()), false);
         for page in keys.chunks(LOCK_KEYS_MAX) {
             if !rows.is_empty() {

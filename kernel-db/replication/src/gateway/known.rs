@@ -5,8 +5,10 @@
 //! moves to a thread of its own and waits there for each row instead. What is read at a snapshot is forgotten after the
 //! statement; what is read under a lock stays true until the transaction ends, and is kept.
 
+mod escalation;
 mod needs;
 mod numbers;
+mod read_set;
 mod rows;
 mod sequences;
 
@@ -18,11 +20,13 @@ use bytes::Bytes;
 
 use super::store::Row;
 use super::{Far, Limits, Source, cancelled};
-use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy};
+use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy, user_table_of};
+use escalation::{Escalation, RANGE_WEIGHT};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{RowLock, Scan};
 pub(super) use needs::{Got, How, Need, Range};
 use numbers::Drawn;
+use read_set::covered;
 use sequences::Sequences;
 
 /// Of a key, a row or a span that is kept, beside its bytes.
@@ -123,6 +127,7 @@ pub(super) struct Known {
     spans: BTreeMap<u32, BTreeSet<Span>>,
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
+    escalation: Escalation,
     cancel: Arc<AtomicBool>,
     left: Limits,
     limits: Limits,
@@ -147,6 +152,7 @@ impl Known {
             ask: None,
             spans: BTreeMap::new(),
             kept: 0,
+            escalation: Escalation::default(),
             cancel: Arc::default(),
             left: limits,
             limits,
@@ -168,6 +174,7 @@ impl Known {
     pub fn end_statement(&mut self) {
         self.drawn.values_mut().for_each(Drawn::begin_statement);
         self.sequences.end_statement();
+        self.limit_cache_between_statements();
         self.forget_unlocked();
     }
 
@@ -190,6 +197,7 @@ impl Known {
     pub fn holds_exclusively(&self, group: u32, key: &Bytes) -> bool {
         let held = self.held.get(&(group, key.clone()));
         held.is_some_and(|held| held.mode.is_exclusive())
+            || user_table_of(key).is_some_and(|table| self.owns(table))
     }
 
     /// True if the last run has asked for any row.
@@ -206,19 +214,12 @@ impl Known {
                 .keys()
                 .any(|range| matches!(range.how, How::Newest(Some(_))))
         };
-        serializable && (keys() || ranges())
+        serializable && (keys() || ranges() || self.escalation.has_evicted)
     }
 
     /// Memory of what lasts until the transaction's end, roughly.
     pub fn memory(&self) -> usize {
         self.kept
-    }
-
-    fn look_at(&mut self, group: u32, span: Span) {
-        let bytes = KEPT_OVERHEAD + span.from.len() + span.to.len();
-        if self.spans.entry(group).or_default().insert(span) {
-            self.kept += bytes;
-        }
     }
 
     pub fn take_needs(&mut self) -> Vec<Need> {
@@ -238,6 +239,7 @@ impl Known {
     /// Its locks were given back: nothing that was read under them is known any more.
     pub fn forget_locked(&mut self) {
         self.held.clear();
+        self.escalation = Escalation::default();
         // Row ids belong to a lock epoch.
         self.drawn.clear();
         self.skipped.clear();
@@ -292,6 +294,9 @@ impl Known {
                     self.view = View::Snapshot(snapshot);
                     self.points.clear();
                 }
+                (Need::Table { table, mode }, Got::Owned { changed }) => {
+                    self.learn_owned(table, mode, changed);
+                }
                 (need, Got::Refused(error)) => self.refused.push((self.calls, need, error)),
                 (Need::Range { range, limit }, Got::Rows(rows)) => {
                     for (key, value) in &rows {
@@ -299,6 +304,10 @@ impl Known {
                     }
                     let how = range.how;
                     let bytes = rows_bytes(&rows);
+                    self.escalation.fetched_bytes += bytes + range.from.len() + range.to.len();
+                    if let How::Newest(Some((mode, _))) = how {
+                        self.escalation.count(&range.from, mode, RANGE_WEIGHT);
+                    }
                     let before = self.ranges.insert(range, (rows, limit));
                     if matches!(how, How::Newest(Some(_))) {
                         self.kept += bytes;
@@ -310,6 +319,8 @@ impl Known {
                 }
                 (Need::Point { group, key }, Got::Point(value)) => {
                     self.charge(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+                    let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+                    self.escalation.fetched_bytes += KEPT_OVERHEAD + bytes;
                     self.points.insert((group, key), value);
                 }
                 _ => return Err(Error::internal("an answer to another question")),
@@ -359,6 +370,9 @@ impl Known {
             value,
         };
         self.kept += held.bytes(&key);
+        self.escalation.fetched_bytes += held.bytes(&key);
+        self.escalation
+            .count(&key, mode, usize::from(before.is_none()));
         if let Some(before) = self.held.insert((group, key.clone()), held) {
             self.kept -= before.bytes(&key);
         }
@@ -398,7 +412,8 @@ impl Known {
         if self.cancel.load(Ordering::Relaxed) {
             return Err(cancelled());
         }
-        Ok(())
+        self.limit_cache();
+        self.limit_locks()
     }
 
     fn charge(&mut self, bytes: usize) -> Result<()> {
@@ -563,19 +578,6 @@ fn range(group: u32, scan: Scan<'_>, how: How) -> Range {
         reverse: scan.reverse,
         how,
     }
-}
-
-/// The part of the range that these rows are all of.
-fn covered(scan: Scan<'_>, rows: &[Row]) -> Span {
-    let mut from = Bytes::copy_from_slice(scan.from);
-    let mut to = Bytes::copy_from_slice(scan.to);
-    if let Some((last, _)) = rows.last().filter(|_| rows.len() >= scan.limit) {
-        match scan.reverse {
-            true => from = last.clone(),
-            false => to = [&last[..], &[0]].concat().into(),
-        }
-    }
-    Span::range(from, to)
 }
 
 fn not_part(group: u32) -> Error {

@@ -7,11 +7,13 @@
 //! * An implicit transaction reads under locks, and is repeated after a conflict (`implicit`).
 //! * An [`Explicit`] transaction reads snapshots, and locks what it writes.
 //! * Both commit in one step in one partition, or by two-phase commit in several (`commit`).
+//! * A large transaction spills its `buffer`, locks whole tables, and commits in chunks (`large`).
 //! * Lock requests wait in the leaders' queues, and `deadlock` breaks the cycles among them.
 //!
 //! Locks are released however a transaction ends, also when it is dropped. All time, randomness,
 //! threads and messages come from an [`Env`], so a node and the simulator run the same code.
 
+mod buffer;
 mod commit;
 mod counters;
 mod deadlock;
@@ -22,6 +24,7 @@ mod fetch;
 mod holds;
 mod implicit;
 mod known;
+mod large;
 mod recovery;
 mod rollback;
 mod snapshot;
@@ -59,6 +62,7 @@ pub struct Config {
     /// Steps of one run on the event loop. A longer run moves to a thread.
     pub run_limit_steps: u64,
     pub write_set_bytes_max: usize,
+    pub transaction_bytes_max: u64,
     pub limits: Limits,
     pub planted: Planted,
 }

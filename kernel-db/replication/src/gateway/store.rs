@@ -1,18 +1,17 @@
 //! What a transaction beside the cores sees: rows that `Rows` brings, under what it has written itself.
 //!
 //! Writes stay in a buffer until commit; every read merges them, so a transaction reads its own writes, through indexes
-//! too. Savepoints are marks in the buffer's undo log, which keeps of each key the first value since the newest mark. Buffer and
-//! undo log are bounded (54000).
+//! too. Savepoints are marks in the buffer.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use crate::txn::messages::{LockMode, WaitPolicy, user_table_of};
+use super::buffer::{Buffer, Written};
+use crate::txn::messages::{LockMode, WaitPolicy};
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{RowLock, Scan, Slot, Store};
+use kernel_base::transaction::{RowLock, Scan, Slot, Store, TOO_LONG};
 
 pub type Row = (Bytes, Bytes);
 
@@ -47,178 +46,16 @@ pub(super) trait Rows {
     fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
     /// As `lock`, for keys that the transaction has written, perhaps under a weaker lock.
     fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
+    /// True on a thread that may wait for files.
+    fn may_block(&self) -> bool {
+        true
+    }
     /// The next row id of a counter.
     fn draw(&mut self, group: u32, key: &[u8]) -> Result<u64>;
     /// These three are the methods of `Store` for sequences.
     fn next_value(&mut self, group: u32, key: &[u8], series: Series) -> Result<Option<i64>>;
     fn set_position(&mut self, group: u32, key: &[u8], position: Position) -> Result<()>;
     fn counter_row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>>;
-}
-
-/// A buffered write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Written {
-    pub group: u32,
-    /// None: deleted.
-    pub value: Option<Bytes>,
-    /// Number of the newest entry of the undo log about this key, which may have been given up since for an older one.
-    noted: usize,
-}
-
-/// What the buffer held for a key.
-struct Before {
-    number: usize,
-    key: Bytes,
-    written: Option<Written>,
-}
-
-/// The writes of a transaction.
-pub(super) struct Buffer {
-    rows: BTreeMap<Bytes, Written>,
-    /// The tables that were written, each with one of the groups.
-    tables: BTreeMap<u32, u32>,
-    /// In ascending order of numbers.
-    undo: Vec<Before>,
-    /// Number of the next entry.
-    next: usize,
-    /// The newest mark that somebody may return to.
-    marked: usize,
-    bytes: usize,
-    undo_bytes: usize,
-    bytes_max: usize,
-}
-
-/// The undo log may be so many times as large as the buffer.
-const UNDO_TIMES: usize = 4;
-
-impl Buffer {
-    pub fn new(bytes_max: usize) -> Self {
-        Self {
-            rows: BTreeMap::new(),
-            tables: BTreeMap::new(),
-            undo: Vec::new(),
-            next: 0,
-            marked: 0,
-            bytes: 0,
-            undo_bytes: 0,
-            bytes_max,
-        }
-    }
-
-    /// Memory that it takes, roughly.
-    pub fn memory(&self) -> usize {
-        let entries = self.rows.len() + self.undo.len();
-        self.bytes + self.undo_bytes + entries * size_of::<Before>()
-    }
-
-    pub fn rows(&self) -> &BTreeMap<Bytes, Written> {
-        &self.rows
-    }
-
-    pub fn tables(&self) -> impl Iterator<Item = (u32, u32)> {
-        self.tables.iter().map(|(table, group)| (*table, *group))
-    }
-
-    /// To return to.
-    pub fn mark(&mut self) -> usize {
-        self.marked = self.next;
-        self.marked
-    }
-
-    pub fn rollback_to(&mut self, mark: usize) {
-        self.marked = mark;
-        while let Some(Before { key, written, .. }) = self.undo.pop_if(|b| b.number >= mark) {
-            let after = match written {
-                Some(before) => {
-                    self.undo_bytes -= size(&key, &before);
-                    self.bytes += size(&key, &before);
-                    self.rows.insert(key.clone(), before)
-                }
-                None => self.rows.remove(&key),
-            };
-            if let Some(after) = after {
-                self.bytes -= size(&key, &after);
-            }
-        }
-    }
-
-    /// Nobody returns to `mark` or a later one any more, but perhaps to `older`, the newest of those before.
-    pub fn release(&mut self, mark: usize, older: usize) {
-        self.marked = older;
-        let newer = self.undo.partition_point(|b| b.number < mark);
-        for before in self.undo.split_off(newer) {
-            match &before.written {
-                // What was there at `older` is in an entry from before `mark`.
-                Some(written) if written.noted >= older => {
-                    self.undo_bytes -= size(&before.key, written);
-                }
-                _ => self.undo.push(before),
-            }
-        }
-    }
-
-    fn write(&mut self, key: Bytes, group: u32, value: Option<Bytes>) -> Result<()> {
-        let before = self.rows.get(&key);
-        let before_bytes = before.map_or(0, |before| size(&key, before));
-        let noted = before.map(|before| before.noted);
-        let is_noted = noted.is_some_and(|number| number >= self.marked);
-        let written = Written {
-            group,
-            value,
-            noted: noted.filter(|_| is_noted).unwrap_or(self.next),
-        };
-        let bytes = self.bytes - before_bytes + size(&key, &written);
-        if bytes > self.bytes_max {
-            return Err(Error::new(
-                "54000",
-                format!(
-                    "the transaction writes more than write_set_bytes_max = {} bytes",
-                    self.bytes_max
-                ),
-            )
-            .hint("split the work into smaller transactions, or raise write_set_bytes_max in the node's configuration"));
-        }
-        let undo_max = self.bytes_max.saturating_mul(UNDO_TIMES);
-        if self.undo_bytes > undo_max {
-            let message = format!(
-                "the transaction keeps more than {undo_max} bytes of earlier values for its savepoints"
-            );
-            return Err(Error::new("54000", message).hint(
-                "RELEASE savepoints that are not needed, or handle exceptions around the loop",
-            ));
-        }
-        self.bytes = bytes;
-        if let Some(table) = user_table_of(&key) {
-            self.tables.entry(table).or_insert(group);
-        }
-        let before = self.rows.insert(key.clone(), written);
-        if !is_noted {
-            self.undo_bytes += before_bytes;
-            self.undo.push(Before {
-                number: self.next,
-                key,
-                written: before,
-            });
-            self.next += 1;
-        }
-        Ok(())
-    }
-
-    /// What was written in `from..to` (`to` exclusive, in both directions).
-    fn range<'a>(
-        &'a self,
-        from: &[u8],
-        to: &[u8],
-    ) -> impl Iterator<Item = (&'a Bytes, &'a Written)> {
-        let bounds = (Bound::Included(from), Bound::Excluded(to));
-        // An empty or reversed range would panic.
-        let found = (from < to).then(|| self.rows.range::<[u8], _>(bounds));
-        found.into_iter().flatten()
-    }
-}
-
-fn size(key: &Bytes, written: &Written) -> usize {
-    key.len() + written.value.as_ref().map_or(0, Bytes::len)
 }
 
 /// See the module's documentation.
@@ -262,8 +99,8 @@ impl<'a> TxnStore<'a> {
     }
 
     fn get_as(&mut self, key: &[u8], slot: Option<Slot>, intent: Intent) -> Result<Option<Bytes>> {
-        if let Some(written) = self.buffer.rows.get(key) {
-            return Ok(written.value.clone());
+        if let Some(written) = self.buffer.get(key)? {
+            return Ok(written.value);
         }
         for group in self.groups(slot) {
             if let Some(found) = self.rows.get(group, key, intent)? {
@@ -294,24 +131,18 @@ impl<'a> TxnStore<'a> {
                 (Some(edge), true) => (edge.to_vec(), to.clone()),
                 (Some(edge), false) => (from.clone(), after(edge)),
             };
-            let mut merged: BTreeMap<Bytes, Option<Bytes>> = parts
-                .into_iter()
-                .flatten()
-                .filter(|(key, _)| part_from[..] <= key[..] && key[..] < part_to[..])
-                .map(|(key, value)| (key, Some(value)))
-                .collect();
-            let own = self.buffer.range(&part_from, &part_to);
-            for (key, written) in own.filter(|(_, w)| groups.contains(&w.group)) {
-                merged.insert(key.clone(), written.value.clone());
-            }
-            let left = end - out.len();
-            let rows = merged.into_iter().filter_map(|(k, v)| Some((k, v?)));
-            if scan.reverse {
-                out.extend(rows.rev().take(left));
-                to = part_from;
-            } else {
-                out.extend(rows.take(left));
-                from = part_to;
+            let in_part = |(key, _): &Row| part_from[..] <= key[..] && key[..] < part_to[..];
+            let mut stored: Vec<Row> = parts.into_iter().flatten().filter(in_part).collect();
+            stored.sort_by(|a, b| in_order(&a.0, &b.0, scan.reverse));
+            let own = self.buffer.range(&part_from, &part_to, scan.reverse);
+            let own = own.filter(|own| {
+                own.as_ref()
+                    .map_or(true, |(_, w)| groups.contains(&w.group))
+            });
+            merge(stored, own, scan.reverse, end, out)?;
+            match scan.reverse {
+                true => to = part_from,
+                false => from = part_to,
             }
             if edge.is_none() {
                 return Ok(());
@@ -328,14 +159,64 @@ impl<'a> TxnStore<'a> {
         }
     }
 
-    fn write(&mut self, key: Bytes, slot: Option<Slot>, value: Option<Bytes>) -> Result<()> {
+    fn write(
+        &mut self,
+        key: Bytes,
+        slot: Option<Slot>,
+        value: Option<Bytes>,
+        absent: bool,
+    ) -> Result<()> {
         self.check_writes()?;
         let Some(slot) = slot else {
             return Err(Error::internal("a row was written without its slot"));
         };
         let group = self.group_of(slot);
-        self.buffer.write(key, group, value)
+        if self.buffer.is_full() {
+            self.check_may_block()?;
+            self.buffer.spill()?;
+        }
+        self.buffer.write(key, group, value, absent);
+        Ok(())
     }
+
+    /// The event loop does no file work. The error moves the statement to a thread.
+    fn check_may_block(&self) -> Result<()> {
+        match self.rows.may_block() {
+            true => Ok(()),
+            false => Err(Error::retry(
+                TOO_LONG,
+                "the statement needs temporary files",
+            )),
+        }
+    }
+}
+
+fn in_order(a: &[u8], b: &[u8], reverse: bool) -> Ordering {
+    if reverse { b.cmp(a) } else { a.cmp(b) }
+}
+
+/// Appends the stored rows as changed by the transaction's own writes, until `out` has `end` rows.
+fn merge(
+    stored: Vec<Row>,
+    own: impl Iterator<Item = Result<(Bytes, Written)>>,
+    reverse: bool,
+    end: usize,
+    out: &mut Vec<Row>,
+) -> Result<()> {
+    let mut stored = stored.into_iter().peekable();
+    for own in own {
+        let (key, written) = own?;
+        while let Some(row) = stored.next_if(|row| in_order(&row.0, &key, reverse).is_le()) {
+            out.extend((row.0 != key).then_some(row));
+        }
+        out.extend(written.value.map(|value| (key, value)));
+        if out.len() >= end {
+            break;
+        }
+    }
+    out.extend(stored);
+    out.truncate(end);
+    Ok(())
 }
 
 /// The first key above `key`.
@@ -353,23 +234,23 @@ impl Store for TxnStore<'_> {
     }
 
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.write(key, None, Some(value))
+        self.write(key, None, Some(value), false)
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<()> {
-        self.write(Bytes::copy_from_slice(key), None, None)
+        self.write(Bytes::copy_from_slice(key), None, None, false)
     }
 
     fn put_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.write(key, slot, Some(value))
+        self.write(key, slot, Some(value), false)
     }
 
     fn put_new_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.write(key, slot, Some(value))
+        self.write(key, slot, Some(value), true)
     }
 
     fn delete_at(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
-        self.write(Bytes::copy_from_slice(key), slot, None)
+        self.write(Bytes::copy_from_slice(key), slot, None, false)
     }
 
     fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
@@ -377,12 +258,13 @@ impl Store for TxnStore<'_> {
     }
 
     fn expect(&mut self, keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
-        let known = |(key, slot): &(Bytes, Option<Slot>)| {
-            let slot = slot.filter(|_| !self.buffer.rows.contains_key(key))?;
-            Some((self.group_of(slot), key.clone()))
-        };
-        let keys: Vec<_> = keys.iter().filter_map(known).collect();
-        self.rows.expect(&keys)
+        let mut unwritten = Vec::with_capacity(keys.len());
+        for (key, slot) in keys {
+            if let (Some(slot), None) = (slot, self.buffer.get(key)?) {
+                unwritten.push((self.group_of(*slot), key.clone()));
+            }
+        }
+        self.rows.expect(&unwritten)
     }
 
     fn expect_ranges(&mut self, ranges: &[Scan<'_>]) -> Result<()> {
@@ -422,7 +304,7 @@ impl Store for TxnStore<'_> {
             }
             let (mut asked, mut places) = (Vec::new(), Vec::new());
             for (place, (key, slot)) in rows.iter().enumerate() {
-                if self.buffer.rows.contains_key(key) == written {
+                if self.buffer.get(key)?.is_some() == written {
                     let slot =
                         slot.ok_or_else(|| Error::internal("a row was locked without its slot"))?;
                     asked.push((self.group_of(slot), key.clone()));

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::store::{Buffer, Intent, Row, Rows, TxnStore};
+use super::buffer::{Buffer, BufferLimits};
+use super::store::{Intent, Row, Rows, TxnStore};
 use kernel_base::error::Result;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan, Slot, Store};
@@ -23,6 +24,16 @@ fn key(n: u8) -> Bytes {
 
 fn slot(key: &[u8]) -> Slot {
     Slot::from(key[1])
+}
+
+fn buffer(memory_bytes: usize) -> Buffer {
+    Buffer::new(BufferLimits {
+        memory_bytes,
+        memory_writes: 100,
+        entry_writes: 100,
+        scratch_bytes: u64::MAX,
+        scratch: kernel_base::scratch::in_memory(),
+    })
 }
 
 impl Rows for Base {
@@ -131,7 +142,7 @@ proptest! {
             base.into_iter().map(|(k, v)| (key(k), Bytes::from(vec![v]))).collect();
         let mut model = base.clone();
         let mut rows = Base(base);
-        let mut buffer = Buffer::new(1 << 20);
+        let mut buffer = buffer(20);
         let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
         let mut marks = Vec::new();
         for step in steps {
@@ -190,25 +201,9 @@ proptest! {
 }
 
 #[test]
-fn the_buffer_is_bounded_and_gives_room_back() {
-    let mut rows = Base(BTreeMap::new());
-    let mut buffer = Buffer::new(20);
-    let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
-    let mark = store.savepoint();
-    let value = |n: usize| Bytes::from(vec![0; n]);
-    store.put_at(key(1), value(18), Some(1)).unwrap();
-    let error = store.put_at(key(2), Bytes::new(), Some(2)).unwrap_err();
-    assert_eq!(error.sqlstate(), "54000");
-    store.rollback_to(mark);
-    store.put_at(key(2), value(16), Some(2)).unwrap();
-    store.delete_at(&key(2), Some(2)).unwrap();
-    store.put_at(key(1), value(16), Some(1)).unwrap();
-}
-
-#[test]
 fn a_row_that_is_written_again_and_again_takes_its_room_once() {
     let mut rows = Base(BTreeMap::new());
-    let mut buffer = Buffer::new(1_000);
+    let mut buffer = buffer(1_000);
     let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], false);
     let value = || Bytes::from(vec![0; 900]);
     for _ in 0..100 {
@@ -218,21 +213,20 @@ fn a_row_that_is_written_again_and_again_takes_its_room_once() {
         store.buffer.release(mark, 0);
     }
     assert!(store.buffer.memory() < 1_500);
-    // Each savepoint needs a value to return to.
-    let refused = (0..100).find_map(|_| {
+    // Each savepoint needs a value to return to, and those go to scratch files.
+    for _ in 0..100 {
         store.savepoint();
-        store.put_at(key(1), value(), Some(1)).err()
-    });
-    assert_eq!(refused.unwrap().sqlstate(), "54000");
+        store.put_at(key(1), value(), Some(1)).unwrap();
+    }
     assert!(store.buffer.memory() < 10_000);
 }
 
 #[test]
 fn a_read_only_transaction_writes_and_locks_nothing() {
     let mut rows = Base(BTreeMap::new());
-    let mut buffer = Buffer::new(20);
+    let mut buffer = buffer(20);
     let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], true);
     let error = store.put_at(key(1), Bytes::new(), Some(1)).unwrap_err();
     assert_eq!(error.sqlstate(), "25006");
-    assert!(buffer.rows().is_empty());
+    assert!(buffer.is_empty());
 }

@@ -278,6 +278,40 @@ impl Locks {
         self.count += 1;
     }
 
+    /// True if a range lock of `txn` makes a lock of `mode` on `span` unnecessary.
+    pub fn covers(&self, txn: TxnId, span: &Span, mode: LockMode) -> bool {
+        let has_ranges = self.owners.get(&txn).is_some_and(|owner| owner.ranges > 0);
+        let covers = |(range, holder): &(Span, Holder)| {
+            holder.txn == txn && holder.mode >= mode && is_within(span, range)
+        };
+        has_ranges && self.ranges.iter().any(covers)
+    }
+
+    /// Drops the locks of `txn` that a lock of `mode` on `range` will cover. The caller takes that
+    /// lock next, so no waiter may run in between.
+    pub fn absorb(&mut self, txn: TxnId, range: &Span, mode: LockMode) {
+        let Some(owner) = self.owners.get_mut(&txn) else {
+            return;
+        };
+        let is_covered =
+            |holder: &Holder| holder.txn == txn && holder.mode <= mode && !holder.written;
+        let (before, all_ranges) = (owner.keys.len() + owner.ranges, self.ranges.len());
+        owner.keys.retain(|key| {
+            let Some(holders) = self.keys.get_mut(key).filter(|_| range.contains(key)) else {
+                return true;
+            };
+            holders.retain(|holder| !is_covered(holder));
+            let is_kept = holders.iter().any(|holder| holder.txn == txn);
+            if holders.is_empty() {
+                self.keys.remove(key);
+            }
+            is_kept
+        });
+        (self.ranges).retain(|(span, holder)| !(is_covered(holder) && is_within(span, range)));
+        owner.ranges -= all_ranges - self.ranges.len();
+        self.count -= before - (owner.keys.len() + owner.ranges);
+    }
+
     /// Locks of one owner.
     pub fn count_of(&self, txn: TxnId) -> usize {
         let owner = self.owners.get(&txn);
@@ -379,6 +413,10 @@ fn take_in(held: &mut Span, by: &mut Holder, span: &Span, more: Holder) -> bool 
         *held = Span { from, to };
     }
     alike && touch
+}
+
+fn is_within(span: &Span, range: &Span) -> bool {
+    range.contains(&span.from) && (span.is_key() || span.to <= range.to)
 }
 
 /// `max` is the configuration's `locks_max`.

@@ -85,6 +85,16 @@ pub fn staged_key(txn: TxnId, key: &[u8]) -> Bytes {
     [&prefix(STAGED, txn)[..], key].concat().into()
 }
 
+/// Where a chunk of writes is staged. No staged write has a key in table 0.
+pub fn chunk_key(txn: TxnId, number: u64) -> Bytes {
+    staged_key(txn, &[&[0; 4][..], &number.to_be_bytes()].concat())
+}
+
+/// True if the staged row under `key` is a chunk.
+pub fn is_chunk_key(key: &[u8]) -> bool {
+    key.get(PREFIX..PREFIX + 4) == Some(&[0; 4])
+}
+
 /// All staged writes of `txn` behind the one at `after`.
 pub fn staged_range(txn: TxnId, after: Option<&Bytes>) -> (Bytes, Bytes) {
     let from = match after {

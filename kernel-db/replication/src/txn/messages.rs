@@ -27,12 +27,14 @@
 //!   deadlock), 55P03 (NOWAIT), DB001 (a guard differs), DB002 (not leader), 53300 (queue full). All of class Retry. After one
 //!   of them the transaction is to be aborted everywhere: `Release`, or `Settle` where it is or may be prepared.
 
+mod chunks;
 mod counters;
 mod queues;
 
 use bytes::Bytes;
 use prost::Message as _;
 
+pub use chunks::{Append, Chunk, ChunkWrite};
 pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues};
 pub use kernel_base::locks::{LockMode, WaitPolicy};
 pub use queues::*;
@@ -171,7 +173,7 @@ pub struct Part {
     /// The same for all parts. At most `DEADLINE_AHEAD_US_MAX` ahead of the clock (22023).
     #[prost(uint64, tag = "7")]
     pub deadline_ts: u64,
-    /// It writes in one range that it has locked exclusively, more than an entry holds: `Stage` says what, once it is prepared.
+    /// It writes in ranges that it has locked exclusively, more than an entry holds: `Stage` or `Append` says what, once it is prepared.
     /// Its deadline is at most `STAGED_AHEAD_US_MAX` ahead. The coordinator's part of such a transaction says so too.
     #[prost(bool, tag = "8")]
     pub staged: bool,
@@ -323,6 +325,8 @@ pub enum Work {
     Interrupt(Interrupt),
     #[prost(message, tag = "15")]
     Counter(Counter),
+    #[prost(message, tag = "16")]
+    Append(Append),
 }
 
 /// One row of `Locked`.
@@ -476,7 +480,7 @@ pub const DEADLINE_AHEAD_US_MAX: u64 = 60_000_000;
 struct WorkFrame {
     #[prost(
         oneof = "Work",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
     )]
     work: Option<Work>,
 }
@@ -550,6 +554,7 @@ impl Work {
             Work::Forget(w) => Some(w.txn),
             Work::Release(w) => Some(w.txn),
             Work::Stage(w) => Some(w.txn),
+            Work::Append(w) => Some(w.txn),
             Work::Withdraw(w) => Some(w.txn),
             Work::Counter(w) => Some(w.txn),
             Work::KeepAlive(_) | Work::LookUp(_) | Work::Inspect(_) | Work::Interrupt(_) => None,

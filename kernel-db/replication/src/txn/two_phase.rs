@@ -17,7 +17,7 @@ use kernel_base::error::{Class, Error, Result};
 pub struct TwoPhase {
     pub txn: TxnId,
     pub coordinator: u32,
-    /// All groups with a part but the coordinator.
+    /// The groups that prepare.
     pub others: Vec<u32>,
     deadline_ts: u64,
     prepares: Vec<(u32, Work)>,
@@ -70,6 +70,44 @@ impl TwoPhase {
             prepares: parts.into_iter().map(prepare).collect(),
             commit: Some(Commit {
                 part,
+                others: others.clone(),
+                ..Commit::default()
+            }),
+            others,
+            lost: None,
+        }
+    }
+
+    /// For a large transaction. Every part is prepared as a staged one, also the coordinator's own.
+    pub fn staged(
+        txn: TxnId,
+        coordinator: u32,
+        parts: BTreeMap<u32, Part>,
+        deadline_ts: u64,
+    ) -> Self {
+        let staged = |part| Part {
+            txn,
+            deadline_ts,
+            staged: true,
+            ..part
+        };
+        let others: Vec<u32> = parts.keys().copied().collect();
+        let prepare = |(group, part)| {
+            (
+                group,
+                Work::Prepare(Prepare {
+                    part: staged(part),
+                    coordinator,
+                }),
+            )
+        };
+        Self {
+            txn,
+            coordinator,
+            deadline_ts,
+            prepares: parts.into_iter().map(prepare).collect(),
+            commit: Some(Commit {
+                part: staged(Part::default()),
                 others: others.clone(),
                 ..Commit::default()
             }),

@@ -32,6 +32,13 @@ pub(super) struct SqlBody {
 impl Body for SqlBody {
     type Output = Vec<Outcome>;
 
+    fn writes(&self) -> bool {
+        match &self.program {
+            Program::Statements(statements) => statements.iter().any(|(plan, _)| plan.writes()),
+            Program::Backfill(_) => true,
+        }
+    }
+
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<Outcome>> {
         let mut env = self.env.clone();
         env.budget = budget;

@@ -13,6 +13,7 @@ use crate::core::Core;
 use crate::peers::OnLoss;
 use crate::protocol::{SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_base::scratch::Scratch;
 use kernel_replication::gateway::{
     Config, Env, Far, Limits, Page, PageRequest, Source, Task, TxnManager, gone,
 };
@@ -25,6 +26,7 @@ const CANCEL_LOOK: Duration = Duration::from_millis(20);
 struct NodeEnv {
     gateway: Weak<Gateway>,
     core: Rc<Core>,
+    scratch: Scratch,
 }
 
 /// Starts the transaction manager of a gateway that is being built.
@@ -36,6 +38,7 @@ pub(in super::super) fn start(
     let env = NodeEnv {
         gateway: Weak::clone(gateway),
         core: Rc::clone(core),
+        scratch: crate::scratch::on_disk(config),
     };
     let config = Config {
         node: config.node_id,
@@ -43,6 +46,7 @@ pub(in super::super) fn start(
         groups: core.placement().groups(),
         run_limit_steps: config.run_limit_steps,
         write_set_bytes_max: config.write_set_bytes_max as usize,
+        transaction_bytes_max: config.transaction_bytes_max,
         limits: Limits {
             rows: config.read_rows_max,
             bytes: config.result_bytes_max,
@@ -118,6 +122,10 @@ impl Env for NodeEnv {
 
     fn random(&self) -> u64 {
         rand::random()
+    }
+
+    fn scratch(&self) -> Scratch {
+        self.scratch.clone()
     }
 
     fn spawn(&self, task: Task<()>) {

@@ -29,6 +29,11 @@ pub(in crate::gateway) enum Need {
         group: u32,
         key: Bytes,
     },
+    /// A lock on a whole table, in place of those on its rows.
+    Table {
+        table: u32,
+        mode: LockMode,
+    },
     /// A snapshot to replace `View::Latest`.
     Snapshot,
     Counter(CounterRequest),
@@ -38,6 +43,10 @@ pub(in crate::gateway) enum Need {
 pub(in crate::gateway) enum Got {
     /// As the keys; None: left out because it is locked. True: some changed after the snapshot.
     Locked(Vec<Option<Option<Bytes>>>, bool),
+    /// `changed`: the table has changed since the snapshot.
+    Owned {
+        changed: bool,
+    },
     Rows(Vec<Row>),
     Point(Option<Bytes>),
     Snapshot(Snapshot),

@@ -8,7 +8,6 @@ use super::super::store::{Intent, Row, Rows};
 use super::sequences::{Replayed, Sequences};
 use super::{Held, How, Known, Need, Snapshot, View, range};
 use crate::gateway::counters::CounterRequest;
-use crate::partition::too_many_locks;
 use crate::txn::messages::{CounterOp, LockMode, WaitPolicy};
 use kernel_base::error::Result;
 use kernel_base::sequence::{Position, Series};
@@ -58,7 +57,10 @@ impl Known {
         loop {
             let mut missing: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
             for place in keys {
-                if lacks(self.held.get(place)) && !self.skips(place, lock) {
+                if !self.needs_no_lock(&place.1, lock.mode)
+                    && lacks(self.held.get(place))
+                    && !self.skips(place, lock)
+                {
                     missing.entry(place.0).or_default().push(place.1.clone());
                 }
             }
@@ -129,15 +131,13 @@ impl Rows for Known {
 
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()> {
         self.check()?;
+        self.before_batch(keys, WRITE)?;
         let enough = |h: &&Held| h.mode >= WRITE;
         let mut missing: BTreeMap<u32, BTreeSet<Bytes>> = BTreeMap::new();
         for place in keys {
             if self.held.get(place).filter(enough).is_none() {
                 let keys = missing.entry(place.0).or_default();
                 keys.insert(place.1.clone());
-                if keys.len() > self.limits.locks {
-                    return Err(too_many_locks(self.limits.locks));
-                }
             }
         }
         if missing.is_empty() {
@@ -161,6 +161,10 @@ impl Rows for Known {
         self.ranges(asked.collect(), limit).map(drop)
     }
 
+    fn may_block(&self) -> bool {
+        self.ask.is_some()
+    }
+
     fn are_of_one_moment(&self) -> bool {
         matches!(&self.view, View::Snapshot(at) if at.first_updater_wins)
     }
@@ -172,6 +176,7 @@ impl Rows for Known {
             WaitPolicy::Wait if self.yields() => self.read_lock(lock.mode),
             _ => self.reading(lock),
         };
+        self.before_batch(keys, lock.mode)?;
         let checked = matches!(self.view, View::Snapshot(_));
         let strict = self.are_of_one_moment();
         let enough = |held: &Held| held.mode >= lock.mode && (held.checked || !strict);

@@ -428,7 +428,7 @@ fn at(ts: Option<u64>, answer: fn(u64) -> Answer) -> Step {
 }
 
 /// A write whose bytes do not keep a much larger buffer alive.
-fn own(write: &Write) -> Write {
+pub(super) fn own(write: &Write) -> Write {
     let value = |value: &Bytes| match value.len() {
         SHARED_BYTES_MIN.. => value.clone(),
         _ => copy(value),

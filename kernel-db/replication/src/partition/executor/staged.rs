@@ -1,4 +1,4 @@
-//! Parts larger than an entry: going back to an earlier time.
+//! Parts larger than an entry: going back to an earlier time, and large transactions, whose gateway sends their writes in chunks.
 //!
 //! What the locked range must become is staged first, as rows of the records' table, which nobody reads: what has been
 //! overwritten or deleted since is put back, what is new is deleted. When it is decided, entries of bounded size move staged
@@ -9,17 +9,21 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf, Bytes};
+use prost::Message as _;
 
 use super::Executor;
+use super::commit::own;
 use super::work::Step;
 use crate::partition::records::{
-    heard_key, prepared_key, staged_key, staged_range, staged_row, staged_write,
+    chunk_key, heard_key, is_chunk_key, prepared_key, staged_key, staged_range, staged_row,
+    staged_write,
 };
 use crate::partition::replica::{Now, ReplicaConfig};
 use crate::partition::{Scan, Store};
 use crate::planted::Mutation;
 use crate::txn::messages::{
-    Answer, COUNT_PREFIX, Count, LockMode, Nothing, Settle, Span, Stage, Staged, TxnId,
+    Answer, Append, COUNT_PREFIX, Chunk, ChunkWrite, Count, LockMode, Nothing, Settle, Span, Stage,
+    Staged, TxnId, Write,
 };
 use kernel_base::error::{Error, Result};
 use kernel_storage::{StateStore, Versioned};
@@ -135,6 +139,18 @@ impl<S: StateStore> Executor<S> {
         }
     }
 
+    pub(super) fn append(&mut self, now: Now, append: &Append) -> Result<Step> {
+        let txn = append.txn;
+        self.keep(txn, now)?;
+        let prepared = self.doubt.prepared(txn);
+        if !prepared.is_some_and(|p| p.record.staged && p.settled_to.is_none()) {
+            return Err(crate::txn::stays::lost());
+        }
+        let row = (chunk_key(txn, append.number), Some(append.chunk.clone()));
+        let step = self.put_all(std::iter::once(row))?;
+        Ok(step.unwrap_or(Step::Settled(Answer::Done(Nothing {}))))
+    }
+
     /// What was current then and is not any more, with its value.
     fn overwritten_since(&self, stage: &Stage, prepared_ts: u64, range: &Span) -> Result<Found> {
         let mut found = Found::default();
@@ -216,9 +232,9 @@ impl<S: StateStore> Executor<S> {
             self.clock.observe(ts, now.wall_us)?;
         }
         let mut place = prepared.settled_to.clone();
-        let (mut rows, mut keys) = (Vec::new(), Vec::new());
+        let (mut rows, mut gone) = (Vec::new(), Vec::new());
         let (mut read, mut bytes, mut last) = (0, 0, false);
-        while !last && rows.len() < STEP_ROWS && bytes < STEP_BYTES {
+        while !last && rows.len() + gone.len() < STEP_ROWS && bytes < STEP_BYTES {
             let (from, to) = staged_range(txn, place.as_ref());
             let limit = next_rows(read, bytes);
             let scan = Scan {
@@ -235,13 +251,11 @@ impl<S: StateStore> Executor<S> {
                 read += 1;
                 bytes += at.len() + row.len();
                 if settle.commit_ts.is_some() {
-                    let (key, value) = staged_write(&at, &row)?;
-                    keys.push(key.clone());
-                    rows.push((key, value));
+                    unstage(&at, row, &mut rows)?;
                 }
-                rows.push((at.clone(), None));
+                gone.push(at.clone());
                 place = Some(at);
-                if rows.len() >= STEP_ROWS || bytes >= STEP_BYTES {
+                if rows.len() + gone.len() >= STEP_ROWS || bytes >= STEP_BYTES {
                     // The next step finds out whether there are more.
                     last = false;
                     break;
@@ -249,12 +263,20 @@ impl<S: StateStore> Executor<S> {
             }
         }
         if last {
-            rows.push((prepared_key(txn), None));
+            let prepared = self
+                .doubt
+                .prepared(txn)
+                .filter(|_| settle.commit_ts.is_some());
+            let writes = prepared.iter().flat_map(|p| &p.record.writes).map(own);
+            rows.extend(writes.map(|write| (write.key, write.value, false)));
+            gone.push(prepared_key(txn));
             if self.tip.begin().get(&heard_key(txn), None)?.is_some() {
-                rows.push((heard_key(txn), None));
+                gone.push(heard_key(txn));
             }
         }
-        if let Some(step) = self.put_all(rows.into_iter())? {
+        let keys: Vec<Bytes> = rows.iter().map(|(key, ..)| key.clone()).collect();
+        let gone = gone.into_iter().map(|key| (key, None, false));
+        if let Some(step) = self.put_rows(rows.into_iter().chain(gone))? {
             return Ok(step);
         }
         if let Some(ts) = settle.commit_ts {
@@ -270,6 +292,21 @@ impl<S: StateStore> Executor<S> {
         }
         Ok(Step::Settled(Answer::More(Nothing {})))
     }
+}
+
+/// Adds the writes that are staged in one row, each with whether its key is known to be absent.
+fn unstage(at: &Bytes, row: Bytes, rows: &mut Vec<(Bytes, Option<Bytes>, bool)>) -> Result<()> {
+    if !is_chunk_key(at) {
+        let (key, value) = staged_write(at, &row)?;
+        rows.push((key, value, false));
+        return Ok(());
+    }
+    let damaged = |error| Error::internal(format!("a staged chunk is damaged: {error}"));
+    for ChunkWrite { key, value, fresh } in Chunk::decode(row).map_err(damaged)?.writes {
+        let Write { key, value } = own(&Write { key, value });
+        rows.push((key, value, fresh));
+    }
+    Ok(())
 }
 
 /// End and key of a version, as `Staged::next` tells them.

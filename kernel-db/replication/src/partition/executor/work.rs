@@ -101,6 +101,7 @@ impl<S: StateStore> Executor<S> {
                 kept.map(|()| Step::Answer(Answer::Kept(Kept { lost })))
             }
             Work::LookUp(ask) => self.look_up(ask),
+            Work::Append(append) => self.append(now, append),
             Work::Stage(stage) => self.stage(config, now, stage),
         };
         self.take_step(now, request, step);
@@ -217,8 +218,11 @@ impl<S: StateStore> Executor<S> {
     }
 
     fn grant(&mut self, now: Now, asker: &Asker, spans: Vec<Span>, mode: LockMode) {
+        self.locks.keep_alive(asker.txn, now.mono_us);
         for span in spans {
-            self.locks.acquire(asker.txn, span, mode, now.mono_us);
+            if !self.locks.covers(asker.txn, &span, mode) {
+                self.locks.acquire(asker.txn, span, mode, now.mono_us);
+            }
         }
         self.locks.describe(asker.txn, asker.requester);
     }
@@ -246,7 +250,8 @@ impl<S: StateStore> Executor<S> {
             from: Bytes::copy_from_slice(&range.from),
             to: Bytes::copy_from_slice(&range.to),
         }));
-        if let Some(wait) = self.contend(&asker, &spans, mode, policy)? {
+        let is_held = spans.iter().all(|span| self.locks.covers(txn, span, mode));
+        if !is_held && let Some(wait) = self.contend(&asker, &spans, mode, policy)? {
             return Ok(Step::Wait(wait));
         }
         let mut changed = false;
@@ -266,6 +271,9 @@ impl<S: StateStore> Executor<S> {
         }
         drop(view);
         let respond = self.response_about(&spans);
+        for range in &lock.ranges {
+            self.locks.absorb(txn, range, mode);
+        }
         self.grant(now, &asker, spans, mode);
         Ok(respond(Answer::Locked(Locked {
             term: self.term,
@@ -302,6 +310,7 @@ impl<S: StateStore> Executor<S> {
         let (found, span, more) = self.page(read)?;
         let spans = std::slice::from_ref(&span);
         let wait = match mode {
+            Some(mode) if self.locks.covers(txn, &span, mode) => None,
             Some(mode) => self.contend(&asker, spans, mode, policy)?,
             None => (self.locks.undecided(Some(txn), &span).first())
                 .map(|writer| wait_aside(txn, read.requester, writer.txn)),
@@ -439,9 +448,18 @@ impl<S: StateStore> Executor<S> {
         &mut self,
         rows: impl Iterator<Item = (Bytes, Option<Bytes>)>,
     ) -> Result<Option<Step>> {
+        self.put_rows(rows.map(|(key, value)| (key, value, false)))
+    }
+
+    /// As `put_all`. The flag says that the key is known to be absent.
+    pub(super) fn put_rows(
+        &mut self,
+        rows: impl Iterator<Item = (Bytes, Option<Bytes>, bool)>,
+    ) -> Result<Option<Step>> {
         let mut view = self.tip.begin().unbounded();
-        for (key, value) in rows {
+        for (key, value, absent) in rows {
             let written = match value {
+                Some(value) if absent => view.put_new(key, value),
                 Some(value) => view.put(key, value),
                 None => view.delete(&key),
             };

@@ -173,7 +173,11 @@ impl Task {
             Task::Run(txn) => txn.read_only(),
             Task::Txn(work) => !matches!(
                 **work,
-                Work::Prepare(_) | Work::Commit(_) | Work::Stage(_) | Work::Counter(_)
+                Work::Prepare(_)
+                    | Work::Commit(_)
+                    | Work::Stage(_)
+                    | Work::Append(_)
+                    | Work::Counter(_)
             ),
         }
     }

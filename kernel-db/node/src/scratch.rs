@@ -1,0 +1,53 @@
+//! Scratch files of large transactions, in the node's data directory.
+//!
+//! The files have no names, so the operating system removes them when the process ends.
+
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kernel_base::error::{Error, Result};
+use kernel_base::scratch::{Scratch, ScratchFile, too_large};
+
+use crate::NodeConfig;
+
+pub(crate) fn on_disk(config: &NodeConfig) -> Scratch {
+    let (directory, bytes_max) = (config.data_dir.clone(), config.transaction_bytes_max);
+    Arc::new(move || {
+        Ok(Box::new(DiskFile {
+            file: tempfile::tempfile_in(&directory).map_err(failed)?,
+            bytes: 0,
+            bytes_max,
+        }))
+    })
+}
+
+struct DiskFile {
+    file: File,
+    bytes: u64,
+    bytes_max: u64,
+}
+
+impl ScratchFile for DiskFile {
+    fn append(&mut self, data: &[u8]) -> Result<()> {
+        self.bytes += data.len() as u64;
+        if self.bytes > self.bytes_max {
+            return Err(too_large(self.bytes_max));
+        }
+        self.file.write_all(data).map_err(failed)
+    }
+
+    fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
+        let mut data = vec![0; length];
+        self.file.read_exact_at(&mut data, offset).map_err(failed)?;
+        Ok(data.into())
+    }
+}
+
+fn failed(error: std::io::Error) -> Error {
+    let is_full = error.kind() == std::io::ErrorKind::StorageFull;
+    let message = format!("cannot use a temporary file for a large transaction: {error}");
+    Error::new(if is_full { "53100" } else { "58030" }, message)
+}

@@ -1,0 +1,165 @@
+//! Bounds the locks and the read cache of a large transaction.
+//!
+//! A transaction with many locks replaces those of one table by a range lock on the whole table in
+//! every partition: it owns the table. The leaders then record no further locks there, and the
+//! gateway may drop cached rows of the table, because it would read the same rows again.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kernel_base::error::Result;
+
+use super::{How, Known, Need, View, rows_bytes};
+use crate::txn::messages::{LockMode, user_table_of};
+
+/// A range lock counts as so many key locks, because a leader checks every access against it.
+pub const RANGE_WEIGHT: usize = 10;
+/// Bytes fetched after which the cache is emptied before the next batch of keys.
+const FETCHED_BYTES_SOFT: usize = 16 << 20;
+/// Bytes fetched after which the cache is emptied at once.
+const FETCHED_BYTES_HARD: usize = 64 << 20;
+
+#[derive(Clone, Copy)]
+struct Owned {
+    mode: LockMode,
+    /// A snapshot that is older than the table's newest rows. Every later snapshot has them.
+    stale_snapshot: Option<u64>,
+}
+
+#[derive(Default)]
+pub struct Escalation {
+    owned: BTreeMap<u32, Owned>,
+    /// By table, the weight and the strongest mode of the locks that no table lock covers.
+    held: BTreeMap<u32, (usize, LockMode)>,
+    weight: usize,
+    /// Bytes that were added to the cache since it was last emptied.
+    pub fetched_bytes: usize,
+    /// Spans that were added to the read set since it was last coarsened.
+    pub new_spans: usize,
+    /// The cache has lost rows that were read under a lock.
+    pub has_evicted: bool,
+}
+
+impl Escalation {
+    fn owner_of(&self, key: &[u8], mode: LockMode) -> Option<&Owned> {
+        let owned = self.owned.get(&user_table_of(key)?);
+        owned.filter(|owned| owned.mode >= mode)
+    }
+
+    /// Records a lock that a leader has granted.
+    pub fn count(&mut self, key: &[u8], mode: LockMode, weight: usize) {
+        if let Some(table) = user_table_of(key)
+            && self.owner_of(key, mode).is_none()
+        {
+            let held = self.held.entry(table).or_insert((0, mode));
+            *held = (held.0 + weight, held.1.max(mode));
+            self.weight += weight;
+        }
+    }
+}
+
+impl Known {
+    /// True if the transaction has locked the whole table for writing.
+    pub fn owns(&self, table: u32) -> bool {
+        let owned = self.escalation.owned.get(&table);
+        owned.is_some_and(|owned| owned.mode == LockMode::Update)
+    }
+
+    pub(super) fn learn_owned(&mut self, table: u32, mode: LockMode, changed: bool) {
+        let stale_snapshot = match &self.view {
+            View::Snapshot(at) if changed => Some(at.ts),
+            _ => None,
+        };
+        let owned = Owned {
+            mode,
+            stale_snapshot,
+        };
+        self.escalation.owned.insert(table, owned);
+        let (weight, _) = self.escalation.held.remove(&table).unwrap_or((0, mode));
+        self.escalation.weight -= weight;
+    }
+
+    /// True if a lock on the key would neither add anything nor find a change since the snapshot.
+    pub(super) fn needs_no_lock(&self, key: &[u8], mode: LockMode) -> bool {
+        match (self.escalation.owner_of(key, mode), &self.view) {
+            (None, _) | (_, View::Latest) => false,
+            (Some(owned), View::Snapshot(at)) => owned.stale_snapshot != Some(at.ts),
+            (Some(_), View::Newest { .. }) => true,
+        }
+    }
+
+    /// Escalates until the locks are few enough. A statement that must not wait cannot do that.
+    pub(super) fn limit_locks(&mut self) -> Result<()> {
+        while self.escalation.weight > self.limits.locks / 2 && !self.avoids_waits {
+            let held = self.escalation.held.iter();
+            let Some((&table, &(_, mode))) = held.max_by_key(|(_, (weight, _))| *weight) else {
+                break;
+            };
+            self.escalate(table, mode)?;
+        }
+        Ok(())
+    }
+
+    /// Prepares for locks on a batch of keys: escalates at once if they are too many.
+    pub(super) fn before_batch(&mut self, keys: &[(u32, Bytes)], mode: LockMode) -> Result<()> {
+        if self.ask.is_some() {
+            self.evict_above(FETCHED_BYTES_SOFT);
+        }
+        if keys.len() <= self.limits.locks / 2 || self.avoids_waits {
+            return Ok(());
+        }
+        for (_, key) in keys {
+            if let (Some(table), None) = (user_table_of(key), self.escalation.owner_of(key, mode)) {
+                self.escalate(table, mode)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn escalate(&mut self, table: u32, mode: LockMode) -> Result<()> {
+        let held = self.escalation.held.get(&table);
+        let mode = match held.map_or(mode, |(_, held)| mode.max(*held)) {
+            mode if mode.is_exclusive() => LockMode::Update,
+            mode => mode,
+        };
+        self.miss(vec![Need::Table { table, mode }])
+    }
+
+    /// For the current statement. Its cache is bounded by eviction instead.
+    pub fn lift_read_limits(&mut self) {
+        (self.left.rows, self.left.bytes) = (u64::MAX, u64::MAX);
+    }
+
+    /// Bounds the cache of a thread. A run on the event loop starts over, and needs all its rows.
+    pub(super) fn limit_cache(&mut self) {
+        if self.ask.is_some() {
+            self.evict_above(FETCHED_BYTES_HARD);
+        }
+    }
+
+    pub(super) fn limit_cache_between_statements(&mut self) {
+        self.evict_above(FETCHED_BYTES_SOFT);
+    }
+
+    fn evict_above(&mut self, bytes: usize) {
+        if self.escalation.fetched_bytes <= bytes {
+            return;
+        }
+        let escalation = &mut self.escalation;
+        (escalation.fetched_bytes, escalation.has_evicted) = (0, true);
+        let mut freed = 0;
+        self.held.retain(|(_, key), held| {
+            let is_covered = escalation.owner_of(key, held.mode).is_some();
+            freed += if is_covered { held.bytes(key) } else { 0 };
+            !is_covered
+        });
+        self.ranges.retain(|range, (rows, _)| {
+            let is_locked = matches!(range.how, How::Newest(Some(_)));
+            freed += if is_locked { rows_bytes(rows) } else { 0 };
+            // SKIP LOCKED compares the rows that it locks with these.
+            range.how == How::Newest(None)
+        });
+        self.points.clear();
+        self.kept = self.kept.saturating_sub(freed);
+    }
+}
