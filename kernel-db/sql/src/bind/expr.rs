@@ -177,6 +177,9 @@ impl Binder<'_> {
         if matches!(op, BinaryOperator::And | BinaryOperator::Or) {
             return self.connected(left, op, right);
         }
+        if *op == BinaryOperator::Overlaps {
+            return self.overlaps(left, right);
+        }
         if let Some(op) = compare_op(op) {
             let compared = self.comparison(op, left, right)?;
             return Ok(Typed::new(compared, DataType::Bool));

@@ -1,4 +1,5 @@
 //! Interval literals, which may have fields or a precision: `interval '5' hour to minute`.
+//! Also the predicate OVERLAPS.
 
 use sqlparser::ast::{self, DateTimeField};
 
@@ -9,6 +10,19 @@ use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
+    /// `(start, end) OVERLAPS (start, end)`.
+    pub(super) fn overlaps(&mut self, left: &ast::Expr, right: &ast::Expr) -> Result<Typed> {
+        let mut args = Vec::with_capacity(4);
+        for side in [left, right] {
+            let pair = super::rows::row_fields(side).filter(|fields| fields.len() == 2);
+            let wrong = || Error::new("42601", "each side of OVERLAPS must be a pair");
+            for field in pair.ok_or_else(wrong)? {
+                args.push(self.expr(field)?);
+            }
+        }
+        self.builtin("overlaps", args)
+    }
+
     pub(super) fn interval_literal(&mut self, literal: &ast::Interval) -> Result<Typed> {
         let text = match literal.value.as_ref() {
             ast::Expr::Value(v) => self.literal(v)?,

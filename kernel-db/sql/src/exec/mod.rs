@@ -78,6 +78,8 @@ pub struct ExecCtx<'a> {
     pub schema_access: Option<&'a mut SchemaAccess>,
     pub system: Option<&'a dyn SystemTables>,
     pub notices: Vec<Notice>,
+    /// Applies the session's time zone and styles to this thread.
+    _style: crate::time::style::Scope,
     /// Bytes of the notices of all statements so far.
     notice_bytes: u64,
     /// Functions being called.
@@ -105,6 +107,7 @@ impl<'a> ExecCtx<'a> {
         system: Option<&'a dyn SystemTables>,
     ) -> Self {
         Self {
+            _style: crate::time::style::enter(env.context.as_deref()),
             store,
             env,
             committed: catalog,

@@ -57,3 +57,9 @@ SELECT timestamp '2026-01-01 12:00' AT TIME ZONE 'Asia/Tokyo' AT TIME ZONE 'Amer
 SELECT now() AT TIME ZONE 'Mars/Olympus';
 SELECT now() AT TIME ZONE interval '1 day';
 SELECT date_trunc('day', timestamptz '2026-03-29 12:00+00', 'Europe/Berlin'), date_trunc('hour', timestamptz '2026-10-25 00:30+00', 'Europe/Berlin'), date_trunc('hour', timestamptz '2026-01-01 00:10+00', 'Asia/Kolkata');
+
+-- Periods and series.
+SELECT (date '2001-02-16', date '2001-12-21') OVERLAPS (date '2001-10-30', date '2002-10-30'), (date '2001-02-16', interval '100 days') OVERLAPS (date '2001-10-30', date '2002-10-30');
+SELECT a, b, c, d, (a, b) OVERLAPS (c, d) FROM (VALUES (time '01:00'), ('02:00'), (NULL)) p (a), (VALUES (time '01:00'), ('03:00'), (NULL)) q (b), (VALUES (time '01:00'), ('02:00'), (NULL)) r (c), (VALUES (time '03:00'), (NULL)) s (d);
+SELECT * FROM generate_series(timestamp '2026-01-31', timestamp '2026-04-30', interval '1 month');
+SELECT d::date FROM generate_series(date '2026-01-03', date '2026-01-01', interval '-1 day') d;
