@@ -29,7 +29,7 @@ pub fn statements(text: &str) -> Vec<(usize, &str)> {
     found
 }
 
-/// End of the white space or comment at `at`, if there is one.
+/// End of the white space or comment at `at`, if there is one. An unclosed comment is a token.
 pub fn blank(text: &str, at: usize) -> Option<usize> {
     let rest = &text.as_bytes()[at..];
     if rest.first().is_some_and(u8::is_ascii_whitespace) {
@@ -60,7 +60,7 @@ pub fn blank(text: &str, at: usize) -> Option<usize> {
             n += 1;
         }
     }
-    Some(text.len())
+    None
 }
 
 /// End of the token at `at`, which is neither blank nor a semicolon.
@@ -69,6 +69,7 @@ pub fn token(text: &str, at: usize) -> usize {
     match rest[0] {
         b'\'' => at + quoted(rest, b'\'', false),
         b'"' => at + quoted(rest, b'"', false),
+        b'/' if rest.starts_with(b"/*") => text.len(),
         b'$' => at + dollar(rest).unwrap_or(1),
         b'e' | b'E' if rest.get(1) == Some(&b'\'') => at + 1 + quoted(&rest[1..], b'\'', true),
         first if word(first) => {

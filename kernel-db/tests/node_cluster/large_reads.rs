@@ -173,3 +173,36 @@ async fn clients_that_do_not_read_have_a_bound_together() {
     }
     panic!("what was read still counts");
 }
+
+/// Batched lookups see the same rows as single ones: at a snapshot, under locks, and behind own writes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn lists_of_keys_are_looked_up_on_other_nodes() {
+    let cluster = Cluster::start(3, 4, 1, Durability::Memory);
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    for sql in [
+        "CREATE TABLE t (k int4 PRIMARY KEY, g int4, v int4)",
+        "CREATE INDEX by_group ON t (g)",
+        "INSERT INTO t SELECT n, n / 20, 0 FROM generate_series(0, 599) n",
+    ] {
+        query(&client, sql).await;
+    }
+    let keys = "k IN (SELECT generate_series(300, 899))";
+    let groups = "g IN (SELECT generate_series(14, 16))";
+    let mut rounds = 0;
+    for level in ["", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
+        if !level.is_empty() {
+            query(&client, &format!("BEGIN ISOLATION LEVEL {level}")).await;
+        }
+        query(&client, &format!("UPDATE t SET v = v + 1 WHERE {keys}")).await;
+        query(&client, &format!("UPDATE t SET v = v + 1 WHERE {groups}")).await;
+        rounds += 1;
+        for (condition, sum) in [(keys, 340), (groups, 100)] {
+            let found = query(&client, &format!("SELECT sum(v) FROM t WHERE {condition}")).await;
+            assert_eq!(found, (sum * rounds).to_string(), "{level}: {condition}");
+        }
+        if !level.is_empty() {
+            query(&client, "COMMIT").await;
+        }
+    }
+}

@@ -27,6 +27,10 @@ use kernel_sql::exec::rows_within;
 const READ_AHEAD_ROWS: usize = 4096;
 /// Of large rows not more than this.
 const READ_AHEAD_BYTES: usize = 4 << 20;
+/// Prefetched pages that are requested at once.
+const FETCHES_AT_ONCE: usize = 64;
+/// Prefetched pages that are kept until they are read.
+const PREFETCHED_MAX: usize = 4096;
 /// Ranges whose read-ahead is kept: nested loops read one inside another.
 const RANGES_KEPT: usize = 8;
 
@@ -39,6 +43,14 @@ pub(super) struct Fetch {
     reply: oneshot::Sender<Result<Page>>,
 }
 
+/// Identifies a request: timestamp, group, range, direction and limit. A point read has no limit.
+type Request = (u64, u32, Bytes, Bytes, bool, u32);
+
+fn request_of(scan: &SnapshotScan) -> Request {
+    let (from, to) = (scan.from.clone(), scan.to.clone());
+    (scan.ts, scan.group, from, to, scan.reverse, scan.limit)
+}
+
 /// See the module's documentation.
 pub(super) struct ClusterStore {
     ts: u64,
@@ -49,6 +61,7 @@ pub(super) struct ClusterStore {
     rows_left: u64,
     rows_max: u64,
     kept: VecDeque<Merge>,
+    prefetched: BTreeMap<Request, Page>,
     /// Tables whose rows at `ts` are nowhere.
     without: BTreeSet<u32>,
 }
@@ -90,6 +103,7 @@ impl ClusterStore {
             rows_left: rows_max,
             rows_max,
             kept: VecDeque::new(),
+            prefetched: BTreeMap::new(),
             without: BTreeSet::new(),
         }
     }
@@ -291,12 +305,63 @@ impl ClusterStore {
         })
     }
 
-    fn fetch(&self, node: u64, scan: SnapshotScan) -> Result<Page> {
-        let (reply, answer) = oneshot::channel();
-        self.fetches
-            .send(Fetch { node, scan, reply })
-            .map_err(|_| gone())?;
+    fn fetch(&mut self, node: u64, scan: SnapshotScan) -> Result<Page> {
+        if let Some(page) = self.prefetched.remove(&request_of(&scan)) {
+            return Ok(page);
+        }
+        let answer = self.request(node, scan)?;
         answer.blocking_recv().unwrap_or_else(|_| Err(gone()))
+    }
+
+    fn request(&self, node: u64, scan: SnapshotScan) -> Result<oneshot::Receiver<Result<Page>>> {
+        let (reply, answer) = oneshot::channel();
+        let sent = self.fetches.send(Fetch { node, scan, reply });
+        sent.map(|()| answer).map_err(|_| gone())
+    }
+
+    /// Fetches the pages that other nodes hold side by side, until enough bytes are waiting.
+    fn fetch_ahead(&mut self, scans: Vec<SnapshotScan>) -> Result<()> {
+        let bytes_of = |page: &Page| page.values.iter().map(Bytes::len).sum::<usize>();
+        let mut bytes: usize = self.prefetched.values().map(bytes_of).sum();
+        if bytes > READ_AHEAD_BYTES || self.prefetched.len() + scans.len() > PREFETCHED_MAX {
+            self.prefetched.clear();
+            bytes = 0;
+        }
+        let is_far = |scan: SnapshotScan| match self.sources.get(&scan.group)? {
+            Source::Node(far) => {
+                let (ts, applied) = (self.ts, far.applied);
+                Some((
+                    far.node,
+                    SnapshotScan {
+                        ts,
+                        applied,
+                        ..scan
+                    },
+                ))
+            }
+            Source::Here(_) => None,
+        };
+        let mut far: Vec<_> = scans
+            .into_iter()
+            .filter_map(is_far)
+            .take(PREFETCHED_MAX)
+            .collect();
+        // The first window is small, because nothing is known of the size of the rows.
+        let mut window = FETCHES_AT_ONCE / 8;
+        while !far.is_empty() && bytes <= READ_AHEAD_BYTES {
+            self.check_cancel()?;
+            let mut answers = Vec::with_capacity(window);
+            for (node, scan) in far.drain(..window.min(far.len())) {
+                answers.push((request_of(&scan), self.request(node, scan)?));
+            }
+            for (request, answer) in answers {
+                let page = answer.blocking_recv().unwrap_or_else(|_| Err(gone()))?;
+                bytes += bytes_of(&page);
+                self.prefetched.insert(request, page);
+            }
+            window = FETCHES_AT_ONCE;
+        }
+        Ok(())
     }
 
     fn check_table(&self, key: &[u8]) -> Result<()> {
@@ -333,6 +398,41 @@ impl ClusterStore {
 }
 
 impl Store for ClusterStore {
+    fn prefetches(&self) -> bool {
+        let mut sources = self.sources.values();
+        self.ts != u64::MAX && sources.any(|source| matches!(source, Source::Node(_)))
+    }
+
+    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+        let mut scans = Vec::with_capacity(keys.len() + ranges.len());
+        for (key, slot) in keys {
+            self.check_table(key)?;
+            scans.extend(slot.map(|slot| SnapshotScan {
+                group: self.placement.group_of(slot),
+                from: key.clone(),
+                point: true,
+                ..SnapshotScan::default()
+            }));
+        }
+        for scan in ranges {
+            self.check_table(scan.from)?;
+            let only = scan.slot.map(|slot| self.placement.group_of(slot));
+            let groups = self
+                .sources
+                .keys()
+                .filter(|g| only.is_none_or(|only| only == **g));
+            scans.extend(groups.map(|group| SnapshotScan {
+                group: *group,
+                from: Bytes::copy_from_slice(scan.from),
+                to: Bytes::copy_from_slice(scan.to),
+                reverse: scan.reverse,
+                limit: u32::try_from(scan.limit).unwrap_or(u32::MAX),
+                ..SnapshotScan::default()
+            }));
+        }
+        self.fetch_ahead(scans)
+    }
+
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.check_table(key)?;
         if let Some(slot) = slot {
@@ -378,7 +478,7 @@ impl Store for OnePartition<'_> {
 }
 
 impl Gateway {
-    /// Fetches pages for blocking threads, which wait for them one at a time each.
+    /// Fetches pages for blocking threads, which wait for them.
     pub(super) async fn serve_fetches(self: Rc<Self>, mut jobs: UnboundedReceiver<Fetch>) {
         while let Some(Fetch { node, scan, reply }) = jobs.recv().await {
             let answer = self

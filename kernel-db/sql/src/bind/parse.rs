@@ -142,9 +142,15 @@ fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
         let message = format!("statement text is longer than {TEXT_BYTES_MAX} bytes");
         return Err(Error::new("54000", message));
     }
-    let tokens = Tokenizer::new(&DIALECT, text)
-        .tokenize_with_location()
-        .map_err(|e| syntax_error(text, &ParserError::TokenizerError(e.to_string())))?;
+    let mut tokens = Vec::new();
+    if let Err(error) = Tokenizer::new(&DIALECT, text).tokenize_with_location_into_buf(&mut tokens)
+    {
+        // The token that has no end begins where the last complete one ends.
+        let start = tokens
+            .last()
+            .map_or(1, |last| position(text, last.span.end));
+        return Err(Error::new("42601", format!("syntax error: {}", error.message)).at(start));
+    }
     super::long_chains::check(&tokens)?;
     Ok(strings_joined(tokens))
 }
@@ -214,11 +220,6 @@ fn syntax_error(text: &str, error: &ParserError) -> Error {
         ParserError::TokenizerError(m) | ParserError::ParserError(m) => m.as_str(),
     };
     let location = location_in(message);
-    if let ParserError::TokenizerError(_) = error {
-        let what = message.split(" at Line:").next().unwrap_or(message);
-        let error = Error::new("42601", format!("syntax error: {what}"));
-        return location.map_or(error.clone(), |l| error.at(position(text, l)));
-    }
     let found = message
         .rsplit_once("found: ")
         .map(|(_, rest)| rest.split(" at Line:").next().unwrap_or(rest));

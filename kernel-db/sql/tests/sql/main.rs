@@ -1,7 +1,9 @@
 //! SQL over one partition in memory: `.slt` scripts, access paths, routes, schema changes, limits.
 
 mod catalogue;
+mod explain;
 mod limits;
+mod lookups;
 mod origins;
 mod plans;
 mod routes;

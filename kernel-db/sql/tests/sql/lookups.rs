@@ -1,0 +1,302 @@
+//! Keys and indexes serve subqueries, joins, `min` and `max`; and what they cannot serve is hashed.
+//! Each statement runs within a budget of steps that a scan, or a quadratic plan, would exceed.
+
+use bytes::Bytes;
+use kernel_base::Result;
+use kernel_base::transaction::{Scan, Slot, Store};
+
+use crate::database::{Database, Memory};
+
+const ROWS: u64 = 2_000;
+
+fn database() -> Database {
+    Database::with(&format!(
+        "CREATE TABLE job (id int PRIMARY KEY, queue int, rank int, owner int);
+         CREATE INDEX by_queue ON job (queue, rank);
+         CREATE TABLE output (job int PRIMARY KEY, size int);
+         CREATE TABLE step (job int, n int, size int, PRIMARY KEY (job, n));
+         INSERT INTO job SELECT n, n % 4, nullif(n / 4 * (n % 3), 0), n FROM generate_series(1, {ROWS}) n;
+         INSERT INTO output SELECT n, n FROM generate_series(1, {ROWS}) n;
+         INSERT INTO step SELECT n / 2, n % 2, n FROM generate_series(2, {ROWS}) n"
+    ))
+}
+
+/// Checks for each statement a line of its plan, and its rows within `steps`.
+fn check(steps: u64, cases: &[(&str, &str, &str)]) {
+    let mut db = database();
+    db.steps_max = steps;
+    for (sql, line, rows) in cases {
+        let plan = db.explain(sql);
+        assert!(plan.contains(line), "{sql}:\n{plan}");
+        assert_eq!(db.show(sql).join(" "), *rows, "{sql}");
+    }
+}
+
+#[test]
+fn a_subquery_gives_the_keys() {
+    let keys = "Index Cond: id IN (subquery)";
+    let two = "SELECT size FROM step WHERE job = 3";
+    check(
+        60,
+        &[
+            (
+                &format!("SELECT id FROM job WHERE id IN ({two})"),
+                keys,
+                "6 7",
+            ),
+            (
+                &format!("SELECT id FROM job WHERE id = ANY ({two})"),
+                keys,
+                "6 7",
+            ),
+            (
+                &format!("SELECT id FROM job WHERE id = ANY (ARRAY({two}))"),
+                "id = ANY ((subquery))",
+                "6 7",
+            ),
+            (
+                "SELECT id FROM job WHERE id = (SELECT max(job) FROM step)",
+                "id = (subquery)",
+                "1000",
+            ),
+            (
+                "SELECT id FROM job WHERE EXISTS (SELECT FROM step WHERE size = job.id AND step.job = 3)",
+                keys,
+                "6 7",
+            ),
+            (
+                "SELECT size FROM step WHERE (n, job) IN (VALUES (1, 4), (0, 5))",
+                "job IN (subquery) AND n IN (subquery)",
+                "10 9",
+            ),
+            (
+                &format!("SELECT id FROM job WHERE queue = 3 AND rank IN ({two})"),
+                "using by_queue",
+                "15 31",
+            ),
+            (
+                &format!(
+                    "SELECT id FROM output LEFT JOIN job ON id IN ({two}) WHERE output.job = 1"
+                ),
+                keys,
+                "6 7",
+            ),
+            (
+                &format!(
+                    "UPDATE job SET owner = 0 WHERE id IN ({two} FOR UPDATE SKIP LOCKED) RETURNING id"
+                ),
+                keys,
+                "6 7",
+            ),
+            (
+                &format!("UPDATE job SET owner = 0 WHERE id IN ({two} AND n > 1) RETURNING id"),
+                keys,
+                "",
+            ),
+            (
+                &format!("DELETE FROM job WHERE id IN ({two}) RETURNING id"),
+                keys,
+                "6 7",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_join_starts_from_the_side_with_few_rows() {
+    let keys = "Index Cond: id IN (joined rows)";
+    check(
+        60,
+        &[
+            (
+                "SELECT id FROM job JOIN step ON step.size = id WHERE step.job = 3",
+                keys,
+                "6 7",
+            ),
+            (
+                "SELECT id FROM job JOIN step ON step.size = id WHERE step.job = 3 LIMIT 1",
+                keys,
+                "6",
+            ),
+            (
+                "UPDATE job SET owner = v.b FROM (VALUES (1, 5), (2, 6)) v (a, b) WHERE id = v.a RETURNING owner",
+                keys,
+                "5 6",
+            ),
+            (
+                "WITH d AS (DELETE FROM step WHERE job = 3 RETURNING size) DELETE FROM job USING d WHERE id = d.size RETURNING id",
+                keys,
+                "6 7",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn outer_joins_behind_a_list_of_keys_look_their_rows_up() {
+    let from = "SELECT o.size + s.size FROM job j LEFT JOIN output o ON o.job = j.id \
+                LEFT JOIN step s ON s.job = j.id AND s.n = 0 WHERE j.id";
+    check(
+        60,
+        &[
+            (&format!("{from} IN (5)"), "Partitions: one, of key 5", "15"),
+            (
+                &format!("{from} IN (5, 6)"),
+                "Nested Loop Left Join: Point Get on step s",
+                "15 18",
+            ),
+            (
+                &format!("{from} IN (SELECT 5 UNION SELECT 6)"),
+                "Nested Loop Left Join: Point Get on output o",
+                "15 18",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn min_and_max_read_one_row() {
+    let first = "Aggregate of First Rows";
+    check(
+        20,
+        &[
+            ("SELECT min(id), max(id) FROM job", first, "1|2000"),
+            // A third of the ranks are NULL.
+            (
+                "SELECT min(rank), max(rank) FROM job WHERE queue = 1",
+                first,
+                "2|998",
+            ),
+            ("SELECT max(rank) FROM job WHERE queue = 9", first, "NULL"),
+            (
+                "SELECT (SELECT max(n) FROM step WHERE job = id) FROM job WHERE id = 7",
+                first,
+                "1",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn equalities_without_an_index_are_not_quadratic() {
+    let hashed = "Hashed when that is cheaper";
+    check(
+        10 * ROWS,
+        &[
+            (
+                "SELECT count(*) FROM job WHERE EXISTS (SELECT FROM output WHERE size = owner + 1)",
+                hashed,
+                "1999",
+            ),
+            (
+                "SELECT sum((SELECT count(*) FROM step WHERE size / 2 = id)) FROM job",
+                hashed,
+                "1999",
+            ),
+            (
+                "SELECT count(*) FROM job WHERE id IN (SELECT job FROM output WHERE size = owner)",
+                hashed,
+                "2000",
+            ),
+            (
+                "SELECT count(*) FROM job JOIN output ON size - 1 = owner + 1",
+                "Hash Join",
+                "1998",
+            ),
+            (
+                "SELECT count(*) FROM job WHERE (id, owner) NOT IN (SELECT size, size FROM step)",
+                "SubPlan",
+                "1",
+            ),
+            (
+                "SELECT count(*) FROM job, output, step WHERE step.size = owner AND output.size = step.size",
+                "Hash Join: Full Scan on output",
+                "1999",
+            ),
+            (
+                "WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT id + 1 FROM r JOIN job ON owner = n) SELECT max(n) FROM r",
+                "Hash Join",
+                "2001",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn catalogue_relations_are_read_once_per_statement() {
+    let mut db = Database::new();
+    for n in 0..100 {
+        db.run(&format!(
+            "CREATE TABLE t{n} (a int PRIMARY KEY, b int, c int)"
+        ))
+        .unwrap();
+    }
+    db.steps_max = 10_000;
+    let sql = "SELECT sum((SELECT count(*) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0)) \
+               FROM pg_class c WHERE relname ~ '^t[0-9]+$'";
+    assert_eq!(db.show(sql), ["300"]);
+}
+
+/// Counts the point reads that no prefetch has announced.
+struct Remote<'a> {
+    rows: &'a mut Memory,
+    announced: Vec<Bytes>,
+    requests: usize,
+}
+
+impl Store for Remote<'_> {
+    fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.requests += usize::from(!self.announced.iter().any(|known| known == key));
+        self.rows.get(key, slot)
+    }
+
+    fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
+        self.requests += usize::from(!self.announced.iter().any(|known| known == scan.from));
+        self.rows.scan(scan, out)
+    }
+
+    fn prefetches(&self) -> bool {
+        true
+    }
+
+    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+        self.requests += 1;
+        let ranges = ranges.iter().map(|scan| Bytes::copy_from_slice(scan.from));
+        self.announced = keys
+            .iter()
+            .map(|(key, _)| key.clone())
+            .chain(ranges)
+            .collect();
+        Ok(())
+    }
+}
+
+#[test]
+fn lookups_in_other_partitions_are_batched() {
+    let mut db = database();
+    for (sql, requests_max) in [
+        (
+            "SELECT count(*) FROM job WHERE id IN (SELECT generate_series(1, 1000))",
+            4,
+        ),
+        (
+            "SELECT count(*) FROM step WHERE job IN (SELECT generate_series(1, 1000))",
+            4,
+        ),
+        ("SELECT sum(owner) FROM job WHERE queue = 1", 8),
+        // The join changes from lookups to a scan.
+        (
+            "SELECT count(*) FROM job JOIN output ON output.job = owner",
+            400,
+        ),
+    ] {
+        let (prepared, mut env) = (db.prepare(sql).unwrap(), db.env());
+        let mut store = Remote {
+            rows: &mut db.rows,
+            announced: Vec::new(),
+            requests: 0,
+        };
+        prepared.execute(&mut store, &mut env, &[]).unwrap();
+        assert!(store.requests <= requests_max, "{sql}: {}", store.requests);
+    }
+}
