@@ -68,6 +68,11 @@ impl Member {
         &*self.store
     }
 
+    /// The state store, for a reader that outlives the call.
+    pub fn shared_state(&self) -> Arc<MemState> {
+        Arc::clone(&self.store)
+    }
+
     pub fn state(&self) -> &MemState {
         &self.store
     }

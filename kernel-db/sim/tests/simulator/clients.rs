@@ -1,7 +1,6 @@
 //! Simulated clients: lanes that do one operation after another and retry as `dbos-client` does. Some lanes share a
 //! session, whose requests they number; some requests have no number, and are lost when their outcome is.
 
-mod attempts;
 mod draw;
 mod kept;
 
@@ -11,20 +10,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 
 use super::check::{Known, Operation};
-use super::chores::Chore;
-use super::gateway::Attempt;
+use super::gateway::{self, Mode};
 use super::load::{Job, Picture, Row, Serial, decode, group_of};
 use super::plan::Plan;
 use super::recalls::Recalls;
 use super::rng::Rng;
-use super::world::EPOCH_US;
 use draw::{Active, LISTS, REGISTERS};
 use kept::Kept;
 pub use kept::lease_told;
 use kernel_base::error::{Class, Error};
+use kernel_replication::gateway::{Far, Isolation, Page, PageRequest};
 use kernel_replication::partition::{Fence, WAITS, Waited};
-use kernel_replication::planted::Planted;
 use kernel_replication::txn::messages::Work;
+use kernel_storage::memory::MemState;
 
 /// Lanes of one session, and sessions.
 const LANES: usize = 3;
@@ -37,6 +35,8 @@ const SESSIONS: usize = 4;
 pub enum Want {
     /// Send this; true if a copy of it may arrive too.
     Send(Box<Ask>, bool),
+    /// Run this at the gateway of that node.
+    Run(u64, gateway::Operation),
     /// Nothing before this time has passed.
     Sleep(u64),
     /// It has stopped.
@@ -66,6 +66,9 @@ pub enum What {
         ts: u64,
         rows: Vec<Row>,
     },
+    /// Of a gateway: the promise of a snapshot, and rows of it.
+    Promise(u64),
+    Page(Far, PageRequest),
     /// Of whoever moves the group.
     Fence(Fence),
     /// Of a lane that keeps something.
@@ -78,9 +81,23 @@ pub enum Heard {
     /// With the timestamp that it rests on.
     Reply(Result<Bytes, Error>, u64),
     Ts(Result<u64, Error>),
-    /// With the rows asked for.
-    Rows(Vec<Row>, Result<Picture, Error>),
+    Rows(Result<Picture, Error>),
+    Promised(Promise),
+    Page(Page),
     Timeout,
+}
+
+/// The replica that has promised a snapshot.
+#[derive(Clone)]
+pub struct Promise {
+    pub store: Arc<MemState>,
+    pub applied: u64,
+}
+
+impl std::fmt::Debug for Promise {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "applied {}", self.applied)
+    }
 }
 
 /// How far a snapshot is.
@@ -97,11 +114,9 @@ struct Current {
     operation: usize,
     session: Option<(u128, u64)>,
     snapshot: Snapshot,
-    /// A gateway runs it, and whether it reads without locks.
-    gateway: Option<bool>,
-    attempt: Option<Attempt>,
-    /// When it began, for its age.
-    start_us: u64,
+    /// How a gateway runs it, if one does, and whether that is under way.
+    gateway: Option<Mode>,
+    running: bool,
     /// How long it has waited for a change.
     waited_us: u64,
     /// The leader can tell when the client is gone, and is told so here.
@@ -163,11 +178,7 @@ pub struct Clients {
     pub retries: u64,
     /// Attempts that met another transaction.
     pub conflicts: u64,
-    /// Attempts begun so far.
-    attempts: u64,
-    /// Set: who only reads looks at its locks at the end. And how often one ended so.
-    looks: Option<Planted>,
-    pub looked: u64,
+    locks_in_order: bool,
     /// They send messages, and wait for them.
     waits: bool,
     counting: usize,
@@ -180,8 +191,6 @@ pub struct Clients {
     /// Lanes that keep something new of a group.
     pub keepers: Vec<(usize, u32)>,
     pub stopping: bool,
-    /// For the nodes whose gateways leave them.
-    pub chores: Vec<(u64, Chore)>,
     /// An answer that no client should ever get.
     pub broken: Option<Error>,
 }
@@ -226,9 +235,7 @@ impl Clients {
             rows,
             retries: 0,
             conflicts: 0,
-            attempts: 0,
-            looks: plan.looks().then(|| Planted::new(plan.mutation)),
-            looked: 0,
+            locks_in_order: plan.locks_in_order(),
             waits: plan.waits,
             counting: plan.counting(),
             rollbacks: plan.rollbacks,
@@ -237,7 +244,6 @@ impl Clients {
             hits: 0,
             keepers: Vec::new(),
             stopping: false,
-            chores: Vec::new(),
             broken: None,
         }
     }
@@ -259,7 +265,9 @@ impl Clients {
         } else {
             self.retries += 1;
         }
-        self.attempt(lane, now_us);
+        if let Some(current) = &mut self.lanes[lane].current {
+            current.running = current.gateway.is_some();
+        }
         self.lanes[lane].kept.asks(now_us);
         self.be_there(lane);
         self.question(lane)
@@ -282,11 +290,21 @@ impl Clients {
         let Some(current) = &lane.current else {
             return Want::Rest;
         };
-        if let Some(attempt) = &current.attempt {
-            let (group, what, repeatable) = attempt.question();
-            return Want::Send(lane.ask(group, what), repeatable);
-        }
         let operation = &self.operations[current.operation];
+        if let Some(mode) = current.gateway {
+            let operation = gateway::Operation {
+                task: Serial {
+                    op: operation.op,
+                    job: operation.job.clone(),
+                    lease: None,
+                },
+                mode,
+                groups: self.groups,
+                session: current.session,
+                seen: lane.clock,
+            };
+            return Want::Run(lane.home, operation);
+        }
         let (group, what) = match &operation.job {
             Job::Snapshot { rows, .. } => {
                 let group = current.snapshot.groups[current.snapshot.asked];
@@ -327,13 +345,9 @@ impl Clients {
     fn begin(&mut self, lane: usize, now_us: u64, rng: &mut Rng) {
         let op = self.operations.len() as u64 + 1;
         let job = self.draw(lane, op, rng);
-        let numbered = job.writes() && rng.range(0, 10) > 0;
-        let several = job.group(self.groups) == 0;
-        let may = matches!(job, Job::Lists(_) | Job::Transfer { .. } | Job::Rank { .. });
-        let block = may && rng.range(0, 5) == 0;
-        let by_gateway = !matches!(job, Job::Snapshot { .. }) && (several || block);
-        let locks_all = matches!(job, Job::Rollback { .. });
-        let gateway = by_gateway.then(|| rng.range(0, 3) == 0 && !locks_all);
+        let gateway = self.mode_of(&job, rng);
+        let explicit = matches!(gateway, Some(Mode::Explicit(_)));
+        let numbered = job.writes() && !explicit && rng.range(0, 10) > 0;
         let session = numbered.then(|| {
             let (id, number) = &mut self.sessions[self.lanes[lane].session];
             *number += 1;
@@ -350,8 +364,7 @@ impl Clients {
                 seen: Picture::new(),
             },
             gateway,
-            attempt: None,
-            start_us: EPOCH_US as u64 + now_us,
+            running: false,
             waited_us: 0,
             gone: None,
         });
@@ -365,6 +378,22 @@ impl Clients {
         });
     }
 
+    /// None if the job goes straight to its leader.
+    fn mode_of(&self, job: &Job, rng: &mut Rng) -> Option<Mode> {
+        let may = matches!(job, Job::Lists(_) | Job::Transfer { .. } | Job::Rank { .. });
+        let chosen = job.group(self.groups) == 0 || (may && rng.range(0, 5) == 0);
+        if !chosen || matches!(job, Job::Snapshot { .. }) {
+            return None;
+        }
+        // The total of the accounts is right at every level.
+        Some(match (job, rng.range(0, 6)) {
+            (Job::Transfer { .. }, 0 | 2) => Mode::Explicit(Isolation::ReadCommitted),
+            (Job::Transfer { .. } | Job::Audit(_), 1) => Mode::Explicit(Isolation::RepeatableRead),
+            (_, 0 | 1 | 3) => Mode::Explicit(Isolation::Serializable),
+            _ => Mode::Implicit,
+        })
+    }
+
     /// An answer for the lane's present question.
     pub fn hear(&mut self, lane: usize, now_us: u64, heard: Heard, rng: &mut Rng) -> Want {
         self.lanes[lane].learn(&heard);
@@ -372,9 +401,7 @@ impl Clients {
         let Some(current) = &mut self.lanes[lane].current else {
             return Want::Rest;
         };
-        if current.attempt.is_some() {
-            return self.gateway_hears(lane, now_us, heard, rng);
-        }
+        current.running = false;
         let job = &self.operations[current.operation].job;
         let error = match heard {
             Heard::Reply(Ok(reply), _) => return self.replied(lane, now_us, &reply, rng),
@@ -391,7 +418,7 @@ impl Clients {
                 }
                 return self.question(lane);
             }
-            Heard::Rows(_, Ok(rows)) => {
+            Heard::Rows(Ok(rows)) => {
                 let snapshot = &mut current.snapshot;
                 snapshot.seen.extend(rows);
                 snapshot.asked += 1;
@@ -401,10 +428,8 @@ impl Clients {
                 let known = Known::Saw(snapshot.ts, std::mem::take(&mut snapshot.seen));
                 return self.end(lane, now_us, known, rng);
             }
-            Heard::Timeout => Error::unknown("no answer"),
-            Heard::Reply(Err(error), _) | Heard::Ts(Err(error)) | Heard::Rows(_, Err(error)) => {
-                error
-            }
+            Heard::Timeout | Heard::Promised(_) | Heard::Page(_) => Error::unknown("no answer"),
+            Heard::Reply(Err(error), _) | Heard::Ts(Err(error)) | Heard::Rows(Err(error)) => error,
         };
         self.failed(lane, now_us, &error, rng)
     }
@@ -430,19 +455,24 @@ impl Clients {
         if self.lanes[lane].home != node {
             return None;
         }
-        self.lanes[lane].home = self.next_node(node);
+        self.leave(lane, node);
         let current = self.lanes[lane].current.as_mut()?;
-        current.attempt.take()?;
+        std::mem::take(&mut current.running).then_some(())?;
         if current.session.is_none() {
             return Some(self.end(lane, now_us, Known::Unknown, rng));
         }
         Some(Want::Sleep(rng.range(1_000, 80_000)))
     }
 
-    fn group_asked(&self, lane: usize) -> u32 {
+    /// The lane uses the gateway of another node from now on.
+    pub fn leave(&mut self, lane: usize, node: u64) {
+        self.lanes[lane].home = self.next_node(node);
+    }
+
+    fn group_asked(&self, lane: usize) -> Option<u32> {
         match self.question(lane) {
-            Want::Send(ask, _) => ask.group,
-            Want::Sleep(_) | Want::Rest => 1,
+            Want::Send(ask, _) => Some(ask.group),
+            Want::Run(..) | Want::Sleep(_) | Want::Rest => None,
         }
     }
 
@@ -475,6 +505,8 @@ impl Clients {
         };
         let operation = &self.operations[current.operation];
         let (writes, begun_us) = (operation.job.writes(), operation.begun_us);
+        let rolls_back = matches!(operation.job, Job::Rollback { .. });
+        self.conflicts += u64::from(matches!(error.sqlstate(), "40001" | "40P01"));
         if let Some(current) = &mut self.lanes[lane].current
             && let Some(gone) = current.gone.take()
         {
@@ -502,8 +534,12 @@ impl Clients {
             Class::Unknown if writes && current.session.is_none() => {
                 self.end(lane, now_us, Known::Unknown, rng)
             }
+            // As at a node, a rollback is not repeated by itself.
+            _ if rolls_back => self.end(lane, now_us, Known::Unknown, rng),
             Class::Retry | Class::Unknown => {
-                self.ask_another(lane, group, error);
+                if let Some(group) = group {
+                    self.ask_another(lane, group, error);
+                }
                 Want::Sleep(rng.range(1_000, 80_000))
             }
         }

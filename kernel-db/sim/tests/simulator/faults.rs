@@ -217,7 +217,7 @@ impl World {
     pub fn went_down(&mut self, node: u64) {
         self.forget(node);
         self.watch.crashed(node);
-        self.forget_chores(node);
+        self.gateways.remove(&node);
         self.hang_up(node);
         self.abandon(node);
     }

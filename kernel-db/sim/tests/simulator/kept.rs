@@ -4,8 +4,9 @@
 //! move a run elsewhere: then one of the next seeds fails under the same disasters, or `make sim-small MUTATION=name` finds a new run.
 
 use super::plan::Plan;
-use super::runs::run_all;
+use super::runs::{mutation, number, run_all};
 use super::shrink::Small;
+use super::world::Failure;
 use kernel_replication::planted::Mutation;
 
 /// Seeds tried with the disasters of one.
@@ -127,6 +128,8 @@ fn of_groups() -> Vec<Kept> {
         kept("range-not-locked", 22, false, false, 9493, &[4, 5]),
         kept("rows-left-early", 0, true, true, 334, &[]),
         kept("vote-inside-lease", 1, true, true, 5625, &[2, 3]),
+        kept("local-deadlocks-only", 0, true, true, 5000, &[]),
+        kept("abandoned-wait-kept", 0, true, true, 10000, &[]),
         kept("applied-unwritten", 0, true, true, 200, &[]),
         kept(
             "locks-not-looked-at",
@@ -142,22 +145,32 @@ fn of_groups() -> Vec<Kept> {
 /// Runs of at most this length belong to the quick tier.
 const QUICK_US: u64 = 2_000_000;
 
+impl Kept {
+    fn plan(&self, mutation: Option<Mutation>) -> Plan {
+        self.run.plan(&Plan {
+            mutation,
+            sought: Mutation::named(self.fault),
+            ..Plan::plain(self.run.seed)
+        })
+    }
+
+    /// The failure of the first of `seeds` seeds that finds the bug.
+    fn find(&self, seeds: u64) -> Option<Failure> {
+        let plan = |_| self.plan(Mutation::named(self.fault));
+        // The run's own seed first, so that no other is started in vain.
+        let own = run_all(self.run.seed, 1, plan).err();
+        own.or_else(|| run_all(self.run.seed + 1, seeds - 1, plan).err())
+    }
+}
+
 /// Each chosen run must pass without its bug, and fail with it.
 fn check(chosen: impl Fn(&Small) -> bool) {
     let mut lost = Vec::new();
-    for Kept { fault, run } in all().into_iter().filter(|kept| chosen(&kept.run)) {
-        let plan = |mutation| {
-            run.plan(&Plan {
-                mutation,
-                sought: Mutation::named(fault),
-                ..Plan::plain(run.seed)
-            })
-        };
-        let right = run_all(run.seed, 1, |_| plan(None));
+    for kept in all().into_iter().filter(|kept| chosen(&kept.run)) {
+        let fault = kept.fault;
+        let right = run_all(kept.run.seed, 1, |_| kept.plan(None));
         assert!(right.is_ok(), "{fault}: {}", right.unwrap_err().error);
-        // The run's own seed first, so that no other is started in vain.
-        let finds = |first, runs| run_all(first, runs, |_| plan(Mutation::named(fault))).is_err();
-        if !finds(run.seed, 1) && !finds(run.seed + 1, SEEDS - 1) {
+        if kept.find(SEEDS).is_none() {
             lost.push(fault);
         }
     }
@@ -165,6 +178,21 @@ fn check(chosen: impl Fn(&Small) -> bool) {
         lost.is_empty(),
         "not found any more: {lost:?}; make sim-small MUTATION=name finds new runs"
     );
+}
+
+/// Tells which runs still find their bugs within `RUNS` seeds, after a change of the kernel.
+#[test]
+#[ignore = "run it by name"]
+fn report_kept_runs() {
+    let one = mutation();
+    let is_chosen = |kept: &Kept| one.is_none() || one == Mutation::named(kept.fault);
+    for kept in all().into_iter().filter(is_chosen) {
+        let found = kept.find(number("RUNS", SEEDS).max(1)).map(|failure| {
+            let error: String = failure.error.chars().take(120).collect();
+            (failure.seed - kept.run.seed + 1, error)
+        });
+        println!("{:26} {found:?}", kept.fault);
+    }
 }
 
 #[test]

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use super::clients::lease_told;
 use super::ranks;
 use kernel_base::error::{Error, Result};
-use kernel_replication::partition::{LeaseAsk, Store, Transaction, TxnEnv};
+use kernel_replication::partition::{LeaseAsk, RowLock, Slot, Store, Transaction, TxnEnv};
+use kernel_replication::txn::messages::{LockMode, WaitPolicy};
 use kernel_storage::StateSnapshot;
 
 pub const REGISTER: u32 = 110;
@@ -24,6 +25,10 @@ pub const MAIL: u32 = 115;
 pub const RANK: u32 = 116;
 /// No table: such a row stands for all rows of `RANK` in the range of its number.
 pub const RANGE: u32 = 117;
+
+/// Rows that are only locked, and how many there are.
+pub const ORDERED: u32 = 118;
+pub const ORDERED_ROWS: u64 = 5;
 
 /// Rows that are brought back to earlier times: the value last written.
 pub const BACK: u32 = 120;
@@ -48,6 +53,17 @@ pub type Picture = BTreeMap<Row, Vec<u64>>;
 pub fn group_of(row: u64, groups: u32) -> u32 {
     1 + (row % u64::from(groups)) as u32
 }
+
+/// A slot of that group, for up to eight groups.
+pub fn slot_of(row: u64) -> Option<Slot> {
+    Some((row % 840) as Slot)
+}
+
+/// What a row is locked with before it is written.
+const UPDATE: RowLock = RowLock {
+    mode: LockMode::NoKeyUpdate,
+    wait: WaitPolicy::Wait,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -112,6 +128,8 @@ pub enum Job {
     Rollback {
         to_ts: u64,
     },
+    /// Locks these rows, which ascend, and changes nothing.
+    LockInOrder(Vec<u64>),
     /// Replies with the balances of these accounts.
     Audit(Vec<u64>),
     /// These rows of all groups as of one time; asked of the groups' leaders, no transaction.
@@ -128,12 +146,6 @@ pub struct Serial {
     pub job: Job,
     /// Set: the client wants to keep what is read; the lease's number comes behind the reply, 0 if there is none.
     pub lease: Option<LeaseAsk>,
-}
-
-impl Serial {
-    pub fn rows(&self) -> Vec<(Row, bool)> {
-        self.job.rows()
-    }
 }
 
 pub fn key((table, row): Row) -> Bytes {
@@ -166,7 +178,7 @@ pub fn decode(bytes: &[u8]) -> Vec<u64> {
 }
 
 fn load(store: &mut dyn Store, row: Row) -> Result<Vec<u64>> {
-    let value = store.get(&key(row), None)?;
+    let value = store.get(&key(row), slot_of(row.1))?;
     Ok(value.map_or_else(Vec::new, |value| decode(&value)))
 }
 
@@ -175,7 +187,23 @@ fn load_one(store: &mut dyn Store, row: Row) -> Result<u64> {
 }
 
 pub fn save(store: &mut dyn Store, row: Row, numbers: &[u64]) -> Result<()> {
-    store.put(key(row), encode(numbers))
+    lock(store, row)?;
+    store.put_at(key(row), encode(numbers), slot_of(row.1))
+}
+
+/// As UPDATE does: a transaction at a gateway locks the rows that it has found.
+fn lock(store: &mut dyn Store, row: Row) -> Result<()> {
+    if store.takes_locks() {
+        store.lock_rows(&[(key(row), slot_of(row.1))], UPDATE)?;
+    }
+    Ok(())
+}
+
+fn load_for_update(store: &mut dyn Store, row: Row) -> Result<u64> {
+    store.will_lock(Some(UPDATE));
+    let value = load_one(store, row);
+    store.will_lock(None);
+    value
 }
 
 impl Job {
@@ -186,7 +214,7 @@ impl Job {
             Job::Send { .. } | Job::Receive { .. } => true,
             Job::Mark { .. } | Job::Rank { .. } => true,
             Job::Lists(steps) => steps.iter().any(|s| matches!(s, Step::Append(..))),
-            Job::Get { .. } | Job::Audit(_) => false,
+            Job::Get { .. } | Job::Audit(_) | Job::LockInOrder(_) => false,
             Job::Snapshot { .. } | Job::Rollback { .. } => false,
         }
     }
@@ -244,13 +272,13 @@ impl Job {
                 let ranges = ranges.iter().map(|range| ((RANGE, *range), false));
                 ranges.chain([((RANK, *row), true)]).collect()
             }
-            Job::Rollback { .. } => Vec::new(),
+            Job::Rollback { .. } | Job::LockInOrder(_) => Vec::new(),
             Job::Audit(accounts) => accounts.iter().map(|a| ((ACCOUNT, *a), false)).collect(),
             Job::Snapshot { rows, .. } => rows.iter().map(|row| (*row, false)).collect(),
         }
     }
 
-    fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Vec<u64>> {
+    pub fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Vec<u64>> {
         match self {
             Job::Send { to, message } => {
                 let mut messages = load(store, (MAIL, *to))?;
@@ -284,9 +312,9 @@ impl Job {
                 Err(Error::new("P0001", told.join(" ")))
             }
             Job::Transfer { from, to, amount } => {
-                let left = load_one(store, (ACCOUNT, *from))?.wrapping_sub(*amount);
+                let left = load_for_update(store, (ACCOUNT, *from))?.wrapping_sub(*amount);
                 save(store, (ACCOUNT, *from), &[left])?;
-                let right = load_one(store, (ACCOUNT, *to))?.wrapping_add(*amount);
+                let right = load_for_update(store, (ACCOUNT, *to))?.wrapping_add(*amount);
                 save(store, (ACCOUNT, *to), &[right])?;
                 Ok(Vec::new())
             }
@@ -298,6 +326,11 @@ impl Job {
                 for row in rows {
                     save(store, (BACK, *row), &[*value])?;
                 }
+                Ok(Vec::new())
+            }
+            Job::LockInOrder(rows) => {
+                rows.iter()
+                    .try_for_each(|row| lock(store, (ORDERED, *row)))?;
                 Ok(Vec::new())
             }
             Job::Rank { ranges, row } => ranks::add(ranges, *row, store),
@@ -359,7 +392,7 @@ impl Transaction for Serial {
     fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
         env.budget.step(1)?;
         if self.job.writes() {
-            let done = load_one(store, (DONE, self.op))?;
+            let done = load_for_update(store, (DONE, self.op))?;
             let mut row = vec![done + 1];
             row.resize(FILLER, self.op);
             save(store, (DONE, self.op), &row)?;

@@ -12,7 +12,8 @@
 //! * `shrink`: a failing run, made smaller. `kept`: such runs, for good.
 //! * `plan`: what a run is like. * `world`, `network`, `faults`: events, links, disasters. * `moves`: nodes that come and
 //!   go. * `machine`, `member`: one node.
-//! * `clients`: sessions that work and retry, and keep rows under read leases (`recalls`). * `gateway`, `chores`: two-phase commit as a gateway drives it. * `load`, `ranks`: their
+//! * `clients`: sessions that work and retry, and keep rows under read leases (`recalls`). * `gateway`: the production
+//!   transaction manager of each node. * `load`, `ranks`: their
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
@@ -22,7 +23,6 @@
 //! Left out: the SQL layer, and the row that holds the topology.
 
 mod check;
-mod chores;
 mod clients;
 mod faults;
 mod gateway;

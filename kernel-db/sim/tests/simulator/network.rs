@@ -5,22 +5,27 @@ use std::sync::Arc;
 
 use raft::eraftpb::{Message, MessageType};
 
-use super::clients::{Ask, Heard, Want, What};
+use super::clients::{Ask, Heard, Promise, Want, What};
 use super::load::{Row, rows_at};
 use super::stalls::Stall;
 use super::world::{Event, World};
 use kernel_base::error::Error;
+use kernel_replication::gateway::{Far, Page, PageRequest};
 use kernel_replication::partition::{Input, Request, Task, Waited};
 use kernel_replication::raft::member_id::node_of;
+use kernel_storage::{StateSnapshot, StateStore};
 
 /// A client gives up on an answer after this time, and asks again.
 const PATIENCE_US: u64 = 700_000;
+
+const PAGE_ROWS_MAX: usize = 8;
 
 /// Who asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     Lane(usize),
-    Chore(u64),
+    /// The gateway of this node.
+    Gateway(u64),
     /// Who moves groups between nodes.
     Mover,
     /// Of a lane: what a group wants back.
@@ -37,6 +42,8 @@ pub struct Links {
     sent: u64,
     /// The newest message that has arrived on a link.
     arrived: BTreeMap<(u64, u64), u64>,
+    /// When the last question of a gateway arrives at a node. A connection keeps their order.
+    calls: BTreeMap<(u64, u64), u64>,
     /// Present question of each lane, and the owner and node of each question under way.
     asked: Vec<u64>,
     /// Number of each lane's last sleep; it wakes from no other.
@@ -54,6 +61,7 @@ impl Links {
             stall: None,
             sent: 0,
             arrived: BTreeMap::new(),
+            calls: BTreeMap::new(),
             asked: vec![0; lanes],
             sleeps: vec![0; lanes],
             questions: BTreeMap::new(),
@@ -232,6 +240,18 @@ impl World {
                 plain(Task::Run(Arc::new(recalls)), waited)
             }
             What::SnapshotTs => Input::SnapshotTs { id: question },
+            What::Promise(ts) => {
+                self.watch.asks(question, ts);
+                Input::SnapshotAt { id: question, ts }
+            }
+            What::Page(far, request) => {
+                let page = self.page(far, &request);
+                self.answer(
+                    question,
+                    page.map_or_else(|e| Heard::Reply(Err(e), 0), Heard::Page),
+                );
+                return Ok(());
+            }
             What::SnapshotAt { ts, rows } => {
                 self.watch.asks(question, ts);
                 self.links.promised.insert(question, (ts, rows));
@@ -239,6 +259,28 @@ impl World {
             }
         };
         self.input(node, group, input)
+    }
+
+    /// Rows of a snapshot. Pages are short, so that ranges take several.
+    fn page(&self, far: Far, request: &PageRequest) -> Result<Page, Error> {
+        let machine = &self.nodes[far.node as usize - 1].machine;
+        let state = machine.member(request.group).state();
+        if state.meta().applied_index < far.applied {
+            return Err(Error::retry("08006", "the replica has not caught up"));
+        }
+        let (from, ts, mut rows) = (&request.from, request.ts, Vec::new());
+        let limit = (request.limit as usize).min(PAGE_ROWS_MAX);
+        match &request.to {
+            Some(to) => state.scan_at(from, to, request.reverse, limit, ts, &mut rows)?,
+            None => rows.extend(state.get_at(from, ts)?.map(|row| (from.clone(), row))),
+        }
+        Ok(Page {
+            more: rows.len() == PAGE_ROWS_MAX,
+            rows: rows
+                .into_iter()
+                .map(|(key, row)| (key, row.value))
+                .collect(),
+        })
     }
 
     /// A leader begins: does an earlier one still answer? Its lease must be over by now.
@@ -265,7 +307,16 @@ impl World {
         id: u64,
         result: Result<(), Error>,
     ) -> Result<(), Error> {
-        let (ts, rows) = self.links.promised.remove(&id).unwrap_or_default();
+        let Some((ts, rows)) = self.links.promised.remove(&id) else {
+            let store = self.node(node).machine.member(group).shared_state();
+            let applied = store.meta().applied_index;
+            let promised = result.map(|()| Heard::Promised(Promise { store, applied }));
+            self.answer(
+                id,
+                promised.unwrap_or_else(|error| Heard::Reply(Err(error), 0)),
+            );
+            return Ok(());
+        };
         let heard = match result {
             Ok(()) => {
                 let store = self.nodes[node as usize - 1].machine.member(group).store();
@@ -273,7 +324,7 @@ impl World {
             }
             Err(error) => Err(error),
         };
-        self.answer(id, Heard::Rows(rows, heard));
+        self.answer(id, Heard::Rows(heard));
         Ok(())
     }
 
@@ -282,6 +333,14 @@ impl World {
             return;
         };
         if !self.calm && self.rng.permille(self.plan.loss) {
+            if let Owner::Gateway(_) = owner {
+                // A gateway waits for as long as the connection lasts.
+                self.after(
+                    50,
+                    PATIENCE_US,
+                    Event::Hear(owner, question, Heard::Timeout),
+                );
+            }
             return self.totals.add("fault: answer lost", 1);
         }
         self.after(50, 1_000, Event::Hear(owner, question, heard));
@@ -299,15 +358,16 @@ impl World {
     }
 
     pub fn hear(&mut self, owner: Owner, question: u64, heard: Heard) -> Result<(), Error> {
-        let lane = match owner {
-            Owner::Lane(lane) if self.links.asked[lane] == question => lane,
-            Owner::Lane(_) => return Ok(()),
-            Owner::Chore(number) => return self.chore_hears(number, question, heard),
-            Owner::Mover => return self.mover_hears(question, heard),
-            Owner::Listener(lane, group) => {
-                return self.listener_hears(lane, group, question, heard);
-            }
-        };
+        match owner {
+            Owner::Lane(lane) if self.links.asked[lane] == question => self.lane_hears(lane, heard),
+            Owner::Lane(_) => Ok(()),
+            Owner::Gateway(node) => self.gateway_hears(node, question, heard),
+            Owner::Mover => self.mover_hears(question, heard),
+            Owner::Listener(lane, group) => self.listener_hears(lane, group, question, heard),
+        }
+    }
+
+    pub fn lane_hears(&mut self, lane: usize, heard: Heard) -> Result<(), Error> {
         let before = self.clients.lanes[lane].operation();
         self.note(0, 0, || format!("lane {lane} hears {heard:?}"));
         let want = self.clients.hear(lane, self.now, heard, &mut self.rng);
@@ -318,24 +378,17 @@ impl World {
             let (op, known) = (operation.op, operation.known.clone());
             self.note(0, 0, || format!("lane {lane} ends {op}: {known:?}"));
         }
-        self.take_chores();
         self.begin_listening();
-        self.obey(lane, want);
+        self.obey(lane, want)?;
         match self.clients.broken.take() {
             Some(error) => Err(Error::internal(format!("lane {lane} was told: {error}"))),
             None => Ok(()),
         }
     }
 
-    fn take_chores(&mut self) {
-        for (home, chore) in std::mem::take(&mut self.clients.chores) {
-            self.take_up(home, chore);
-        }
-    }
-
-    pub fn wake(&mut self, lane: usize, sleep: u64) {
+    pub fn wake(&mut self, lane: usize, sleep: u64) -> Result<(), Error> {
         if self.links.sleeps[lane] != sleep {
-            return;
+            return Ok(());
         }
         let (before, hits) = (self.clients.lanes[lane].operation(), self.clients.hits);
         let want = self.clients.wake(lane, self.now, &mut self.rng);
@@ -352,22 +405,26 @@ impl World {
             let (op, job) = (operation.op, operation.job.clone());
             self.note(0, 0, || format!("lane {lane} begins {op}: {job:?}"));
         }
-        self.obey(lane, want);
+        self.obey(lane, want)
     }
 
-    fn obey(&mut self, lane: usize, want: Want) {
+    fn obey(&mut self, lane: usize, want: Want) -> Result<(), Error> {
         match want {
             Want::Send(ask, repeatable) => {
                 self.question(Owner::Lane(lane), *ask, repeatable);
             }
-            Want::Sleep(us) => {
-                self.links.asked[lane] = 0;
-                self.links.sleeps[lane] += 1;
-                let sleep = self.links.sleeps[lane];
-                self.at(self.now + us, Event::Wake(lane, sleep));
-            }
+            Want::Run(node, operation) => return self.start_operation(node, lane, operation),
+            Want::Sleep(us) => self.sleep(lane, us),
             Want::Rest => {}
         }
+        Ok(())
+    }
+
+    fn sleep(&mut self, lane: usize, us: u64) {
+        self.links.asked[lane] = 0;
+        self.links.sleeps[lane] += 1;
+        let sleep = self.links.sleeps[lane];
+        self.at(self.now + us, Event::Wake(lane, sleep));
     }
 
     /// Sends a question; a `repeatable` one may arrive twice.
@@ -385,7 +442,15 @@ impl World {
             self.links.asked[lane] = question;
         }
         self.links.questions.insert(question, (owner, ask.node));
-        self.after(50, 1_000, Event::Ask(question, ask));
+        let arrives = self.now + self.rng.range(50, 1_000);
+        if let Owner::Gateway(node) = owner {
+            let last = self.links.calls.entry((node, ask.node)).or_default();
+            *last = arrives.max(*last);
+            let arrives = *last;
+            self.at(arrives, Event::Ask(question, ask));
+            return question;
+        }
+        self.at(arrives, Event::Ask(question, ask));
         let timeout = Event::Hear(owner, question, Heard::Timeout);
         self.at(self.now + PATIENCE_US, timeout);
         question
@@ -394,9 +459,10 @@ impl World {
     /// The gateways of a node are gone: what they were doing is left as it is.
     pub fn abandon(&mut self, node: u64) {
         for lane in 0..self.clients.lanes.len() {
-            if let Some(want) = self.clients.abandon(lane, node, self.now, &mut self.rng) {
+            let want = self.clients.abandon(lane, node, self.now, &mut self.rng);
+            if let Some(Want::Sleep(us)) = want {
                 self.totals.add("gateways lost in a transaction", 1);
-                self.obey(lane, want);
+                self.sleep(lane, us);
             }
         }
     }

@@ -142,10 +142,14 @@ impl Plan {
         self.sought == Some(Mutation::CampaignAmidCheckpoint)
     }
 
-    /// Who only reads, under locks, takes its time between them, and ends as at a node: by a look at whether all are still there. In one run
-    /// of eight, so that those in `kept.rs` stay what they are.
-    pub fn looks(&self) -> bool {
-        self.disasters % 8 == 3 || self.sought == Some(Mutation::LocksNotLookedAt)
+    /// Transactions take their time between two read locks, so that leaders change meanwhile.
+    pub fn slow_readers(&self) -> bool {
+        self.sought == Some(Mutation::LocksNotLookedAt)
+    }
+
+    /// Some transactions lock rows in one global order, with lock timeouts.
+    pub fn locks_in_order(&self) -> bool {
+        self.disasters % 4 == 1 || self.sought == Some(Mutation::AbandonedWaitKept)
     }
 
     /// A leader that leaves its group does not transfer leadership first. Otherwise a leader is

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::check::{End, Known, Operation};
-use super::load::{Job, RANGE, RANK, group_of, key, save};
+use super::load::{Job, RANGE, RANK, group_of, key, save, slot_of};
 use kernel_base::error::Result;
 use kernel_replication::partition::{Scan, Store};
 use kernel_replication::txn::messages::Span;
@@ -39,7 +39,7 @@ pub fn add(ranges: &[u64], row: u64, store: &mut dyn Store) -> Result<Vec<u64>> 
             to: &span.to,
             reverse: false,
             limit: usize::MAX,
-            slot: None,
+            slot: slot_of(*range),
         };
         store.scan(scan, &mut found)?;
     }

@@ -16,9 +16,10 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_replication::planted::Mutation;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 36] = [
+const EXPECTED: [&str; 40] = [
     "acknowledged",
     "conflicts",
+    "deadlocks broken",
     "decisions told again",
     "elections won",
     "fault: answer lost",
@@ -43,7 +44,8 @@ const EXPECTED: [&str; 36] = [
     "fault: wall clock jumps",
     "gateways lost in a transaction",
     "leaders opened",
-    "locks looked at",
+    "lock queues reordered",
+    "lock timeouts",
     "log truncations",
     "messages cut off",
     "orphaned prepares asked for",
@@ -53,6 +55,8 @@ const EXPECTED: [&str; 36] = [
     "retries",
     "snapshot reads",
     "snapshots installed",
+    "statements on threads",
+    "statements timed out",
 ];
 /// What happens beside in runs that are not plain.
 const EXPECTED_BESIDE: [&str; 15] = [
@@ -188,7 +192,7 @@ fn show(failure: &Failure, plan: &Plan) {
     println!("\nseed {seed}: {}", again.error);
 }
 
-fn number(name: &str, default: u64) -> u64 {
+pub fn number(name: &str, default: u64) -> u64 {
     match std::env::var(name) {
         Ok(text) if !text.is_empty() => match text.parse() {
             Ok(number) => number,
@@ -199,7 +203,7 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 /// The mutation asked for by name; an unknown one is an error.
-fn mutation() -> Option<Mutation> {
+pub fn mutation() -> Option<Mutation> {
     let name = std::env::var("MUTATION").unwrap_or_default();
     if name.is_empty() {
         return None;

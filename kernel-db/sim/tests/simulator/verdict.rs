@@ -11,8 +11,7 @@ use kernel_storage::{SessionRecord, StateStore};
 impl World {
     /// Each group has one leader, and every member has applied all of its log.
     pub fn is_at_rest(&self) -> bool {
-        let nothing_open = self.links.no_questions() && self.chores.is_empty();
-        nothing_open
+        self.links.no_questions()
             && !self.moves.busy()
             && (1..=self.plan.all_groups()).all(|group| self.group_rests(group))
     }
@@ -84,7 +83,6 @@ impl World {
         self.totals.add("rows kept", self.clients.kept);
         self.totals.add("reads of kept rows", self.clients.hits);
         self.totals.add("conflicts", self.clients.conflicts);
-        self.totals.add("locks looked at", self.clients.looked);
         self.count_operations();
         Ok(Summary {
             transcript: self.hash.digest(),

@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use futures::channel::oneshot;
 use raft::eraftpb::Message;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::chores::Chore;
 use super::clients::{Ask, Clients, Heard};
+use super::gateway::Gateway;
 use super::machine::Machine;
 use super::member::WaitingWrite;
 use super::moves::Moves;
@@ -86,7 +87,8 @@ pub enum Event {
     Restart(u64),
     Ask(u64, Ask),
     Hear(Owner, u64, Heard),
-    Chore(u64),
+    /// A task of this node's gateway has slept enough.
+    Timer(u64, oneshot::Sender<()>),
     /// A lane asks what a group wants back.
     Listen(usize, u32),
     /// With the number of the sleep that ends.
@@ -105,12 +107,14 @@ impl Event {
             | Event::Drained(node, ..)
             | Event::Checkpoint(node, ..)
             | Event::Probe(node, _)
+            | Event::Timer(node, _)
+            | Event::Hear(Owner::Gateway(node), ..)
             | Event::Shipped(node, ..) => Some(*node),
             Event::Deliver(_, _, message) => Some(node_of(message.to)),
             Event::Ask(_, ask) => Some(ask.node),
             Event::Fault | Event::Direct | Event::LateStep(..) => None,
             Event::Cut(_) | Event::Join(_) | Event::Release | Event::Restart(_) => None,
-            Event::Hear(..) | Event::Wake(..) | Event::Chore(_) | Event::Listen(..) => None,
+            Event::Hear(..) | Event::Wake(..) | Event::Listen(..) => None,
         }
     }
 }
@@ -168,7 +172,8 @@ pub struct World {
     pub links: Links,
     pub clients: Clients,
     pub moves: Moves,
-    pub chores: BTreeMap<u64, Chore>,
+    /// By node.
+    pub gateways: BTreeMap<u64, Gateway>,
     pub watch: Watch,
     pub totals: Totals,
     pub hash: Xxh3,
@@ -208,7 +213,7 @@ impl World {
             nodes,
             links: Links::new(clients.lanes.len()),
             clients,
-            chores: BTreeMap::new(),
+            gateways: BTreeMap::new(),
             watch: Watch::new(plan),
             totals: Totals::default(),
             hash: Xxh3::new(),
@@ -335,18 +340,12 @@ impl World {
             Event::Restart(node) => self.restart(node),
             Event::Ask(question, ask) => self.ask(question, ask),
             Event::Hear(owner, question, heard) => self.hear(owner, question, heard),
-            Event::Chore(number) => {
-                self.chore(number);
-                Ok(())
-            }
+            Event::Timer(node, wake) => wake.send(()).map_or(Ok(()), |()| self.run_gateway(node)),
             Event::Listen(lane, group) => {
                 self.listen(lane, group);
                 Ok(())
             }
-            Event::Wake(lane, sleep) => {
-                self.wake(lane, sleep);
-                Ok(())
-            }
+            Event::Wake(lane, sleep) => self.wake(lane, sleep),
         }
     }
 
@@ -357,6 +356,10 @@ impl World {
 
     pub fn node(&mut self, node: u64) -> &mut Node {
         &mut self.nodes[node as usize - 1]
+    }
+
+    pub fn wall_us(&self, node: u64) -> i64 {
+        EPOCH_US + self.now as i64 + self.nodes[node as usize - 1].skew_us
     }
 
     fn tick(&mut self, node: u64) -> Result<(), Error> {
@@ -419,12 +422,12 @@ impl World {
             Input::SnapshotTs { id } => Some(*id),
             _ => None,
         };
-        let time = self.now;
+        let (time, wall_us) = (self.now, self.wall_us(node));
         let place = self.node(node);
         let drift = time as i64 / 1_000 * place.drift_ppm / 1_000;
         let now = Now {
             mono_us: place.mono_offset + time.saturating_add_signed(drift),
-            wall_us: EPOCH_US + time as i64 + place.skew_us,
+            wall_us,
         };
         let mut out = Vec::new();
         place.machine.member_mut(group).step(now, input, &mut out)?;
@@ -536,7 +539,7 @@ impl World {
                 self.totals
                     .add("changes of members made", u64::from(result.is_ok()));
             }
-            Output::Resolve { .. } | Output::Finish { .. } => self.delegate(node, group, &output),
+            Output::Resolve { .. } | Output::Finish { .. } => self.delegate(node, group, output)?,
             Output::Truncate { index } => {
                 self.totals.add("log truncations", 1);
                 self.node(node).machine.member_mut(group).truncate(index)?;

@@ -2,8 +2,8 @@
 
 use super::Clients;
 use crate::load::{
-    ACCOUNT, ACCOUNTS, BACK, BACKS, BOXES, COUNTER, COUNTERS, Job, LIST, RANGE, REGISTER, Row,
-    Step, group_of,
+    ACCOUNT, ACCOUNTS, BACK, BACKS, BOXES, COUNTER, COUNTERS, Job, LIST, ORDERED_ROWS, RANGE,
+    REGISTER, Row, Step, group_of,
 };
 use crate::ranks;
 use crate::rng::Rng;
@@ -26,6 +26,10 @@ impl Clients {
         let row = |n: u64| n * groups + group as u64;
         if self.rollbacks && rng.range(0, 6) == 0 {
             return self.marks(lane, op, rng);
+        }
+        if self.locks_in_order && rng.range(0, 8) == 0 {
+            let rows = (0..ORDERED_ROWS).filter(|_| rng.permille(600));
+            return Job::LockInOrder(rows.collect());
         }
         if lane < self.counting && rng.range(0, 10) == 0 {
             return self.rank(group as u64, op, rng);

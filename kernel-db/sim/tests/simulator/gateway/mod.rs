@@ -1,0 +1,145 @@
+//! The gateway of each node: the production transaction manager on a simulated environment.
+//!
+//! A gateway's tasks run on a single-threaded executor whenever a response or a timer arrives, until
+//! all of them wait again. A crash of the node drops them without any cleanup.
+
+mod env;
+mod operations;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use futures::channel::oneshot;
+use futures::executor::LocalPool;
+
+use super::clients::Heard;
+use super::network::Owner;
+use super::world::{Event, World};
+use env::{Effect, SimEnv};
+use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::{Chore, Config, Env, Limits, TxnManager};
+use kernel_replication::partition::Output;
+use kernel_replication::planted::Planted;
+pub use operations::{Mode, Operation};
+
+pub struct Gateway {
+    pool: LocalPool,
+    env: Rc<SimEnv>,
+    manager: Rc<TxnManager>,
+    /// Where the responses go, by question.
+    pending: BTreeMap<u64, oneshot::Sender<Heard>>,
+}
+
+impl World {
+    /// The gateway of a node that is up. It starts on its first use.
+    fn gateway(&mut self, node: u64) -> &mut Gateway {
+        let (now, wall_us) = (self.now, self.wall_us(node));
+        let gateway = self.gateways.entry(node).or_insert_with(|| {
+            let pool = LocalPool::new();
+            let env = Rc::new(SimEnv::new(
+                node,
+                &self.plan,
+                pool.spawner(),
+                self.rng.next(),
+            ));
+            env.set_time(now, wall_us);
+            let config = Config {
+                node,
+                partitions: self.plan.groups,
+                groups: 1..=self.plan.all_groups(),
+                run_limit_steps: 1_000,
+                write_set_bytes_max: 1 << 20,
+                transaction_bytes_max: 1 << 30,
+                limits: Limits {
+                    rows: u64::MAX,
+                    bytes: u64::MAX,
+                    locks: usize::MAX,
+                },
+                planted: Planted::new(self.plan.mutation),
+            };
+            Gateway {
+                pool,
+                manager: TxnManager::start(env.clone(), config),
+                env,
+                pending: BTreeMap::new(),
+            }
+        });
+        gateway.env.set_time(now, wall_us);
+        gateway
+            .env
+            .nodes
+            .borrow_mut()
+            .clone_from(&self.clients.nodes);
+        gateway
+    }
+
+    /// Runs the gateway's tasks until all wait, and carries out what they have asked for.
+    pub fn run_gateway(&mut self, node: u64) -> Result<()> {
+        let gateway = self.gateway(node);
+        gateway.pool.run_until_stalled();
+        for effect in gateway.env.effects.take() {
+            match effect {
+                Effect::Ask(ask, repeatable, reply) => {
+                    let question = self.question(Owner::Gateway(node), *ask, repeatable);
+                    self.gateway(node).pending.insert(question, reply);
+                }
+                Effect::Sleep(until, wake) => {
+                    self.at(until.max(self.now), Event::Timer(node, wake))
+                }
+                Effect::Count(name) => self.totals.add(name, 1),
+                Effect::Ended(lane, result, seen) => {
+                    self.lane_hears(lane, Heard::Reply(result, seen))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A lane's operation arrives at its node.
+    pub fn start_operation(&mut self, node: u64, lane: usize, operation: Operation) -> Result<()> {
+        if !self.node(node).machine.is_up() {
+            self.clients.leave(lane, node);
+            let refused = Err(Error::retry("08006", "node down"));
+            return self.lane_hears(lane, Heard::Reply(refused, 0));
+        }
+        let gateway = self.gateway(node);
+        let (env, manager) = (Rc::clone(&gateway.env), Rc::clone(&gateway.manager));
+        gateway.env.spawn(Box::pin(async move {
+            env.observe(operation.seen);
+            let result = operation.run(&env, &manager).await;
+            env.emit(Effect::Ended(lane, result, env.seen()));
+        }));
+        self.run_gateway(node)
+    }
+
+    pub fn gateway_hears(&mut self, node: u64, question: u64, heard: Heard) -> Result<()> {
+        let Some(gateway) = self.gateways.get_mut(&node) else {
+            return Ok(());
+        };
+        if let Heard::Reply(_, ts) = &heard {
+            gateway.env.observe(*ts);
+        }
+        match gateway
+            .pending
+            .remove(&question)
+            .map(|reply| reply.send(heard))
+        {
+            Some(Ok(())) => self.run_gateway(node),
+            _ => Ok(()),
+        }
+    }
+
+    /// A leader wants a transaction finished.
+    pub fn delegate(&mut self, node: u64, group: u32, output: Output) -> Result<()> {
+        let Some(chore) = Chore::of(group, output) else {
+            return Ok(());
+        };
+        let name = match chore {
+            Chore::Resolve { .. } => "orphaned prepares asked for",
+            Chore::Finish { .. } => "decisions told again",
+        };
+        self.totals.add(name, 1);
+        self.gateway(node).manager.recover(chore);
+        self.run_gateway(node)
+    }
+}

@@ -1,0 +1,202 @@
+//! A lane's operation as an implicit or explicit transaction of a gateway.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::env::{Effect, SimEnv};
+use crate::load::{BACK, Job, Serial, encode};
+use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::{
+    self, Body, Bounds, Env, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
+};
+use kernel_replication::partition::{Budget, Store, Transaction, TxnEnv, decode_outcome};
+use kernel_replication::txn::messages::Span;
+
+/// Longer than any run, so that a wait without end is noticed.
+const FOR_EVER: Duration = Duration::from_secs(1_000);
+/// Between two statements of an explicit transaction, in microseconds.
+const THINK_US_MAX: u64 = 30_000;
+/// The same, and the lock timeout, of `Job::LockInOrder`.
+const ORDERED_US_MAX: u64 = 100_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    Implicit,
+    Explicit(Isolation),
+}
+
+#[derive(Clone, Debug)]
+pub struct Operation {
+    pub task: Serial,
+    pub mode: Mode,
+    pub groups: u32,
+    pub session: Option<(u128, u64)>,
+    /// The lane's causality token.
+    pub seen: u64,
+}
+
+/// One statement. Only one statement of a transaction counts its execution.
+struct Statement {
+    task: Serial,
+    counts: bool,
+}
+
+impl Body for Statement {
+    type Output = Bytes;
+
+    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Bytes> {
+        let mut env = TxnEnv {
+            wall_us: 0,
+            seed: 0,
+            partition: 0,
+            partitions: 0,
+            budget,
+            wait: None,
+            lease: None,
+            context: None,
+        };
+        match self.counts {
+            true => self.task.run(store, &mut env),
+            false => Ok(encode(&self.task.job.run(store, &mut env)?)),
+        }
+    }
+}
+
+impl Respond for Statement {
+    type Response = Bytes;
+
+    fn encode(&self, output: &Bytes) -> Bytes {
+        output.clone()
+    }
+
+    fn admit(&self, output: Bytes) -> Result<Bytes> {
+        Ok(output)
+    }
+}
+
+impl Operation {
+    pub async fn run(&self, env: &SimEnv, manager: &Rc<TxnManager>) -> Result<Bytes> {
+        let result = match (&self.task.job, self.mode) {
+            (Job::Rollback { to_ts }, _) => self.roll_back(manager, *to_ts).await,
+            (Job::LockInOrder(rows), _) => self.lock_in_order(env, manager, rows).await,
+            (_, Mode::Implicit) => self.implicit(env, manager).await,
+            (_, Mode::Explicit(isolation)) => self.explicit(env, manager, isolation).await,
+        };
+        result.map_err(|error| match error.sqlstate() {
+            "57014" => {
+                env.emit(Effect::Count("statements timed out"));
+                Error::retry("57014", error.message())
+            }
+            _ => error,
+        })
+    }
+
+    /// One statement in sixteen has a timeout.
+    fn statement(&self, env: &SimEnv, job: Job, counts: bool) -> gateway::Job<Statement> {
+        let timeout = match env.random() % 16 {
+            0 => Duration::from_micros(env.random() % 100_000),
+            _ => FOR_EVER,
+        };
+        let task = Serial {
+            job,
+            ..self.task.clone()
+        };
+        gateway::Job {
+            body: Statement { task, counts },
+            scope: (1..=self.groups).collect(),
+            read_only: false,
+            bounds: bounds(env, timeout),
+        }
+    }
+
+    async fn implicit(&self, env: &SimEnv, manager: &Rc<TxnManager>) -> Result<Bytes> {
+        let home = |(session, _)| 1 + (session % u128::from(self.groups)) as u32;
+        let txn = Implicit {
+            job: Arc::new(self.statement(env, self.task.job.clone(), true)),
+            pid: 0,
+            request: self.session,
+            home: self.session.map_or(1, home),
+            may_have_moved: false,
+            guards: Vec::new(),
+            harmless: Rc::default(),
+        };
+        match manager.run_implicit(&txn).await? {
+            Finished::Ran(reply) => Ok(reply),
+            Finished::Repeated(stored) if stored.is_empty() => {
+                Err(Error::new("08P01", "unreadable"))
+            }
+            Finished::Repeated(stored) => decode_outcome(&stored),
+        }
+    }
+
+    /// Each step over lists is a statement of its own.
+    async fn explicit(
+        &self,
+        env: &SimEnv,
+        manager: &Rc<TxnManager>,
+        isolation: Isolation,
+    ) -> Result<Bytes> {
+        let jobs = match &self.task.job {
+            Job::Lists(steps) => steps.iter().map(|s| Job::Lists(vec![*s])).collect(),
+            job => vec![job.clone()],
+        };
+        let counting = jobs.iter().position(Job::writes);
+        let (mut txn, mut reply) = (manager.begin(0), Vec::new());
+        for (index, job) in jobs.into_iter().enumerate() {
+            let statement = self.statement(env, job, counting == Some(index));
+            reply.extend(txn.run(statement, isolation).await?);
+            env.think(THINK_US_MAX).await;
+        }
+        txn.commit(&[], &bounds(env, FOR_EVER)).await?;
+        Ok(reply.into())
+    }
+
+    /// All such transactions lock in one order, so none of them is ever in a cycle.
+    async fn lock_in_order(
+        &self,
+        env: &SimEnv,
+        manager: &Rc<TxnManager>,
+        rows: &[u64],
+    ) -> Result<Bytes> {
+        let mut txn = manager.begin(0);
+        for row in rows {
+            let mut statement = self.statement(env, Job::LockInOrder(vec![*row]), false);
+            let lock_wait = Duration::from_micros(env.random() % ORDERED_US_MAX);
+            statement.bounds.lock_wait = Some(lock_wait).filter(|_| env.random().is_multiple_of(2));
+            match txn.run(statement, Isolation::ReadCommitted).await {
+                Err(error) if error.sqlstate() == "55P03" => {
+                    env.emit(Effect::Count("lock timeouts"))
+                }
+                Err(error) if error.sqlstate() == "40P01" => {
+                    return Err(Error::internal("a deadlock without a cycle"));
+                }
+                result => drop(result?),
+            }
+            env.think(ORDERED_US_MAX).await;
+        }
+        txn.commit(&[], &bounds(env, FOR_EVER)).await?;
+        Ok(Bytes::new())
+    }
+
+    async fn roll_back(&self, manager: &Rc<TxnManager>, to_ts: u64) -> Result<Bytes> {
+        let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
+        let plan = Rollback {
+            range: Span::range(start(BACK), start(BACK + 1)),
+            to_ts,
+            coordinator: self.groups + 1,
+            guards: Vec::new(),
+        };
+        Ok(encode(&[manager.roll_back(&plan, &|_| ()).await?]))
+    }
+}
+
+fn bounds(env: &SimEnv, timeout: Duration) -> Bounds {
+    Bounds {
+        cancel: Arc::default(),
+        deadline: env.now() + timeout,
+        lock_wait: None,
+    }
+}
