@@ -6,7 +6,9 @@ use std::cmp::Ordering;
 use bigdecimal::BigDecimal;
 
 use super::compare::compare;
-use super::functions::{Finish, check_size, does_not_exist, is_collecting, resolve_collecting};
+use super::functions::{
+    Accumulator, check_size, does_not_exist, is_collecting, resolve_collecting,
+};
 use super::{DataType, Value, array, interval, numeric};
 use kernel_base::error::{Error, Result};
 
@@ -34,7 +36,7 @@ pub struct Aggregate {
     pub args: Vec<DataType>,
     pub ret: DataType,
     /// The body of a `Collect` aggregate.
-    finish: Option<Finish>,
+    body: Option<Accumulator>,
 }
 
 /// Whether a name is an aggregate's, whatever its arguments.
@@ -63,7 +65,7 @@ pub fn count_star() -> Aggregate {
         kind: AggregateKind::CountStar,
         args: Vec::new(),
         ret: DataType::Int8,
-        finish: None,
+        body: None,
     }
 }
 
@@ -74,7 +76,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         (Some(AggregateKind::ArrayAgg), [arg]) if arg.element().is_some() => {
             return collecting(name, args);
         }
-        (None, _) => return collecting(name, args),
+        (None, _) | (Some(AggregateKind::Sum), [Float4]) => return collecting(name, args),
         (Some(kind), _) => kind,
     };
     let missing = || does_not_exist(name, args);
@@ -102,7 +104,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
                 kind,
                 args: vec![arg, arg],
                 ret: arg,
-                finish: None,
+                body: None,
             }));
         }
         _ => return Err(missing()),
@@ -112,7 +114,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         (AggregateKind::Sum, Int2 | Int4) => (one, Int8),
         (AggregateKind::Sum | AggregateKind::Avg, Int8 | Numeric) => (one, Numeric),
         (AggregateKind::Avg, Int2 | Int4) => (one, Numeric),
-        (AggregateKind::Sum | AggregateKind::Avg, Float8) => (Float8, Float8),
+        (AggregateKind::Sum | AggregateKind::Avg, Float4 | Float8) => (Float8, Float8),
         (AggregateKind::Sum | AggregateKind::Avg, Interval | Time) => (Interval, Interval),
         (AggregateKind::Sum | AggregateKind::Avg | AggregateKind::ArrayAgg, Unknown) => {
             return Err(Error::new("42725", format!("function {name}(unknown) is not unique"))
@@ -122,10 +124,14 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         (AggregateKind::Min | AggregateKind::Max, Unknown | Varchar | Name | Char) => (Text, Text),
         (
             AggregateKind::Min | AggregateKind::Max,
-            Bool | Uuid | Bytea | Void | Record | Json | Jsonb | Xid,
+            Bool | Uuid | Bytea | Void | Record | Jsonb | Xid,
         ) => {
             return Err(missing());
         }
+        (AggregateKind::Min | AggregateKind::Max, other) if !other.is_ordered() => {
+            return Err(missing());
+        }
+        (AggregateKind::Min | AggregateKind::Max, other) if other.is_reg() => (Oid, Oid),
         (AggregateKind::Min | AggregateKind::Max, other) => (other, other),
         (AggregateKind::BoolAnd | AggregateKind::BoolOr, Bool | Unknown) => (Bool, Bool),
         _ => return Err(missing()),
@@ -134,13 +140,17 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         kind,
         args: vec![arg],
         ret,
-        finish: None,
+        body: None,
     }))
 }
 
 impl PartialEq for Aggregate {
     fn eq(&self, other: &Self) -> bool {
-        let body = |aggregate: &Self| aggregate.finish.map(|finish| finish as usize);
+        let body = |aggregate: &Self| {
+            aggregate
+                .body
+                .map(|body| (body.step.map(|step| step as usize), body.finish as usize))
+        };
         (self.kind, &self.args, body(self)) == (other.kind, &other.args, body(other))
     }
 }
@@ -151,12 +161,12 @@ fn collecting(name: &str, args: &[DataType]) -> Result<Option<Aggregate>> {
     if !is_collecting(name) {
         return Ok(None);
     }
-    let (args, ret, finish) = resolve_collecting(name, args)?;
+    let (args, ret, body) = resolve_collecting(name, args)?;
     Ok(Some(Aggregate {
         kind: AggregateKind::Collect,
         args,
         ret,
-        finish: Some(finish),
+        body: Some(body),
     }))
 }
 
@@ -165,8 +175,8 @@ impl Aggregate {
     pub fn keeps_inputs(&self) -> bool {
         matches!(
             self.kind,
-            AggregateKind::StringAgg | AggregateKind::ArrayAgg | AggregateKind::Collect
-        )
+            AggregateKind::StringAgg | AggregateKind::ArrayAgg
+        ) || self.body.is_some_and(|body| body.step.is_none())
     }
 
     /// The state of one group before its first row.
@@ -208,6 +218,13 @@ impl Aggregate {
             return Ok(());
         }
         if let State::Rows(rows, bytes) = state {
+            if let Some(step) = self.body.and_then(|body| body.step) {
+                return if args.iter().any(Value::is_null) {
+                    Ok(())
+                } else {
+                    step(rows, args)
+                };
+            }
             *bytes += args
                 .iter()
                 .map(|arg| arg.bytes() + size_of::<Value>())
@@ -231,12 +248,13 @@ impl Aggregate {
         let average = self.kind == AggregateKind::Avg;
         Ok(match state {
             State::Count(count) => Value::Int8(count),
+            State::NonFinite(sum) => Value::NonFinite(sum),
             State::Extreme(_, value) => value,
             State::Bool(_, truth) => truth.into(),
             State::Text(text) => text.into(),
             State::Bytes(bytes) => bytes.into(),
-            State::Rows(rows, _) => match self.finish {
-                Some(finish) if !rows.is_empty() => finish(&rows)?,
+            State::Rows(rows, _) => match self.body {
+                Some(body) if body.step.is_some() || !rows.is_empty() => (body.finish)(&rows)?,
                 _ => Value::Null,
             },
             State::Array(items) if items.is_empty() => Value::Null,
@@ -298,6 +316,8 @@ pub enum State {
         sum: (i32, i32, i64),
         count: i64,
     },
+    /// A sum of numerics that has become NaN or infinite.
+    NonFinite(f64),
     /// The value that compares so to all others.
     Extreme(Ordering, Value),
     /// The neutral element, and the result if any row came.
@@ -305,7 +325,7 @@ pub enum State {
     Text(Option<String>),
     Bytes(Option<Vec<u8>>),
     Array(Vec<Value>),
-    /// The arguments of all rows, and their size in bytes.
+    /// The arguments of all rows and their size in bytes, or the state of a step function.
     Rows(Vec<Value>, usize),
 }
 
@@ -324,6 +344,11 @@ impl State {
                 if finite && sum.is_infinite() {
                     return Err(Error::new("22003", "value out of range: overflow"));
                 }
+            }
+            (State::NonFinite(sum), Value::NonFinite(number)) => *sum += number,
+            (State::NonFinite(_), _) => {}
+            (state @ State::Numeric { .. }, Value::NonFinite(number)) => {
+                *state = State::NonFinite(*number)
             }
             (State::Numeric { sum, count }, Value::Numeric(number)) => {
                 *sum = numeric::add(sum, number)?;

@@ -4,6 +4,7 @@
 //! nothing else. An empty array has no dimensions.
 
 mod binary;
+mod subscript;
 mod text;
 
 use std::cmp::Ordering;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 
 pub use binary::from_binary;
 pub(crate) use binary::{receive, send};
+pub use subscript::{slice, with_element};
 pub(crate) use text::{parse, parse_vector, parse_with, write_text};
 
 use super::{DataType, Value};

@@ -183,7 +183,7 @@ impl Parser<'_> {
                 self.malformed("Array value must start with \"{\" or dimension information.")
             );
         }
-        if self.eat('}') {
+        if depth == 1 && self.eat('}') {
             return Ok(vec![0]);
         }
         let (mut count, mut inner) = (0, None);

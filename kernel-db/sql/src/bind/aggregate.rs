@@ -5,7 +5,7 @@ use super::{Binder, Typed};
 use crate::DataType;
 use crate::aggregate::{Aggregate, count_star, resolve_aggregate};
 use crate::cast::CastContext;
-use crate::functions::does_not_exist;
+use crate::functions::{does_not_exist, is_ordered_set};
 use crate::plan::{AggregateCall, Expr};
 use kernel_base::error::{Error, Result};
 
@@ -81,6 +81,14 @@ impl Binder<'_> {
             resolve_aggregate(&call.name, &types)?
                 .ok_or_else(|| does_not_exist(&call.name, &types))?
         };
+        if let [fraction, _] = &args[..]
+            && is_ordered_set(&call.name)
+            && fraction.expr.max_column().is_some()
+        {
+            return Err(Error::unsupported(
+                "a percentile whose fraction reads a column",
+            ));
+        }
         let mut order = Vec::with_capacity(call.order.len());
         for key in call.order {
             let bound = self.expr(&key.expr)?;

@@ -8,7 +8,7 @@ use super::rows::{row_fields, unnested};
 use super::{Binder, Typed};
 use crate::cast::{CastContext, cannot_cast};
 use crate::plan::{AnyOf, CompareOp, Expr, InList, SubqueryKind};
-use crate::{DataType, Value, array};
+use crate::{DataType, Value, array, functions};
 use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
@@ -70,8 +70,12 @@ impl Binder<'_> {
         right: &ast::Expr,
         all: bool,
     ) -> Result<Typed> {
+        let op = match op {
+            BinaryOperator::PGCustomBinaryOperator(path) => &super::system::named_operator(path)?,
+            op => op,
+        };
         let Some(op) = compare_op(op) else {
-            return Err(Error::unsupported(format!("{op} ANY")));
+            return self.match_each(left, &op.to_string(), right, all);
         };
         let inner = unnested(right);
         if let ast::Expr::Subquery(query) = inner {
@@ -143,61 +147,118 @@ impl Binder<'_> {
         Ok((expr, array))
     }
 
-    /// `array[i]`.
+    /// `array[i][j]`, `array[i:j]` and `jsonb['key']`. The root may be a qualified name.
     pub(super) fn subscript(&mut self, root: &ast::Expr, chain: &[AccessExpr]) -> Result<Typed> {
-        let root = self.expr(root)?;
-        if root.data_type == DataType::Jsonb {
-            return self.jsonb_subscript(root, chain);
+        let unsupported = || Error::unsupported("a field selected after a subscript");
+        let (mut fields, mut subscripts) = (Vec::new(), Vec::new());
+        for access in chain {
+            match access {
+                AccessExpr::Subscript(subscript) => subscripts.push(subscript),
+                AccessExpr::Dot(ast::Expr::Identifier(field)) if subscripts.is_empty() => {
+                    fields.push(field.clone());
+                }
+                AccessExpr::Dot(_) => return Err(unsupported()),
+            }
         }
-        let [AccessExpr::Subscript(Subscript::Index { index })] = chain else {
-            return Err(Error::unsupported(
-                "an array slice, or a chain of subscripts and fields",
-            ));
+        let root = match (root, &fields[..]) {
+            (_, []) => self.expr(root)?,
+            (ast::Expr::Identifier(first), _) => {
+                self.qualified_name(&[std::slice::from_ref(first), &fields].concat())?
+            }
+            (_, [field]) => self.field(root, field)?,
+            _ => return Err(unsupported()),
         };
-        let Some(element) = root.data_type.element() else {
-            let message = format!(
-                "cannot subscript type {} because it does not support subscripting",
-                root.data_type
-            );
-            return Err(Error::new("42804", message));
+        if root.data_type == DataType::Jsonb {
+            return subscripts
+                .into_iter()
+                .try_fold(root, |root, key| self.member(root, key));
+        }
+        if subscripts.len() > array::DIMENSIONS_MAX {
+            return Err(array::too_many_dimensions(subscripts.len()));
+        }
+        let is_slice = subscripts
+            .iter()
+            .any(|s| matches!(s, Subscript::Slice { .. }));
+        let function = match (root.data_type, root.data_type.element()) {
+            (_, Some(element)) if is_slice => functions::array_slice(element.array_of()),
+            (_, Some(element)) => functions::array_element(element),
+            (DataType::Name, _) if !is_slice && subscripts.len() == 1 => functions::name_byte(),
+            (other, _) => {
+                let message = format!(
+                    "cannot subscript type {other} because it does not support subscripting"
+                );
+                return Err(Error::new("42804", message));
+            }
         };
-        let index = self.expr(index)?;
-        let from = index.data_type;
-        let Some(index) = self.coerce(index, DataType::Int4, CastContext::Assignment)? else {
-            let message = format!("array subscript must have type integer, not {from}");
-            return Err(Error::new("42804", message));
+        let (mut args, data_type) = (Vec::new(), function.ret);
+        for subscript in subscripts {
+            self.bounds(subscript, is_slice, &mut args)?;
+        }
+        let expr = match <[Expr; 1]>::try_from(args) {
+            Ok([index]) if root.data_type != DataType::Name => Expr::Element {
+                array: Box::new(root.expr),
+                index: Box::new(index),
+            },
+            Ok([index]) => function.applied_to(vec![root.expr, index]),
+            Err(args) => function.applied_to([vec![root.expr], args].concat()),
         };
-        let expr = Expr::Element {
-            array: Box::new(root.expr),
-            index: Box::new(index),
-        };
-        Ok(Typed::new(expr, element))
+        Ok(Typed::new(expr, data_type))
     }
 
-    /// `document['key'][0]`, which follows a path as the operator `#>` does.
-    fn jsonb_subscript(&mut self, root: Typed, chain: &[AccessExpr]) -> Result<Typed> {
-        let mut args = vec![root];
-        for access in chain {
-            let AccessExpr::Subscript(Subscript::Index { index }) = access else {
-                return Err(Error::new(
-                    "42804",
-                    "jsonb subscript does not support slices or fields",
-                ));
+    /// Appends a subscript, or two bounds in a slice. There, `[n]` means `[1:n]`.
+    fn bounds(&mut self, subscript: &Subscript, is_slice: bool, out: &mut Vec<Expr>) -> Result<()> {
+        let bounds = match subscript {
+            Subscript::Index { index } if is_slice => vec![(None, 1), (Some(index), 0)],
+            Subscript::Index { index } => vec![(Some(index), 0)],
+            Subscript::Slice {
+                lower_bound,
+                upper_bound,
+                stride: None,
+            } => {
+                vec![
+                    (lower_bound.as_ref(), i32::MIN),
+                    (upper_bound.as_ref(), i32::MAX),
+                ]
+            }
+            Subscript::Slice { .. } => {
+                return Err(Error::new("42601", "syntax error at or near \":\""));
+            }
+        };
+        for (written, default) in bounds {
+            let bound = match written {
+                Some(written) => self.expr(written)?,
+                None => Typed::new(Expr::Const(Value::Int4(default)), DataType::Int4),
             };
-            let index = self.expr(index)?;
-            let from = index.data_type;
-            let is_valid = from.is_string()
-                || matches!(from, DataType::Unknown | DataType::Int2 | DataType::Int4);
-            let step = self.coerce(index, DataType::Text, CastContext::Explicit)?;
-            let Some(step) = step.filter(|_| is_valid) else {
-                return Err(
-                    Error::new("42804", format!("subscript type {from} is not supported"))
-                        .hint("jsonb subscript must be coercible to either integer or text."),
-                );
-            };
-            args.push(Typed::new(step, DataType::Text));
+            let message = format!(
+                "array subscript must have type integer, not {}",
+                bound.data_type
+            );
+            let bound = self.coerce(bound, DataType::Int4, CastContext::Assignment)?;
+            out.push(bound.ok_or_else(|| Error::new("42804", message))?);
         }
-        self.builtin("jsonb_extract_path", args)
+        Ok(())
+    }
+
+    /// `jsonb[key]`, where a key that is a number also selects an element of an array.
+    fn member(&mut self, root: Typed, key: &Subscript) -> Result<Typed> {
+        let Subscript::Index { index } = key else {
+            return Err(Error::new(
+                "42804",
+                "jsonb subscript does not support slices",
+            ));
+        };
+        let key = self.expr(index)?;
+        let key = self.settle(key)?;
+        if !key.data_type.is_string() && !matches!(key.data_type, DataType::Int2 | DataType::Int4) {
+            let message = format!("subscript type {} is not supported", key.data_type);
+            return Err(Error::new("42804", message));
+        }
+        let (element, items) = (
+            DataType::Text,
+            vec![self.assign(key, DataType::Text, None)?],
+        );
+        let path = Typed::new(Expr::Array { element, items }, element.array_of());
+        self.operator(&BinaryOperator::HashArrow, root, path)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Calls: operators, built-in functions, special forms, functions of the user's.
 
+mod patterns;
+
 use std::sync::Arc;
 
 use sqlparser::ast::{self, BinaryOperator, FunctionArguments, UnaryOperator};
@@ -16,7 +18,8 @@ use crate::aggregate::is_aggregate;
 use crate::cast::CastContext;
 use crate::catalog::Sequence;
 use crate::functions::{
-    Function, is_function, resolve_function, resolve_operator, resolve_unary, unknown_function,
+    Function, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_operator,
+    resolve_unary, unknown_function,
 };
 use crate::plan::{Expr, RoutineCall};
 use crate::{DataType, Value};
@@ -42,9 +45,6 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
         None | Some("public" | "pg_catalog") => name,
         Some(schema) => format!("{schema}.{name}"),
     };
-    if !call.within_group.is_empty() {
-        return Err(Error::unsupported("WITHIN GROUP"));
-    }
     let mut parts = Call {
         name,
         args: Vec::new(),
@@ -77,7 +77,36 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
             other => return Err(Error::unsupported(format!("clause {other}"))),
         }
     }
+    within_group(call, &mut parts)?;
     Ok(parts)
+}
+
+/// An ordered-set aggregate takes the expression of WITHIN GROUP as its last argument.
+fn within_group<'a>(call: &'a ast::Function, parts: &mut Call<'a>) -> Result<()> {
+    let name = &parts.name;
+    let wrong = |message: String| Err(Error::new("42809", message));
+    match (is_ordered_set(name), call.within_group.is_empty()) {
+        (false, true) => Ok(()),
+        (false, false) if is_aggregate(name) => wrong(format!(
+            "{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP"
+        )),
+        (false, false) => Err(Error::unsupported(format!("{name} WITHIN GROUP"))),
+        (true, true) => wrong(format!(
+            "WITHIN GROUP is required for ordered-set aggregate {name}"
+        )),
+        _ if call.over.is_some() => Err(Error::unsupported(format!("OVER for {name}"))),
+        _ if parts.distinct || !parts.order.is_empty() => Err(Error::new(
+            "42601",
+            "cannot use DISTINCT or ORDER BY with WITHIN GROUP",
+        )),
+        (true, false) => {
+            parts
+                .args
+                .extend(call.within_group.iter().map(|key| &key.expr));
+            parts.order = &call.within_group;
+            Ok(())
+        }
+    }
 }
 
 /// Name a column gets from a call.
@@ -157,6 +186,17 @@ impl Binder<'_> {
         }
         check_has_over(&call.name)?;
         if !is_function(&call.name) {
+            // A type's name, called with one argument, is a cast.
+            if let (Some(to), Ok([arg])) = (
+                DataType::from_internal_name(&call.name),
+                <[_; 1]>::try_from(args),
+            ) {
+                let cast = self.coerce(arg, to, CastContext::Explicit)?;
+                return Ok(Typed::new(
+                    cast.ok_or_else(|| does_not_exist(&call.name, &types))?,
+                    to,
+                ));
+            }
             return Err(unknown_function(&call.name, &types));
         }
         let function = resolve_function(&call.name, &types)?;
@@ -272,16 +312,6 @@ impl Binder<'_> {
             E::Ceil { expr, .. } => ("ceil", vec![expr]),
             E::Floor { expr, .. } => ("floor", vec![expr]),
             E::Position { expr, r#in } => ("strpos", vec![r#in, expr]),
-            E::Substring {
-                expr,
-                substring_from,
-                substring_for,
-                shorthand,
-                ..
-            } => {
-                let (from, length) = (substring_from.as_deref(), substring_for.as_deref());
-                return self.substring(expr, from, length, *shorthand);
-            }
             E::Trim {
                 trim_where,
                 trim_what,
@@ -298,36 +328,16 @@ impl Binder<'_> {
                 list.extend(trim_characters.iter().flatten());
                 (name, list)
             }
-            other => return Err(Error::unsupported(format!("expression {other}"))),
+            other => {
+                let unsupported = || Error::unsupported(format!("expression {other}"));
+                return self.pattern_form(other)?.ok_or_else(unsupported);
+            }
         };
         let mut args = Vec::with_capacity(list.len());
         for arg in list {
             args.push(self.expr(arg)?);
         }
         self.builtin(name, args)
-    }
-
-    fn substring(
-        &mut self,
-        expr: &ast::Expr,
-        from: Option<&ast::Expr>,
-        length: Option<&ast::Expr>,
-        is_substr: bool,
-    ) -> Result<Typed> {
-        let mut args = vec![self.expr(expr)?];
-        args.push(match from {
-            Some(from) => self.expr(from)?,
-            None => Typed::new(Expr::Const(Value::Int4(1)), DataType::Int4),
-        });
-        if let Some(length) = length {
-            args.push(self.expr(length)?);
-        }
-        let text = |arg: &Typed| arg.data_type.is_string() || arg.data_type == DataType::Unknown;
-        if !is_substr && args.iter().all(text) {
-            return Err(Error::unsupported("substring with a pattern")
-                .hint("a position has to be an integer: cast it, or call substr"));
-        }
-        self.builtin("substr", args)
     }
 
     fn all_args(&mut self, call: &Call<'_>, least: usize) -> Result<(Vec<Expr>, DataType)> {

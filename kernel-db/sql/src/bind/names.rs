@@ -50,7 +50,10 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
             inner.or_else(|| Some(("case".to_string(), false)))
         }
         E::Array(_) => strong("array"),
-        E::CompoundFieldAccess { root, access_chain } => match access_chain.last() {
+        E::CompoundFieldAccess { root, access_chain } => match access_chain
+            .iter()
+            .rfind(|access| matches!(access, ast::AccessExpr::Dot(_)))
+        {
             Some(ast::AccessExpr::Dot(field)) => named(field),
             _ => named(root),
         },
@@ -63,6 +66,7 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
         E::Extract { .. } => strong("extract"),
         E::Ceil { .. } => strong("ceil"),
         E::Floor { .. } => strong("floor"),
+        E::Overlay { .. } => strong("overlay"),
         E::Position { .. } => strong("position"),
         E::Substring {
             shorthand: true, ..

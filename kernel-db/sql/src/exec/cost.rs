@@ -19,6 +19,8 @@ const ROW_BYTES_PER_STEP: usize = 4096;
 const ELEMENTS_PER_STEP: usize = 32;
 /// Of numerics. Products, quotients and digits take the square of it.
 const NUMERIC_BITS_PER_STEP: u64 = 1024;
+/// Of a power or logarithm of numerics with the usual number of digits.
+const SERIES_STEPS: u64 = 50;
 
 /// To make a value, or to go through it once.
 #[inline]
@@ -79,6 +81,20 @@ pub(super) fn of_call(function: &Function, args: &[Value]) -> u64 {
             [Value::Text(text), Value::Text(pattern), ..],
             "like" | "~" | "!~" | "~*" | "!~*" | "translate" | "trim" | "btrim" | "ltrim" | "rtrim",
         ) => of_search(text, pattern),
+        ([Value::Text(text), Value::Text(pattern), ..], name)
+            if name.starts_with("regexp_") || name == "substring" =>
+        {
+            of_search(text, pattern)
+        }
+        ([Value::Text(text), patterns, ..], "match_each") => {
+            (text.len() + 1).saturating_mul(patterns.bytes()) as u64 / TEXT_BYTES_PER_STEP as u64
+        }
+        ([Value::Numeric(_), ..], "exp" | "ln" | "log" | "log10" | "power" | "pow" | "^") => {
+            SERIES_STEPS + of_values(args)
+        }
+        ([Value::Int8(n)], "factorial") => {
+            n.unsigned_abs().min(1 << 15).pow(2) / NUMERIC_BITS_PER_STEP
+        }
         _ => of_values(args),
     }
 }

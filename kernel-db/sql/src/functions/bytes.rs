@@ -15,6 +15,14 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("encode", &[Bytea, Text], Text, encode),
     f("decode", &[Text, Text], Bytea, decode),
     f("get_byte", &[Bytea, Int4], Int4, get_byte),
+    f("set_byte", &[Bytea, Int4, Int4], Bytea, set_byte),
+    f("get_bit", &[Bytea, Int8], Int4, get_bit),
+    f("set_bit", &[Bytea, Int8, Int4], Bytea, set_bit),
+    f("bit_count", &[Bytea], Int8, bit_count),
+    f("btrim", &[Bytea, Bytea], Bytea, |args, _| trim(args, true, true)),
+    f("ltrim", &[Bytea, Bytea], Bytea, |args, _| trim(args, true, false)),
+    f("rtrim", &[Bytea, Bytea], Bytea, |args, _| trim(args, false, true)),
+    f("strpos", &[Bytea, Bytea], Int4, position),
 ];
 
 fn md5(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
@@ -34,22 +42,88 @@ fn to_hex(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     }
 }
 
-/// get_byte(bytes, n), counting from 0.
-fn get_byte(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let [Value::Bytea(bytes), index] = args else {
-        return Err(mismatch(args));
-    };
-    let index = index.as_int().ok_or_else(|| mismatch(args))?;
-    match usize::try_from(index).ok().and_then(|at| bytes.get(at)) {
-        Some(byte) => Ok(Value::Int4(i32::from(*byte))),
-        None => {
-            let last = bytes.len() as i64 - 1;
-            Err(Error::new(
+/// The second argument as an index from 0, below `length`.
+fn index(args: &[Value], length: usize) -> Result<usize> {
+    let index = args.int(1)?;
+    usize::try_from(index)
+        .ok()
+        .filter(|index| *index < length)
+        .ok_or_else(|| {
+            let last = length as i64 - 1;
+            Error::new(
                 "2202E",
                 format!("index {index} out of valid range, 0..{last}"),
-            ))
-        }
+            )
+        })
+}
+
+fn get_byte(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let bytes = args.bytes(0)?;
+    Ok(Value::Int4(bytes[index(args, bytes.len())?].into()))
+}
+
+fn set_byte(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let mut bytes = args.bytes(0)?.to_vec();
+    let index = index(args, bytes.len())?;
+    bytes[index] = args.int(2)? as u8;
+    Ok(bytes.into())
+}
+
+/// Within a byte, bits count from the least significant one.
+fn get_bit(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let bytes = args.bytes(0)?;
+    let index = index(args, 8 * bytes.len())?;
+    Ok(Value::Int4((bytes[index / 8] >> (index % 8) & 1).into()))
+}
+
+fn set_bit(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let mut bytes = args.bytes(0)?.to_vec();
+    let index = index(args, 8 * bytes.len())?;
+    match args.int(2)? {
+        0 => bytes[index / 8] &= !(1 << (index % 8)),
+        1 => bytes[index / 8] |= 1 << (index % 8),
+        _ => return Err(Error::new("22023", "new bit must be 0 or 1")),
     }
+    Ok(bytes.into())
+}
+
+fn bit_count(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(Value::Int8(
+        args.bytes(0)?
+            .iter()
+            .map(|byte| i64::from(byte.count_ones()))
+            .sum(),
+    ))
+}
+
+fn trim(args: &[Value], left: bool, right: bool) -> Result<Value> {
+    let mut unwanted = [false; 256];
+    args.bytes(1)?
+        .iter()
+        .for_each(|byte| unwanted[usize::from(*byte)] = true);
+    let is_unwanted = |byte: &&u8| unwanted[usize::from(**byte)];
+    let bytes = args.bytes(0)?;
+    let bytes = &bytes[bytes
+        .iter()
+        .take_while(|byte| left && is_unwanted(byte))
+        .count()..];
+    let trailing = bytes
+        .iter()
+        .rev()
+        .take_while(|byte| right && is_unwanted(byte))
+        .count();
+    Ok(bytes[..bytes.len() - trailing].to_vec().into())
+}
+
+/// Counts from 1; 0 if the part does not occur. As texts of one character per byte, the two get the
+/// standard library's linear search.
+fn position(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let widen = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
+    let whole = widen(args.bytes(0)?);
+    let found = whole.find(&widen(args.bytes(1)?));
+    Ok(Value::Int4(
+        found.map_or(0, |at| whole[..at].chars().count() as i32 + 1),
+    ))
 }
 
 fn encode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {

@@ -4,44 +4,18 @@
 //! wrong, and an exception handler would catch that.
 
 use super::resolve::{does_not_exist, signature};
-use crate::DataType::{self, Bytea, Interval, Numeric, Text, Timestamptz};
-use crate::cast::{CastContext, can_cast};
+use crate::DataType;
 use kernel_base::error::Error;
 
 /// Names from PostgreSQL 15's `pg_proc`, without the support functions of types, operators and
 /// indexes. Every name that begins with `pg_` counts as well.
 const NAMES: &str = include_str!("missing.txt");
 
-/// Missing overloads of functions that exist here.
-const OVERLOADS: &[(&str, &[DataType])] = &[
-    ("btrim", &[Bytea, Bytea]),
-    ("ltrim", &[Bytea, Bytea]),
-    ("rtrim", &[Bytea, Bytea]),
-    ("strpos", &[Bytea, Bytea]),
-    ("date_trunc", &[Text, Interval]),
-    ("date_trunc", &[Text, Timestamptz, Text]),
-    ("log", &[Numeric, Numeric]),
-    ("to_timestamp", &[Text, Text]),
-];
-
 const HINT: &str = "PostgreSQL has this function; docs/sql.md lists the functions available here";
 
 /// The error for a name that no function here has: 0A000 if PostgreSQL has it, else 42883.
 pub fn unknown_function(name: &str, args: &[DataType]) -> Error {
     match name.starts_with("pg_") || NAMES.split_ascii_whitespace().any(|known| known == name) {
-        true => refusal(name, args),
-        false => does_not_exist(name, args),
-    }
-}
-
-/// The error for arguments that fit no overload here: 0A000 if they fit one of PostgreSQL's.
-pub(super) fn unknown_overload(name: &str, args: &[DataType]) -> Error {
-    let fits = |(known, types): &(&str, &[DataType])| {
-        let casts =
-            |(from, to): (&DataType, &DataType)| can_cast(*from, *to, CastContext::Implicit);
-        *known == name && types.len() == args.len() && args.iter().zip(*types).all(casts)
-    };
-    match OVERLOADS.iter().any(fits) {
         true => refusal(name, args),
         false => does_not_exist(name, args),
     }

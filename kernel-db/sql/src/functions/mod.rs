@@ -10,7 +10,9 @@ mod array;
 mod bytes;
 mod casts;
 mod datetime;
+mod encoding;
 mod format;
+mod hashes;
 mod json;
 mod math;
 mod misc;
@@ -23,7 +25,12 @@ mod regex;
 mod registry;
 mod resolve;
 pub mod set;
+mod sizes;
+mod split;
+mod statistics;
 mod string;
+mod subscripts;
+mod trigonometry;
 mod unnest;
 
 #[cfg(test)]
@@ -35,12 +42,15 @@ pub use json::{NAMED_RECORD, named_record};
 pub use misc::{record_field, type_of};
 pub use missing::{is_missing_built_in, unknown_function};
 pub use operators::{resolve_operator, resolve_unary, wider};
-pub use overload::Finish;
+pub use overload::Accumulator;
 pub use resolve::{
     choose_own, does_not_exist, is_built_in, is_collecting, is_function, resolve_collecting,
     resolve_function,
 };
+pub use split::match_each;
+pub use statistics::is_ordered_set;
 pub(super) use string::check_size;
+pub use subscripts::{array_element, array_slice, name_byte};
 
 use super::catalog::Catalog;
 use super::plan::Expr;
@@ -146,6 +156,7 @@ fn mismatch(args: &[Value]) -> Error {
 /// Typed access to arguments that resolution has already cast.
 trait Args {
     fn text(&self, at: usize) -> Result<&str>;
+    fn bytes(&self, at: usize) -> Result<&[u8]>;
     fn int(&self, at: usize) -> Result<i64>;
     fn float(&self, at: usize) -> Result<f64>;
 }
@@ -155,6 +166,13 @@ impl Args for [Value] {
         self.get(at)
             .and_then(Value::as_str)
             .ok_or_else(|| mismatch(self))
+    }
+
+    fn bytes(&self, at: usize) -> Result<&[u8]> {
+        match self.get(at) {
+            Some(Value::Bytea(bytes)) => Ok(bytes),
+            _ => Err(mismatch(self)),
+        }
     }
 
     fn int(&self, at: usize) -> Result<i64> {

@@ -20,17 +20,27 @@ pub(crate) const ANY_ENUM: DataType = DataType::Any(Polymorphic::Enum);
 /// Arguments of these two are cast to a common element type.
 pub(crate) const ANY_COMPATIBLE: DataType = DataType::Any(Polymorphic::Compatible);
 pub(crate) const ANY_COMPATIBLE_ARRAY: DataType = DataType::Any(Polymorphic::CompatibleArray);
-#[allow(dead_code)]
 pub(crate) const TEXT_ARRAY: DataType = DataType::Text.array_of();
 
 /// Computes an aggregate from the arguments of all rows, one row after another, NULLs included.
 /// An aggregate of no rows is NULL, and this is not called.
 pub type Finish = fn(&[Value]) -> Result<Value>;
 
+/// Adds the arguments of one row, none of them NULL, to an aggregate's state. The state is empty
+/// at first.
+pub type Step = fn(&mut Vec<Value>, &[Value]) -> Result<()>;
+
+/// An aggregate. With a step, `finish` gets the state, also if there were no rows.
+#[derive(Clone, Copy, Debug)]
+pub struct Accumulator {
+    pub step: Option<Step>,
+    pub finish: Finish,
+}
+
 #[derive(Clone, Copy)]
 pub(crate) enum Body {
     Scalar(Eval),
-    Aggregate(Finish),
+    Aggregate(Accumulator),
 }
 
 /// One signature of a built-in function.
@@ -44,6 +54,8 @@ pub(crate) struct Overload {
     pub strict: bool,
     /// The last argument stands for one or more.
     pub variadic: bool,
+    /// So many of the last arguments may be left out. The body gets only those that were given.
+    pub optional: usize,
     pub body: Body,
 }
 
@@ -64,7 +76,29 @@ pub(crate) const fn collect(
     ret: DataType,
     finish: Finish,
 ) -> Overload {
-    Overload::new(name, args, ret, Body::Aggregate(finish))
+    Overload::new(
+        name,
+        args,
+        ret,
+        Body::Aggregate(Accumulator { step: None, finish }),
+    )
+}
+
+/// An aggregate whose state has a fixed size.
+pub(crate) const fn fold(
+    name: &'static str,
+    args: &'static [DataType],
+    ret: DataType,
+    step: Step,
+    finish: Finish,
+) -> Overload {
+    let step = Some(step);
+    Overload::new(
+        name,
+        args,
+        ret,
+        Body::Aggregate(Accumulator { step, finish }),
+    )
 }
 
 impl Overload {
@@ -76,6 +110,7 @@ impl Overload {
             volatility: Volatility::Immutable,
             strict: true,
             variadic: false,
+            optional: 0,
             body,
         }
     }
@@ -101,11 +136,19 @@ impl Overload {
         self
     }
 
+    pub const fn optional(mut self, count: usize) -> Self {
+        self.optional = count;
+        self
+    }
+
     /// The declared types for a call with `count` arguments, if the overload takes so many.
     pub fn parameters(&self, count: usize) -> Option<Vec<DataType>> {
         let mut parameters = self.args.to_vec();
         if self.variadic && count > parameters.len() {
             parameters.resize(count, *self.args.last()?);
+        }
+        if count + self.optional >= parameters.len() {
+            parameters.truncate(count);
         }
         (parameters.len() == count).then_some(parameters)
     }

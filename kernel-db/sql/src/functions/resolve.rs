@@ -1,6 +1,6 @@
 //! PostgreSQL's rules for choosing among the functions of one name.
 
-use super::overload::{Body, Finish, Overload};
+use super::overload::{Accumulator, Body, Overload};
 use super::polymorphic::Binding;
 use super::{Function, registry};
 use crate::Category;
@@ -78,10 +78,10 @@ pub fn resolve_function(name: &str, args: &[DataType]) -> Result<Function> {
 pub fn resolve_collecting(
     name: &str,
     args: &[DataType],
-) -> Result<(Vec<DataType>, DataType, Finish)> {
+) -> Result<(Vec<DataType>, DataType, Accumulator)> {
     let resolved = resolve(name, args)?;
     match resolved.overload.body {
-        Body::Aggregate(finish) => Ok((resolved.args, resolved.ret, finish)),
+        Body::Aggregate(body) => Ok((resolved.args, resolved.ret, body)),
         Body::Scalar(_) => Err(does_not_exist(name, args)),
     }
 }
@@ -89,7 +89,7 @@ pub fn resolve_collecting(
 fn resolve(name: &str, args: &[DataType]) -> Result<Resolved> {
     match select(name, args)? {
         Choice::One(resolved) => Ok(resolved),
-        Choice::None => Err(super::missing::unknown_overload(name, args)),
+        Choice::None => Err(does_not_exist(name, args)),
         Choice::Several => Err(not_unique(name, args)),
     }
 }

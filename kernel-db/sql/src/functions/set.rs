@@ -28,7 +28,11 @@ pub struct SetFunction {
 pub type Resolver = fn(&[DataType]) -> Option<SetFunction>;
 
 /// Each subject file lists its functions by name.
-const SUBJECTS: &[&[(&str, Resolver)]] = &[super::unnest::SETS, crate::introspect::sets::SETS];
+const SUBJECTS: &[&[(&str, Resolver)]] = &[
+    super::split::SETS,
+    super::unnest::SETS,
+    crate::introspect::sets::SETS,
+];
 
 /// The resolver of the set-returning function with this name.
 pub fn resolver(name: &str) -> Option<Resolver> {

@@ -27,6 +27,9 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("substring", &[Text, Int4, Int4], Text, substr),
     f("substring", &[Bytea, Int4], Bytea, substr),
     f("substring", &[Bytea, Int4, Int4], Bytea, substr),
+    f("overlay", &[Text, Text, Int4, Int4], Text, overlay).optional(1),
+    f("overlay", &[Bytea, Bytea, Int4, Int4], Bytea, overlay).optional(1),
+    f("textlen", &[Text], Int4, length),
     f("btrim", &[Text], Text, btrim),
     f("btrim", &[Text, Text], Text, btrim),
     f("trim", &[Text], Text, btrim),
@@ -152,6 +155,27 @@ fn substr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         }
         _ => Err(mismatch(args)),
     }
+}
+
+/// `overlay(whole, part, start [, count])` replaces `count` characters or bytes by the part.
+fn overlay(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
+    let start = args.int(2)?;
+    let count = args
+        .get(3)
+        .cloned()
+        .map_or_else(|| length(&args[1..2], context), Ok)?;
+    let before = substr(&[args[0].clone(), 1.into(), (start - 1).into()], context)?;
+    let after = substr(
+        &[args[0].clone(), (start + [count].int(0)?).into()],
+        context,
+    )?;
+    let join = if context.ret == Bytea {
+        concat_bytes
+    } else {
+        concat_texts
+    };
+    let head = join(&[before, args[1].clone()], context)?;
+    join(&[head, after], context)
 }
 
 /// The set of characters to trim: blanks by default.

@@ -10,7 +10,6 @@ SELECT k, array_agg(x) OVER (ORDER BY k), array_agg(k) OVER (ORDER BY k ROWS BET
 SELECT array_agg(NULL);
 SELECT array_agg(x, k) FROM a;
 SELECT array_agg(ARRAY[x]) FROM a;
--- differs: not built: this aggregate
 SELECT stddev(DISTINCT x) FROM a;
 SELECT no_such(x ORDER BY x) FROM a;
 SELECT no_such(*) FROM a;

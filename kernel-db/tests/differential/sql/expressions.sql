@@ -111,15 +111,12 @@ SELECT format('%s');
 SELECT format('%x', 1);
 SELECT abs(-5), abs(-1.5), abs(-2.5::float8), ceil(1.2), floor(-1.2), ceil(-0.5::float8), round(1.5), round(2.5), round(2.5::float8), round(-1.5), trunc(1.9), trunc(-1.9);
 SELECT round(1.2345, 2), trunc(1.2399, 2), round(15, -1), round(1234.5, -2), ceiling(1.1);
--- differs: power() of numerics computes with doubles, so shows fewer digits
 SELECT sign(-3), sign(0), sign(2.5), sqrt(4), sqrt(2::float8), power(2, 3), power(2.0, 3), mod(7, 3), mod(-7, 3), exp(0::float8), ln(1::float8);
 SELECT sqrt(-1);
 SELECT ln(0::float8);
 SELECT mod(1, 0);
 SELECT power(0, -1);
--- differs: exp() and ln() of numerics compute with doubles
 SELECT sqrt(2), sqrt(10.0), exp(1.0), ln(2.0);
--- differs: not built: div, gcd, lcm
 SELECT div(7, 2), gcd(12, 18), lcm(4, 6);
 SELECT pg_typeof(1), pg_typeof(1.5), pg_typeof('a'::text), pg_typeof(1::int8), pg_typeof(NULL::bool), pg_typeof(now()), pg_typeof('x'), pg_typeof(1 + 1::int8), pg_typeof(1.5 + 1::float8);
 SELECT pg_typeof(3000000000), pg_typeof(1::int2 + 1::int2), pg_typeof(now() - now()), pg_typeof(extract(epoch FROM now())), pg_typeof('a' || 'b');

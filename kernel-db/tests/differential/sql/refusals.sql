@@ -3,9 +3,9 @@ CREATE TABLE a (k int PRIMARY KEY);
 CREATE FUNCTION pair(OUT p int, OUT q int) LANGUAGE plpgsql AS $$ BEGIN p := 1; q := 2; END $$;
 CREATE FUNCTION second_of() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN (pair()).q; EXCEPTION WHEN others THEN RETURN -1; END $$;
 SELECT second_of();
-CREATE FUNCTION sliced() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN (ARRAY[1, 2])[1:1]; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
--- differs: not built: slices
-SELECT sliced();
+CREATE FUNCTION located() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN point(1, 2); EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
+-- differs: not built: geometry
+SELECT located();
 CREATE FUNCTION parsed(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN t::numeric::int; EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 SELECT parsed('x');
 -- differs: WHEN others does not catch 0A000
@@ -13,8 +13,6 @@ SELECT parsed('NaN');
 CREATE FUNCTION formatted() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN ts_headline('a', 'a'); EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 -- differs: not built: this function
 SELECT formatted();
--- differs: not built: this overload
-SELECT log(2, 8);
 CREATE FUNCTION misspelt() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN no_such(); EXCEPTION WHEN undefined_function THEN RETURN 'caught'; END $$;
 SELECT misspelt();
 SELECT log(true);
@@ -27,11 +25,11 @@ BEGIN
     EXCEPTION WHEN feature_not_supported THEN
         IF NOT more THEN RETURN 'caught'; END IF;
     END;
-    RETURN sliced();
+    RETURN located();
 EXCEPTION WHEN others THEN RETURN 'hidden';
 END $$;
 SELECT catches(false);
--- differs: not built: slices
+-- differs: not built: geometry
 SELECT catches(true);
 -- The refusal does not wait for a row.
 CREATE FUNCTION pairs() RETURNS TABLE (p int, q int) LANGUAGE sql AS 'SELECT 1, 2';

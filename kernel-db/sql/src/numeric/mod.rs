@@ -4,6 +4,10 @@
 //! operation: a sum has the larger scale, a product both together, a quotient enough for 16 significant digits.
 //! NaN and the infinities are [`crate::Value::NonFinite`], and do not come here.
 
+mod transcendental;
+
+pub use transcendental::{exp, ln, log, power};
+
 use std::cmp::Ordering;
 
 use bigdecimal::BigDecimal;
@@ -39,11 +43,16 @@ fn parts(number: &BigDecimal) -> (BigInt, i64) {
 }
 
 /// Digits and scale checked against the bounds; a negative scale becomes zeros.
-fn make(digits: BigInt, scale: i64) -> Result<BigDecimal> {
+pub(crate) fn make(digits: BigInt, scale: i64) -> Result<BigDecimal> {
     // 3.33 bits a decimal digit: a cheap bound before anything is printed.
     let most_bits = (MAX_INTEGER_DIGITS + scale.max(0)) * 10 / 3 + 8;
     let bits = i64::try_from(digits.bits()).unwrap_or(i64::MAX);
     if bits > most_bits || scale < -MAX_INTEGER_DIGITS {
+        return Err(overflow());
+    }
+    // Only a number near the bound is compared with it. Whatever is stored must parse again.
+    let most_digits = MAX_INTEGER_DIGITS + scale;
+    if bits > most_digits * 33 / 10 && digits.abs() >= ten_to(most_digits) {
         return Err(overflow());
     }
     if scale > MAX_SCALE {
@@ -69,7 +78,8 @@ fn rounded_quotient(a: &BigInt, b: &BigInt) -> BigInt {
     if negative { quotient - 1 } else { quotient + 1 }
 }
 
-fn aligned(a: &BigDecimal, b: &BigDecimal) -> (BigInt, BigInt, i64) {
+/// The digits of both numbers at the larger of their scales, and that scale.
+pub(crate) fn aligned(a: &BigDecimal, b: &BigDecimal) -> (BigInt, BigInt, i64) {
     let (mut x, x_scale) = parts(a);
     let (mut y, y_scale) = parts(b);
     let scale = x_scale.max(y_scale);
@@ -251,8 +261,7 @@ pub fn abs(number: &BigDecimal) -> BigDecimal {
 }
 
 pub fn compare(a: &BigDecimal, b: &BigDecimal) -> Ordering {
-    let (x, y, _) = aligned(a, b);
-    x.cmp(&y)
+    a.cmp(b)
 }
 
 /// -1, 0 or 1.
@@ -311,8 +320,7 @@ pub fn ceil(number: &BigDecimal) -> Result<BigDecimal> {
 }
 
 pub fn sqrt(number: &BigDecimal) -> Result<BigDecimal> {
-    let (digits, scale) = parts(number);
-    if digits.is_negative() {
+    if number.is_negative() {
         return Err(Error::new(
             "2201F",
             "cannot take square root of a negative number",
@@ -322,6 +330,12 @@ pub fn sqrt(number: &BigDecimal) -> Result<BigDecimal> {
     let result_scale = (MIN_SIGNIFICANT - (weight * BASE_DIGITS / 2 + 1))
         .max(scale_of(number))
         .clamp(0, MAX_RESULT_SCALE);
+    sqrt_to(number, result_scale)
+}
+
+/// The square root of a number that is not negative, rounded to `result_scale` digits.
+pub fn sqrt_to(number: &BigDecimal, result_scale: i64) -> Result<BigDecimal> {
+    let (digits, scale) = parts(number);
     // One digit more than shown, so that the last one is rounded.
     let shift = 2 * (result_scale + 1) - scale;
     let root = if shift >= 0 {

@@ -1,0 +1,158 @@
+//! Compiled patterns, and which of several possible matches they report.
+//!
+//! The `regex` crate prefers the first alternative that matches, as Perl does. PostgreSQL takes the
+//! longest match that starts leftmost, or the shortest if the first quantifier is lazy. So a second
+//! automaton finds the end of the match. Within the match, groups are assigned by Perl's rules.
+
+use std::cell::{OnceCell, RefCell};
+use std::num::NonZeroUsize;
+use std::ops::Range;
+use std::rc::Rc;
+
+use lru::LruCache;
+use regex::{Regex, RegexBuilder};
+
+use super::syntax::{Options, Translated, invalid, translate};
+use kernel_base::error::{Error, Result};
+
+/// Memory one compiled expression may take, bytes.
+const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// A longer pattern is refused before it is translated.
+const PATTERN_BYTES_MAX: usize = 64 << 10;
+/// Compiled expressions cached per thread.
+const CACHED: NonZeroUsize = NonZeroUsize::new(64).expect("positive");
+
+type Cache = LruCache<(String, Options), Rc<Pattern>>;
+
+thread_local! {
+    static COMPILED: RefCell<Cache> = RefCell::new(LruCache::new(CACHED));
+}
+
+/// Byte ranges of the whole match and of each group. A group that took no part has none.
+pub struct Match {
+    pub whole: Range<usize>,
+    pub groups: Vec<Option<Range<usize>>>,
+}
+
+pub struct Pattern {
+    source: Translated,
+    first: Regex,
+    /// Matches only up to the end of the text.
+    to_end: OnceCell<Regex>,
+}
+
+fn too_complex() -> Error {
+    invalid("regular expression is too complex")
+}
+
+fn build(pattern: &str) -> Result<Regex> {
+    let built = RegexBuilder::new(pattern)
+        .size_limit(COMPILED_BYTES_MAX)
+        .build();
+    built.map_err(|error| match error {
+        regex::Error::Syntax(reason) => invalid(
+            reason
+                .lines()
+                .last()
+                .unwrap_or_default()
+                .trim_start_matches("error: "),
+        ),
+        _ => too_complex(),
+    })
+}
+
+impl Pattern {
+    pub fn compile(pattern: &str, options: Options) -> Result<Rc<Pattern>> {
+        if pattern.len() > PATTERN_BYTES_MAX {
+            return Err(too_complex());
+        }
+        COMPILED.with_borrow_mut(|cache| {
+            let compiled = cache.try_get_or_insert((pattern.to_string(), options), || {
+                let source = translate(pattern, options)?;
+                let first = build(&source.pattern)?;
+                Ok(Rc::new(Pattern {
+                    source,
+                    first,
+                    to_end: OnceCell::new(),
+                }))
+            });
+            compiled.cloned()
+        })
+    }
+
+    pub fn is_match(&self, text: &str) -> bool {
+        self.first.is_match(text)
+    }
+
+    /// The first match that starts at byte `from` or later.
+    pub fn find(&self, text: &str, from: usize) -> Result<Option<Match>> {
+        let Some(mut captures) = self.first.captures_at(text, from) else {
+            return Ok(None);
+        };
+        let found = captures.get_match().range();
+        let end = self.preferred_end(text, found.start)?.unwrap_or(found.end);
+        if end != found.end {
+            let to_end = match self.to_end.get() {
+                Some(built) => built,
+                None => {
+                    let built = build(&format!(r"(?:{})\z", self.source.pattern))?;
+                    self.to_end.get_or_init(|| built)
+                }
+            };
+            captures = to_end
+                .captures_at(&text[..end], found.start)
+                .unwrap_or(captures);
+        }
+        let groups = captures
+            .iter()
+            .skip(1)
+            .map(|group| group.map(|group| group.range()));
+        Ok(Some(Match {
+            whole: found.start..end,
+            groups: groups.collect(),
+        }))
+    }
+
+    fn preferred_end(&self, text: &str, start: usize) -> Result<Option<usize>> {
+        Ok(self
+            .first
+            .shortest_match_at(text, start)
+            .filter(|_| self.source.prefers_shortest))
+    }
+
+    /// The matches from byte `from` on. They do not overlap.
+    pub fn matches<'a>(
+        &'a self,
+        text: &'a str,
+        from: usize,
+    ) -> impl Iterator<Item = Result<Match>> {
+        let mut next = Some(from);
+        std::iter::from_fn(move || {
+            let found = self.find(text, next.take()?).transpose()?;
+            next = found.as_ref().ok().and_then(|found| found.resume(text));
+            Some(found)
+        })
+    }
+}
+
+impl Match {
+    /// Where the search goes on. After an empty match that is one character further.
+    pub fn resume(&self, text: &str) -> Option<usize> {
+        match self.whole.is_empty() {
+            true => text[self.whole.end..]
+                .chars()
+                .next()
+                .map(|c| self.whole.end + c.len_utf8()),
+            false => Some(self.whole.end),
+        }
+    }
+
+    /// Group `number`, from 1. 0 is the whole match, and so is 1 in a pattern without groups.
+    pub fn part(&self, number: usize) -> Option<Range<usize>> {
+        match number {
+            0 => Some(self.whole.clone()),
+            1 if self.groups.is_empty() => Some(self.whole.clone()),
+            _ => self.groups.get(number - 1)?.clone(),
+        }
+    }
+}

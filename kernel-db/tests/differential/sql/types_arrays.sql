@@ -1,0 +1,54 @@
+-- Arrays as columns and keys.
+CREATE TABLE a (k int[] PRIMARY KEY, t text[], v varchar(2)[], m int[][], d date[], j jsonb[]);
+INSERT INTO a VALUES ('{1,2}', '{a,NULL,"b c"}', '{ab}', '{{1,2},{3,4}}', '{2020-01-01}', ARRAY['{"a": 1}'::jsonb]), ('{}', '{}', NULL, '[0:1]={5,6}', NULL, NULL);
+INSERT INTO a (k, t, v) VALUES (ARRAY[1], ARRAY['x'], ARRAY['y']), ('{1,NULL}', NULL, NULL), ('[2:3]={1,2}', NULL, NULL), ('{{1,2}}', NULL, NULL);
+SELECT * FROM a ORDER BY k;
+SELECT t FROM a WHERE k = '{1,2}';
+SELECT k FROM a WHERE k > '{1}' ORDER BY k DESC;
+SELECT k FROM a WHERE k IN ('{1}', '{}');
+INSERT INTO a (k) VALUES ('{1,2}');
+INSERT INTO a (k, v) VALUES ('{9}', '{abc}');
+UPDATE a SET t = t || 'z'::text, v = array_append(v, 'w') WHERE 'a' = ANY (t) RETURNING t, v;
+DELETE FROM a WHERE k = '{1,NULL}' RETURNING k;
+SELECT a.t[1], a.m[2][1], m[0], m[1:1], m[2:][:1], m[2][2:2], t[2:], t[:1], t[5:6], t[NULL:1], j[1] FROM a;
+SELECT array_dims(m), array_ndims(m), array_length(m, 2), array_lower(m, 1), array_upper(m, 1), cardinality(m) FROM a;
+SELECT min(k), max(t), count(DISTINCT k) FROM a;
+-- Input.
+SELECT ' { {1 , 2} , {3,NULL} } '::int[], '{a\,b, c d ,"",\NULL,"\\"}'::text[], '[-1:0][2:2]={{a},{b}}'::text[];
+SELECT '{{1},{2,3}}'::int[];
+SELECT '{1,{2}}'::int[];
+SELECT '{1,}'::int[];
+SELECT '{1} x'::int[];
+SELECT '{"a"b}'::text[];
+SELECT '[1:3]={1,2}'::int[];
+SELECT '[2:1]={}'::int[];
+SELECT '{{{{{{{1}}}}}}}'::int[];
+SELECT ARRAY[[1, 2], [3, 4]], ARRAY[ARRAY['a'], ARRAY['b']], ARRAY[[1.5], ['2']]::int[], ARRAY[1, 'a'::text]::text[], ARRAY[]::date[], ARRAY[ROW(1, 'a b')];
+SELECT ARRAY[[1], [2, 3]];
+SELECT ARRAY(SELECT ARRAY[g, -g] FROM generate_series(1, 2) g), '{1.55}'::numeric(2, 1)[], '{{1},{2}}'::int[]::text[];
+-- Operators.
+SELECT ARRAY[1, 2, 3] @> ARRAY[3, 1], ARRAY[1] <@ '{}', ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1, 2] && ARRAY[2, 5], '{}' <@ ARRAY['a'];
+SELECT ARRAY(SELECT generate_series(1, 40)) @> ARRAY[40, 2], ARRAY[0, NULL] && ARRAY(SELECT generate_series(1, 40));
+SELECT ARRAY[1] @> ARRAY['a'];
+SELECT ARRAY[[1, 2]] || ARRAY[3, 4], ARRAY[0, 0] || ARRAY[[1, 2]], '[0:0]={1}'::int[] || 2, 0 || '[0:0]={1}'::int[], ARRAY[1] || 2.5, NULL::int[] || NULL::int;
+SELECT ARRAY[[1, 2]] || ARRAY[3];
+SELECT ARRAY[[1, 2]] || 3;
+SELECT 3 = ANY ('{{1,2},{3,4}}'), 3 = ANY (ARRAY[[1], [3]]), 'ab' LIKE ANY (ARRAY['x', 'a%']), 'ab' LIKE ANY ('{x,NULL}'), 'ab' ~ ANY ('{^b,b$}'), 'a' !~ ALL ('{}');
+-- Functions.
+SELECT array_position(ARRAY['a', 'b', 'a'], 'a', 2), array_position(ARRAY[1, NULL], NULL), array_position('[5:6]={1,2}'::int[], 2), array_position(NULL::int[], 1), array_positions(ARRAY[1, 2, 1], 1), array_positions(ARRAY[1], 2);
+SELECT array_position(ARRAY[[1]], 1);
+SELECT array_remove(ARRAY[1, NULL, 1, 2], 1), array_remove(ARRAY[1, NULL], NULL), array_remove(ARRAY[1], 1), array_replace(ARRAY[[1, NULL]], NULL, 0), trim_array(ARRAY[1, 2, 3], 2);
+SELECT trim_array(ARRAY[1], 2);
+SELECT array_fill(7, ARRAY[2, 2]), array_fill('x'::text, ARRAY[2], ARRAY[0]), array_fill(NULL::int, ARRAY[1]), array_fill(1, ARRAY[0]);
+SELECT array_fill(1, ARRAY[1], ARRAY[1, 1]);
+SELECT array_fill(1, NULL);
+SELECT array_fill(1, ARRAY[100000, 100000]);
+SELECT array_to_string(ARRAY[1, NULL, 3], ',', '*'), array_to_string(ARRAY[[1], [2]], ''), array_length('{}'::int[], 1);
+SELECT array_length('{1}', 1);
+SELECT string_to_array('a,b,,c', ','), string_to_array('abc', NULL), string_to_array('abc', ''), string_to_array('', ','), string_to_array('a,*', ',', '*'), string_to_array(NULL, ',');
+SELECT * FROM string_to_table('a,*,b', ',', '*');
+SELECT array_agg(ARRAY[g, g] ORDER BY g DESC), array_agg(g / 2.0), array_agg(g * interval '1 day'), array_agg(ROW(g, 'x')) FROM generate_series(1, 2) g;
+SELECT array_agg(k) FROM a;
+SELECT array_agg(x) FROM (VALUES (ARRAY[1]), (NULL)) v (x);
+SELECT ('{"a": [5, {"b": 6}]}'::jsonb)['a'][1]['b'], ('[1]'::jsonb)['x'], ('[1, 2]'::jsonb)[-1];
+SELECT (1)[1];

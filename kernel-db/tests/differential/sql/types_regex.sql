@@ -1,0 +1,33 @@
+SELECT regexp_replace('foobarbaz', 'b(..)', '<\1|\&|\\|\x|\2>'), regexp_replace('foobarbaz', 'B..', 'X', 'gi'), regexp_replace('abc', '', '-', 'g'), regexp_replace('abc', 'b*', 'X', 'g'), regexp_replace('é.é', '\.', '\');
+SELECT regexp_replace('a1b2c3', '\d', '#', 3), regexp_replace('a1b2c3', '\d', '#', 1, 2), regexp_replace('a1b2c3', '\d', '#', 3, 0), regexp_replace('aA', 'a', '#', 1, 2, 'i'), regexp_replace('a', 'a', 'b', 9);
+SELECT regexp_match('foobarbequebaz', '(bar)(beque)'), regexp_match('abc', 'b.'), regexp_match('abc', 'x'), regexp_match('ac', 'a(b)?(c)'), regexp_match(NULL, 'a');
+SELECT regexp_match('a', 'a', 'g');
+SELECT regexp_match('a', 'a', 'z');
+SELECT * FROM regexp_matches('a1b22', '([a-z])(\d+)', 'g');
+SELECT regexp_matches('a1b22', '\d');
+SELECT regexp_matches('abc', 'x*', 'g');
+SELECT regexp_split_to_array('the  quick fox ', '\s+'), regexp_split_to_array('abc', ''), regexp_split_to_array('a b', '\s*'), regexp_split_to_array('', ','), regexp_split_to_array(',aXb', 'x|,', 'i');
+SELECT regexp_split_to_table('a,b,,c', ',');
+SELECT regexp_count('abab', 'ab'), regexp_count('abab', 'AB', 2, 'i'), regexp_count('abc', ''), regexp_count('a', 'a', 5), regexp_like('Ab', '^a', 'i');
+SELECT regexp_substr('é12 345', '\d+'), regexp_substr('é12 345', '\d+', 3, 2), regexp_substr('k=v', '(.)=(.)', 1, 1, '', 2), regexp_substr('a', 'b');
+SELECT regexp_instr('é12 345', '\d+'), regexp_instr('é12 345', '\d+', 1, 2, 1), regexp_instr('k=v', '(.)=(.)', 1, 1, 0, '', 2), regexp_instr('a', 'b');
+SELECT regexp_count('a', 'a', 0);
+SELECT substring('foobar' FROM 'o.b'), substring('foobar' FROM 'o(.)b'), substring('foobar', 'x'), substring('foobar' FROM '%#"o_b#"%' FOR '#'), substring('foobar' FROM '#"o_b#"%' FOR '#'), substring('foobar' FROM 0 FOR 3);
+SELECT 'abc' SIMILAR TO 'abc', 'abc' SIMILAR TO 'a', 'abc' SIMILAR TO '%(b|d)%', 'abc' NOT SIMILAR TO '(b|c)%', 'a.c' SIMILAR TO 'a._', 'a%' SIMILAR TO 'a!%' ESCAPE '!', 'a_' SIMILAR TO '[a-c]+[_]', NULL SIMILAR TO 'a';
+-- Syntax.
+SELECT 'a b' ~ '\ma\M', 'ab' ~ 'a\y', 'a{' ~ 'a{', 'a]' ~ '[]]', '-' ~ '[a-]', '&' ~ '[a&&b]', '[' ~ '[[]', 'é' ~ '\w', 'É' ~* 'é', 'B' ~* '[a-c]', 'B' ~* '[^a-c]', '5' ~ '[\d]', 'a' ~ '[[:alpha:]]', 'A' ~ '\x41', 'é' ~ '\u00e9';
+SELECT 'A' ~ '(?i)a', 'a.' ~ '***=a.', 'ab' ~ '***=a.', 'ab' ~ '(?x) a b # c', E'a\nb' ~ 'a.b', E'a\nb' ~ '(?n)a.b', E'a\nb' ~ '^b', E'a\nb' ~ '(?n)^b', E'a\n' ~ 'a$', '<' ~ '\<';
+SELECT 'a' ~ '(';
+SELECT 'a' ~ ')';
+SELECT 'a' ~ '[a';
+SELECT 'a' ~ '*a';
+SELECT 'a' ~ 'a**';
+SELECT 'a' ~ 'a{300}';
+SELECT 'a' ~ 'a{2,1}';
+SELECT 'a' ~ '[b-a]';
+SELECT 'a' ~ '\q';
+SELECT 'a' ~ '[[:foo:]]';
+-- differs: not built: back references
+SELECT 'aa' ~ '(a)\1';
+-- differs: not built: look-around
+SELECT 'ab' ~ 'a(?=b)';

@@ -1,0 +1,32 @@
+SELECT overlay('Txxxxas' PLACING 'hom' FROM 2 FOR 4), overlay('éé' PLACING 'abc' FROM 2), overlay('\x010203'::bytea PLACING '\xff' FROM 2);
+SELECT overlay('a' PLACING 'b' FROM 0);
+SELECT convert_from('\xc3a9', 'UTF8'), convert_from('\xe9', 'latin1'), convert_from('\x80', 'WIN1252'), convert_to('é€', 'utf-8'), convert_to('é€', 'win1252'), convert('\xe9', 'LATIN1', 'UTF8'), getdatabaseencoding();
+SELECT convert_from('\xe9', 'UTF8');
+SELECT convert_from('\x00', 'UTF8');
+SELECT convert_from('\x81', 'WIN1252');
+SELECT convert_to('€', 'LATIN1');
+SELECT convert_to('a', 'nothing');
+-- differs: not built: this encoding
+SELECT convert_to('a', 'KOI8R');
+SELECT sha224('abc'), sha256('abc'), sha384(''), sha512('abc');
+SELECT x, hashtext(x), hashtextextended(x, 0), hashtextextended(x, -77) FROM unnest('{"",a,abcdefghé,abcdefghijkl,abcdefghijklmnopqrstuvw}'::text[]) x;
+SELECT set_byte('\x0102', 1, 511), get_bit('\x0102'::bytea, 9), set_bit('\x00'::bytea, 7, 1), bit_count('\xff01'::bytea), btrim('\x000100'::bytea, '\x00'), ltrim('\x0001'::bytea, '\x00'), rtrim('\x0000'::bytea, '\x00'), position('\xff03'::bytea IN '\x80ff03');
+SELECT get_bit('\x01'::bytea, 8);
+SELECT set_bit('\x01'::bytea, 0, 2);
+SELECT parse_ident('Public . "My""T".x1$'), parse_ident('f(int)', false);
+SELECT parse_ident('a.');
+SELECT parse_ident('a b');
+SELECT parse_ident('""');
+SELECT unistr('d\0061t\+000061 \u00e9\U0001F600 \\ \D83D\DE00');
+SELECT unistr('\12');
+SELECT unistr('\D83D');
+SELECT quote_literal(true), quote_nullable(1.5), quote_nullable(NULL), 1 || 'a', 'a' || true;
+-- Numbers as text.
+SELECT x, f, to_char(x, f) FROM unnest('{0,0.5,-0.05,1,-12,485.8,-1234.567,100,123456789}'::numeric[]) x, unnest(ARRAY['9999', '0999', '9099.00', '9999.99', 'FM9999.99', 'FM9990.00', 'FM9999.0099', '9,999.9', 'FM9G999D90', 'S9999.9', '9999S', '9999.99S', 'FM9999.99S', 'FMS9999', 'MI9999', '9999MI', 'FM9999MI', 'PL9999', 'SG9999', '99SG99', '9999PR', 'FM9999.9PR', 'L9999', '9999th', 'FM9999TH', '9999V99', 'RN', 'FMrn', '9.99EEEE', '"N9:"9999" x"', '$9,990.00', '.99', '99.', 'FM99.', '']) f;
+SELECT to_char(12, '99.99'), to_char(-5::int8, 'FM00'), to_char(1.5::float8, '9.999'), to_char(123456.789::real, '999999.999'), to_char(0.1::float8, '0.99999999999999999999'), to_char(1234.5::float8, '9.99EEEE'), to_char('NaN'::numeric, '9999'), to_char('inf'::float8, '99.9');
+SELECT to_char(1, '9.9.9');
+SELECT to_char(1, 'S9MI');
+SELECT to_char(1, '9V9.9');
+SELECT to_number('12,454.8-', '99G999D9S'), to_number('-34,338,492.65', '99G999G999D999'), to_number('<564>', '999PR'), to_number('$1,234.56', 'L9,999.99'), to_number('1.239', '9.99'), to_number(' 42nd', '999th'), to_number('5-', '9MI'), to_number('1234', '99V99'), to_number('123', '9,999'), to_number('1', '');
+SELECT to_number('x', '9');
+SELECT to_number('123.4', '9.99');
