@@ -43,8 +43,10 @@ pub enum Effect {
     Writes,
     /// Reads a time that is over, which no transaction changes: alone.
     Past,
-    /// Changes the schema: only with others that do, as one change.
+    /// DDL. It resolves its names when it runs. Later statements must be planned after it has run.
     Schema,
+    /// Calls a function that may run DDL. Later statements must be planned after it has run.
+    Dynamic,
 }
 
 /// A statement that the backend has planned.
@@ -239,6 +241,9 @@ pub trait Block {
 
     /// The isolation changes only before the first statement.
     fn set_mode(&self, mode: BlockMode);
+
+    /// The commit stores this session and request id, and does nothing if they are stored (I11).
+    fn set_request(&self, request: (u128, u64));
 
     /// Commits: everything or nothing; on an error nothing happened unless its class is Unknown.
     fn commit(&self) -> LocalBoxFuture<'static, Result<()>>;

@@ -173,6 +173,10 @@ pub struct OpenBlock {
     pub failed: bool,
     /// A statement has run: the isolation level stays.
     pub started: bool,
+    /// It is an implicit transaction with DDL, and counts as one request of the session (I11).
+    pub is_request: bool,
+    /// A statement has run that needs a request id.
+    pub numbered: bool,
     /// Newest last; with the block's mark and the settings to return to.
     savepoints: Vec<(String, usize, Settings)>,
     /// Memory of what the block keeps between its statements.
@@ -187,6 +191,8 @@ impl OpenBlock {
             implicit: false,
             failed: false,
             started: false,
+            is_request: false,
+            numbered: false,
             savepoints: Vec::new(),
             held,
         }

@@ -122,9 +122,6 @@ impl Reader {
 
     /// Opens a block; statements that were executed before it in the same implicit transaction become part of it.
     async fn begin(&mut self, modes: Modes) -> Result<()> {
-        if self.changes_schema() {
-            self.cut_at_schema().await?;
-        }
         if let Some(open) = &mut self.block {
             open.set(modes)?;
             open.implicit = false;
@@ -217,6 +214,7 @@ impl Reader {
         // Without room for what it has already, it may not have more.
         open.keep()?;
         open.started = true;
+        open.numbered |= bound.statement.numbered;
         let running = open.block.run(bound);
         self.busy(text);
         let outcome = running.await;

@@ -7,9 +7,7 @@
 //! Two things cannot wait for the end. **Flush** asks for results before it: what was collected moves into a block that the
 //! client did not ask for (`OpenBlock::implicit`), which reads a snapshot of what is committed and commits at the end; so
 //! what is shown early is the transaction's own and derives from nobody else's uncommitted work (I4). **A change of the
-//! schema** must be there before what uses it can be planned: it is cut off as a transaction of its own, with others of its
-//! kind that follow each other, and so is what came before it. If something fails later, what was cut off stays, and the error's
-//! detail says so.
+//! schema** must have run before a later statement is planned, so it moves into such a block too.
 //!
 //! A failed transaction answers like PostgreSQL's: the results before the statement that failed are shown, and undone.
 
@@ -21,6 +19,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 
 use super::backend::{Bound, Effect, Failed, Lane, Outcome, Running};
+use super::block::OpenBlock;
 use super::outcome;
 use super::queue::{Cursor, Part, Reply};
 use super::reader::{Reader, wait};
@@ -32,9 +31,9 @@ const TRANSACTION_STATEMENTS_MAX: usize = 10_000;
 impl Reader {
     /// Adds a statement.
     pub(super) async fn collect(&mut self, bound: Bound, text: Arc<str>) -> Result<Rc<Cursor>> {
-        let schema = bound.statement.effect == Effect::Schema;
-        if !self.txn.is_empty() && schema != self.changes_schema() {
-            self.cut_at_schema().await?;
+        if self.changes_schema() && bound.statement.effect != Effect::Schema {
+            self.run_schema_change().await?;
+            return self.in_block_run(bound, text).await.map(Cursor::done);
         }
         if self.txn.len() >= TRANSACTION_STATEMENTS_MAX {
             let message =
@@ -50,22 +49,20 @@ impl Reader {
         Ok(cursor)
     }
 
-    /// True if what was collected changes the schema.
+    /// True if what was collected may change the schema.
     pub(super) fn changes_schema(&self) -> bool {
         let last = self.txn.last();
-        last.is_some_and(|bound| bound.statement.effect == Effect::Schema)
+        last.is_some_and(|bound| matches!(bound.statement.effect, Effect::Schema | Effect::Dynamic))
     }
 
-    /// Commits what was collected, because it changes the schema or what comes next does.
-    pub(super) async fn cut_at_schema(&mut self) -> Result<()> {
-        let given = self.next_request == Some(self.info.given_request.get());
-        self.cut().await?;
-        if given && let Some(next) = self.next_request {
-            // I11: who sends the whole query again can give the number of its first part only.
-            self.info.given_request.set(next);
+    /// Runs what was collected in an implicit block, whose catalogue later statements then see.
+    pub(super) async fn run_schema_change(&mut self) -> Result<()> {
+        self.open_implicit().await?;
+        if let Some(open) = &mut self.block {
+            open.is_request = true;
         }
-        self.part.partly_committed = true;
-        Ok(())
+        self.run_collected().await?;
+        self.keep_rests()
     }
 
     /// Runs what was collected as a transaction of its own, now.
@@ -127,7 +124,6 @@ impl Reader {
         match self.txn.as_slice() {
             [] => {}
             [one] if past(one) => self.cut().await?,
-            _ if self.changes_schema() => self.cut_at_schema().await?,
             all => {
                 let numbered = all.iter().any(|bound| bound.statement.numbered);
                 if self.info.session.is_some() && numbered {
@@ -188,21 +184,12 @@ impl Reader {
             Some(open) => open.fail(),
             None => self.settle_settings(false),
         }
-        let error = self.part.told(error);
         self.part.replies.push(Reply::Error(error));
     }
 
     /// Runs what was collected and takes it back.
     pub(super) async fn show_collected(&mut self) -> Result<()> {
         if self.txn.is_empty() {
-            return Ok(());
-        }
-        if self.changes_schema() {
-            // There is no way back from that: it is not begun.
-            self.txn.clear();
-            let (_, rest) = self.part.cut(0, Error::internal("given up"));
-            self.part.replies.extend(rest);
-            self.part.cursors.clear();
             return Ok(());
         }
         self.open_implicit().await?;
@@ -249,6 +236,9 @@ impl Reader {
         let Some(open) = self.block.take_if(|open| open.implicit) else {
             return;
         };
+        if open.is_request {
+            self.number_block(&open);
+        }
         let committed = match open.failed {
             true => Ok(()),
             false => self.commit_block(&open).await,
@@ -256,6 +246,19 @@ impl Reader {
         self.settle_settings(!open.failed && committed.is_ok());
         if let Err(error) = committed {
             self.part.replies.push(Reply::Error(error));
+        }
+    }
+
+    /// I11: the block takes the request id that its statements would have taken without it.
+    fn number_block(&mut self, open: &OpenBlock) {
+        match (self.info.session, self.next_request) {
+            (Some(session), Some(next)) if open.numbered => {
+                self.next_request = Some(next + 1);
+                open.block.set_request((session, next));
+            }
+            // The statements that did not run may have needed an id.
+            _ if open.failed => self.next_request = None,
+            _ => {}
         }
     }
 
@@ -298,9 +301,7 @@ impl Reader {
         }
         let queue = self.queue.clone();
         wait(|| queue.has_room()).await;
-        let partly_committed = self.part.partly_committed;
         queue.push(std::mem::take(&mut self.part));
-        self.part.partly_committed = partly_committed;
     }
 }
 

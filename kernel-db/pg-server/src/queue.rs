@@ -172,8 +172,6 @@ pub struct Part {
     /// Statements named after so many of `cursors`: a transaction that fails before takes them back, as PostgreSQL never gets
     /// there.
     pub named: Vec<(usize, String)>,
-    /// What came before it in the same query is committed.
-    pub partly_committed: bool,
     /// Request bytes, for the bound.
     pub bytes: usize,
 }
@@ -196,14 +194,6 @@ impl Part {
         let mut rest = self.replies.split_off(first.unwrap_or(self.replies.len()));
         rest.retain(|reply| matches!(reply, Reply::Ready(_) | Reply::ParameterStatus { .. }));
         (error, rest)
-    }
-
-    /// The error with what the client should know beside it.
-    pub fn told(&self, error: Error) -> Error {
-        if !self.partly_committed || error.get_detail().is_some() {
-            return error;
-        }
-        error.detail("Earlier parts of this query were committed, because schema changes split it into several transactions.")
     }
 
     /// Names that a failure after `done` statements takes back.
@@ -385,7 +375,6 @@ impl Queue {
         }
         if let Some(error) = error {
             let (error, rest) = part.cut(shown, error);
-            let error = part.told(error);
             self.forgotten.borrow_mut().extend(part.taken_back(shown));
             part.replies.push(Reply::Error(error));
             part.replies.extend(rest);

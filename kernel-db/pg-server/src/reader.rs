@@ -322,7 +322,7 @@ impl Reader {
         let mut planned = self.backend.prepare(&self.info, sql, oids).await;
         if self.changes_schema() && !matches!(&planned, Ok(s) if s.effect == Effect::Schema) {
             // It may use what was created just before it.
-            self.cut_at_schema().await?;
+            self.run_schema_change().await?;
             planned = self.backend.prepare(&self.info, sql, oids).await;
         }
         planned

@@ -74,6 +74,8 @@ pub enum Mutation {
     LocalDeadlocksOnly,
     /// A request that has timed out stays in its lock queue, where it can close a phantom cycle.
     AbandonedWaitKept,
+    /// A schema change does not lock its table's rows, so single-partition writers go on beside it.
+    SchemaChangeBesideWriters,
 }
 
 /// The fault planted in a replica, if any.
@@ -105,7 +107,7 @@ impl Planted {
 #[cfg(feature = "injected-bugs")]
 impl Mutation {
     /// Every mutation with its name on the command line.
-    pub const ALL: [(&'static str, Mutation); 34] = [
+    pub const ALL: [(&'static str, Mutation); 35] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -140,6 +142,10 @@ impl Mutation {
         ("vote-inside-lease", Self::VoteInsideLease),
         ("local-deadlocks-only", Self::LocalDeadlocksOnly),
         ("abandoned-wait-kept", Self::AbandonedWaitKept),
+        (
+            "schema-change-beside-writers",
+            Self::SchemaChangeBesideWriters,
+        ),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

@@ -11,7 +11,7 @@ use std::sync::atomic::AtomicBool;
 use sqlparser::ast;
 
 use super::bind::Binder;
-use super::catalog::{Catalog, Dependencies, Flag};
+use super::catalog::{Catalog, Dependencies, Flag, Key};
 use super::ddl::DdlPlan;
 use super::exec::{Done, ExecCtx, Outcome, SystemTables};
 use super::plan::{Expr, Origin, Plan, Routing};
@@ -242,6 +242,11 @@ impl Prepared {
         self.dependencies.has(Flag::DYNAMIC)
     }
 
+    /// False for DDL without a query: it reads only what it has locked.
+    pub fn takes_snapshot(&self) -> bool {
+        (self.ddl.as_ref()).is_none_or(|ddl| ddl.statement.ddl_query().is_some())
+    }
+
     /// True if running it may read or write a table: such statements are numbered under a session.
     pub fn touches_tables(&self) -> bool {
         !matches!(self.routing, Routing::Nothing) || self.writes
@@ -307,10 +312,11 @@ impl Prepared {
         &self,
         store: &mut dyn Store,
         env: &mut TxnEnv,
+        catalog: &Arc<Catalog>,
         params: &[Value],
         system: Option<&dyn SystemTables>,
     ) -> Result<Outcome> {
-        let mut ctx = ExecCtx::new(store, env, &self.catalog, system);
+        let mut ctx = ExecCtx::new(store, env, catalog, system);
         let outcome = super::exec::run_plan(&self.plan, &mut ctx, params);
         with_notices(&mut ctx, outcome)
     }
@@ -338,7 +344,8 @@ impl Prepared {
                 ..Outcome::default()
             });
         }
-        super::exec::run_plan(&self.plan, ctx, params)
+        let outcome = super::exec::run_plan(&self.plan, ctx, params)?;
+        self.check_target(ctx).map(|()| outcome)
     }
 
     /// As `run`, without a command tag: statements inside of functions.
@@ -355,8 +362,32 @@ impl Prepared {
     ) -> Result<Done> {
         match &self.ddl {
             Some(ddl) => ddl.run(ctx, params).map(|tag| Done::of_ddl(&tag)),
-            None => super::exec::run_quiet(&self.plan, ctx, params, rows_max),
+            None => {
+                let done = super::exec::run_quiet(&self.plan, ctx, params, rows_max)?;
+                self.check_target(ctx).map(|()| done)
+            }
         }
+    }
+
+    /// 55006 if a function that the statement called has changed the table that it writes.
+    #[inline]
+    fn check_target(&self, ctx: &ExecCtx<'_>) -> Result<()> {
+        let table = match &self.plan {
+            _ if !self.is_dynamic() => return Ok(()),
+            Plan::Insert(insert) => &insert.rules.table,
+            Plan::Update(update) => &update.rules.table,
+            Plan::Delete(delete) => &delete.rules.table,
+            _ => return Ok(()),
+        };
+        if !self
+            .catalog
+            .differs(ctx.catalog(), Key::object(table.meta.oid))
+        {
+            return Ok(());
+        }
+        let name = &table.name;
+        let message = format!("cannot change \"{name}\" because an active query is writing it");
+        Err(Error::new("55006", message))
     }
 }
 

@@ -1,6 +1,5 @@
 //! Implicit transactions, message by message: simple queries of several statements, pipelines with Flush, failures in the
-//! middle. A node must answer exactly what PostgreSQL does, but for the one thing that is promised to differ: what fails
-//! after a change of the schema does not take it back.
+//! middle. A node must answer exactly what PostgreSQL does.
 
 use testkit::raw::{Client, Reply, rows};
 
@@ -70,6 +69,14 @@ const SAME: &[&str] = &[
      F 3
      S
      Q SELECT count(*) FROM d",
+    // DDL is undone with the rest.
+    "Q DELETE FROM a; CREATE TABLE e (k int PRIMARY KEY); INSERT INTO e VALUES (1); SELECT 1/0
+     Q SELECT count(*) FROM e
+     X DROP TABLE a
+     X SELECT * FROM a
+     S
+     Q TRUNCATE a; CREATE TABLE a (k int)
+     Q CREATE TABLE e (k int); ROLLBACK; SELECT count(*) FROM a; SELECT * FROM e",
     // Results before the failing statement; nothing of it stays.
     "Q SELECT 1; INSERT INTO a VALUES (3, 30); SELECT count(*) FROM a; SELECT 1/0; INSERT INTO a VALUES (4, 40)
      Q SELECT count(*) FROM a
@@ -130,19 +137,4 @@ async fn implicit_transactions_answer_as_in_postgresql() {
         let (ours, theirs) = (play(&mut here, script), play(&mut there, script));
         assert_eq!(ours, theirs, "\nhere:\n{ours}\nPostgreSQL:\n{theirs}\n");
     }
-    // The difference.
-    let script = "Q CREATE TABLE e (k int PRIMARY KEY); INSERT INTO e VALUES (1); SELECT 1/0
-        Q SELECT count(*) FROM e";
-    let theirs = play(&mut there, script);
-    assert!(
-        theirs.contains("CREATE TABLE INSERT 0 1 E:22012 Z:I"),
-        "{theirs}"
-    );
-    assert!(theirs.ends_with("E:42P01 Z:I"), "{theirs}");
-    let ours = play(&mut here, script);
-    assert!(
-        ours.contains("CREATE TABLE INSERT 0 1 E:22012 Z:I"),
-        "{ours}"
-    );
-    assert!(ours.ends_with("T 0 SELECT 1 Z:I"), "{ours}");
 }

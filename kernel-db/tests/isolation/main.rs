@@ -67,8 +67,7 @@ async fn play_all(
     golden(script, &told)
 }
 
-/// Plays one file on servers of its own, because a schema change on a node fails other scripts'
-/// open transactions. Returns a description of the difference, or an empty string.
+/// Plays one file on servers of its own. Returns a description of the difference, or an empty string.
 fn check(path: &Path) -> String {
     let text = std::fs::read_to_string(path).unwrap();
     let script = Script::parse(&text);

@@ -11,18 +11,21 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
-use super::ddl::upkeep_transaction;
 use super::leader::gone;
+use super::members::{ReadTopology, WriteTopology};
+use super::plans::work_of;
+use super::schema::stored_version;
 use crate::State;
 use crate::protocol::{
-    Execute, Maintain, Page, SnapshotScan, Transact, answer, call, decode_values,
+    Execute, Maintain, Page, SnapshotScan, Transact, answer, call, decode_values, maintain,
 };
 use crate::server::Calls;
 use kernel_base::error::{Error, Result};
-use kernel_replication::partition::{Place, Waited};
+use kernel_replication::membership::Topology;
+use kernel_replication::partition::{Place, Transaction, Waited};
 use kernel_replication::txn::messages::Work;
-use kernel_sql::catalog::Catalog;
-use kernel_sql::transaction::{SCHEMA_CHANGED, SqlTransaction};
+use kernel_sql::schema::{SchemaWork, decode};
+use kernel_sql::transaction::schema_changed;
 use kernel_storage::{StateSnapshot, StateStore};
 
 /// Bytes of one page of a scan: small beside a frame's bound, large beside a round trip.
@@ -52,15 +55,10 @@ impl Gateway {
     pub(super) fn answer(&self, body: call::Body) -> LocalBoxFuture<'static, Result<answer::Body>> {
         match body {
             call::Body::Execute(execute) => self.execute(execute, Arc::default()),
-            call::Body::Maintain(Maintain { group, work }) => {
-                let txn = work
-                    .ok_or_else(|| Error::unsupported("this maintenance"))
-                    .and_then(upkeep_transaction);
-                match txn {
-                    Ok(txn) => reply(self.core.submit(group, txn, None, None)),
-                    Err(error) => failed(error),
-                }
-            }
+            call::Body::Maintain(Maintain { group, work }) => match work {
+                Some(work) => self.maintain(group, work),
+                None => failed(Error::unsupported("this maintenance")),
+            },
             call::Body::SnapshotTs(ask) => {
                 self.keep_for_reads(ask.group);
                 let ts = self.core.snapshot_ts(ask.group);
@@ -98,13 +96,41 @@ impl Gateway {
             call::Body::Ping(_) => {
                 std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
             }
-            call::Body::Publish(publish) => match Catalog::from_bytes(&publish.catalog) {
-                Ok(catalog) => {
-                    self.adopt(catalog);
-                    async move { Ok(answer::Body::Reply(Bytes::new())) }.boxed_local()
+            call::Body::Publish(publish) => {
+                let gateway = self.own();
+                async move {
+                    (gateway.catch_up(publish.version, Instant::now() + CATCH_UP)).await?;
+                    Ok(answer::Body::Reply(Bytes::new()))
                 }
-                Err(error) => failed(error),
-            },
+                .boxed_local()
+            }
+        }
+    }
+
+    fn maintain(
+        &self,
+        group: u32,
+        work: maintain::Work,
+    ) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        let txn: Result<Arc<dyn Transaction>> = match work {
+            maintain::Work::Backfill(step) => {
+                let gateway = self.own();
+                return async move {
+                    (gateway.catch_up(step.schema_version, Instant::now() + CATCH_UP)).await?;
+                    let step = Arc::new(gateway.backfill_step(step)?);
+                    reply(gateway.core.submit(group, step, None, None)).await
+                }
+                .boxed_local();
+            }
+            maintain::Work::Schema(bytes) => decode::<SchemaWork>(&bytes).map(|w| Arc::new(w) as _),
+            maintain::Work::TopologyRead(_) => Ok(Arc::new(ReadTopology)),
+            maintain::Work::TopologyWrite(bytes) => {
+                Topology::from_bytes(&bytes).map(|next| Arc::new(WriteTopology(next)) as _)
+            }
+        };
+        match txn {
+            Ok(txn) => reply(self.core.submit(group, txn, None, None)),
+            Err(error) => failed(error),
         }
     }
 
@@ -129,10 +155,13 @@ impl Gateway {
                 }
                 tokio::time::sleep(CATCH_UP_STEP).await;
             }
-            let work = tokio::task::spawn_blocking(move || page(&store, &scan));
-            Ok(answer::Body::Page(
-                work.await.unwrap_or_else(|_| Err(gone()))?,
-            ))
+            let work = tokio::task::spawn_blocking(move || -> Result<Page> {
+                let mut page = page(&store, &scan)?;
+                page.schema_version = stored_version(&store)?;
+                Ok(page)
+            });
+            let page = work.await.unwrap_or_else(|_| Err(gone()))?;
+            Ok(answer::Body::Page(page))
         }
         .boxed_local()
     }
@@ -151,7 +180,7 @@ impl Gateway {
         }
         let gateway = self.own();
         async move {
-            gateway.refresh_catalog(Instant::now() + CATCH_UP).await?;
+            (gateway.catch_up(execute.schema_version, Instant::now() + CATCH_UP)).await?;
             reply(gateway.submit_execute(execute, cancel)?).await
         }
         .boxed_local()
@@ -162,15 +191,9 @@ impl Gateway {
         execute: Execute,
         cancel: Arc<AtomicBool>,
     ) -> Result<oneshot::Receiver<Result<Bytes>>> {
-        let version = self.catalog().version;
-        if execute.schema_version != version {
-            return Err(Error::retry(
-                SCHEMA_CHANGED,
-                format!(
-                    "schema changed: planned for version {}, the leader's node has {version}",
-                    execute.schema_version
-                ),
-            ));
+        let (planned, version) = (execute.schema_version, self.catalog().version);
+        if planned > version {
+            return Err(schema_changed(planned, version));
         }
         let session = match execute.session.len() {
             0 => None,
@@ -182,23 +205,21 @@ impl Gateway {
             }
         };
         let (context, scope) = self.contexts.borrow_mut().decode(&execute.context)?;
-        let mut statements = Vec::with_capacity(execute.statements.len());
+        let mut plans = Vec::with_capacity(execute.statements.len());
+        let mut params = Vec::with_capacity(execute.statements.len());
         for statement in execute.statements {
-            let plan = self.plan(&scope, &statement.text, &statement.param_oids)?;
-            statements.push((
-                Arc::clone(&plan.prepared),
-                decode_values(statement.params)?,
-                plan,
-            ));
+            let plan = self.plan(&scope, &statement.text, &statement.param_oids);
+            let plan = plan.map_err(|error| match version == planned {
+                true => error,
+                false => schema_changed(planned, version),
+            })?;
+            plans.push(plan);
+            params.push(decode_values(statement.params)?);
         }
-        let label = statements
-            .first()
-            .map_or_else(|| "".into(), |(_, _, plan)| Arc::clone(&plan.text));
-        let statements = statements
-            .into_iter()
-            .map(|(prepared, params, _)| (prepared, params))
-            .collect();
-        let txn = Arc::new(SqlTransaction::new(statements, label).with_context(context));
+        // The sender has routed by its own plans. They equal these if the partition finds that
+        // nothing which these depend on has changed since the sender's version.
+        let mut txn = work_of(&plans, params.into_iter(), context);
+        Arc::make_mut(&mut txn).schema_version = planned;
         Ok(self.core.submit_placed(
             execute.group,
             txn,

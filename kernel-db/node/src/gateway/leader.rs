@@ -110,11 +110,9 @@ impl Gateway {
                 local(reply).boxed_local()
             }
             Leader::Node(node) => {
-                // All of it may be done twice, but for these: the second time a table, or a node, would be there already.
+                // All of it may be done twice, but for this: the second time a node would be there already.
                 let on_loss = match work.wire {
-                    maintain::Work::CatalogChange(_) | maintain::Work::TopologyWrite(_) => {
-                        OnLoss::Unknown
-                    }
+                    maintain::Work::TopologyWrite(_) => OnLoss::Unknown,
                     _ => OnLoss::Retry,
                 };
                 let body = Maintain {

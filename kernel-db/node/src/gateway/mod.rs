@@ -3,23 +3,24 @@
 //! A transaction is planned (plans are cached), routed, and submitted to the replica here or to the leader's node. What
 //! fails without any effect because a leader moved or the schema changed is repeated here until a deadline; an unknown
 //! outcome never is. Reads over several partitions take a timestamp that is fresh in all of them and run beside the
-//! core; DDL goes to the system group first and then to every partition.
+//! core. DDL is a transaction over the system group and all partitions (`schema`).
 
 mod calls;
 mod cluster_store;
 mod contexts;
-mod ddl;
 mod leader;
 mod members;
 mod order;
 mod plans;
 mod reads;
+mod schema;
 mod submit;
 mod system;
 mod txn;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::{Rc, Weak};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{self, Arc};
@@ -49,6 +50,8 @@ pub use txn::{Progress, Restored, Stages};
 struct Connection {
     info: Rc<ConnInfo>,
     order: Rc<Order>,
+    /// Its explicit transaction, which may have a catalogue of its own.
+    block: RefCell<Weak<RefCell<Option<txn::OpenTxn>>>>,
     /// Flags of what runs, the oldest first.
     running: RefCell<Vec<sync::Weak<AtomicBool>>>,
 }
@@ -90,8 +93,10 @@ pub struct Gateway {
     /// Leaders of groups that no replica here follows, as last heard.
     hints: RefCell<BTreeMap<u32, u64>>,
     connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
-    /// One change of the schema at a time on this node. Holds the version that the last one has installed in every partition.
-    ddl: tokio::sync::Mutex<u64>,
+    /// The highest schema version in a page from another node.
+    version_heard: Cell<u64>,
+    /// Ids that this node has reserved and no transaction is using.
+    spare_ids: RefCell<Vec<Range<u32>>>,
     /// Transactions that run here.
     pub(crate) txns: Rc<TxnManager>,
     /// The rollback that this node runs, or ran last.
@@ -117,7 +122,8 @@ impl Gateway {
             contexts: RefCell::default(),
             hints: RefCell::default(),
             connections: RefCell::default(),
-            ddl: tokio::sync::Mutex::default(),
+            version_heard: Cell::default(),
+            spare_ids: RefCell::default(),
             rollback: RefCell::default(),
             fetches,
             this: Weak::clone(this),
@@ -156,12 +162,33 @@ impl Gateway {
             .get(&catalog, scope, text, param_oids)
     }
 
+    /// Plans `text` as the connection sees the catalogue, with its uncommitted changes.
+    fn plan_for(&self, connection: &Connection, text: &str, oids: &[u32]) -> Result<Arc<Plan>> {
+        let mut catalog = self.catalog();
+        if let Some(block) = connection.block.borrow().upgrade()
+            && let Some(open) = &mut *block.borrow_mut()
+        {
+            catalog = open.catalog(&catalog);
+        }
+        let scope = connection.info.scope();
+        self.plans.borrow_mut().get(&catalog, &scope, text, oids)
+    }
+
+    /// The plan of the same statement in `catalog`.
+    fn current(&self, plan: &Arc<Plan>, catalog: &Arc<Catalog>) -> Result<Arc<Plan>> {
+        match plan.catalog.is_same(catalog) {
+            true => Ok(Arc::clone(plan)),
+            false => self.plans.borrow_mut().successor(plan, catalog),
+        }
+    }
+
     fn connection(&self, info: &Rc<ConnInfo>) -> Rc<Connection> {
         let mut connections = self.connections.borrow_mut();
         let new = || {
             Rc::new(Connection {
                 info: Rc::clone(info),
                 order: Rc::default(),
+                block: RefCell::default(),
                 running: RefCell::default(),
             })
         };
@@ -194,8 +221,8 @@ impl Backend for Gateway {
         sql: &str,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
-        let scope = conn.scope();
-        let first = self.plan(&scope, sql, param_oids);
+        let connection = self.connection(conn);
+        let first = self.plan_for(&connection, sql, param_oids);
         match first {
             // The name may have been created through another node a moment ago.
             Err(error) if is_unknown_name(&error) => {
@@ -208,7 +235,7 @@ impl Backend for Gateway {
                         .refresh_catalog(Instant::now() + wait)
                         .await
                         .map_err(|cause| unknown_yet(&error, &cause))?;
-                    statement(&gateway.plan(&scope, &sql, &oids)?)
+                    statement(&gateway.plan_for(&connection, &sql, &oids)?)
                 }
                 .boxed_local()
             }
@@ -282,6 +309,7 @@ fn statement(plan: &Arc<Plan>) -> Result<pg::Statement> {
 fn effect(plan: &Plan) -> Effect {
     match &plan.prepared {
         _ if plan.is_ddl() => Effect::Schema,
+        _ if plan.is_dynamic() => Effect::Dynamic,
         prepared if prepared.writes() => Effect::Writes,
         prepared if prepared.is_timed() => Effect::Past,
         _ => Effect::Reads,

@@ -1,4 +1,6 @@
-//! Plans by text, parameter types and schema version: parsing and planning cost more than running.
+//! Plans by text, parameter types and search path: parsing and planning cost more than running.
+//!
+//! A plan outlives every schema change that leaves its dependencies alone.
 
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,36 +25,43 @@ pub struct Plan {
     /// PostgreSQL type oids the client gave; 0 for those it left open.
     pub param_oids: Vec<u32>,
     pub prepared: Arc<Prepared>,
+    /// A catalogue in which `prepared` is valid, under its scope. The statement runs against it.
+    pub catalog: Arc<Catalog>,
     /// Tables of schema `dbos` that it mentions, whose rows must be gathered before it runs.
     pub system_tables: Vec<&'static str>,
-    /// The same statement for a later schema, once a partition was found to have that.
+    /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
     next: Mutex<Option<Arc<Plan>>>,
 }
 
 impl Plan {
-    /// The plan to begin with: a client keeps the one it was given, which partitions would send back each time after a change of
-    /// the schema.
-    pub fn newest(self: Arc<Self>) -> Arc<Self> {
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
-        while let Some(plan) = next.clone() {
-            let further = plan.next.lock().unwrap_or_else(PoisonError::into_inner);
-            let Some(further) = further.clone() else {
-                return Arc::clone(&plan);
-            };
-            // Those in between are let go.
-            *next = Some(further);
+    pub fn new(text: &str, param_oids: &[u32], prepared: Prepared) -> Self {
+        Self {
+            text: text.into(),
+            param_oids: param_oids.to_vec(),
+            system_tables: mentioned(text),
+            catalog: Arc::clone(prepared.catalog()),
+            prepared: Arc::new(prepared),
+            next: Mutex::default(),
         }
-        drop(next);
-        self
     }
 
-    /// Clients that were given this plan begin with `next` from now on.
-    pub fn succeed(&self, next: &Arc<Self>) {
-        // Only ever a later one, so that nobody goes in circles.
-        if next.prepared.version > self.prepared.version {
-            let mut own = self.next.lock().unwrap_or_else(PoisonError::into_inner);
-            *own = Some(Arc::clone(next));
-        }
+    /// The same plan in `catalog`, if it is valid there.
+    fn carried_to(&self, catalog: &Arc<Catalog>) -> Option<Arc<Self>> {
+        self.prepared.dependencies.hold_in(catalog).then(|| {
+            Arc::new(Self {
+                text: Arc::clone(&self.text),
+                param_oids: self.param_oids.clone(),
+                prepared: Arc::clone(&self.prepared),
+                catalog: catalog.scoped(self.scope()),
+                system_tables: self.system_tables.clone(),
+                next: Mutex::default(),
+            })
+        })
+    }
+
+    /// True if it may run DDL or dynamic SQL.
+    pub fn is_dynamic(&self) -> bool {
+        self.prepared.is_dynamic() && self.prepared.writes()
     }
 
     /// The same statement over the tables of `catalog`.
@@ -83,7 +92,7 @@ impl Plan {
     }
 }
 
-/// The statements of `plans` with the parameters of each, as one transaction of one partition.
+/// The statements of `plans`, which are of one catalogue, as one transaction of one partition.
 pub(super) fn work_of(
     plans: &[Arc<Plan>],
     params: impl Iterator<Item = Vec<Value>>,
@@ -94,7 +103,10 @@ pub(super) fn work_of(
         .map_or_else(|| "".into(), |plan| Arc::clone(&plan.text));
     let statements = params.zip(plans);
     let statements = statements.map(|(params, plan)| (Arc::clone(&plan.prepared), params));
-    let work = SqlTransaction::new(statements.collect(), label);
+    let mut work = SqlTransaction::new(statements.collect(), label);
+    if let Some(first) = plans.first() {
+        work = work.in_catalog(Arc::clone(&first.catalog));
+    }
     Arc::new(work.with_context(context))
 }
 
@@ -112,9 +124,8 @@ pub fn system_tables(plans: &[Arc<Plan>]) -> Vec<&'static str> {
     all.copied().collect()
 }
 
-/// Plans of one catalogue version; bounded, the longest unused goes first.
+/// Bounded: the plan that was unused for longest goes first.
 pub struct PlanCache {
-    version: u64,
     plans: LruCache<(Arc<str>, Vec<u32>, Arc<NameScope>), Arc<Plan>>,
 }
 
@@ -122,12 +133,11 @@ impl PlanCache {
     pub fn new(plans_max: u32) -> Self {
         let max = NonZeroUsize::new(plans_max as usize).unwrap_or(NonZeroUsize::MIN);
         Self {
-            version: 0,
             plans: LruCache::new(max),
         }
     }
 
-    /// The plan for `text` at `catalog`'s version.
+    /// The plan for `text` in `catalog`.
     pub fn get(
         &mut self,
         catalog: &Arc<Catalog>,
@@ -135,31 +145,59 @@ impl PlanCache {
         text: &str,
         param_oids: &[u32],
     ) -> Result<Arc<Plan>> {
-        if self.version != catalog.version {
-            self.plans.clear();
-            self.version = catalog.version;
-        }
         let key = (
             Arc::<str>::from(text),
             param_oids.to_vec(),
             Arc::clone(scope),
         );
-        if let Some(plan) = self.plans.get(&key) {
-            return Ok(Arc::clone(plan));
+        if let Some(cached) = self.plans.get_mut(&key) {
+            if cached.catalog.is_same(catalog) {
+                return Ok(Arc::clone(cached));
+            }
+            if let Some(plan) = cached.carried_to(catalog) {
+                *cached = Arc::clone(&plan);
+                return Ok(plan);
+            }
         }
         let prepared = prepare(&catalog.scoped(scope), text, &param_types(param_oids)?)?;
-        let plan = Arc::new(Plan {
-            text: Arc::clone(&key.0),
-            param_oids: param_oids.to_vec(),
-            system_tables: mentioned(text),
-            prepared: Arc::new(prepared),
-            next: Mutex::default(),
-        });
+        let plan = Arc::new(Plan::new(text, param_oids, prepared));
         // DDL is run once; keeping it would only push others out.
         if !plan.is_ddl() && text.len() <= KEPT_BYTES_MAX {
             self.plans.put(key, Arc::clone(&plan));
         }
         Ok(plan)
+    }
+
+    /// The plan of the same statement in another catalogue. As in PostgreSQL its parameters keep
+    /// their types, and its result must keep its columns.
+    pub fn successor(&mut self, plan: &Plan, catalog: &Arc<Catalog>) -> Result<Arc<Plan>> {
+        let mut next = plan.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let newest = next.as_deref().unwrap_or(plan);
+        if let Some(next) = next.as_ref().filter(|next| next.catalog.is_same(catalog)) {
+            return Ok(Arc::clone(next));
+        }
+        let found = match newest.carried_to(catalog) {
+            Some(carried) => carried,
+            None => self.replanned(plan, catalog)?,
+        };
+        Ok(Arc::clone(next.insert(found)))
+    }
+
+    /// Returns a copy of the cached plan, so that successors do not form chains.
+    fn replanned(&mut self, plan: &Plan, catalog: &Arc<Catalog>) -> Result<Arc<Plan>> {
+        let old = &plan.prepared;
+        let mut new = self.get(catalog, plan.scope(), &plan.text, &plan.param_oids)?;
+        if new.prepared.params != old.params {
+            let oids: Vec<u32> = old.params.iter().map(|param| param.oid()).collect();
+            new = self.get(catalog, plan.scope(), &plan.text, &oids)?;
+        }
+        if new.prepared.columns != old.columns {
+            return Err(
+                Error::new("0A000", "cached plan must not change result type")
+                    .hint("the schema changed since the statement was prepared: prepare it again"),
+            );
+        }
+        Ok(new.carried_to(catalog).unwrap_or(new))
     }
 }
 
@@ -199,31 +237,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_plan_is_found_and_those_between_are_let_go() {
-        let mut cache = PlanCache::new(10);
-        let mut plans = Vec::new();
-        for version in 1..=4 {
-            let mut catalog = Catalog::new();
-            catalog.version = version;
-            let catalog = Arc::new(catalog);
-            plans.push(
-                cache
-                    .get(&catalog, catalog.scope(), "SELECT 1", &[])
-                    .unwrap(),
-            );
-        }
-        let first = Arc::clone(&plans[0]);
-        assert!(Arc::ptr_eq(&first, &Arc::clone(&first).newest()));
-        for pair in plans.windows(2) {
-            pair[0].succeed(&pair[1]);
-            // Not back again.
-            pair[1].succeed(&pair[0]);
-        }
-        let between = Arc::downgrade(&plans[1]);
-        let last = plans.pop().unwrap();
-        drop(plans);
-        assert!(Arc::ptr_eq(&last, &Arc::clone(&first).newest()));
+    fn a_plan_is_reused_until_its_own_table_changes() {
+        let mut db = kernel_sql::testing::Database::with("CREATE TABLE t (k int PRIMARY KEY)");
+        let (mut cache, scope) = (PlanCache::new(10), Arc::default());
+        let first = cache.get(&db.catalog, &scope, "TABLE t", &[]).unwrap();
+        db.run("CREATE TABLE other (k int)").unwrap();
+        let second = cache.successor(&first, &db.catalog).unwrap();
+        assert!(Arc::ptr_eq(&first.prepared, &second.prepared));
+        assert!(second.catalog.is_same(&db.catalog));
+        let between = Arc::downgrade(&second);
+        drop(second);
+        db.run("TRUNCATE t").unwrap();
+        let third = cache.successor(&first, &db.catalog).unwrap();
+        assert!(!Arc::ptr_eq(&first.prepared, &third.prepared));
         assert!(between.upgrade().is_none());
+        db.run("DROP TABLE t; CREATE TABLE t (k text)").unwrap();
+        let changed = cache.successor(&first, &db.catalog).unwrap_err();
+        assert_eq!(changed.sqlstate(), "0A000");
     }
 
     #[test]

@@ -36,7 +36,8 @@ use kernel_replication::gateway::{Far, Source};
 use kernel_replication::partition::{Budget, Scan, Slot, Store};
 use kernel_sql::Value;
 use kernel_sql::prepare::Prepared;
-use kernel_sql::transaction::{SCHEMA_CHANGED, installed_version};
+use kernel_sql::schema::stored_version;
+use kernel_sql::transaction::schema_changed;
 use kernel_storage::StateStore;
 
 /// The store of a statement that touches no table.
@@ -59,9 +60,9 @@ impl Gateway {
         txn: &Txn,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
         let gateway = self.own();
-        let (mut statements, plan) = (txn.work.statements.clone(), txn.plans.first().cloned());
+        let (mut statements, plans) = (txn.work.statements.clone(), txn.plans.clone());
         let (system, context) = (system_tables(&txn.plans), txn.context());
-        let version = statements.first().map_or(0, |(p, _)| p.version);
+        let mut catalog = txn.work.catalog.clone().unwrap_or_else(|| self.catalog());
         // Several attempts fit into the time in which a leader is looked for.
         let patience = Duration::from_millis(gateway.config.leader_wait_ms) / 4;
         let (deadline, cancel) = (
@@ -95,31 +96,57 @@ impl Gateway {
                 cancel,
                 config.read_rows_max,
             );
+            let timed = past.and(plans.first().cloned());
             let run = move || {
-                let until_us = match (past, &plan, statements.first_mut()) {
-                    (Some(_), Some(plan), Some((first, _))) => {
-                        store.go_back(ts, &groups, plan, first)?
-                    }
-                    _ => store.check_schema(&groups, version).map(|()| i64::MAX)?,
-                };
+                let mut until_us = i64::MAX;
+                if let (Some(plan), Some((first, _))) = (timed, statements.first_mut())
+                    && let Some((then, until)) = store.go_back(&groups, &plan)?
+                {
+                    (catalog, until_us) = (Arc::clone(then.catalog()), until);
+                    *first = Arc::new(then);
+                }
                 let outcomes = in_order(&statements, &unsent, |prepared, params| {
                     let before = env.budget.used();
-                    let outcome = prepared.execute_at(&mut store, &mut env, params, Some(&system));
+                    let outcome =
+                        prepared.execute_at(&mut store, &mut env, &catalog, params, Some(&system));
                     let is_long = env.budget.used() - before > run_limit;
                     prepared.is_long.store(is_long, Ordering::Relaxed);
                     outcome
                 });
-                store.check_whole(&groups, version, until_us)?;
-                outcomes
+                // Dropped rows have no history, so the newest version counts, after the last read.
+                store.read_newest();
+                let (_, version) = store.schemas(&groups)?;
+                Ok((check_retained(until_us).and(outcomes), version))
             };
-            let done = tokio::task::spawn_blocking(run).await;
-            let done = done.unwrap_or_else(|_| Err(gone()));
+            let done = match tokio::task::spawn_blocking(run).await {
+                Ok(Ok((outcomes, version))) => {
+                    let checked = gateway.check_plans(&plans, version).await;
+                    checked.and(outcomes)
+                }
+                Ok(Err(error)) => Err(error),
+                Err(_) => Err(gone()),
+            };
             done.map_err(|error| match past {
                 None => gateway.fresh_again(error),
                 Some(_) => error,
             })
         }
         .boxed_local()
+    }
+
+    /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns
+    /// a version, at least `met`, in which all are valid.
+    pub(super) async fn check_plans(&self, plans: &[Arc<Plan>], met: u64) -> Result<u64> {
+        let wait = Duration::from_millis(self.config.leader_wait_ms);
+        self.catch_up(met, Instant::now() + wait).await?;
+        let catalog = self.catalog();
+        let is_valid = |plan: &&Arc<Plan>| {
+            plan.catalog.is_same(&catalog) || plan.prepared.dependencies.hold_in(&catalog)
+        };
+        match plans.iter().find(|plan| !is_valid(plan)) {
+            Some(plan) => Err(schema_changed(plan.catalog.version, catalog.version)),
+            None => Ok(catalog.version),
+        }
     }
 
     /// The time that AS OF SYSTEM TIME names. Without a history there is only now, which is read like what is newest.
@@ -240,64 +267,33 @@ impl Gateway {
 impl ClusterStore {
     /// The oldest and the newest schema version that any of `groups` had at the time that is read.
     pub(super) fn schemas(&mut self, groups: &[u32]) -> Result<(u64, u64)> {
-        let versions = groups.iter().map(|&g| installed_version(&mut self.only(g)));
+        let versions = groups.iter().map(|&g| stored_version(&mut self.only(g)));
         let versions = versions.collect::<Result<Vec<u64>>>()?;
         let oldest = versions.iter().copied().min().unwrap_or(0);
         Ok((oldest, versions.into_iter().max().unwrap_or(0)))
     }
 
-    /// Reads at `ts` from now on. `plan` must be good now; if the schema was another one then, the statement is planned for that. Tells
-    /// until when the rows of then can be read, in microseconds since the epoch.
-    fn go_back(
-        &mut self,
-        ts: u64,
-        groups: &[u32],
-        plan: &Plan,
-        prepared: &mut Arc<Prepared>,
-    ) -> Result<i64> {
-        let version = prepared.version;
-        self.read_newest();
-        self.check_schema(groups, version)?;
-        self.read_at(ts);
+    /// If the schema was another at the time that is read: the statement planned for it, and until
+    /// when its rows can be read, in microseconds since the epoch.
+    fn go_back(&mut self, groups: &[u32], plan: &Plan) -> Result<Option<(Prepared, i64)>> {
         let (oldest, newest) = self.schemas(groups)?;
-        if oldest == version {
-            return Ok(i64::MAX);
+        if oldest >= plan.catalog.version {
+            return Ok(None);
         }
-        let past = prepared.catalog().as_of(oldest, newest);
-        *prepared = Arc::new(plan.over(past.catalog)?);
+        let past = plan.catalog.as_of(oldest, newest);
         self.refuse(past.without);
-        Ok(past.until_us)
+        Ok(Some((plan.over(past.catalog)?, past.until_us)))
     }
+}
 
-    /// After the last read: what a DROP removes has no history, so had one begun to be installed, rows would be missing. What TRUNCATE
-    /// took is there until `until_us`.
-    fn check_whole(&mut self, groups: &[u32], version: u64, until_us: i64) -> Result<()> {
-        self.read_newest();
-        self.check_schema(groups, version)?;
-        match wall_us() > until_us {
-            true => Err(Error::new(
-                "72000",
-                "snapshot too old: the table was truncated, and its earlier rows are no longer retained",
-            )
-            .hint("read at a later time")),
-            false => Ok(()),
-        }
-    }
-
-    /// The plans are good for `version` only: every partition must have had it at the timestamp.
-    pub(super) fn check_schema(&mut self, groups: &[u32], version: u64) -> Result<()> {
-        for &group in groups {
-            let installed = installed_version(&mut self.only(group))?;
-            if installed != version {
-                return Err(Error::retry(
-                    SCHEMA_CHANGED,
-                    format!(
-                        "schema changed: planned for version {version}, partition {} has {installed}",
-                        group - 1
-                    ),
-                ));
-            }
-        }
-        Ok(())
+/// After the last read: the rows that a TRUNCATE took are there until `until_us`.
+fn check_retained(until_us: i64) -> Result<()> {
+    match wall_us() > until_us {
+        true => Err(Error::new(
+            "72000",
+            "snapshot too old: the table was truncated, and its earlier rows are no longer retained",
+        )
+        .hint("read at a later time")),
+        false => Ok(()),
     }
 }

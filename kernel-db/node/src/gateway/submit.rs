@@ -20,6 +20,7 @@ use super::{Gateway, lock_wait};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result, caught};
 use kernel_pg_server::{Bound, ConnInfo, Failed, Lane, Outcome};
+use kernel_replication::gateway::Bounds;
 use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
 use kernel_sql::Value;
 use kernel_sql::codec;
@@ -62,7 +63,8 @@ pub(super) enum Target {
     Read(Vec<u32>),
     /// Writes in several partitions, or in one that is not known before: beside the cores. With its home partition.
     Several(u32),
-    Ddl,
+    /// May run DDL or dynamic SQL. With its home partition.
+    Dynamic(u32),
 }
 
 impl Gateway {
@@ -77,8 +79,8 @@ impl Gateway {
         };
         let lane = match txn {
             // Nearly all: no list for it.
-            [one] => newest_plan(one).map(|plan| lane(&[plan])),
-            _ => plans_of(txn).map(|plans| lane(&plans)),
+            [one] => self.newest_plan(one).map(|plan| lane(&[plan])),
+            _ => self.plans_of(txn).map(|plans| lane(&plans)),
         };
         lane.unwrap_or(Lane::Alone)
     }
@@ -89,7 +91,7 @@ impl Gateway {
         bound: Vec<Bound>,
         session: Option<(u128, u64)>,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
-        let plans = match plans_of(&bound) {
+        let plans = match self.plans_of(&bound) {
             Ok(plans) => plans,
             Err(error) => return async move { Err(error.into()) }.boxed_local(),
         };
@@ -223,7 +225,7 @@ impl Gateway {
         give_up: Instant,
     ) -> Result<()> {
         let groups = match self.target(&txn.plans, txn.params(), txn.session)? {
-            Target::Here | Target::Ddl => Vec::new(),
+            Target::Here | Target::Dynamic(_) => Vec::new(),
             Target::Several(_) => self.placement.partition_groups().collect(),
             Target::Group(group) => vec![group],
             Target::Read(groups) => groups,
@@ -236,24 +238,14 @@ impl Gateway {
             return Ok(());
         }
         self.refresh_catalog(give_up).await?;
-        self.install(&groups, give_up).await?;
         self.plan_anew(txn)
     }
 
     /// At the catalogue's version known here.
     fn plan_anew(&self, txn: &mut Txn) -> Result<()> {
+        let catalog = self.catalog();
         for plan in &mut txn.plans {
-            let next = self.plan(plan.scope(), &plan.text, &plan.param_oids)?;
-            let (old, new) = (&plan.prepared, &next.prepared);
-            if old.columns != new.columns || old.params != new.params {
-                return Err(
-                    Error::new("0A000", "cached plan must not change result type").hint(
-                        "the schema changed since the statement was prepared: prepare it again",
-                    ),
-                );
-            }
-            plan.succeed(&next);
-            *plan = next;
+            *plan = self.current(plan, &catalog)?;
         }
         txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), txn.context());
         Ok(())
@@ -287,7 +279,7 @@ impl Gateway {
             }
             Ok(Target::Read(groups)) => self.read(groups, txn),
             Ok(Target::Several(home)) => self.one_shot(home, txn),
-            Ok(Target::Ddl) => self.change_schema(txn),
+            Ok(Target::Dynamic(home)) => self.run_dynamic(home, txn),
             Err(error) => std::future::ready(Err(error)).boxed_local(),
         })
     }
@@ -313,8 +305,21 @@ impl Gateway {
     }
 
     fn is_planned_before(&self, plans: &[Arc<Plan>]) -> bool {
-        let version = self.catalog.borrow().version;
-        plans.iter().any(|p| p.prepared.version != version)
+        let catalog = self.catalog.borrow();
+        plans.iter().any(|plan| !plan.catalog.is_same(&catalog))
+    }
+
+    /// The plans in this node's catalogue.
+    fn plans_of(&self, txn: &[Bound]) -> Result<Vec<Arc<Plan>>> {
+        txn.iter().map(|bound| self.newest_plan(bound)).collect()
+    }
+
+    fn newest_plan(&self, bound: &Bound) -> Result<Arc<Plan>> {
+        let (plan, catalog) = (plan_of(bound)?, self.catalog.borrow());
+        match plan.catalog.is_same(&catalog) {
+            true => Ok(plan),
+            false => self.current(&plan, &catalog),
+        }
     }
 
     /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
@@ -355,12 +360,8 @@ impl Gateway {
         mut params: impl Iterator<Item = &'p [Value]> + Clone,
         session: Option<(u128, u64)>,
     ) -> Result<Target> {
-        if plans.iter().any(|p| p.is_ddl()) {
-            return if plans.iter().all(|p| p.is_ddl()) {
-                Ok(Target::Ddl)
-            } else {
-                Err(mixed())
-            };
+        if plans.iter().any(|p| p.is_dynamic()) {
+            return Ok(Target::Dynamic(self.home_of(params.next(), session)));
         }
         let timed = plans.iter().any(|p| p.prepared.is_timed());
         if timed && (plans.len() > 1 || plans.iter().any(|p| p.reads_system())) {
@@ -441,6 +442,14 @@ impl Gateway {
 }
 
 impl Txn {
+    pub(super) fn bounds(&self) -> Bounds {
+        Bounds {
+            cancel: Arc::clone(&self.cancel),
+            deadline: self.deadline.into_std(),
+            lock_wait: self.lock_wait,
+        }
+    }
+
     /// An error if nobody wants another attempt.
     fn check_wanted(&self) -> Result<()> {
         if Instant::now() >= self.deadline {
@@ -462,7 +471,7 @@ impl Txn {
             return result;
         }
         self.cancel.store(true, Ordering::Relaxed);
-        let writes = |plan: &Arc<Plan>| plan.prepared.writes() || plan.is_ddl();
+        let writes = |plan: &Arc<Plan>| plan.prepared.writes();
         match tokio::time::timeout(CANCEL_WAIT, attempt).await {
             Ok(Err(error)) if error.sqlstate() == "57014" => Err(timed_out(false)),
             // It may have been over at that moment.
@@ -499,7 +508,8 @@ fn run_nowhere(
     in_order(&work.statements, unsent, |prepared, params| {
         // The time makes no difference, but it must be one.
         prepared.read_time(params, env.wall_us)?;
-        prepared.execute_at(&mut store, &mut env, params, None)
+        let catalog = work.catalog.as_ref().unwrap_or(prepared.catalog());
+        prepared.execute_at(&mut store, &mut env, catalog, params, None)
     })
 }
 
@@ -522,14 +532,6 @@ fn is_long_read(plans: &[Arc<Plan>]) -> bool {
 /// On the core nobody takes locks one by one, so nobody could stop waiting for one.
 fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> bool {
     lock_wait.is_some() && plans.iter().any(|plan| plan.prepared.writes())
-}
-
-fn plans_of(txn: &[Bound]) -> Result<Vec<Arc<Plan>>> {
-    txn.iter().map(newest_plan).collect()
-}
-
-fn newest_plan(bound: &Bound) -> Result<Arc<Plan>> {
-    plan_of(bound).map(Plan::newest)
 }
 
 pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
@@ -566,11 +568,6 @@ fn failed(error: Error) -> Failed {
         before: before.unwrap_or_default(),
         error,
     }
-}
-
-fn mixed() -> Error {
-    Error::unsupported("changing the schema and other statements in one transaction")
-        .hint("send CREATE, DROP and the like on their own")
 }
 
 /// Its answer would show effects of what its client sent after it.

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures::future::{join, join_all};
 
 use super::Gateway;
+use super::schema::stored_version;
 use crate::metrics::resident_bytes;
 use crate::peers::OnLoss;
 use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
@@ -18,8 +19,6 @@ use kernel_base::error::Result;
 use kernel_replication::partition::{ReplicaStatus, Role};
 use kernel_sql::Value;
 use kernel_sql::catalog::SystemTables;
-use kernel_sql::transaction::schema_version_key;
-use kernel_storage::StateSnapshot;
 
 /// A node that takes longer is shown as not alive.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -169,9 +168,7 @@ impl Gateway {
     /// partition_id, leader, term, schema_version, and whether it says so of itself.
     fn leader_row(&self, status: &ReplicaStatus) -> Vec<Value> {
         let store = self.core.group(status.group).map(|g| Arc::clone(&g.store));
-        let version = store
-            .and_then(|s| s.get(&schema_version_key()).ok().flatten())
-            .and_then(|v| Some(u64::from_be_bytes(v.value[..].try_into().ok()?)));
+        let version = store.and_then(|store| stored_version(&store).ok());
         // A follower remembers a dead leader until its election timeout, but loses the link at once.
         let reachable = |node: &u64| *node == self.config.node_id || self.peers.connected(*node);
         vec![

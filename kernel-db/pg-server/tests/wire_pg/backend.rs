@@ -197,6 +197,8 @@ impl Block for WordsBlock {
     fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>> {
         self.note(text(&statement).to_owned());
         self.done.borrow_mut().push(text(&statement).to_owned());
+        let made = text(&statement).strip_prefix("make ");
+        self.handle.log().made.extend(made.map(str::to_owned));
         async move {
             tokio::task::yield_now().await;
             outcome(&statement)
@@ -225,6 +227,10 @@ impl Block for WordsBlock {
 
     fn set_mode(&self, mode: BlockMode) {
         self.note(format!("mode {}", mode.isolation.name()));
+    }
+
+    fn set_request(&self, (_, number): (u128, u64)) {
+        self.note(format!("request {number}"));
     }
 
     fn commit(&self) -> LocalBoxFuture<'static, Result<()>> {

@@ -189,57 +189,34 @@ fn commit_and_rollback_divide_a_simple_query() {
 }
 
 #[test]
-fn a_change_of_the_schema_is_there_for_what_comes_after_it() {
+fn a_statement_after_ddl_moves_the_transaction_into_a_block() {
     let server = Server::start();
     let mut client = Client::connect(server.port);
-    let sql = "put 1; make a; make b; use a; put 2; make c; BEGIN; use c; COMMIT";
-    let replies = client.query(sql).ask();
-    assert_eq!(kinds(&replies), "CCCCCCCCCZ");
-    // Changes that follow each other are one.
-    let submitted = ["put 1", "make a; make b", "use a; put 2", "make c"];
-    assert_eq!(server.handle.log().submitted, submitted);
-    assert_eq!(blocks(&server).last().unwrap(), "commit [use c]");
-    // With the extended protocol, up to a Sync.
-    let replies = client.run("make d").run("use d").run("put 3").sync().ask();
-    assert_eq!(kinds(&replies), "12C12C12CZ");
-    assert_eq!(
-        server.handle.log().submitted[4..],
-        ["make d", "use d; put 3"]
-    );
-    client.run("make e").flush().send();
-    assert_eq!(kinds(&client.replies(3)), "12C");
-    assert_eq!(kinds(&client.run("use e").sync().ask()), "12CZ");
+    // Nothing is planned after the DDL, so the transaction is submitted whole.
+    assert_eq!(kinds(&client.query("put 1; make a; make b").ask()), "CCCZ");
+    assert_eq!(server.handle.log().submitted, ["put 1; make a; make b"]);
+    let replies = client.query("put 1; make c; use c; make d").ask();
+    assert_eq!(kinds(&replies), "CCCCZ");
+    let committed = "commit [put 1; make c; use c; make d]";
+    assert_eq!(blocks(&server).last().unwrap(), committed);
+    let replies = client.run("make e").run("use e").sync().ask();
+    assert_eq!(kinds(&replies), "12C12CZ");
+    assert_eq!(blocks(&server).last().unwrap(), "commit [make e; use e]");
+    let replies = client.query("make f; put 1; fail 22012; make g").ask();
+    assert_eq!(kinds(&replies), "CCEZ");
+    assert_eq!(blocks(&server).last().unwrap(), "rollback");
+    assert_eq!(server.handle.log().submitted.len(), 1);
 }
 
 #[test]
-fn what_fails_after_a_change_of_the_schema_says_that_it_stays() {
+fn a_transaction_with_ddl_takes_one_request_id() {
     let server = Server::start();
-    let mut client = Client::connect(server.port);
-    let detail = |replies: &[crate::raw::Reply]| {
-        let error = replies.iter().find(|reply| reply.kind == 'E').unwrap();
-        error.field('D')
-    };
-    let replies = client.query("make a; put 1; fail 22012; make b").ask();
-    assert_eq!(kinds(&replies), "CCEZ");
-    assert!(detail(&replies).unwrap().contains("committed"));
-    assert_eq!(
-        server.handle.log().submitted,
-        ["make a", "put 1; fail 22012"]
-    );
-    // At planning, and in the last piece, which is answered behind the reader's back.
-    let replies = client.query("make b; put 1; use nothing").ask();
-    assert_eq!(kinds(&replies), "CCEZ");
-    assert!(detail(&replies).unwrap().contains("committed"));
-    let replies = client.query("make c; put 1; fail 22012").ask();
-    assert_eq!(kinds(&replies), "CCEZ");
-    assert!(detail(&replies).unwrap().contains("committed"));
-    // Nothing runs if the text cannot be parsed, and nothing is said where nothing stays.
-    let replies = client.query("make d; put 1; nonsense").ask();
-    assert_eq!(
-        (kinds(&replies), sqlstate(&replies)),
-        ("EZ".into(), "42601".into())
-    );
-    assert_eq!(detail(&replies), None);
-    assert_eq!(detail(&client.query("put 1; fail 22012").ask()), None);
-    assert_eq!(server.handle.log().made, ["a", "b", "c"]);
+    let session = "-c dbos.session=000102030405060708090a0b0c0d0e0f";
+    let mut client = Client::connect_with(server.port, &[("user", "u"), ("options", session)]);
+    client.query("SET dbos.request TO 5").ask();
+    for (name, request) in [("a", "request 5"), ("b", "request 6")] {
+        let replies = client.query(&format!("make {name}; put 1; put 2")).ask();
+        assert_eq!(kinds(&replies), "CCCZ");
+        assert!(blocks(&server).contains(&request.to_string()));
+    }
 }

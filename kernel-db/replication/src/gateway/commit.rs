@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::{FutureExt, join_all, try_join, try_join_all};
+use futures::future::{FutureExt, join_all, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use super::drive::Work;
@@ -13,7 +13,7 @@ use super::holds::Holds;
 use super::known::View;
 use super::{TxnManager, is_routing, unexpected};
 use crate::txn::messages::{
-    self, Answer, Forget, Guard, LookUp, Part, Read, Settle, TxnId, Work as Message, Write,
+    self, Answer, Forget, Guard, LookUp, Part, Settle, TxnId, Work as Message, Write,
 };
 use crate::txn::stays::{lost, still_there};
 use crate::txn::two_phase::{Ended, Turn, TwoPhase};
@@ -29,7 +29,7 @@ const FORGET_PAUSE: Duration = Duration::from_millis(10);
 const FORGET_MAX: usize = 4096;
 
 /// What the partitions are to record with the commit (I11).
-pub(super) struct Recorded {
+pub struct Recorded {
     /// Session and number.
     pub request: (u128, u64),
     /// The partition that they belong to.
@@ -63,13 +63,12 @@ impl TxnManager {
         let wrote =
             !work.buffer.is_empty() || !work.extra.is_empty() || work.known.may_have_met_newer();
         if !wrote {
-            let locked = self.still_locked(holds);
-            try_join(locked, self.check_guards(holds, work, guards)).await?;
+            self.still_locked(holds).await?;
         }
         if !wrote && record.is_none() {
             return Ok(Ended::Committed(0));
         }
-        let mut parts = parts(holds, work, guards, wrote)?;
+        let mut parts = parts(holds, work, wrote)?;
         if work.buffer.is_large() {
             return self.commit_large(holds, work, parts, record).await;
         }
@@ -77,6 +76,11 @@ impl TxnManager {
             Some(record) => record.home,
             None => self.coordinator(&parts),
         };
+        if !guards.is_empty() {
+            // A prepared guard would be a lock in the way of every schema change.
+            let part = parts.entry(coordinator).or_default();
+            (part.txn, part.guards) = (holds.id, guards.to_vec());
+        }
         let one_step = parts.keys().all(|group| *group == coordinator);
         let waits = one_step || parts.values().all(|part| part.reads.is_empty());
         for part in parts.values_mut() {
@@ -153,31 +157,6 @@ impl TxnManager {
         let questions = holds.stays(|stays| stays.questions(holds.id));
         let ask = |(group, work)| self.env.call(group, work).map(still_there);
         let asked = questions.into_iter().map(ask);
-        try_join_all(asked).await.map(drop)
-    }
-
-    /// What a DROP removes has no history, so a transaction that only reads must check whether one
-    /// has begun. The commit of any other checks the guards.
-    async fn check_guards(&self, holds: &Holds, work: &Work, guards: &[Guard]) -> Result<()> {
-        let pairs = work
-            .looked_in
-            .iter()
-            .flat_map(|group| guards.iter().map(move |g| (*group, g)));
-        let asked = pairs.map(|(group, guard)| async move {
-            let read = Message::Read(Read {
-                txn: holds.id,
-                from: guard.key.clone(),
-                limit: 1,
-                ..Read::default()
-            });
-            match self
-                .call_until(group, read, self.now() + DECIDE_WITHIN)
-                .await?
-            {
-                Answer::Rows(rows) if rows.values.first() == guard.value.as_ref() => Ok(()),
-                _ => Err(Error::retry("DB001", "the schema changed")),
-            }
-        });
         try_join_all(asked).await.map(drop)
     }
 
@@ -271,11 +250,10 @@ impl TxnManager {
 }
 
 /// What the transaction comes to in each partition.
-fn parts(holds: &Holds, work: &Work, guards: &[Guard], wrote: bool) -> Result<BTreeMap<u32, Part>> {
+fn parts(holds: &Holds, work: &Work, wrote: bool) -> Result<BTreeMap<u32, Part>> {
     let mut parts: BTreeMap<u32, Part> = BTreeMap::new();
     let new = || Part {
         txn: holds.id,
-        guards: guards.to_vec(),
         ..Part::default()
     };
     if wrote {

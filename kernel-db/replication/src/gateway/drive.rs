@@ -1,6 +1,5 @@
 //! Runs a body until every row that it needs is cached.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
@@ -13,7 +12,8 @@ use super::buffer::{Buffer, BufferLimits};
 use super::env::before;
 use super::holds::Holds;
 use super::known::{Got, Known, Need, View};
-use super::store::TxnStore;
+use super::owned::{Owned, OwnedRows};
+use super::store::{Rows, TxnStore};
 use super::{TxnManager, cancelled, gone};
 use crate::txn::messages::Write;
 use kernel_base::error::{Error, Result, caught};
@@ -61,8 +61,7 @@ pub(super) struct Work {
     pub known: Known,
     /// Writes outside the buffer, by group. No read sees them, and no savepoint undoes them.
     pub extra: Vec<(u32, Write)>,
-    /// Groups where it may have read something.
-    pub looked_in: BTreeSet<u32>,
+    pub owned: Owned,
     /// A placeholder for the work that a thread has. It stays if the thread is given up.
     pub lost: bool,
 }
@@ -85,9 +84,18 @@ impl<B: Body> Job<B> {
     fn run(&self, work: &mut Work, partitions: u32, budget: Budget) -> Result<B::Output> {
         let mark = work.buffer.mark();
         work.known.begin_run();
+        let mut owned;
+        let mut rows: &mut dyn Rows = &mut work.known;
+        if !work.owned.is_empty() {
+            owned = OwnedRows {
+                rows,
+                owned: &work.owned,
+            };
+            rows = &mut owned;
+        }
         let mut store = TxnStore::new(
             &mut work.buffer,
-            &mut work.known,
+            rows,
             partitions,
             &self.scope,
             self.read_only,
@@ -95,9 +103,6 @@ impl<B: Body> Job<B> {
         let result = caught(|| self.body.run(&mut store, budget));
         if result.is_err() || work.known.misses() {
             work.buffer.rollback_to(mark);
-        }
-        if work.known.has_looked() {
-            work.looked_in.extend(&*self.scope);
         }
         result
     }
@@ -115,7 +120,7 @@ impl TxnManager {
             }),
             known: Known::new(self.config.limits),
             extra: Vec::new(),
-            looked_in: BTreeSet::new(),
+            owned: Owned::default(),
             lost: false,
         }
     }
@@ -135,7 +140,7 @@ impl TxnManager {
         }
         let ran = self.drive_inline(holds, work, job).await;
         if ran.is_ok() && holds.failure.is_none() {
-            let locked = self.lock_written_tables(holds, &work.buffer, &job.bounds);
+            let locked = self.lock_written_tables(holds, work, &job.bounds);
             holds.failure = locked.await.err();
         }
         if ran.is_ok() && holds.failure.is_none() {

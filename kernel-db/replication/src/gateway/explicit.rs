@@ -15,8 +15,9 @@ use super::drive::{Failure, Work};
 use super::fetch::lock_request;
 use super::holds::Holds;
 use super::known::{Need, Snapshot, View};
-use super::{Body, Bounds, Job, TxnManager};
+use super::{Body, Bounds, Job, Owned, Recorded, TxnManager};
 use crate::txn::messages::{Guard, Lock, LockMode, Requester, Span, WaitPolicy, Write};
+use crate::txn::two_phase::Ended;
 use kernel_base::error::Result;
 use kernel_base::transaction::RowLock;
 
@@ -29,8 +30,8 @@ pub enum Isolation {
 
 /// An open transaction. Dropping it rolls it back.
 pub struct Explicit {
-    manager: Rc<TxnManager>,
-    holds: Holds,
+    pub(super) manager: Rc<TxnManager>,
+    pub(super) holds: Holds,
     work: Work,
     /// The snapshot of the whole transaction, once it has one.
     snapshot: Option<Snapshot>,
@@ -149,6 +150,20 @@ impl Explicit {
         self.holds.schema_version.get()
     }
 
+    pub fn owned(&self) -> &Owned {
+        &self.work.owned
+    }
+
+    pub fn owned_mut(&mut self) -> &mut Owned {
+        &mut self.work.owned
+    }
+
+    /// The next statement takes a new snapshot. No result of the old one may have been shown.
+    pub fn forget_snapshot(&mut self) {
+        self.snapshot = None;
+        self.work.known.forget_reads();
+    }
+
     /// True if a cancelled statement's thread has kept the transaction's writes. It cannot go on.
     pub fn is_broken(&self) -> bool {
         self.work.lost
@@ -183,12 +198,19 @@ impl Explicit {
         ended.await?.timestamp()
     }
 
+    /// The rest of `commit` after `lock_writes`. It can store the response to a request (I11).
+    pub async fn commit_locked(self, record: Option<Recorded>) -> Result<Ended> {
+        (self.manager.commit(&self.holds, &self.work, &[], record)).await
+    }
+
     /// Locks the keys that were written without a lock, such as index entries. A commit does not
     /// wait for other transactions, so it would fail on the range lock of a concurrent scan.
-    async fn lock_writes(&mut self, bounds: &Bounds) -> Result<()> {
+    pub async fn lock_writes(&mut self, bounds: &Bounds) -> Result<()> {
         let mut unlocked: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
         for (key, written) in self.work.direct_writes()? {
-            if !self.work.known.holds_exclusively(written.group, &key) {
+            if !self.work.owned.contains(&key)
+                && !self.work.known.holds_exclusively(written.group, &key)
+            {
                 unlocked.entry(written.group).or_default().push(key);
             }
         }

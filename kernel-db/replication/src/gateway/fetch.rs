@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 
-use super::buffer::Buffer;
 use super::env::before;
 use super::holds::Holds;
 use super::known::{Got, How, Need, Range, View};
@@ -193,10 +192,13 @@ impl TxnManager {
     pub(super) async fn lock_written_tables(
         self: &Rc<Self>,
         holds: &Holds,
-        buffer: &Buffer,
+        work: &super::drive::Work,
         bounds: &Bounds,
     ) -> Result<()> {
-        for (table, writes) in buffer.tables() {
+        for (table, writes) in work.buffer.tables() {
+            if work.owned.has_table(table) {
+                continue;
+            }
             let locked = self.lock_tables(holds, writes.group, std::iter::once(table), bounds);
             self.within(bounds, locked).await?;
         }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{LocalBoxFuture, try_join_all};
 
 use super::commit::Recorded;
 use super::drive::{Failure, Work};
@@ -43,6 +43,10 @@ pub trait Respond: Body {
         error
     }
 }
+
+/// Called after each run with the highest schema version that a leader has reported. It fails if the
+/// body is outdated, and otherwise returns a guard for the version in which the body is valid.
+pub type SchemaCheck = Box<dyn Fn(u64) -> LocalBoxFuture<'static, Result<Guard>>>;
 
 /// An implicit transaction to run.
 pub struct Implicit<B> {
@@ -116,6 +120,15 @@ impl TxnManager {
         self: &Rc<Self>,
         txn: &Implicit<B>,
     ) -> Result<Finished<B::Response>> {
+        let unchecked: SchemaCheck = Box::new(|_| Box::pin(async { Ok(Guard::default()) }));
+        self.run_checked(txn, &unchecked).await
+    }
+
+    pub async fn run_checked<B: Respond>(
+        self: &Rc<Self>,
+        txn: &Implicit<B>,
+        check_schema: &SchemaCheck,
+    ) -> Result<Finished<B::Response>> {
         let mut holds = self.open(Requester {
             pid: txn.pid,
             implicit: true,
@@ -124,7 +137,10 @@ impl TxnManager {
         });
         let (mut work, mut strategy) = (self.new_work(), Strategy::default());
         loop {
-            let error = match self.attempt(txn, &mut holds, &mut work, &strategy).await {
+            let error = match self
+                .attempt(txn, check_schema, &mut holds, &mut work, &strategy)
+                .await
+            {
                 Ok(finished) => return Ok(finished),
                 Err(Failed::Final(error)) => return Err(error),
                 Err(Failed::Conflict(error)) => error,
@@ -151,6 +167,7 @@ impl TxnManager {
     async fn attempt<B: Respond>(
         self: &Rc<Self>,
         txn: &Implicit<B>,
+        check_schema: &SchemaCheck,
         holds: &mut Holds,
         work: &mut Work,
         strategy: &Strategy,
@@ -166,6 +183,16 @@ impl TxnManager {
             Err(Failure::Fetch(error)) => return Err(error.into()),
         };
         self.return_unused(holds, &mut work.known);
+        let guard = check_schema(holds.schema_version.get()).await;
+        // Table locks protect the rows. The guard keeps a request from committing after a retry that
+        // a later schema has sent to another home (I11).
+        let guard = guard.map_err(Failed::Final)?;
+        let mut guards = txn.guards.clone();
+        guards.extend(
+            txn.request
+                .map(|_| guard)
+                .filter(|guard| !guard.key.is_empty()),
+        );
         // Not before its rows are locked: an earlier attempt is over by now, or will be refused.
         if let Some(request) = txn.request.filter(|_| txn.may_have_moved) {
             let stored = self.stored_anywhere(request, job.bounds.deadline).await;
@@ -180,7 +207,10 @@ impl TxnManager {
             Err(error) => {
                 // The error is true only if what the body has read was consistent.
                 self.still_locked(holds).await?;
-                return self.refused(txn, error).await.map_err(Failed::Final);
+                return self
+                    .refused(txn, error, &guards)
+                    .await
+                    .map_err(Failed::Final);
             }
         };
         let record = txn.request.map(|request| Recorded {
@@ -190,7 +220,7 @@ impl TxnManager {
         });
         let response = body.admit(output).map_err(Failed::Final)?;
         txn.harmless.set(false);
-        let committed = self.commit(holds, work, &txn.guards, record).await;
+        let committed = self.commit(holds, work, &guards, record).await;
         (txn.harmless).set(matches!(&committed, Err(e) if e.class() != Class::Unknown));
         Ok(match committed? {
             Ended::Committed(_) => Finished::Ran(response),
@@ -238,6 +268,7 @@ impl TxnManager {
         self: &Rc<Self>,
         txn: &Implicit<B>,
         error: Error,
+        guards: &[Guard],
     ) -> Result<Finished<B::Response>> {
         let error = txn.job.body.admit_error(error);
         let Some(request) = txn.request.filter(|_| error.class() == Class::Request) else {
@@ -256,7 +287,7 @@ impl TxnManager {
             outcome,
         });
         let (holds, nothing) = (self.open(Requester::default()), self.new_work());
-        match self.commit(&holds, &nothing, &txn.guards, record).await? {
+        match self.commit(&holds, &nothing, guards, record).await? {
             Ended::Repeated(stored) => Ok(Finished::Repeated(stored)),
             Ended::Committed(_) => Err(error),
         }

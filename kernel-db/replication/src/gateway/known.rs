@@ -200,11 +200,6 @@ impl Known {
             || user_table_of(key).is_some_and(|table| self.owns(table))
     }
 
-    /// True if the last run has asked for any row.
-    pub fn has_looked(&self) -> bool {
-        self.calls > 0
-    }
-
     /// True if a SERIALIZABLE block may have met newer rows than its snapshot's: it has looked at keys that it was about to write.
     pub fn may_have_met_newer(&self) -> bool {
         let serializable = matches!(&self.view, View::Snapshot(at) if at.validated);

@@ -25,8 +25,10 @@ mod holds;
 mod implicit;
 mod known;
 mod large;
+mod owned;
 mod recovery;
 mod rollback;
+mod schema;
 mod snapshot;
 mod store;
 #[cfg(test)]
@@ -38,11 +40,13 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Instant;
 
+pub use commit::Recorded;
 pub use deadlock::LockInfo;
 pub use drive::{Body, Bounds, Job};
 pub use env::{Env, Task};
 pub use explicit::{Explicit, Isolation};
-pub use implicit::{Finished, Implicit, Respond};
+pub use implicit::{Finished, Implicit, Respond, SchemaCheck};
+pub use owned::Owned;
 pub use recovery::Chore;
 pub use rollback::{Rollback, RollbackEvent};
 pub use snapshot::{Far, Page, PageRequest, Source, rest};

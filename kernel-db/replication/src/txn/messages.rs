@@ -140,7 +140,7 @@ pub struct Write {
     pub value: Option<Bytes>,
 }
 
-/// A row that must be as it was when the transaction was planned (the schema version): DB001 if not.
+/// A version row and the highest version that it may hold: DB001 if it has a later one.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Guard {
     #[prost(bytes = "bytes", tag = "1")]

@@ -23,13 +23,7 @@ impl Binder<'_> {
 
     fn ddl(mut self, syntax: &Syntax, text: &str) -> Result<Prepared> {
         Flag::DYNAMIC.note();
-        let query = match syntax {
-            Syntax::Ddl(statement) => statement.query(),
-            Syntax::Standard(statement) => match &**statement {
-                Statement::CreateTable(create) => create.query.as_deref(),
-                _ => None,
-            },
-        };
+        let query = syntax.ddl_query();
         // Binding the query finds the number and the types of a client's parameters.
         if let Some(query) = query.filter(|_| self.growable && text.contains('$')) {
             self.query(query)?;

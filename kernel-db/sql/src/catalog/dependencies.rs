@@ -53,33 +53,55 @@ impl Flag {
 
 /// The stamps of one catalogue. An absent key has the stamp 0.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Stamps(HashTrieMapSync<Key, u64>);
+pub(super) struct Stamps {
+    keys: HashTrieMapSync<Key, u64>,
+    /// Of [`Key::ALL`].
+    all: u64,
+}
 
 impl Stamps {
     /// An object's stamp is unique in this process. A name's stamp depends only on the objects
     /// that have the name.
     pub fn add(&mut self, oid: u32, names: impl Iterator<Item = Key>) {
-        self.0.insert_mut(Key::object(oid), unique_stamp());
+        self.keys.insert_mut(Key::object(oid), unique_stamp());
         self.adjust(names, weight(oid));
     }
 
     pub fn remove(&mut self, oid: u32, names: impl Iterator<Item = Key>) {
-        self.0.remove_mut(&Key::object(oid));
+        self.keys.remove_mut(&Key::object(oid));
         self.adjust(names, weight(oid).wrapping_neg());
     }
 
     fn adjust(&mut self, names: impl Iterator<Item = Key>, by: u64) {
         for name in names {
             match self.get(name).wrapping_add(by) {
-                0 => drop(self.0.remove_mut(&name)),
-                stamp => self.0.insert_mut(name, stamp),
+                0 => drop(self.keys.remove_mut(&name)),
+                stamp => self.keys.insert_mut(name, stamp),
             }
         }
-        self.0.insert_mut(Key::ALL, unique_stamp());
+        self.all = unique_stamp();
     }
 
+    #[inline]
     pub fn get(&self, key: Key) -> u64 {
-        self.0.get(&key).copied().unwrap_or(0)
+        match key {
+            Key::ALL => self.all,
+            key => self.keys.get(&key).copied().unwrap_or(0),
+        }
+    }
+}
+
+impl Catalog {
+    /// True if both have the same version and the very same objects. Their scopes may differ.
+    #[inline]
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.version == other.version && !self.differs(other, Key::ALL)
+    }
+
+    /// True if a lookup of `key` may give another result in `other`.
+    #[inline]
+    pub fn differs(&self, other: &Self, key: Key) -> bool {
+        self.stamp(key) != other.stamp(key)
     }
 }
 
@@ -175,6 +197,12 @@ impl Dependencies {
 
     pub fn keys(&self) -> impl Iterator<Item = Key> + Clone {
         self.stamps.iter().map(|(key, _)| *key)
+    }
+
+    pub fn contains(&self, key: Key) -> bool {
+        self.stamps
+            .binary_search_by_key(&key, |(key, _)| *key)
+            .is_ok()
     }
 
     pub fn has(&self, flag: Flag) -> bool {

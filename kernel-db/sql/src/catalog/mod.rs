@@ -168,12 +168,6 @@ impl Catalog {
         std::mem::take(&mut self.changed).iter().copied().collect()
     }
 
-    /// Ends a change.
-    pub(crate) fn bump(&mut self) {
-        self.version += 1;
-        self.take_changed();
-    }
-
     fn within(&self, space: Space, parent: u32) -> impl Iterator<Item = &Object> {
         let oids = self.names.within(space, parent);
         oids.filter_map(|oid| self.object(oid))

@@ -14,6 +14,18 @@ pub struct Past {
     pub until_us: i64,
 }
 
+impl Table {
+    /// True if a snapshot of schema version `version` lacks the table's rows or an index's entries,
+    /// although the table may have existed.
+    pub fn is_rebuilt_after(&self, version: u64) -> bool {
+        let is_later = |since: Option<u64>| since.is_some_and(|since| since > version);
+        match is_later(self.since) {
+            true => self.id != self.meta.oid,
+            false => self.indexes.iter().any(|index| is_later(index.since)),
+        }
+    }
+}
+
 impl Catalog {
     /// For plans of reads at a time when partitions had schema versions from `oldest` to `newest`: today's tables where their
     /// rows were then, without the indexes that could not be read yet.

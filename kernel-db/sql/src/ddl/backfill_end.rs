@@ -16,6 +16,8 @@ struct BackfillEnd {
 
 impl DdlStatement for BackfillEnd {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        // Writers maintain an index in the same way whether or not it is readable.
+        change.spares_writers = !self.failed;
         match self.failed {
             true => change.index_failed(self.table, self.index),
             false => change.index_ready(self.table, self.index),

@@ -9,7 +9,7 @@ use crate::Value;
 use crate::catalog::{Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Table};
 use crate::exec::{self, Done, ExecCtx, NoStore, Notice, SystemTables, TxnState};
 use crate::prepare::{self, ParamScope, Prepared};
-use crate::schema::{Lock, Mode, SchemaAccess, Uncommitted};
+use crate::schema::{Lock, Mode, PENDING, SchemaAccess, Uncommitted};
 use crate::transaction::Backfill;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, TxnEnv};
@@ -43,6 +43,8 @@ pub struct Change<'a> {
     notices: Vec<Notice>,
     /// Functions being called around the statement.
     depth: u32,
+    /// The statement changes nothing that concerns the writers of a table.
+    pub(super) spares_writers: bool,
 }
 
 impl DdlPlan {
@@ -69,6 +71,7 @@ impl DdlPlan {
             params: (&self.params, params),
             notices: Vec::new(),
             depth,
+            spares_writers: false,
         };
         let (tag, read) = Dependencies::record(&before, || match &self.statement {
             Syntax::Standard(statement) => change.statement(statement, &self.text),
@@ -109,6 +112,7 @@ impl Change<'_> {
             params: (&ParamScope::default(), &[]),
             notices: Vec::new(),
             depth: 0,
+            spares_writers: false,
         };
         edit(&mut change)?;
         Ok(change.catalog)
@@ -197,7 +201,7 @@ impl Change<'_> {
 
     /// Stands for the schema version that the transaction will commit.
     pub fn next_version(&self) -> u64 {
-        self.catalog.version + 1
+        PENDING
     }
 
     /// Adds a notice to the statement's response.
@@ -290,7 +294,10 @@ impl Change<'_> {
                     .want(Lock::Catalog(Key::object(used)), Mode::Use);
             }
         }
-        match old.and_then(Object::as_table) {
+        match old
+            .and_then(Object::as_table)
+            .filter(|_| !self.spares_writers)
+        {
             // The function may go on to use the table's rows.
             Some(table) if self.depth > 0 && new.is_some() => self.lock_table(table)?,
             Some(table) => drop(self.access.want(Lock::Table(table.id), Mode::Exclusive)),

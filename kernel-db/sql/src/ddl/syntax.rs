@@ -42,6 +42,17 @@ impl Syntax {
         }
     }
 
+    /// The query of CREATE TABLE AS.
+    pub(crate) fn ddl_query(&self) -> Option<&Query> {
+        match self {
+            Self::Ddl(statement) => statement.query(),
+            Self::Standard(statement) => match &**statement {
+                Statement::CreateTable(create) => create.query.as_deref(),
+                _ => None,
+            },
+        }
+    }
+
     /// True if the statement changes the catalogue.
     pub fn is_ddl(&self) -> bool {
         match self {

@@ -8,13 +8,15 @@ use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
 use crate::functions::Volatility;
 use crate::plan::{Expr, Plan, QueryBody, Routing};
-use crate::prepare::{Kind, Name, ParamScope, Prepared, parse_many, prepare_syntax};
+use crate::prepare::{Kind, Name, ParamScope, Prepared, Syntax, parse_many, prepare_syntax};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
 #[derive(Debug)]
 struct SqlFunction {
     statements: Vec<Prepared>,
+    /// For a body with DDL: its statements, to be planned again when DDL has invalidated them.
+    source: Option<(Vec<(Syntax, String)>, ParamScope)>,
     /// Types of the result's columns; empty for void.
     returns: Vec<DataType>,
     set: bool,
@@ -47,9 +49,10 @@ pub fn compile_sql_function(
         }
     }
     let mut statements = Vec::new();
-    for (statement, text) in parse_many(&def.body)? {
-        let prepared = prepare_syntax(catalog, &statement, &text, &scope)?;
-        if matches!(prepared.kind, Kind::Ddl(_) | Kind::Session(_)) {
+    let parsed = parse_many(&def.body)?;
+    for (statement, text) in &parsed {
+        let prepared = prepare_syntax(catalog, statement, text, &scope)?;
+        if matches!(prepared.kind, Kind::Session(_)) {
             return Err(Error::unsupported(format!("{text} inside of a function")));
         }
         statements.push(prepared);
@@ -71,6 +74,7 @@ pub fn compile_sql_function(
             _ => None,
         },
         returns,
+        source: (statements.iter().any(Prepared::is_dynamic)).then_some((parsed, scope)),
         statements,
     }))
 }
@@ -186,8 +190,16 @@ fn common_param(statements: &[Prepared]) -> Option<usize> {
 impl Procedure for SqlFunction {
     fn call(&self, ctx: &mut ExecCtx<'_>, args: Vec<Value>) -> Result<Returned> {
         let mut rows = Vec::new();
-        for statement in &self.statements {
-            rows = statement.run_quiet(ctx, &args)?.rows;
+        for (n, statement) in self.statements.iter().enumerate() {
+            let done = match &self.source {
+                Some((parsed, scope)) if !statement.dependencies.hold_in(ctx.catalog()) => {
+                    let catalog = ctx.catalog().scoped(statement.catalog().scope());
+                    let (syntax, text) = &parsed[n];
+                    prepare_syntax(&catalog, syntax, text, scope)?.run_quiet(ctx, &args)
+                }
+                _ => statement.run_quiet(ctx, &args),
+            };
+            rows = done?.rows;
         }
         if self.returns.is_empty() {
             return Ok(match self.set {

@@ -16,6 +16,8 @@ pub struct Block {
     pub label: Option<String>,
     /// Of the outermost one: `#variable_conflict use_column`.
     pub columns_win: bool,
+    /// Of the outermost one: the body contains DDL or EXECUTE.
+    pub is_dynamic: bool,
     pub declarations: Vec<Declaration>,
     pub body: Vec<Statement>,
     pub handlers: Vec<Handler>,
@@ -83,6 +85,14 @@ pub enum StatementKind {
         target: Name,
         value: Fragment,
     },
+    /// `target[subscript]... := value`.
+    AssignElement {
+        target: Name,
+        subscripts: Vec<Fragment>,
+        value: Fragment,
+    },
+    Execute(Box<Execute>),
+    Foreach(Box<Foreach>),
     If {
         arms: Vec<(Fragment, Vec<Statement>)>,
         otherwise: Vec<Statement>,
@@ -132,6 +142,36 @@ pub enum StatementKind {
         items: Vec<(Name, String)>,
     },
     Null,
+}
+
+#[derive(Clone, Debug)]
+pub struct Execute {
+    pub command: Fragment,
+    pub using: Vec<Fragment>,
+    pub result: ExecuteFor,
+}
+
+/// What becomes of the rows of an EXECUTE.
+#[derive(Clone, Debug)]
+pub enum ExecuteFor {
+    Effect,
+    Into(Into),
+    Loop {
+        label: Option<String>,
+        targets: Vec<Name>,
+        body: Vec<Statement>,
+    },
+    Return,
+}
+
+#[derive(Clone, Debug)]
+pub struct Foreach {
+    pub label: Option<String>,
+    pub targets: Vec<Name>,
+    /// The dimensions of each part; 0 for elements.
+    pub slice: usize,
+    pub array: Fragment,
+    pub body: Vec<Statement>,
 }
 
 #[derive(Clone, Debug)]

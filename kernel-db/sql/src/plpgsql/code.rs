@@ -1,6 +1,8 @@
 //! What a procedure compiles to: a tree of statements over the slots of one frame.
 
 use super::ast::{Condition, Level};
+use super::compile::{LateBody, LateProgram};
+use super::scope::Variable;
 use crate::prepare::{Prepared, PreparedExpr};
 use crate::{DataType, Value};
 use kernel_base::error::Error;
@@ -18,6 +20,8 @@ pub struct Program {
     pub found: usize,
     pub result: ResultShape,
     pub body: Vec<Code>,
+    /// In the place of `body`, for a procedure that is compiled as it runs.
+    pub late: Option<Box<LateProgram>>,
     pub partition_param: Option<usize>,
     pub touches_tables: bool,
     pub writes: bool,
@@ -60,6 +64,10 @@ pub enum Code {
         query: Option<Prepared>,
         into: Vec<Place>,
     },
+    AssignElement(Box<ElementCode>),
+    Execute(Box<ExecuteCode>),
+    Foreach(Box<ForeachCode>),
+    Late(Box<LateBody>),
     If {
         arms: Vec<(PreparedExpr, Vec<Code>)>,
         otherwise: Vec<Code>,
@@ -101,6 +109,47 @@ pub enum Code {
     Diagnostics(Vec<(Place, Item)>),
     /// A statement that does not fit the schema.
     Fail(Error),
+}
+
+#[derive(Debug)]
+pub struct ElementCode {
+    pub place: Place,
+    pub element: DataType,
+    pub subscripts: Vec<Value1>,
+    pub value: Value1,
+}
+
+#[derive(Debug)]
+pub struct ExecuteCode {
+    pub command: PreparedExpr,
+    pub using: Vec<PreparedExpr>,
+    pub destination: Destination,
+}
+
+/// Where the rows of an EXECUTE go.
+#[derive(Debug)]
+pub enum Destination {
+    Nowhere,
+    Into {
+        strict: bool,
+        targets: Vec<Variable>,
+    },
+    Loop {
+        targets: Vec<Variable>,
+        target: Target,
+        body: Vec<Code>,
+    },
+    Result,
+}
+
+#[derive(Debug)]
+pub struct ForeachCode {
+    pub target: Target,
+    pub place: Place,
+    pub slice: usize,
+    pub array: PreparedExpr,
+    pub element: DataType,
+    pub body: Vec<Code>,
 }
 
 /// One row of the result.

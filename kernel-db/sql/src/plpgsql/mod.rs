@@ -5,8 +5,8 @@
 //! of its arguments.
 //!
 //! What differs from PostgreSQL on purpose: a record variable has the fields of the textually latest statement that
-//! filled it, known when the procedure is compiled, and a field keeps one type throughout. Left out until asked for:
-//! EXECUTE, cursors, assignment to an array's element, FOREACH, transaction control.
+//! filled it, known when the procedure is compiled, and a field keeps one type throughout. A procedure with DDL or
+//! EXECUTE is compiled as it runs (`compile/late.rs`). Left out: cursors and transaction control.
 
 mod ast;
 mod code;

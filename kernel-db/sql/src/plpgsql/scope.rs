@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::ast::Name;
+use super::code::Place;
 use crate::DataType;
 use crate::prepare::{self, Column, ParamScope};
 use kernel_base::error::{Error, Result};
@@ -30,22 +31,26 @@ pub enum Variable {
 struct Record {
     name: String,
     shape: Vec<(String, usize)>,
-    known: BTreeMap<String, usize>,
+    known: BTreeMap<String, Vec<usize>>,
     /// Of a declared row type: never another shape.
     fixed: bool,
 }
 
-#[derive(Debug, Default)]
-struct Level {
+#[derive(Clone, Debug, Default)]
+pub struct Level {
     label: Option<String>,
     names: Vec<(String, Variable, bool)>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Scopes {
     pub slots: Vec<Slot>,
     records: Vec<Record>,
-    levels: Vec<Level>,
+    pub levels: Vec<Level>,
+    /// Statements are compiled as they are reached, so records have the fields of the run.
+    pub is_late: bool,
+    /// How often a record has got other fields.
+    pub reshaped: u64,
     /// Slots of the arguments as they are declared: $1, $2, ...
     pub positional: Vec<usize>,
     /// Where a column has a variable's name too, it is meant.
@@ -132,8 +137,35 @@ impl Scopes {
             shape.push((column.name.clone(), slot));
         }
         let slots = shape.iter().map(|(_, s)| *s).collect();
+        self.reshaped += u64::from(self.records[record].shape != shape);
         self.records[record].shape = shape;
         Ok(slots)
+    }
+
+    /// Where a value of type `from` goes in `slot`.
+    pub fn place(&self, slot: usize, from: DataType) -> Place {
+        let of = &self.slots[slot];
+        Place {
+            slot,
+            convert: (from != of.data_type).then_some(of.data_type),
+            max_len: of.max_len,
+            not_null: of.not_null.clone(),
+        }
+    }
+
+    /// Where the columns of a row go: into one record, or into a list of scalars.
+    pub fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
+        let mut slots = Vec::with_capacity(targets.len());
+        for target in targets {
+            match *target {
+                Variable::Scalar(slot) => slots.push(slot),
+                Variable::Record(record) => slots = self.shape(record, columns)?,
+            }
+        }
+        // What the row lacks becomes NULL; what it has too much is dropped.
+        let from = |i: usize| columns.get(i).map_or(DataType::Unknown, |c| c.data_type);
+        let places = slots.iter().enumerate();
+        Ok(places.map(|(i, slot)| self.place(*slot, from(i))).collect())
     }
 
     pub fn fix(&mut self, record: usize) {
@@ -141,12 +173,15 @@ impl Scopes {
     }
 
     fn field(&mut self, record: usize, column: &Column) -> Result<usize> {
-        let Some(&slot) = self.records[record].known.get(&column.name) else {
-            let slot = self.slot(column.data_type)?;
-            self.records[record].known.insert(column.name.clone(), slot);
+        let known = self.records[record].known.get(&column.name);
+        let mut slots = known.into_iter().flatten();
+        if let Some(&slot) = slots.find(|s| self.slots[**s].data_type == column.data_type) {
             return Ok(slot);
-        };
-        if self.slots[slot].data_type == column.data_type {
+        }
+        if known.is_none() || self.is_late {
+            let slot = self.slot(column.data_type)?;
+            let known = self.records[record].known.entry(column.name.clone());
+            known.or_default().push(slot);
             return Ok(slot);
         }
         let what = format!(

@@ -1,7 +1,17 @@
 //! Schema changes as transactions: the private catalogue, its locks, and the rows that it commits.
 
 mod access;
+mod fetch;
+mod rows;
 mod uncommitted;
+mod work;
 
+pub use crate::ddl::end_backfill;
 pub use access::{Lock, Mode, RESTART, SchemaAccess};
+pub use fetch::Refresh;
+pub use rows::{CommitRows, Garbage, catalog_lock_key};
 pub use uncommitted::Uncommitted;
+pub use work::{GARBAGE_MAX, SchemaWork, decode, encode, stored_version};
+
+/// In a private catalogue, stands for the version that the transaction will commit.
+pub(crate) const PENDING: u64 = u64::MAX;

@@ -29,12 +29,10 @@ impl Uncommitted {
         &self.catalog
     }
 
-    /// The catalogue after the commit.
-    pub fn committed(&self) -> Catalog {
-        let mut catalog = Catalog::clone(&self.catalog);
-        catalog.dropped = self.dropped.iter().copied().collect();
-        catalog.bump();
-        catalog
+    /// Continues with another handle of the same objects, such as one with another search path.
+    pub fn use_handle(&mut self, handle: &Arc<Catalog>) {
+        debug_assert!(handle.is_same(&self.catalog));
+        self.catalog = Arc::clone(handle);
     }
 
     /// Moves the changes on top of a newer committed catalogue. The transaction has locked what it

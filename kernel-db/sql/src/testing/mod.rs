@@ -2,6 +2,7 @@
 //! `kernel-db`. No product code uses it.
 
 mod partition;
+mod schema;
 mod text;
 
 pub use partition::{Database, Memory};

@@ -5,18 +5,15 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kernel_base::context::Context;
 use kernel_base::transaction::{Budget, Scan, Slot, Store, Transaction, TxnEnv};
 use kernel_base::{Error, Result};
 
 use crate::Value;
 use crate::catalog::Catalog;
-use crate::exec::{ExecCtx, Outcome};
-use crate::introspect::SinglePartition;
+use crate::exec::Outcome;
 use crate::prepare::Prepared;
-use crate::schema::SchemaAccess;
-use crate::transaction::{
-    Backfill, CatalogChange, InstallSchema, Outcomes, SqlTransaction, catalog_key, read_catalog,
-};
+use crate::transaction::{Outcomes, SqlTransaction};
 
 pub struct Database {
     pub system: Memory,
@@ -27,23 +24,27 @@ pub struct Database {
     /// Steps that one transaction may take.
     pub steps_max: u64,
     pub wall_us: i64,
+    /// How long the rows that TRUNCATE removes stay.
+    pub history_s: u64,
+    /// The context of statements that may change the schema.
+    pub context: Option<Arc<Context>>,
     seed: u64,
 }
 
 impl Database {
     /// An empty one: the first of one partition.
     pub fn empty(steps_max: u64, wall_us: i64) -> Self {
-        let mut database = Self {
+        Self {
             system: Memory::default(),
             rows: Memory::default(),
             catalog: Arc::new(Catalog::new()),
             partition: (0, 1),
             steps_max,
             wall_us,
+            history_s: 0,
+            context: None,
             seed: 0,
-        };
-        database.install().expect("installs");
-        database
+        }
     }
 
     pub fn env(&mut self) -> TxnEnv {
@@ -72,87 +73,10 @@ impl Database {
         reply
     }
 
-    /// What each statement of the change is answered.
-    pub fn change(&mut self, change: &CatalogChange) -> Result<Vec<Outcome>> {
-        let mut env = self.env();
-        let mark = self.system.savepoint();
-        let reply = match change.run(&mut self.system, &mut env) {
-            Ok(reply) => reply,
-            Err(e) => {
-                self.system.rollback_to(mark);
-                return Err(e);
-            }
-        };
-        self.catalog = Arc::new(read_catalog(&mut self.system)?);
-        self.install()?;
-        Ok(CatalogChange::decode(&reply)?.outcomes)
-    }
-
-    pub fn install(&mut self) -> Result<()> {
-        let install = InstallSchema::new(&self.catalog);
-        self.transact(&install).map(|_| ())
-    }
-
-    pub fn fill_indexes(&mut self) -> Result<()> {
-        for (table, index) in self.catalog.unfinished_indexes() {
-            let mut after = None;
-            loop {
-                let catalog = Arc::clone(&self.catalog);
-                let fill = Backfill {
-                    catalog,
-                    table: table.id,
-                    index,
-                    after,
-                    max_rows: 3,
-                };
-                match self.transact(&fill).map(|reply| Backfill::decode(&reply)) {
-                    Ok(None) => break,
-                    Ok(next) => after = next,
-                    Err(e) => {
-                        self.change(&CatalogChange::IndexFailed {
-                            table: table.id,
-                            index,
-                        })?;
-                        return Err(e);
-                    }
-                }
-            }
-            self.change(&CatalogChange::IndexReady {
-                table: table.id,
-                index,
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Runs a statement that may change the schema, as a transaction of its own.
-    fn run_dynamic(&mut self, prepared: &Prepared, params: &[Value]) -> Result<Outcome> {
-        let mut access = SchemaAccess::single_user(self.catalog.next_id);
-        access.is_alone = true;
-        let (mut env, mark) = (self.env(), self.rows.savepoint());
-        let mut ctx = ExecCtx::new(
-            &mut self.rows,
-            &mut env,
-            prepared.catalog(),
-            Some(&SinglePartition),
-        );
-        ctx.schema_access = Some(&mut access);
-        let (outcome, state) = (prepared.run_alone(&mut ctx, params), ctx.state);
-        if outcome.is_err() {
-            self.rows.rollback_to(mark);
-        } else if let Some(schema) = state.schema {
-            let catalog = schema.committed();
-            self.system.put(catalog_key(), catalog.to_bytes()?.into())?;
-            self.catalog = Arc::new(read_catalog(&mut self.system)?);
-            self.install()?;
-            self.fill_indexes()?;
-        }
-        outcome
-    }
-
     pub fn run_prepared(&mut self, prepared: Arc<Prepared>, params: &[Value]) -> Result<Outcome> {
         if prepared.is_dynamic() {
-            return self.run_dynamic(&prepared, params);
+            let outcome = self.run_dynamic(&prepared, params)?;
+            return self.fill_indexes().map(|()| outcome);
         }
         let txn = SqlTransaction::new(vec![(Arc::clone(&prepared), params.to_vec())], "test");
         let reply = match self.transact(&txn) {

@@ -1,43 +1,19 @@
-//! Schema changes: versions, installation, index filling.
+//! Schema changes: notices, index backfill, and the removal of dropped rows.
+
+mod rows;
 
 use std::sync::Arc;
 
-use kernel_base::transaction::Transaction;
-use kernel_base::{Class, Error};
+use kernel_base::Error;
 use kernel_sql::catalog::Catalog;
-use kernel_sql::transaction::{
-    Backfill, CatalogChange, InstallSchema, Outcomes, SCHEMA_CHANGED, SqlTransaction,
-};
+use kernel_sql::schema::end_backfill;
+use kernel_sql::transaction::Backfill;
 
 use crate::database::Database;
 
-fn ddl(sql: &str) -> CatalogChange {
-    change(&[sql])
-}
-
-fn change(texts: &[&str]) -> CatalogChange {
-    CatalogChange::Ddl {
-        statements: texts.iter().map(|text| text.to_string()).collect(),
-        installed: 0,
-        history_s: 0,
-        user: None,
-    }
-}
-
-#[test]
-fn a_transaction_planned_for_another_version_is_refused_and_changes_nothing() {
-    let mut db = Database::with("CREATE TABLE t (a int PRIMARY KEY)");
-    let old = Arc::new(db.prepare("INSERT INTO t VALUES (1)").unwrap());
-    db.run("CREATE TABLE u (a int PRIMARY KEY)").unwrap();
-    let before = db.rows.rows.clone();
-    let error = db
-        .transact(&SqlTransaction::new(vec![(old, Vec::new())], ""))
-        .unwrap_err();
-    assert_eq!(
-        (error.sqlstate(), error.class()),
-        (SCHEMA_CHANGED, Class::Retry)
-    );
-    assert_eq!(db.rows.rows, before);
+/// Commits an index without filling it.
+fn begin_index(db: &mut Database, sql: &str) {
+    db.run_dynamic(&db.prepare(sql).unwrap(), &[]).unwrap();
 }
 
 #[test]
@@ -53,37 +29,12 @@ fn the_catalogue_survives_its_bytes() {
 }
 
 #[test]
-fn a_change_of_several_statements_is_one_version_or_none() {
-    let mut db = Database::new();
-    let version = db.catalog.version;
-    let two = [
-        "CREATE TABLE t (a int PRIMARY KEY)",
-        "CREATE INDEX i ON t (a)",
-    ];
-    db.change(&change(&two)).unwrap();
-    assert_eq!(db.catalog.version, version + 1);
-    let bad = [
-        "CREATE TABLE u (a int PRIMARY KEY)",
-        "CREATE TABLE t (a int)",
-    ];
-    assert!(db.change(&change(&bad)).is_err());
-    assert!(db.catalog.table(None, "u").is_none());
-    db.change(&ddl("CREATE TABLE IF NOT EXISTS t (a int)"))
-        .unwrap();
-    assert_eq!(
-        db.catalog.version,
-        version + 1,
-        "nothing changed, so neither did the version"
-    );
-}
-
-#[test]
 fn an_index_is_written_before_it_is_read_and_filled_in_steps() {
     let mut db = Database::with(
         "CREATE TABLE t (p int, id int, v int, PRIMARY KEY (p, id));
          INSERT INTO t SELECT 1, n, n % 5 FROM generate_series(1, 20) n",
     );
-    db.change(&ddl("CREATE INDEX i ON t (v)")).unwrap();
+    begin_index(&mut db, "CREATE INDEX i ON t (v)");
     assert!(
         !db.explain("SELECT 1 FROM t WHERE v = 3")
             .contains("using i"),
@@ -117,8 +68,8 @@ fn an_index_is_written_before_it_is_read_and_filled_in_steps() {
         }
     }
     assert!(steps > 3);
-    db.change(&CatalogChange::IndexReady { table, index: 1 })
-        .unwrap();
+    let end = end_backfill(&db.catalog, table, 1, false).unwrap();
+    db.run_dynamic(&end, &[]).unwrap();
     assert!(
         db.explain("SELECT 1 FROM t WHERE v = 3")
             .contains("using i")
@@ -139,7 +90,7 @@ fn one_step_of_filling_an_index_reads_few_large_rows() {
         "CREATE TABLE t (p int, id int, v text, PRIMARY KEY (p, id)); INSERT INTO t VALUES (1, 1, 'small');
          INSERT INTO t SELECT 1, n, repeat('x', 1000000) FROM generate_series(2, 40) n",
     );
-    db.change(&ddl("CREATE INDEX i ON t (id)")).unwrap();
+    begin_index(&mut db, "CREATE INDEX i ON t (id)");
     db.rows.scanned = 0;
     let fill = Backfill {
         catalog: Arc::clone(&db.catalog),
@@ -182,32 +133,10 @@ fn dropped_tables_and_indexes_leave_no_keys() {
     assert_eq!(db.show("SELECT * FROM keep"), ["1"]);
 }
 
-#[test]
-fn what_every_partition_has_dropped_is_forgotten() {
-    let mut db = Database::with("CREATE TABLE t (a int PRIMARY KEY)");
-    for _ in 0..5 {
-        db.run("TRUNCATE t").unwrap();
-    }
-    assert_eq!(db.catalog.dropped.len(), 1);
-    let behind = CatalogChange::Ddl {
-        statements: vec!["DROP TABLE t".to_string()],
-        installed: db.catalog.version - 1,
-        history_s: 0,
-        user: None,
-    };
-    db.change(&behind).unwrap();
-    assert_eq!(db.catalog.dropped.len(), 2);
-}
-
 /// With a history of 300 s.
 fn truncate(db: &mut Database) {
-    let change = CatalogChange::Ddl {
-        statements: vec!["TRUNCATE t".to_string()],
-        installed: db.catalog.version,
-        history_s: 300,
-        user: None,
-    };
-    db.change(&change).unwrap();
+    db.history_s = 300;
+    db.run("TRUNCATE t").unwrap();
 }
 
 #[test]
@@ -220,10 +149,10 @@ fn what_truncate_took_stays_until_it_is_out_of_the_history() {
     truncate(&mut db);
     assert_eq!(db.show("SELECT count(*) FROM t"), ["0"]);
     db.wall_us += 300_000_000;
-    db.install().unwrap();
+    db.collect_garbage().unwrap();
     assert_eq!(db.rows.rows.len(), none + 4);
     db.wall_us += 100_000_000;
-    db.install().unwrap();
+    db.collect_garbage().unwrap();
     assert_eq!(db.rows.rows.len(), none);
 
     db.run(insert).unwrap();
@@ -272,17 +201,6 @@ fn the_catalogue_of_the_past_leads_to_the_rows_and_indexes_of_then() {
 }
 
 #[test]
-fn installing_an_older_version_changes_nothing() {
-    let mut db = Database::with("CREATE TABLE t (a int PRIMARY KEY)");
-    let old = InstallSchema::new(&db.catalog);
-    db.run("CREATE TABLE u (a int PRIMARY KEY)").unwrap();
-    let before = db.rows.rows.clone();
-    let mut env = db.env();
-    old.run(&mut db.rows, &mut env).unwrap();
-    assert_eq!(db.rows.rows, before);
-}
-
-#[test]
 fn what_is_skipped_is_told_under_postgresqls_code() {
     let mut db = Database::with(
         "CREATE TABLE t (a int PRIMARY KEY, b int); CREATE INDEX i ON t (b); CREATE SEQUENCE s",
@@ -320,29 +238,6 @@ fn what_is_skipped_is_told_under_postgresqls_code() {
             "{sql}"
         );
     }
-}
-
-#[test]
-fn each_change_of_a_query_has_its_own_notices() {
-    let mut db = Database::with("CREATE TABLE t (a int PRIMARY KEY)");
-    let texts = [
-        "DROP TABLE IF EXISTS x, y",
-        "CREATE TABLE u (a int)",
-        "DROP TABLE IF EXISTS z",
-    ];
-    let outcomes = db.change(&change(&texts)).unwrap();
-    let counts: Vec<usize> = outcomes.iter().map(|o| o.notices.len()).collect();
-    assert_eq!(counts, [2, 0, 1]);
-    let error = db
-        .change(&change(&[
-            "DROP TABLE IF EXISTS x",
-            "DROP TABLE IF EXISTS y, t, z",
-            "DROP TABLE u, w",
-        ]))
-        .unwrap_err();
-    let before = Outcomes::decode(error.before().unwrap()).unwrap();
-    let counts: Vec<usize> = before.iter().map(|o| o.notices.len()).collect();
-    assert_eq!((error.sqlstate(), counts), ("42P01", vec![1, 2]));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use kernel_base::context::Context;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::prepare::Prepared;
 use kernel_sql::text::to_text;
-use kernel_sql::transaction::{CatalogChange, Outcomes, SqlTransaction};
+use kernel_sql::transaction::{Outcomes, SqlTransaction};
 
 use crate::database::Database;
 
@@ -22,13 +22,8 @@ fn run_as(db: &mut Database, user: &str, plan: &Arc<Prepared>) -> String {
 }
 
 fn create_as(db: &mut Database, user: &str, sql: &str) {
-    db.change(&CatalogChange::Ddl {
-        statements: vec![sql.to_string()],
-        installed: 0,
-        history_s: 0,
-        user: Some(user.to_string()),
-    })
-    .unwrap();
+    db.context = Some(Arc::new(Context::of_user(user)));
+    db.run(sql).unwrap();
 }
 
 #[test]

@@ -11,25 +11,19 @@ use tokio::time::Instant;
 
 use super::super::plans::{Plan, work_of};
 use super::super::submit::{Txn, plan_of};
+use super::super::system::SystemRows;
 use super::super::{Connection, Gateway, lock_wait};
-use super::body::{Program, SqlBody, schema_guard};
 use super::cancelled_by;
+use super::open::{OpenTxn, Request};
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{Block, BlockMode, Bound, ConnInfo, Isolation, Outcome};
-use kernel_replication::gateway::{self, Bounds, Explicit, Job, cancelled, may_pass};
-use kernel_replication::partition::TxnEnv;
+use kernel_replication::gateway::{self, Bounds, Recorded, cancelled, may_pass};
+use kernel_replication::partition::{TxnEnv, encode_outcome};
+use kernel_replication::txn::two_phase::Ended;
 use kernel_sql::Value;
 use kernel_sql::prepare::{Kind, Prepared, Route};
-use kernel_sql::transaction::SCHEMA_CHANGED;
-
-/// What a block keeps between its statements. Dropping it gives its locks back.
-struct State {
-    info: Rc<ConnInfo>,
-    txn: Explicit,
-    env: TxnEnv,
-    /// The schema its statements were planned for.
-    version: Option<u64>,
-}
+use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED};
 
 /// An explicit transaction of one connection.
 pub(super) struct GatewayBlock {
@@ -37,7 +31,10 @@ pub(super) struct GatewayBlock {
     connection: Rc<Connection>,
     mode: Cell<BlockMode>,
     /// Taken while a statement runs: if that is given up, the block is over.
-    state: Rc<RefCell<Option<State>>>,
+    state: Rc<RefCell<Option<OpenTxn>>>,
+    /// The session and the request id to store with the commit (I11).
+    request: Cell<Option<(u128, u64)>>,
+    has_rows: Cell<bool>,
 }
 
 impl Gateway {
@@ -46,66 +43,72 @@ impl Gateway {
         info: &Rc<ConnInfo>,
         mode: BlockMode,
     ) -> Rc<dyn Block> {
-        let mut env = self.env(Some(info.context()));
-        env.partition = self
-            .any_group(info.session.map(|s| (s, 0)))
-            .saturating_sub(1);
-        let state = State {
-            info: Rc::clone(info),
-            txn: self.txns.begin(info.pid),
-            env,
-            version: None,
-        };
+        let home = self.any_group(info.session.map(|s| (s, 0)));
+        let state = Rc::new(RefCell::new(Some(
+            self.open_txn(Some(info.context()), home),
+        )));
+        let connection = self.connection(info);
+        connection.block.replace(Rc::downgrade(&state));
         Rc::new(GatewayBlock {
             gateway: self.own(),
-            connection: self.connection(info),
+            connection,
             mode: Cell::new(mode),
-            state: Rc::new(RefCell::new(Some(state))),
+            state,
+            request: Cell::default(),
+            has_rows: Cell::default(),
         })
+    }
+
+    /// `home` is the partition for work that may run in any.
+    pub(super) fn open_txn(&self, context: Option<Arc<Context>>, home: u32) -> OpenTxn {
+        let txn = self.txns.begin(context.as_ref().map_or(0, |c| c.pid));
+        let mut env = self.env(context);
+        env.partition = home.saturating_sub(1);
+        OpenTxn::new(txn, env, self.config.history_window_s)
+    }
+
+    pub(super) async fn system_rows(&self, plan: &Plan) -> Option<Arc<SystemRows>> {
+        match plan.reads_system() {
+            true => Some(Arc::new(self.gather(&plan.system_tables).await)),
+            false => None,
+        }
     }
 
     /// One statement of a block. On an error it has no effect.
     async fn block_statement(
         &self,
-        state: &mut State,
+        (open, info): (&mut OpenTxn, &Rc<ConnInfo>),
         mode: BlockMode,
         plan: Arc<Plan>,
         params: Vec<Value>,
         bounds: Bounds,
     ) -> Result<Outcome> {
-        let plan = self.in_version(state, plan)?;
         if mode.read_only {
             refuse_write(&plan.prepared.kind)?;
         }
         if plan.prepared.is_timed() && mode.read_only {
-            return within(&bounds, self.past_statement(state, plan, params, &bounds)).await;
+            let past = self.past_statement((&open.env, info), plan, params, &bounds);
+            return within(&bounds, past).await;
         }
         let system = match plan.reads_system() {
-            true => Some(within(&bounds, self.gather(&plan.system_tables).map(Ok)).await?),
+            true => within(&bounds, self.system_rows(&plan).map(Ok)).await?,
             false => None,
         };
-        state.env.seed = rand::random();
-        state.env.context = Some(state.info.context());
-        let statements = vec![(Arc::clone(&plan.prepared), params)];
-        let job = Job {
-            scope: self.scope(&statements, &state.env)?,
-            body: SqlBody {
-                program: Program::Statements(statements),
-                env: state.env.clone(),
-                system,
-                unsent: Arc::clone(&self.peers.unsent),
+        open.env.seed = rand::random();
+        open.env.context = Some(info.context());
+        let request = Request {
+            plan,
+            params: params.into(),
+            system,
+            isolation: match mode.isolation {
+                Isolation::ReadCommitted => gateway::Isolation::ReadCommitted,
+                Isolation::RepeatableRead => gateway::Isolation::RepeatableRead,
+                Isolation::Serializable => gateway::Isolation::Serializable,
             },
             read_only: mode.read_only,
             bounds,
         };
-        let isolation = match mode.isolation {
-            Isolation::ReadCommitted => gateway::Isolation::ReadCommitted,
-            Isolation::RepeatableRead => gateway::Isolation::RepeatableRead,
-            Isolation::Serializable => gateway::Isolation::Serializable,
-        };
-        let done = state.txn.run(job, isolation).await?;
-        let first = done.into_iter().next().map(Outcome::from);
-        first.ok_or_else(|| Error::internal("a statement without an outcome"))
+        self.run_in(open, &request).await.map(Outcome::from)
     }
 
     /// The bounds of a statement that begins now.
@@ -120,7 +123,7 @@ impl Gateway {
     /// AS OF SYSTEM TIME names its own snapshot: nothing of the block is in it, and it writes nothing.
     async fn past_statement(
         &self,
-        state: &State,
+        (env, info): (&TxnEnv, &Rc<ConnInfo>),
         plan: Arc<Plan>,
         params: Vec<Value>,
         bounds: &Bounds,
@@ -130,21 +133,22 @@ impl Gateway {
                 "AS OF SYSTEM TIME over tables of schema dbos",
             ));
         }
+        let plan = self.current(&plan, &self.catalog())?;
+        let scope = self.scope([(&*plan.prepared, &params[..])], env)?;
         let plans = vec![plan];
         let past = Txn {
-            work: work_of(&plans, [params].into_iter(), state.info.context()),
+            work: work_of(&plans, [params].into_iter(), info.context()),
             plans,
             session: None,
             may_repeat: false,
             cancel: Arc::clone(&bounds.cancel),
             began: Instant::now(),
             deadline: bounds.deadline.into(),
-            info: Rc::clone(&state.info),
+            info: Rc::clone(info),
             ordered: false,
             lock_wait: bounds.lock_wait,
             harmless: Rc::default(),
         };
-        let scope = self.scope(&past.work.statements, &state.env)?;
         let mut done = self.read(scope.to_vec(), &past).await.map_err(|error| {
             match error.is_retry(SCHEMA_CHANGED) {
                 true => schema_changed(),
@@ -155,44 +159,10 @@ impl Gateway {
             .ok_or_else(|| Error::internal("a statement without an outcome"))
     }
 
-    /// All statements of a block must be planned for one schema: rows written under another would lack what it added.
-    fn in_version(&self, state: &mut State, plan: Arc<Plan>) -> Result<Arc<Plan>> {
-        if plan.is_ddl() {
-            return Err(
-                Error::unsupported("changing the schema inside a transaction block")
-                    .hint("send CREATE, DROP and the like on their own, outside of BEGIN"),
-            );
-        }
-        let wanted = match state.version {
-            Some(version) => version,
-            None => self.catalog().version,
-        };
-        let plan = match plan.prepared.version == wanted {
-            true => plan,
-            false => {
-                let next = self.plan(plan.scope(), &plan.text, &plan.param_oids)?;
-                let (old, new) = (&plan.prepared, &next.prepared);
-                if old.columns != new.columns || old.params != new.params {
-                    return Err(
-                        Error::new("0A000", "cached plan must not change result type").hint(
-                            "the schema changed since the statement was prepared: prepare it again",
-                        ),
-                    );
-                }
-                next
-            }
-        };
-        if plan.prepared.version != wanted || self.catalog().version != wanted {
-            return Err(schema_changed());
-        }
-        state.version = Some(wanted);
-        Ok(plan)
-    }
-
     /// Partitions that statements may touch.
-    pub(super) fn scope(
+    pub(super) fn scope<'s>(
         &self,
-        statements: &[(Arc<Prepared>, Vec<Value>)],
+        statements: impl IntoIterator<Item = (&'s Prepared, &'s [Value])>,
         env: &TxnEnv,
     ) -> Result<Arc<[u32]>> {
         let mut groups = std::collections::BTreeSet::new();
@@ -218,16 +188,23 @@ impl Block for GatewayBlock {
         let gateway = Rc::clone(&self.gateway);
         let connection = Rc::clone(&self.connection);
         let (cell, mode) = (Rc::clone(&self.state), self.mode.get());
+        (self.has_rows).set(self.has_rows.get() || statement.statement.columns.is_some());
         async move {
             let plan = plan_of(&statement)?;
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
             let cancel = Arc::clone(&bounds.cancel);
-            let run = gateway.block_statement(&mut state, mode, plan, statement.params, bounds);
+            let run = gateway.block_statement(
+                (&mut state, &connection.info),
+                mode,
+                plan,
+                statement.params,
+                bounds,
+            );
             let result = run.await;
             // It is over, although its flag lives on in the transaction: a cancel is for the next one.
             cancel.store(true, Ordering::Relaxed);
-            *cell.borrow_mut() = (!state.txn.is_broken()).then_some(state);
+            *cell.borrow_mut() = (!state.is_broken()).then_some(state);
             result
         }
         .boxed_local()
@@ -235,24 +212,24 @@ impl Block for GatewayBlock {
 
     fn savepoint(&self) -> usize {
         let mut state = self.state.borrow_mut();
-        state.as_mut().map_or(0, |state| state.txn.savepoint())
+        state.as_mut().map_or(0, OpenTxn::savepoint)
     }
 
     fn rollback_to(&self, mark: usize) {
         if let Some(state) = &mut *self.state.borrow_mut() {
-            state.txn.rollback_to(mark);
+            state.rollback_to(mark);
         }
     }
 
-    fn release(&self, mark: usize, older: usize) {
+    fn release(&self, mark: usize, _older: usize) {
         if let Some(state) = &mut *self.state.borrow_mut() {
-            state.txn.release(mark, older);
+            state.release(mark);
         }
     }
 
     fn memory(&self) -> usize {
         let state = self.state.borrow();
-        state.as_ref().map_or(0, |state| state.txn.memory())
+        state.as_ref().map_or(0, OpenTxn::memory)
     }
 
     fn give_up(&self) {
@@ -263,19 +240,28 @@ impl Block for GatewayBlock {
         self.mode.set(mode);
     }
 
+    fn set_request(&self, request: (u128, u64)) {
+        self.request.set(Some(request));
+    }
+
     fn commit(&self) -> LocalBoxFuture<'static, Result<()>> {
         let gateway = Rc::clone(&self.gateway);
         let (cell, connection) = (Rc::clone(&self.state), Rc::clone(&self.connection));
+        let record = self.request.get().map(|request| Recorded {
+            request,
+            home: gateway.any_group(Some(request)),
+            outcome: encode_outcome(&Ok(Outcomes::encode(&[]))).unwrap_or_default(),
+        });
+        let has_rows = self.has_rows.get();
         async move {
             let state = cell.borrow_mut().take().ok_or_else(over)?;
-            let guards = [schema_guard(state.version.unwrap_or(0))];
-            match state
-                .txn
-                .commit(&guards, &gateway.bounds(&connection))
-                .await
-            {
+            let bounds = gateway.bounds(&connection);
+            match gateway.commit_open(state, record, &bounds).await {
+                // The first execution's rows were not stored, and those of this one are undone.
+                Ok(Ended::Repeated(_)) if has_rows => Err(Error::unknown(
+                    "the request was already executed, but its result was not stored",
+                )),
                 Ok(_) => Ok(()),
-                Err(error) if error.is_retry(SCHEMA_CHANGED) => Err(schema_changed()),
                 Err(error) if may_pass(&error) => Err(error.hint("run the transaction again")),
                 Err(error) => Err(error),
             }

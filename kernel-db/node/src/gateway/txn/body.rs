@@ -11,12 +11,11 @@ use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn::messages::Guard;
 use kernel_sql::Value;
 use kernel_sql::exec::{self, ExecCtx, Outcome};
-use kernel_sql::prepare::Prepared;
-use kernel_sql::transaction::{Backfill, Outcomes, schema_version_key};
+use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction, schema_version_key};
 
 /// What a transaction does.
 pub(super) enum Program {
-    Statements(Vec<(Arc<Prepared>, Vec<Value>)>),
+    Statements(Arc<SqlTransaction>),
     /// Its outcome has a row if there is more to do: where to go on.
     Backfill(Backfill),
 }
@@ -34,7 +33,7 @@ impl Body for SqlBody {
 
     fn writes(&self) -> bool {
         match &self.program {
-            Program::Statements(statements) => statements.iter().any(|(plan, _)| plan.writes()),
+            Program::Statements(work) => work.statements.iter().any(|(plan, _)| plan.writes()),
             Program::Backfill(_) => true,
         }
     }
@@ -42,8 +41,8 @@ impl Body for SqlBody {
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<Outcome>> {
         let mut env = self.env.clone();
         env.budget = budget;
-        let statements = match &self.program {
-            Program::Statements(statements) => statements,
+        let work = match &self.program {
+            Program::Statements(work) => work,
             Program::Backfill(step) => {
                 let next = exec::backfill(step, store, &mut env)?;
                 let rows = next.into_iter().map(|next| vec![Value::Bytea(next)]);
@@ -53,12 +52,14 @@ impl Body for SqlBody {
                 }]);
             }
         };
+        let statements = &work.statements;
         let mut outcomes = Vec::with_capacity(statements.len());
         let Some((first, _)) = statements.first() else {
             return Ok(outcomes);
         };
         let system = self.system.as_ref().map(|s| s as _);
-        let mut ctx = ExecCtx::new(store, &mut env, first.catalog(), system);
+        let catalog = work.catalog.as_ref().unwrap_or(first.catalog());
+        let mut ctx = ExecCtx::new(store, &mut env, catalog, system);
         for (statement, params) in statements {
             let outcome = statement.run_alone(&mut ctx, params);
             outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
@@ -85,10 +86,10 @@ impl Respond for SqlBody {
     }
 }
 
-/// The partition must have the schema that the statements were planned for.
+/// The partition must have no later schema version.
 pub(super) fn schema_guard(version: u64) -> Guard {
     Guard {
         key: schema_version_key(),
-        value: (version > 0).then(|| Bytes::copy_from_slice(&version.to_be_bytes())),
+        value: Some(Bytes::copy_from_slice(&version.to_be_bytes())),
     }
 }

@@ -157,10 +157,13 @@ impl Gateway {
             }
         };
         match response {
-            answer::Body::Page(page) if page.keys.len() == page.values.len() => Ok(Page {
-                rows: page.keys.into_iter().zip(page.values).collect(),
-                more: page.more,
-            }),
+            answer::Body::Page(page) if page.keys.len() == page.values.len() => {
+                (self.version_heard).set(self.version_heard.get().max(page.schema_version));
+                Ok(Page {
+                    rows: page.keys.into_iter().zip(page.values).collect(),
+                    more: page.more,
+                })
+            }
             _ => Err(Error::internal(format!(
                 "malformed page from node {}",
                 far.node

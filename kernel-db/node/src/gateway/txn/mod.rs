@@ -1,16 +1,19 @@
 //! SQL in explicit and multi-partition transactions.
 //!
 //! `kernel_replication::gateway` runs them. This module turns statements into its jobs (`body`,
-//! `block`, `oneshot`, `rollback`), and gives it the node as its environment (`env`).
+//! `open`, `block`, `dynamic`, `oneshot`, `rollback`), and gives it the node as its environment (`env`).
 
 mod block;
 mod body;
+mod dynamic;
 mod env;
 mod oneshot;
+mod open;
 mod rollback;
 
 pub(super) use env::{cancelled_by, given_up, start};
-pub(super) use kernel_replication::gateway::{cancelled, lock_timeout};
+pub(super) use kernel_replication::gateway::cancelled;
+pub(super) use open::OpenTxn;
 pub(super) use rollback::Rollback;
 pub use rollback::{Progress, Restored, Stages};
 

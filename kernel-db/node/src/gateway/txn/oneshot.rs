@@ -11,15 +11,16 @@ use tokio::time::Instant;
 
 use super::super::Gateway;
 use super::super::order::Ticket;
-use super::super::plans::system_tables;
+use super::super::plans::{Plan, system_tables};
 use super::super::submit::Txn;
 use super::body::{Program, SqlBody, schema_guard};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
-use kernel_replication::gateway::{Bounds, Finished, Implicit, Job};
+use kernel_replication::gateway::{Bounds, Finished, Implicit, Job, SchemaCheck};
 use kernel_replication::partition::{Place, decode_outcome};
 use kernel_sql::Value;
-use kernel_sql::transaction::Backfill;
+use kernel_sql::catalog::Dependencies;
+use kernel_sql::transaction::{Backfill, schema_changed};
 
 /// For one step of filling an index.
 const FILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,38 +44,73 @@ impl Gateway {
                 tables if tables.is_empty() => None,
                 tables => Some(gateway.gather(&tables).await),
             };
+            let statements = txn.work.statements.iter();
+            let scope = gateway.scope(statements.map(|(p, params)| (&**p, &params[..])), &env)?;
             let job = Job {
-                scope: gateway.scope(&txn.work.statements, &env)?,
+                scope: Arc::clone(&scope),
                 body: SqlBody {
-                    program: Program::Statements(txn.work.statements.clone()),
+                    program: Program::Statements(Arc::clone(&txn.work)),
                     env,
                     system,
                     unsent: Arc::clone(&gateway.peers.unsent),
                 },
                 read_only: false,
-                bounds: Bounds {
-                    cancel: Arc::clone(&txn.cancel),
-                    deadline: txn.deadline.into_std(),
-                    lock_wait: txn.lock_wait,
-                },
+                bounds: txn.bounds(),
             };
-            let version = txn.plans.first().map_or(0, |p| p.prepared.version);
             let implicit = Implicit {
                 job: Arc::new(job),
                 pid: txn.info.pid,
                 request: txn.session,
                 home,
                 may_have_moved,
-                guards: vec![schema_guard(version)],
+                guards: Vec::new(),
                 harmless: Rc::clone(&txn.harmless),
             };
-            gateway.run_implicit(&implicit).await
+            gateway
+                .run_implicit(&implicit, gateway.schema_check(txn.plans.clone(), scope))
+                .await
         }
         .boxed_local()
     }
 
-    async fn run_implicit(&self, txn: &Implicit<SqlBody>) -> Result<Vec<Outcome>> {
-        match self.txns.run_implicit(txn).await? {
+    fn schema_check(&self, plans: Vec<Arc<Plan>>, scope: Arc<[u32]>) -> SchemaCheck {
+        let shared = Rc::new((self.own(), plans, scope));
+        Box::new(move |reported| {
+            let shared = Rc::clone(&shared);
+            async move {
+                let (gateway, plans, scope) = &*shared;
+                let met = reported.max(gateway.version_read(scope)?);
+                gateway.check_plans(plans, met).await.map(schema_guard)
+            }
+            .boxed_local()
+        })
+    }
+
+    /// A backfill step depends on its table alone.
+    fn backfill_check(&self, step: &Backfill) -> SchemaCheck {
+        let (_, read) =
+            Dependencies::record(&step.catalog, || step.catalog.table_by_id(step.table));
+        let (shared, planned) = (Rc::new((self.own(), read)), step.catalog.version);
+        Box::new(move |reported| {
+            let shared = Rc::clone(&shared);
+            async move {
+                let (gateway, read) = &*shared;
+                let version = gateway.check_plans(&[], reported).await?;
+                match read.hold_in(&gateway.catalog()) {
+                    true => Ok(schema_guard(version)),
+                    false => Err(schema_changed(planned, version)),
+                }
+            }
+            .boxed_local()
+        })
+    }
+
+    async fn run_implicit(
+        &self,
+        txn: &Implicit<SqlBody>,
+        check: SchemaCheck,
+    ) -> Result<Vec<Outcome>> {
+        match self.txns.run_checked(txn, &check).await? {
             Finished::Ran(outcomes) => Ok(outcomes),
             Finished::Repeated(recorded) => self.repeated(&recorded),
         }
@@ -87,7 +123,7 @@ impl Gateway {
         group: u32,
         step: Backfill,
     ) -> Result<Option<Bytes>> {
-        let guards = vec![schema_guard(step.catalog.version)];
+        let check_schema = self.backfill_check(&step);
         let job = Job {
             body: SqlBody {
                 program: Program::Backfill(step),
@@ -109,11 +145,11 @@ impl Gateway {
             request: None,
             home: group,
             may_have_moved: false,
-            guards,
+            guards: Vec::new(),
             harmless: Rc::default(),
         };
         let outcomes =
-            self.run_implicit(&implicit)
+            self.run_implicit(&implicit, check_schema)
                 .await
                 .map_err(|error| match error.sqlstate() {
                     "57014" => Error::retry(
@@ -165,7 +201,7 @@ impl Gateway {
     }
 
     /// What a request is told that was executed before.
-    fn repeated(&self, recorded: &Bytes) -> Result<Vec<Outcome>> {
+    pub(super) fn repeated(&self, recorded: &Bytes) -> Result<Vec<Outcome>> {
         if recorded.is_empty() {
             let message =
                 "the request was already executed, but its recorded result cannot be read";

@@ -130,7 +130,6 @@ impl Gateway {
         let groups: Vec<u32> = self.placement.partition_groups().collect();
         let deadline = Instant::now() + LEADER_WITHIN;
         self.refresh_catalog(deadline).await?;
-        self.install(&groups, deadline).await?;
         let version = self.catalog().version;
         self.check_way_back(&groups, to, version, deadline).await?;
         let plan = gateway::Rollback {
@@ -180,9 +179,9 @@ impl Gateway {
         let groups = groups.to_vec();
         let check = move || {
             store.read_newest();
-            store.check_schema(&groups, version)?;
+            let now = store.schemas(&groups)?;
             store.read_at(to);
-            match store.schemas(&groups)? == (version, version) {
+            match store.schemas(&groups)? == now && now.1 <= version {
                 true => Ok(()),
                 false => Err(Error::unsupported(
                     "a rollback to before the last change of the schema",

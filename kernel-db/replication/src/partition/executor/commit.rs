@@ -21,6 +21,7 @@ use crate::txn::messages::{
     Prepare, Requester, Resolve, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
 };
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::schema_version::version_of;
 use kernel_storage::StateStore;
 
 /// Values from this length on share the memory of the message or record that they came in, which is mostly theirs.
@@ -310,7 +311,8 @@ impl<S: StateStore> Executor<S> {
         let new = part.writes.iter().filter(new).count();
         self.check_room(config, txn, part.reads.len() + new)?;
         for guard in &part.guards {
-            if self.tip.begin().get(&guard.key, None)? != guard.value {
+            let row = self.tip.begin().get(&guard.key, None)?;
+            if version_of(row.as_deref()) > version_of(guard.value.as_deref()) {
                 return Err(Error::retry(
                     "DB001",
                     "schema changed since the transaction began",

@@ -65,7 +65,7 @@ impl Compiler<'_> {
     }
 
     /// Compiles a loop's body, which EXIT and CONTINUE can leave.
-    fn loop_body(
+    pub(super) fn loop_body(
         &mut self,
         label: &Option<String>,
         body: &[Statement],

@@ -11,7 +11,7 @@ use crate::prepare::{self, Kind, Prepared, PreparedExpr};
 use kernel_base::error::{Error, Result};
 
 impl Compiler<'_> {
-    /// A SELECT, INSERT, UPDATE or DELETE.
+    /// A SELECT, INSERT, UPDATE, DELETE or DDL statement.
     pub(super) fn prepare(&mut self, fragment: &Fragment) -> Result<Prepared> {
         let located = |error| self.locate(error, fragment);
         let statements = parse::parse_many(&fragment.text).map_err(located)?;
@@ -28,11 +28,10 @@ impl Compiler<'_> {
         let prepared = prepared?;
         if matches!(
             prepared.kind,
-            Kind::Ddl(_) | Kind::Session(_) | Kind::Explain | Kind::Empty
+            Kind::Session(_) | Kind::Explain | Kind::Empty
         ) {
-            return Err(Error::unsupported(
-                "DDL, EXPLAIN or a session command in a function",
-            ));
+            let what = "EXPLAIN or a session command in a function";
+            return Err(Error::unsupported(what));
         }
         self.note(prepared.routing(), prepared.writes());
         Ok(prepared)
@@ -81,14 +80,7 @@ impl Compiler<'_> {
 
     /// Where a value of type `from` goes in `slot`.
     pub(super) fn place(&self, slot: usize, from: DataType) -> Place {
-        let of = &self.scopes.slots[slot];
-        let convert = (from != of.data_type).then_some(of.data_type);
-        Place {
-            slot,
-            convert,
-            max_len: of.max_len,
-            not_null: of.not_null.clone(),
-        }
+        self.scopes.place(slot, from)
     }
 
     /// As `error`, with its position moved from the fragment to the body.

@@ -1,8 +1,11 @@
 //! From syntax tree to program: variables become slots, SQL is prepared, routes are collected.
 
+mod arrays;
 mod block;
 mod control;
+mod execute;
 mod fragment;
+mod late;
 mod record;
 mod results;
 
@@ -11,21 +14,43 @@ use std::sync::Arc;
 use super::ast::{Block, Statement, StatementKind};
 use super::code::{Code, Program, ResultShape, Target};
 use super::scope::Scopes;
-use crate::catalog::{ArgMode, Catalog, FunctionDef};
+use crate::catalog::{ArgMode, Catalog, Dependencies, Flag, FunctionDef};
 use crate::plan::Routing;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
+pub use late::{LateBody, LateCompiler, LateProgram};
 
 /// Compiles a parsed body.
 pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Result<Program> {
-    let mut compiler = Compiler::new(catalog, def);
-    compiler.scopes.columns_win = block.columns_win;
-    compiler.declare_arguments()?;
-    let body = match compiler.block(block) {
-        Err(error) if compiler.deferred => Code::Fail(error),
-        body => body?,
+    let start = || {
+        let mut compiler = Compiler::new(catalog, def);
+        compiler.scopes.columns_win = block.columns_win;
+        compiler.declare_arguments().map(|()| compiler)
     };
-    Ok(compiler.finish(vec![body]))
+    let mut compiler = start()?;
+    let (body, read) = Dependencies::record(catalog, || compiler.block(block));
+    if !block.is_dynamic && !read.has(Flag::DYNAMIC) {
+        let body = match body {
+            Err(error) if compiler.deferred => Code::Fail(error),
+            body => body?,
+        };
+        return Ok(compiler.finish(vec![body]));
+    }
+    // Only a syntax error is certain: tables and record fields may be different at run time.
+    if let Err(error) = body
+        && (error.sqlstate(), compiler.deferred) == ("42601", false)
+        && error.position().is_some()
+    {
+        return Err(error);
+    }
+    Flag::DYNAMIC.note();
+    let mut compiler = start()?;
+    (compiler.sites, compiler.writes) = (Sites::Many, true);
+    let late = Some(Box::new(compiler.late_program(block)));
+    Ok(Program {
+        late,
+        ..compiler.finish(Vec::new())
+    })
 }
 
 /// Which slots all table accesses so far route by.
@@ -40,6 +65,7 @@ enum Sites {
 }
 
 /// A loop or block that can be left.
+#[derive(Clone, Debug)]
 struct Enclosing {
     label: Option<String>,
     target: Target,
@@ -149,6 +175,7 @@ impl<'a> Compiler<'a> {
             found: self.found,
             result: self.shape,
             body,
+            late: None,
             partition_param,
             touches_tables: self.sites != Sites::None,
             writes: self.writes,
@@ -176,6 +203,9 @@ impl<'a> Compiler<'a> {
     }
 
     fn statements(&mut self, statements: &[Statement]) -> Result<Vec<Code>> {
+        if self.scopes.is_late {
+            return Ok(vec![Code::Late(Box::new(self.late_body(statements)))]);
+        }
         let mut codes = Vec::with_capacity(statements.len());
         for statement in statements {
             if let Some(code) = self.statement(statement)? {
@@ -205,6 +235,13 @@ impl<'a> Compiler<'a> {
             StatementKind::Null => return Ok(None),
             StatementKind::Block(block) => self.block(block)?,
             StatementKind::Assign { target, value } => self.assign(target, value)?,
+            StatementKind::AssignElement {
+                target,
+                subscripts,
+                value,
+            } => self.assign_element(target, subscripts, value)?,
+            StatementKind::Execute(execute) => self.execute(execute)?,
+            StatementKind::Foreach(foreach) => self.foreach(foreach)?,
             StatementKind::If { arms, otherwise } => Code::If {
                 arms: self.arms(arms)?,
                 otherwise: self.statements(otherwise)?,

@@ -2,6 +2,7 @@
 
 use super::Compiler;
 use crate::DataType;
+use crate::catalog::FunctionDef;
 use crate::plpgsql::ast::{Fragment, Into, Name, Raise};
 use crate::plpgsql::code::{
     Code, IntoCode, Item, NextRow, Place, RaiseCode, ResultShape, UsingOption,
@@ -27,29 +28,22 @@ impl Compiler<'_> {
         targets: &[Name],
         columns: &[Column],
     ) -> Result<Vec<Place>> {
-        let mut slots = Vec::with_capacity(targets.len());
-        for target in targets {
-            match self.scopes.target(target)? {
-                Variable::Scalar(slot) => slots.push(slot),
-                Variable::Record(record) if targets.len() == 1 => {
-                    slots = self.scopes.shape(record, columns)?
-                }
-                Variable::Record(_) => {
-                    let message = format!(
-                        "record variable \"{}\" cannot be part of multiple-item INTO list",
-                        target.join(".")
-                    );
-                    return Err(Error::new("42601", message));
-                }
+        let targets = self.row_targets(targets)?;
+        self.scopes.places(&targets, columns)
+    }
+
+    pub(super) fn row_targets(&mut self, targets: &[Name]) -> Result<Vec<Variable>> {
+        let one = |name: &Name| match self.scopes.target(name)? {
+            Variable::Record(_) if targets.len() > 1 => {
+                let message = format!(
+                    "record variable \"{}\" cannot be part of multiple-item INTO list",
+                    name.join(".")
+                );
+                Err(Error::new("42601", message))
             }
-        }
-        // What the row lacks becomes NULL; what it has too much is dropped.
-        let from = |i: usize| columns.get(i).map_or(DataType::Unknown, |c| c.data_type);
-        Ok(slots
-            .iter()
-            .enumerate()
-            .map(|(i, slot)| self.place(*slot, from(i)))
-            .collect())
+            variable => Ok(variable),
+        };
+        targets.iter().map(one).collect()
     }
 
     pub(super) fn sql(&mut self, text: &Fragment, into: Option<&Into>) -> Result<Code> {
@@ -153,7 +147,7 @@ impl Compiler<'_> {
             .map(|s| self.scopes.slots[*s].data_type)
             .collect();
         self.deferred = true;
-        self.check_row(&types)?;
+        check_row(self.def, &types)?;
         self.deferred = false;
         Ok(Code::ReturnNext(NextRow::Slots(slots)))
     }
@@ -168,42 +162,9 @@ impl Compiler<'_> {
         let prepared = self.prepare(query)?;
         let types: Vec<DataType> = prepared.columns.iter().map(|c| c.data_type).collect();
         self.deferred = true;
-        self.check_row(&types)?;
+        check_row(self.def, &types)?;
         self.deferred = false;
         Ok(Code::ReturnQuery(prepared))
-    }
-
-    /// 42804 unless a row of these types is a row of the result.
-    fn check_row(&self, types: &[DataType]) -> Result<()> {
-        let returns = &self.def.returns;
-        let wanted: Vec<DataType> = match returns.columns.is_empty() {
-            true => vec![returns.data_type],
-            false => returns.columns.iter().map(|(_, t)| t.0).collect(),
-        };
-        let mismatch = |detail: String| {
-            let error = Error::new(
-                "42804",
-                "structure of query does not match function result type",
-            );
-            Err(error.detail(detail))
-        };
-        if wanted.len() != types.len() {
-            let detail = format!(
-                "Number of returned columns ({}) does not match expected column count ({}).",
-                types.len(),
-                wanted.len()
-            );
-            return mismatch(detail);
-        }
-        match types.iter().zip(&wanted).position(|(t, w)| t != w) {
-            None => Ok(()),
-            Some(i) => mismatch(format!(
-                "Returned type {} does not match expected type {} in column {}.",
-                types[i].name(),
-                wanted[i].name(),
-                i + 1
-            )),
-        }
     }
 
     pub(super) fn raise(&mut self, raise: &Raise) -> Result<Code> {
@@ -277,5 +238,38 @@ impl Compiler<'_> {
             codes.push((self.place(slot, from), item));
         }
         Ok(Code::Diagnostics(codes))
+    }
+}
+
+/// 42804 unless a row of these types is a row of the result.
+pub(super) fn check_row(def: &FunctionDef, types: &[DataType]) -> Result<()> {
+    let returns = &def.returns;
+    let wanted: Vec<DataType> = match returns.columns.is_empty() {
+        true => vec![returns.data_type],
+        false => returns.columns.iter().map(|(_, t)| t.0).collect(),
+    };
+    let mismatch = |detail: String| {
+        let error = Error::new(
+            "42804",
+            "structure of query does not match function result type",
+        );
+        Err(error.detail(detail))
+    };
+    if wanted.len() != types.len() {
+        let detail = format!(
+            "Number of returned columns ({}) does not match expected column count ({}).",
+            types.len(),
+            wanted.len()
+        );
+        return mismatch(detail);
+    }
+    match types.iter().zip(&wanted).position(|(t, w)| t != w) {
+        None => Ok(()),
+        Some(i) => mismatch(format!(
+            "Returned type {} does not match expected type {} in column {}.",
+            types[i].name(),
+            wanted[i].name(),
+            i + 1
+        )),
     }
 }

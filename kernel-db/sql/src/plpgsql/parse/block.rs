@@ -52,6 +52,7 @@ impl Parser<'_> {
         Ok(Block {
             label,
             columns_win: false,
+            is_dynamic: false,
             declarations,
             body,
             handlers,

@@ -7,11 +7,13 @@ use kernel_base::error::{Error, Result};
 
 /// Words that begin a statement of another kind than an assignment.
 const LEAVING: [&str; 2] = ["exit", "continue"];
-const REFUSED: [&str; 10] = [
-    "execute", "open", "fetch", "move", "close", "commit", "rollback", "call", "foreach", "merge",
+const REFUSED: [&str; 8] = [
+    "open", "fetch", "move", "close", "commit", "rollback", "call", "merge",
 ];
-/// Words that begin a change of the schema.
-const SCHEMA: [&str; 4] = ["create", "alter", "drop", "truncate"];
+/// Words that begin a statement about the schema.
+const SCHEMA: [&str; 7] = [
+    "create", "alter", "drop", "truncate", "comment", "lock", "do",
+];
 
 impl Parser<'_> {
     pub(super) fn statement(&mut self) -> Result<Statement> {
@@ -31,7 +33,9 @@ impl Parser<'_> {
             }
             "while" => self.while_loop(label)?,
             "for" => self.for_loop(label)?,
+            "foreach" => self.foreach(label)?,
             _ if label.is_some() => return Err(self.unexpected()),
+            "execute" => self.execute()?,
             "if" => self.if_statement()?,
             "case" => self.case_statement()?,
             "return" => self.return_statement()?,
@@ -52,8 +56,10 @@ impl Parser<'_> {
                 )));
             }
             word if SCHEMA.contains(&word) => {
-                let what = format!("{} in a function", word.to_uppercase());
-                return Err(Error::unsupported(what).hint("send it as a statement of its own"));
+                self.is_dynamic = true;
+                let text = self.fragment(&[";"])?;
+                self.advance();
+                StatementKind::Sql { text, into: None }
             }
             _ => self.sql_statement()?,
         };
@@ -66,7 +72,7 @@ impl Parser<'_> {
         Ok(block)
     }
 
-    /// `name[.name] :=` or `=`.
+    /// `name[.name]` before `:=`, `=` or a subscript.
     fn is_assignment(&self) -> bool {
         if !matches!(self.peek().kind, Kind::Word(_) | Kind::Quoted(_)) {
             return false;
@@ -75,15 +81,31 @@ impl Parser<'_> {
         while self.symbol_at(ahead, ".") {
             ahead += 2;
         }
-        self.symbol_at(ahead, ":=") || self.symbol_at(ahead, "=")
+        [":=", "=", "["].iter().any(|s| self.symbol_at(ahead, s))
     }
 
     fn assignment(&mut self) -> Result<StatementKind> {
         let target = self.name()?;
-        self.advance();
+        let mut subscripts = Vec::new();
+        while self.eat_symbol("[") {
+            subscripts.push(self.fragment(&["]", ":"])?);
+            if !self.eat_symbol("]") {
+                return Err(Error::unsupported("assignment to a slice of an array"));
+            }
+        }
+        if !self.eat_symbol("=") {
+            self.expect_symbol(":=")?;
+        }
         let value = self.fragment(&[";"])?;
         self.expect_symbol(";")?;
-        Ok(StatementKind::Assign { target, value })
+        Ok(match subscripts.is_empty() {
+            true => StatementKind::Assign { target, value },
+            false => StatementKind::AssignElement {
+                target,
+                subscripts,
+                value,
+            },
+        })
     }
 
     fn if_statement(&mut self) -> Result<StatementKind> {
@@ -141,7 +163,7 @@ impl Parser<'_> {
     }
 
     /// `LOOP ... END LOOP [label];`
-    fn loop_body(&mut self, label: Option<&str>) -> Result<Vec<Statement>> {
+    pub(super) fn loop_body(&mut self, label: Option<&str>) -> Result<Vec<Statement>> {
         self.expect_word("loop")?;
         let body = self.statements(&["end"])?;
         self.expect_word("end")?;
@@ -169,8 +191,8 @@ impl Parser<'_> {
             targets.push(self.name()?);
         }
         self.expect_word("in")?;
-        if self.at_word("execute") {
-            return Err(Error::unsupported("EXECUTE in a procedure"));
+        if self.eat_word("execute") {
+            return self.for_execute(label, targets);
         }
         let reverse = self.eat_word("reverse");
         let first = self.next;
@@ -238,8 +260,8 @@ impl Parser<'_> {
             return Ok(StatementKind::ReturnNext(self.rest_of_statement()?));
         }
         if self.eat_word("query") {
-            if self.at_word("execute") {
-                return Err(Error::unsupported("EXECUTE in a procedure"));
+            if self.eat_word("execute") {
+                return self.return_execute();
             }
             let query = self.fragment(&[";"])?;
             self.expect_symbol(";")?;

@@ -2,6 +2,7 @@
 
 mod block;
 mod control;
+mod execute;
 mod raise;
 mod sql;
 
@@ -19,11 +20,12 @@ pub fn parse(body: &str) -> Result<Block> {
         tokens: lexer::tokens(body)?,
         next: 0,
         depth: 0,
+        is_dynamic: false,
     };
     let columns_win = parser.directives()?;
     let label = parser.label()?;
     let mut block = parser.block(label)?;
-    block.columns_win = columns_win;
+    (block.columns_win, block.is_dynamic) = (columns_win, parser.is_dynamic);
     parser.eat_symbol(";");
     match parser.peek().kind {
         Kind::End => Ok(block),
@@ -36,6 +38,7 @@ struct Parser<'a> {
     tokens: Vec<Token>,
     next: usize,
     depth: usize,
+    is_dynamic: bool,
 }
 
 impl Parser<'_> {

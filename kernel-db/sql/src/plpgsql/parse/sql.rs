@@ -43,7 +43,7 @@ impl Parser<'_> {
         Ok(StatementKind::Sql { text, into })
     }
 
-    fn destination(&mut self) -> Result<Into> {
+    pub(super) fn destination(&mut self) -> Result<Into> {
         let strict = self.eat_word("strict");
         let mut targets = vec![self.name()?];
         while self.eat_symbol(",") {

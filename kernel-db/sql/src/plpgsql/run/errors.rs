@@ -70,7 +70,7 @@ impl Run<'_> {
     }
 
     fn guarded(&mut self, ctx: &mut ExecCtx<'_>, block: &BlockCode) -> Result<Flow> {
-        let savepoint = ctx.store.savepoint();
+        let (savepoint, state) = (ctx.store.savepoint(), ctx.state.clone());
         let error = match self.statements(ctx, &block.body) {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
@@ -82,6 +82,7 @@ impl Run<'_> {
             return Err(error);
         };
         ctx.raised = false;
+        ctx.state = state;
         rollback_to(savepoint, ctx)?;
         self.frame[block.state] = Value::text(error.sqlstate());
         self.frame[block.message] = Value::text(error.message());

@@ -33,7 +33,7 @@ impl Run<'_> {
     }
 
     /// Runs a loop's body once. `None`: go on; otherwise the loop ends with this flow.
-    fn round(
+    pub(super) fn round(
         &mut self,
         ctx: &mut ExecCtx<'_>,
         target: Target,
@@ -122,13 +122,24 @@ impl Run<'_> {
         into: &[Place],
         body: &[Code],
     ) -> Result<Flow> {
-        let outcome = query.run_quiet(ctx, &self.frame)?;
-        let found = !outcome.rows.is_empty();
+        let rows = query.run_quiet(ctx, &self.frame)?.rows;
+        self.for_rows(ctx, target, rows, into, body)
+    }
+
+    pub(super) fn for_rows(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        target: Target,
+        rows: Vec<Vec<Value>>,
+        into: &[Place],
+        body: &[Code],
+    ) -> Result<Flow> {
+        let found = !rows.is_empty();
         if !found {
             self.store_row(into, Vec::new())?;
         }
         let mut flow = Flow::Next;
-        for row in outcome.rows {
+        for row in rows {
             self.store_row(into, row)?;
             if let Some(end) = self.round(ctx, target, body)? {
                 flow = end;

@@ -3,12 +3,15 @@
 //! Each statement and each round of a loop is a step of the transaction's budget, so that no body runs forever on the
 //! partition's core.
 
+mod arrays;
 mod errors;
+mod execute;
 mod loops;
 
 use std::sync::Arc;
 
 use super::code::{Code, IntoCode, Item, NextRow, Place, Program, ResultShape, Target, Value1};
+use super::compile::LateCompiler;
 use crate::cast::{self, CastContext};
 use crate::catalog::{Procedure, Returned};
 use crate::exec::{ExecCtx, row_bytes};
@@ -39,6 +42,7 @@ struct Run<'p> {
     row_count: i64,
     /// Errors being handled, innermost last.
     handling: Vec<Error>,
+    late: Option<Box<LateCompiler<'p>>>,
 }
 
 impl Procedure for Program {
@@ -60,8 +64,16 @@ impl Procedure for Program {
             bytes: 0,
             row_count: 0,
             handling: Vec::new(),
+            late: None,
         };
-        run.statements(ctx, &self.body)?;
+        match &self.late {
+            None => run.statements(ctx, &self.body)?,
+            Some(program) => {
+                let (compiler, body) = LateCompiler::new(program);
+                run.late = Some(Box::new(compiler));
+                run.late(ctx, &body)?
+            }
+        };
         run.finish()
     }
 
@@ -124,6 +136,10 @@ impl Run<'_> {
                 self.store(place, value)?;
             }
             Code::AssignRow { query, into } => self.assign_row(ctx, query.as_ref(), into)?,
+            Code::AssignElement(code) => self.assign_element(ctx, code)?,
+            Code::Execute(code) => return self.execute(ctx, code),
+            Code::Foreach(code) => return self.foreach(ctx, code),
+            Code::Late(body) => return self.late(ctx, body),
             Code::If { arms, otherwise } => {
                 for (condition, body) in arms {
                     if self.test(ctx, condition)? {
@@ -154,16 +170,9 @@ impl Run<'_> {
                 target,
                 when,
             } => {
-                let leaves = match when {
-                    Some(condition) => self.test(ctx, condition)?,
-                    None => true,
-                };
-                if leaves {
-                    return Ok(if *again {
-                        Flow::Continue(*target)
-                    } else {
-                        Flow::Exit(*target)
-                    });
+                if when.as_ref().map_or(Ok(true), |c| self.test(ctx, c))? {
+                    let flow = if *again { Flow::Continue } else { Flow::Exit };
+                    return Ok(flow(*target));
                 }
             }
             Code::Return(value) => {
@@ -273,7 +282,9 @@ impl Run<'_> {
             };
             self.store_row(&into.places, row)?;
         }
-        self.set_found(self.row_count > 0);
+        if !matches!(statement.kind, Kind::Ddl(_) | Kind::Do) {
+            self.set_found(self.row_count > 0);
+        }
         Ok(())
     }
 
@@ -288,11 +299,15 @@ impl Run<'_> {
     }
 
     fn return_query(&mut self, ctx: &mut ExecCtx<'_>, query: &Prepared) -> Result<()> {
-        let mut outcome = query.run_quiet(ctx, &self.frame)?;
-        self.row_count = i64::try_from(outcome.rows.len()).unwrap_or(i64::MAX);
+        let rows = query.run_quiet(ctx, &self.frame)?.rows;
+        self.return_rows(ctx, rows)
+    }
+
+    fn return_rows(&mut self, ctx: &ExecCtx<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
+        self.row_count = i64::try_from(rows.len()).unwrap_or(i64::MAX);
         self.set_found(self.row_count > 0);
-        self.bytes += outcome.rows.iter().map(|row| row_bytes(row)).sum::<u64>();
-        self.rows.append(&mut outcome.rows);
+        self.bytes += rows.iter().map(|row| row_bytes(row)).sum::<u64>();
+        self.rows.append(&mut rows);
         self.check_rows(ctx)
     }
 

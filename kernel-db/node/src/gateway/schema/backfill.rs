@@ -1,0 +1,132 @@
+//! The online backfill of a stand-alone CREATE INDEX.
+//!
+//! The statement commits the index as write-only, so every writer maintains it from then on. Bounded
+//! steps add the entries of the older rows. A second schema change makes the index readable, or
+//! removes it. Steps may be repeated, and two nodes may build the same index.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::super::Gateway;
+use super::super::leader::Upkeep;
+use super::UPKEEP_TIMEOUT;
+use crate::protocol::{self as peer, maintain};
+use kernel_base::error::{Class, Error, Result};
+use kernel_sql::catalog::{Catalog, IndexState};
+use kernel_sql::exec::dropped_index;
+use kernel_sql::schema::end_backfill;
+use kernel_sql::transaction::{Backfill, SCHEMA_CHANGED};
+
+/// Rows read by one step: a few milliseconds on the event loop.
+const STEP_ROWS: usize = 500;
+/// Before a step that failed is tried again.
+const STEP_PAUSE: Duration = Duration::from_millis(50);
+
+impl Gateway {
+    /// Fills an index and makes it readable. `table` is a storage id. After an error of class
+    /// Request the index is gone; after any other the system group's leader continues later.
+    pub(in super::super) async fn build_index(
+        &self,
+        table: u32,
+        index: u16,
+        deadline: Instant,
+    ) -> Result<()> {
+        let groups = self.placement.partition_groups();
+        let fills = groups.map(|group| self.fill_in_group(group, table, index, deadline));
+        let filled: Result<()> = join_all(fills).await.into_iter().collect();
+        if filled.as_ref().is_err_and(|e| e.class() != Class::Request) {
+            return filled;
+        }
+        let end = end_backfill(&self.catalog(), table, index, filled.is_err())?;
+        let deadline = deadline.max(Instant::now() + UPKEEP_TIMEOUT);
+        self.run_internal(end, None, deadline).await?;
+        match state(&self.catalog(), table, index) {
+            Some(IndexState::Ready) => Ok(()),
+            _ => filled.and(Err(dropped_index())),
+        }
+    }
+
+    async fn fill_in_group(
+        &self,
+        group: u32,
+        table: u32,
+        index: u16,
+        mut deadline: Instant,
+    ) -> Result<()> {
+        let (mut after, mut rows) = (None, STEP_ROWS);
+        loop {
+            let catalog = self.catalog();
+            match state(&catalog, table, index) {
+                Some(IndexState::WriteOnly) => {}
+                Some(IndexState::Ready) => return Ok(()),
+                None => return Err(dropped_index()),
+            }
+            let step = Backfill::new(&catalog, table, index, after.clone(), rows);
+            let filled = match step.is_global() {
+                true => self.fill_beside(group, step).await,
+                false => self.fill_at(group, step, deadline).await,
+            };
+            match filled {
+                Ok(Some(next)) => {
+                    after = Some(next);
+                    rows = (rows * 2).min(STEP_ROWS);
+                    // A backfill that makes progress has no deadline.
+                    deadline = deadline.max(Instant::now() + UPKEEP_TIMEOUT);
+                }
+                Ok(None) => return Ok(()),
+                Err(error) if error.sqlstate() == "54000" && rows > 1 => rows = rows.div_ceil(8),
+                Err(error) if error.class() == Class::Request => return Err(error),
+                Err(error) if Instant::now() >= deadline => return Err(error),
+                Err(error) if error.is_retry(SCHEMA_CHANGED) => {
+                    self.refresh_catalog(deadline).await?;
+                }
+                Err(_) => tokio::time::sleep(STEP_PAUSE).await,
+            }
+        }
+    }
+
+    /// One step at the leader of `group`, which has both the rows and their entries.
+    async fn fill_at(
+        &self,
+        group: u32,
+        step: Backfill,
+        deadline: Instant,
+    ) -> Result<Option<Bytes>> {
+        let work = Upkeep {
+            wire: maintain::Work::Backfill(peer::Backfill {
+                schema_version: step.catalog.version,
+                table: step.table,
+                index: step.index.into(),
+                after: step.after.clone().unwrap_or_default(),
+                rows: step.max_rows as u32,
+            }),
+            txn: Arc::new(step),
+        };
+        let reply = self.upkeep(group, &work, deadline).await?;
+        Ok(Backfill::decode(&reply))
+    }
+
+    /// The step that another node asks for. This node's catalogue must not be older than the sender's.
+    pub(in super::super) fn backfill_step(&self, step: peer::Backfill) -> Result<Backfill> {
+        let index = u16::try_from(step.index);
+        let index = index.map_err(|_| Error::internal("index id from another node"))?;
+        let after = (!step.after.is_empty()).then_some(step.after);
+        let rows = (step.rows as usize).clamp(1, STEP_ROWS);
+        Ok(Backfill::new(
+            &self.catalog(),
+            step.table,
+            index,
+            after,
+            rows,
+        ))
+    }
+}
+
+fn state(catalog: &Catalog, table: u32, index: u16) -> Option<IndexState> {
+    let mut indexes = catalog.table_by_id(table)?.indexes.iter();
+    indexes.find(|i| i.id == index).map(|i| i.state)
+}

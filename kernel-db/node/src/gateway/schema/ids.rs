@@ -1,0 +1,33 @@
+//! Ids for new objects. A node reserves them in blocks, outside of any transaction, so concurrent
+//! DDL never conflicts over ids and no id is used twice.
+
+use std::ops::Range;
+
+use tokio::time::Instant;
+
+use super::super::Gateway;
+use crate::placement::SYSTEM;
+use kernel_base::error::Result;
+use kernel_sql::schema::{SchemaWork, decode};
+
+const BLOCK_IDS: u32 = 256;
+
+impl Gateway {
+    /// At least `count` unused ids.
+    pub(in super::super) async fn take_ids(
+        &self,
+        count: u32,
+        deadline: Instant,
+    ) -> Result<Range<u32>> {
+        let spare = self.spare_ids.borrow_mut().pop();
+        if let Some(ids) = spare.filter(|ids| ids.len() >= count as usize) {
+            return Ok(ids);
+        }
+        let work = SchemaWork::ReserveIds(count.max(BLOCK_IDS));
+        decode(&self.schema_work(SYSTEM, work, deadline).await?)
+    }
+
+    pub(in super::super) fn return_ids(&self, ids: Range<u32>) {
+        self.spare_ids.borrow_mut().push(ids);
+    }
+}

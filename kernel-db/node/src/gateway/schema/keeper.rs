@@ -1,0 +1,83 @@
+//! Background work on the catalogue: polling it, removing garbage, and finishing the index
+//! backfills of dead nodes.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use tokio::time::Instant;
+
+use super::super::Gateway;
+use super::UPKEEP_TIMEOUT;
+use crate::placement::SYSTEM;
+use kernel_base::error::Result;
+use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode};
+
+/// Between two polls. A poll that finds no change reads one row.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// An index that is unfinished in this many polls counts as abandoned.
+const ABANDONED_POLLS: u32 = 5;
+
+impl Gateway {
+    pub(in super::super) async fn keep_schema(self: Rc<Self>) {
+        let mut unfinished: HashMap<(u32, u16), u32> = HashMap::new();
+        loop {
+            if let Err(error) = self.refresh_catalog(Instant::now() + UPKEEP_TIMEOUT).await {
+                tracing::debug!("could not read the catalogue: {error}");
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if !self.core.role(SYSTEM).is_some_and(|role| role.open) {
+                unfinished.clear();
+                continue;
+            }
+            if let Err(error) = self.collect_garbage().await {
+                tracing::debug!("could not remove the rows of dropped tables: {error}");
+            }
+            let found = self.catalog().unfinished_indexes().into_iter();
+            let polls = |index| (index, unfinished.get(&index).unwrap_or(&0) + 1);
+            unfinished = found.map(|(table, id)| polls((table.id, id))).collect();
+            for (&(table, index), polls) in &mut unfinished {
+                if *polls >= ABANDONED_POLLS {
+                    *polls = 0;
+                    let deadline = Instant::now() + UPKEEP_TIMEOUT;
+                    if let Err(error) = self.build_index(table, index, deadline).await {
+                        tracing::warn!("unfinished index: {error}");
+                    }
+                }
+            }
+        }
+    }
+
+    /// Removes what a commit has dropped. What fails here is left to `collect_garbage`.
+    pub(super) async fn retire(self: Rc<Self>, garbage: Vec<Garbage>) {
+        for part in garbage.chunks(GARBAGE_MAX) {
+            let purged = part.iter().filter(|garbage| garbage.due_us == 0);
+            let work = SchemaWork::Retire(part.to_vec());
+            if let Err(error) = self.purge(work, purged.copied().collect()).await {
+                return tracing::debug!("could not remove the rows of dropped tables: {error}");
+            }
+        }
+    }
+
+    async fn collect_garbage(&self) -> Result<()> {
+        loop {
+            let deadline = Instant::now() + UPKEEP_TIMEOUT;
+            let due = self.schema_work(SYSTEM, SchemaWork::DueGarbage, deadline);
+            let due: Vec<Garbage> = decode(&due.await?)?;
+            if due.is_empty() {
+                return Ok(());
+            }
+            self.purge(SchemaWork::Purge(due.clone()), due).await?;
+        }
+    }
+
+    /// Runs `work` in every partition, then deletes the system group's records of `purged`.
+    async fn purge(&self, work: SchemaWork, purged: Vec<Garbage>) -> Result<()> {
+        let deadline = Instant::now() + UPKEEP_TIMEOUT;
+        let groups = self.placement.partition_groups();
+        try_join_all(groups.map(|group| self.schema_work(group, work.clone(), deadline))).await?;
+        let forget = self.schema_work(SYSTEM, SchemaWork::Forget(purged), deadline);
+        forget.await.map(drop)
+    }
+}

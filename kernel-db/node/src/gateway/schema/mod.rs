@@ -1,0 +1,109 @@
+//! The catalogue at a node, and the gateway's half of transactional DDL.
+//!
+//! DDL is a statement of an ordinary gateway transaction (`txn/open.rs`). Its commit writes the
+//! changed objects to the system group, and the next version to the version row of every group, by
+//! two-phase commit. The gateway then notifies all nodes, which fetch what has changed.
+//!
+//! Correctness does not depend on the notification. Every statement that touches a partition meets
+//! that partition's version row, and is planned again if something that it depends on has changed.
+
+mod backfill;
+mod ids;
+mod keeper;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::Gateway;
+use super::leader::Upkeep;
+use crate::peers::OnLoss;
+use crate::placement::SYSTEM;
+use crate::protocol::{Publish, call, maintain};
+use kernel_base::error::Result;
+use kernel_base::schema_version::version_of;
+use kernel_sql::schema::{CommitRows, Refresh, SchemaWork, encode};
+use kernel_sql::transaction::schema_version_key;
+use kernel_storage::StateSnapshot;
+
+/// For notifying the other nodes of a new version. A node that is down finds out by itself.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
+/// For one step of maintenance that no client waits for.
+const UPKEEP_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Gateway {
+    async fn schema_work(&self, group: u32, work: SchemaWork, deadline: Instant) -> Result<Bytes> {
+        let work = Upkeep {
+            wire: maintain::Work::Schema(encode(&work)?),
+            txn: Arc::new(work),
+        };
+        self.upkeep(group, &work, deadline).await
+    }
+
+    /// Fetches all changes that were committed before this call.
+    pub(super) async fn refresh_catalog(&self, deadline: Instant) -> Result<()> {
+        let mut refresh = Refresh::of(&self.catalog());
+        let catalog = loop {
+            let response = self
+                .schema_work(SYSTEM, refresh.request(), deadline)
+                .await?;
+            if let Some(catalog) = refresh.receive(&response)? {
+                break catalog;
+            }
+        };
+        if catalog.version > self.catalog.borrow().version {
+            tracing::debug!(version = catalog.version, "schema");
+            *self.catalog.borrow_mut() = Arc::new(catalog);
+            self.catalog_since.set(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Refreshes the catalogue if it is older than `version`.
+    pub(super) async fn catch_up(&self, version: u64, deadline: Instant) -> Result<()> {
+        if version <= self.catalog.borrow().version {
+            return Ok(());
+        }
+        Box::pin(self.refresh_catalog(deadline)).await
+    }
+
+    /// The highest schema version in the replicas of `groups` here, and in the pages that other
+    /// nodes have sent. After a snapshot read it is at least the version of everything read.
+    pub(super) fn version_read(&self, groups: &[u32]) -> Result<u64> {
+        let mut version = self.version_heard.get();
+        for group in groups.iter().filter_map(|&group| self.core.group(group)) {
+            version = version.max(stored_version(&group.store)?);
+        }
+        Ok(version)
+    }
+
+    /// Makes a committed change known on every node, then removes its garbage in the background.
+    /// It runs as a task of its own, so that it also ends when the client is gone.
+    pub(super) async fn publish(&self, committed: CommitRows) {
+        let (gateway, version) = (self.own(), committed.version);
+        let task = tokio::task::spawn_local(async move {
+            let notify = |node| {
+                let body = call::Body::Publish(Publish { version });
+                gateway.peers.call(node, body, OnLoss::Retry)
+            };
+            let others = join_all(gateway.peers.nodes().into_iter().map(notify));
+            let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
+            let own = gateway.catch_up(version, Instant::now() + UPKEEP_TIMEOUT);
+            // A node that misses this meets the version in a partition, or in its next poll.
+            let _ = tokio::join!(others, own);
+            tokio::task::spawn_local(Rc::clone(&gateway).retire(committed.garbage));
+        });
+        // The task fails only when the node stops.
+        let _ = task.await;
+    }
+}
+
+/// The schema version that a replica has applied.
+pub(super) fn stored_version(store: &crate::State) -> Result<u64> {
+    let row = store.get(&schema_version_key())?;
+    Ok(version_of(row.as_ref().map(|row| &row.value[..])))
+}

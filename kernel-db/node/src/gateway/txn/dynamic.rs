@@ -1,0 +1,219 @@
+//! Implicit transactions with DDL or dynamic SQL. They run as an [`OpenTxn`], which is repeated
+//! after a conflict.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use tokio::time::Instant;
+
+use super::super::Gateway;
+use super::super::plans::Plan;
+use super::super::submit::Txn;
+use super::open::{OpenTxn, Request};
+use kernel_base::context::Context;
+use kernel_base::error::{Class, Error, Result};
+use kernel_pg_server::Outcome;
+use kernel_replication::gateway::{Bounds, Isolation, Recorded, gone, may_pass};
+use kernel_replication::partition::encode_outcome;
+use kernel_replication::txn::two_phase::Ended;
+use kernel_sql::Value;
+use kernel_sql::catalog::IndexState;
+use kernel_sql::exec;
+use kernel_sql::prepare::Prepared;
+use kernel_sql::transaction::Outcomes;
+
+/// Longest pause before another attempt.
+const PAUSE_US_MAX: u64 = 16_000;
+
+struct Dynamic {
+    statements: Vec<(Arc<Plan>, Arc<[Value]>)>,
+    context: Option<Arc<Context>>,
+    /// The session and the request id, and the partition that stores the response.
+    request: Option<(u128, u64)>,
+    home: u32,
+    may_repeat: bool,
+    bounds: Bounds,
+    /// As `Txn::harmless`.
+    harmless: Rc<Cell<bool>>,
+}
+
+impl Dynamic {
+    /// DDL reads under exclusive locks, and needs no more than READ COMMITTED.
+    fn isolation(&self) -> Isolation {
+        let context = self.context.as_deref();
+        let default = context.and_then(|c| c.setting("default_transaction_isolation"));
+        let is_ddl = self.statements.iter().all(|(plan, _)| plan.is_ddl());
+        match is_ddl || default.is_some_and(|level| level.starts_with("read ")) {
+            true => Isolation::ReadCommitted,
+            false => Isolation::Serializable,
+        }
+    }
+}
+
+impl Gateway {
+    /// Runs in a task of its own, so that an index is finished even if its client is gone.
+    pub(in super::super) fn run_dynamic(
+        &self,
+        home: u32,
+        txn: &Txn,
+    ) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
+        let params = txn.work.statements.iter().map(|(_, p)| p[..].into());
+        let dynamic = Dynamic {
+            statements: txn.plans.iter().cloned().zip(params).collect(),
+            context: Some(txn.context()),
+            request: txn.session,
+            home,
+            may_repeat: txn.may_repeat,
+            bounds: txn.bounds(),
+            harmless: Rc::clone(&txn.harmless),
+        };
+        let gateway = self.own();
+        let task = tokio::task::spawn_local(async move { gateway.attempts(&dynamic).await });
+        async move { task.await.unwrap_or_else(|_| Err(gone())) }.boxed_local()
+    }
+
+    /// Runs DDL of the node's own as a transaction. `prepared` must not depend on the catalogue.
+    pub(in super::super) fn run_internal(
+        &self,
+        prepared: Prepared,
+        context: Option<Arc<Context>>,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'static, Result<()>> {
+        let dynamic = Dynamic {
+            statements: vec![(Arc::new(Plan::new("", &[], prepared)), [].into())],
+            context,
+            request: None,
+            home: self.any_group(None),
+            may_repeat: false,
+            bounds: Bounds {
+                cancel: Arc::default(),
+                deadline: deadline.into_std(),
+                lock_wait: None,
+            },
+            harmless: Rc::default(),
+        };
+        let gateway = self.own();
+        async move { gateway.attempts(&dynamic).await.map(drop) }.boxed_local()
+    }
+
+    async fn attempts(&self, dynamic: &Dynamic) -> Result<Vec<Outcome>> {
+        let deadline = dynamic.bounds.deadline;
+        dynamic.harmless.set(true);
+        if let Some(request) = dynamic.request.filter(|_| dynamic.may_repeat)
+            && let Some(stored) = self.txns.stored_anywhere(request, deadline).await?
+        {
+            return self.repeated(&stored);
+        }
+        let mut pause_us = 500;
+        loop {
+            match self.attempt_dynamic(dynamic).await {
+                Err(error) if may_pass(&error) && Instant::now().into_std() < deadline => {}
+                result => return result,
+            }
+            tokio::time::sleep(Duration::from_micros(rand::random_range(0..pause_us))).await;
+            pause_us = PAUSE_US_MAX.min(2 * pause_us);
+        }
+    }
+
+    async fn attempt_dynamic(&self, dynamic: &Dynamic) -> Result<Vec<Outcome>> {
+        let mut open = self.open_txn(dynamic.context.clone(), dynamic.home);
+        open.access.is_alone = dynamic.statements.len() == 1;
+        let done = match self.run_all(&mut open, dynamic).await {
+            Ok(done) => done,
+            Err(error) => {
+                drop(open);
+                return self.refuse_dynamic(dynamic, error).await;
+            }
+        };
+        let record = dynamic.request.map(|request| Recorded {
+            request,
+            home: dynamic.home,
+            outcome: encode_outcome(&Ok(Outcomes::encode(&done))).unwrap_or_default(),
+        });
+        let indexes = match &done[..] {
+            [one] if one.tag == "CREATE INDEX" => self.unfinished_indexes(&mut open),
+            _ => Vec::new(),
+        };
+        let mut done: Vec<Outcome> = done.into_iter().map(Outcome::from).collect();
+        Outcome::hold(&mut done, &self.peers.unsent)?;
+        dynamic.harmless.set(false);
+        let ended = self.commit_open(open, record, &dynamic.bounds).await;
+        (dynamic.harmless).set(matches!(&ended, Err(e) if e.class() != Class::Unknown));
+        if let Ended::Repeated(stored) = ended? {
+            return self.repeated(&stored);
+        }
+        for (table, index) in indexes {
+            let built = self.build_index(table, index, dynamic.bounds.deadline.into());
+            built.await.map_err(not_built)?;
+        }
+        Ok(done)
+    }
+
+    async fn run_all(&self, open: &mut OpenTxn, dynamic: &Dynamic) -> Result<Vec<exec::Outcome>> {
+        let mut done = Vec::with_capacity(dynamic.statements.len());
+        for (plan, params) in &dynamic.statements {
+            open.env.seed = rand::random();
+            let request = Request {
+                plan: Arc::clone(plan),
+                params: Arc::clone(params),
+                system: self.system_rows(plan).await,
+                isolation: dynamic.isolation(),
+                read_only: false,
+                bounds: dynamic.bounds.clone(),
+            };
+            let outcome = self.run_in(open, &request).await;
+            done.push(outcome.map_err(|error| Outcomes::before(&done, error))?);
+        }
+        Ok(done)
+    }
+
+    /// The indexes that a CREATE INDEX has to build: its own, or with IF NOT EXISTS those that
+    /// another statement has left unfinished on the table.
+    fn unfinished_indexes(&self, open: &mut OpenTxn) -> Vec<(u32, u16)> {
+        let committed = self.catalog();
+        let (catalog, has_changed) = (open.catalog(&committed), open.state.schema.is_some());
+        let mut found = Vec::new();
+        for table in (open.looked_up.iter()).filter_map(|oid| catalog.table_by_oid(*oid)) {
+            let old = committed.table_by_id(table.id).filter(|_| has_changed);
+            let first = old.map_or(0, |old| old.next_index_id);
+            let own = table.indexes.iter().filter(|index| index.id >= first);
+            let unfinished = own.filter(|index| index.state == IndexState::WriteOnly);
+            found.extend(unfinished.map(|index| (table.id, index.id)));
+        }
+        found
+    }
+
+    /// Stores an error as the response to the request, unless the request has one (I11).
+    async fn refuse_dynamic(&self, dynamic: &Dynamic, error: Error) -> Result<Vec<Outcome>> {
+        let error = self.peers.unsent.told(error);
+        let is_lasting = error.class() == Class::Request && error.sqlstate() != "57014";
+        let request = dynamic.request.filter(|_| is_lasting);
+        let Some((request, outcome)) = request.zip(encode_outcome(&Err(error.clone()))) else {
+            return Err(error);
+        };
+        let record = Recorded {
+            request,
+            home: dynamic.home,
+            outcome,
+        };
+        let nothing = self.open_txn(None, dynamic.home);
+        match (self.commit_open(nothing, Some(record), &dynamic.bounds)).await? {
+            Ended::Repeated(stored) => self.repeated(&stored),
+            Ended::Committed(_) => Err(error),
+        }
+    }
+}
+
+/// The index is committed, so a client must not simply send the statement again.
+fn not_built(error: Error) -> Error {
+    match error.class() {
+        Class::Retry => Error::unknown(format!(
+            "the index is created, and will be filled in the background: {error}"
+        )),
+        _ => error,
+    }
+}

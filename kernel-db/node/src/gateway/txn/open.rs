@@ -1,0 +1,368 @@
+//! A transaction whose statements run one by one, and may change the schema.
+//!
+//! Each statement runs optimistically against this node's catalogue. Afterwards the gateway takes
+//! the schema locks that the run wanted, and catches up with every version that the run has met. If
+//! that changes anything that the run looked up, the run is undone and repeated.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+
+use super::super::Gateway;
+use super::super::plans::Plan;
+use super::super::system::SystemRows;
+use kernel_base::error::{Error, Result};
+use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::transaction::{Budget, RowLock, Store, TxnEnv};
+use kernel_replication::gateway::{Body, Bounds, Explicit, Isolation, Job, Recorded};
+use kernel_replication::txn::two_phase::Ended;
+use kernel_sql::Value;
+use kernel_sql::catalog::{Catalog, Dependencies, Key};
+use kernel_sql::exec::{ExecCtx, Outcome, TxnState};
+use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key};
+
+/// Ids that a statement gets at first. One that needs more runs again with eight times as many.
+const STATEMENT_IDS: u32 = 32;
+
+pub(in super::super) struct OpenTxn {
+    txn: Explicit,
+    pub env: TxnEnv,
+    pub state: TxnState,
+    pub access: SchemaAccess,
+    /// A schema version that is not newer than the transaction's snapshot, once it has one.
+    snapshot_version: Option<u64>,
+    /// The write buffer's mark and the state of each savepoint, oldest first.
+    savepoints: Vec<(usize, TxnState)>,
+    /// The objects that the last dynamic statement looked up.
+    pub looked_up: Vec<u32>,
+}
+
+/// One statement to run.
+pub(super) struct Request {
+    pub plan: Arc<Plan>,
+    pub params: Arc<[Value]>,
+    pub system: Option<Arc<SystemRows>>,
+    pub isolation: Isolation,
+    pub read_only: bool,
+    pub bounds: Bounds,
+}
+
+/// What a run of a dynamic statement leaves, whether or not it succeeds.
+type Report = Arc<Mutex<(SchemaAccess, Dependencies)>>;
+
+struct Statement {
+    plan: Arc<Plan>,
+    params: Arc<[Value]>,
+    system: Option<Arc<SystemRows>>,
+    env: TxnEnv,
+    state: TxnState,
+    /// The committed catalogue.
+    committed: Arc<Catalog>,
+    dynamic: Option<(SchemaAccess, Report)>,
+}
+
+impl Body for Statement {
+    type Output = (Outcome, TxnState);
+
+    fn writes(&self) -> bool {
+        self.plan.prepared.writes()
+    }
+
+    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
+        let mut env = TxnEnv {
+            budget,
+            ..self.env.clone()
+        };
+        let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
+        let system = self.system.as_deref().map(|rows| rows as _);
+        let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
+        ctx.state = self.state.clone();
+        if let Some(schema) = &mut ctx.state.schema {
+            schema.use_handle(&self.plan.catalog);
+        }
+        ctx.schema_access = access.as_mut();
+        let mut run = || self.plan.prepared.run_alone(&mut ctx, &self.params);
+        let Some((_, report)) = &self.dynamic else {
+            return Ok((run()?, ctx.state));
+        };
+        let (outcome, read) = Dependencies::record(&self.committed, run);
+        let state = ctx.state;
+        let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
+        *report = (access.unwrap_or_default(), read);
+        Ok((outcome?, state))
+    }
+}
+
+impl OpenTxn {
+    pub fn new(txn: Explicit, env: TxnEnv, history_s: u64) -> Self {
+        Self {
+            txn,
+            env,
+            state: TxnState::default(),
+            access: SchemaAccess {
+                history_s,
+                ..SchemaAccess::default()
+            },
+            snapshot_version: None,
+            savepoints: Vec::new(),
+            looked_up: Vec::new(),
+        }
+    }
+
+    /// `committed` with the transaction's own changes.
+    pub fn catalog(&mut self, committed: &Arc<Catalog>) -> Arc<Catalog> {
+        if let Some(schema) = &mut self.state.schema {
+            schema.rebase(committed);
+        }
+        Arc::clone(self.state.catalog(committed))
+    }
+
+    /// Returns the savepoint's number, from 1.
+    pub fn savepoint(&mut self) -> usize {
+        let mark = self.txn.savepoint();
+        self.savepoints.push((mark, self.state.clone()));
+        self.savepoints.len()
+    }
+
+    /// Returns to a savepoint, which stays. Locks stay too.
+    pub fn rollback_to(&mut self, number: usize) {
+        self.savepoints.truncate(number);
+        if let Some((mark, state)) = self.savepoints.last() {
+            self.txn.rollback_to(*mark);
+            self.state = state.clone();
+        }
+    }
+
+    /// Forgets a savepoint and the later ones.
+    pub fn release(&mut self, number: usize) {
+        self.savepoints.truncate(number);
+        if let Some((mark, _)) = self.savepoints.pop() {
+            let older = self.savepoints.last().map_or(0, |(mark, _)| *mark);
+            self.txn.release(mark, older);
+        }
+    }
+
+    pub fn memory(&self) -> usize {
+        self.txn.memory()
+    }
+
+    pub fn is_broken(&self) -> bool {
+        self.txn.is_broken()
+    }
+
+    /// 40001 if the snapshot is older than the rows or an index that the plan would read.
+    fn check_snapshot(&self, plan: &Plan) -> Result<()> {
+        let Some(version) = self.snapshot_version.filter(|v| *v < plan.catalog.version) else {
+            return Ok(());
+        };
+        let oids = plan.prepared.dependencies.keys().filter_map(Key::oid);
+        let mut tables = oids.filter_map(|oid| plan.catalog.table_by_oid(oid));
+        match tables.find(|t| !self.txn.owned().has_table(t.id) && t.is_rebuilt_after(version)) {
+            None => Ok(()),
+            Some(table) => {
+                let name = &table.name;
+                let message = format!("could not serialize access: table \"{name}\" was changed");
+                Err(Error::retry("40001", message).hint("run the transaction again"))
+            }
+        }
+    }
+
+    /// Takes the locks that the last run wanted. Returns the tables that are locked exclusively.
+    async fn take_wanted(&mut self, bounds: &Bounds) -> Result<Vec<u32>> {
+        let wait = match std::mem::take(&mut self.access.no_wait) {
+            true => WaitPolicy::NoWait,
+            false => WaitPolicy::Wait,
+        };
+        let wanted = std::mem::take(&mut self.access.wanted);
+        let mut names: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
+        let mut tables: BTreeMap<LockMode, Vec<u32>> = BTreeMap::new();
+        for (lock, mode) in &wanted {
+            let mode = match mode {
+                Mode::Use => LockMode::KeyShare,
+                Mode::Share => LockMode::Share,
+                Mode::Exclusive => LockMode::Update,
+            };
+            match *lock {
+                Lock::Catalog(key) => names.entry(mode).or_default().push(catalog_lock_key(key)),
+                Lock::Table(id) => tables.entry(mode).or_default().push(id),
+            }
+        }
+        for (mode, keys) in names.into_iter().rev() {
+            let lock = RowLock { mode, wait };
+            self.txn.lock_names(keys, lock, bounds).await?;
+        }
+        for (&mode, ids) in tables.iter().rev() {
+            let lock = RowLock { mode, wait };
+            self.txn.lock_tables(ids, lock, bounds).await?;
+        }
+        self.access.held.extend(wanted);
+        Ok(tables.remove(&LockMode::Update).unwrap_or_default())
+    }
+}
+
+impl Gateway {
+    /// Runs one statement. After an error it has no effect, apart from the locks that it took.
+    pub(super) async fn run_in(&self, open: &mut OpenTxn, request: &Request) -> Result<Outcome> {
+        let savepoint = open.savepoint();
+        let is_first = open.snapshot_version.is_none();
+        let result = loop {
+            match self.run_once(open, request).await {
+                Ok(Some(outcome)) => break Ok(outcome),
+                Ok(None) => open.rollback_to(savepoint),
+                Err(error) => {
+                    open.rollback_to(savepoint);
+                    break Err(error);
+                }
+            }
+            if is_first {
+                open.txn.forget_snapshot();
+                open.snapshot_version = None;
+            }
+        };
+        open.release(savepoint);
+        let unused = open.access.take_unused_ids();
+        if !unused.is_empty() {
+            self.return_ids(unused);
+            open.txn
+                .owned_mut()
+                .created
+                .clone_from(&open.access.own_ids);
+        }
+        result
+    }
+
+    /// Returns none if the run must be undone and repeated.
+    async fn run_once(&self, open: &mut OpenTxn, request: &Request) -> Result<Option<Outcome>> {
+        let deadline = request.bounds.deadline.into();
+        let is_dynamic = request.plan.is_dynamic();
+        if is_dynamic {
+            Box::pin(self.provide_ids(open, request)).await?;
+        }
+        let committed = self.catalog();
+        let plan = self.current(&request.plan, &open.catalog(&committed))?;
+        open.check_snapshot(&plan)?;
+        let isolation = match plan.prepared.takes_snapshot() {
+            true => request.isolation,
+            false => Isolation::ReadCommitted,
+        };
+        if isolation != Isolation::ReadCommitted {
+            open.snapshot_version.get_or_insert(committed.version);
+        }
+        if plan.is_dynamic() && !is_dynamic {
+            Box::pin(self.provide_ids(open, request)).await?;
+        }
+        let report = plan.is_dynamic().then(|| {
+            let report = (open.access.clone(), Dependencies::default());
+            Arc::new(Mutex::new(report))
+        });
+        let scope = self.scope([(&*plan.prepared, &*request.params)], &open.env)?;
+        let job = Job {
+            scope: Arc::clone(&scope),
+            read_only: request.read_only,
+            bounds: request.bounds.clone(),
+            body: Statement {
+                plan: Arc::clone(&plan),
+                params: Arc::clone(&request.params),
+                system: request.system.clone(),
+                env: open.env.clone(),
+                state: open.state.clone(),
+                committed: Arc::clone(&committed),
+                dynamic: report.clone().map(|report| (open.access.clone(), report)),
+            },
+        };
+        let result = open.txn.run(job, isolation).await;
+        let is_final = |e: &Error| matches!(e.sqlstate(), "57014" | "40001" | "40P01" | "55P03");
+        let mut is_stale = false;
+        if let Some(report) = report {
+            let (access, read) =
+                std::mem::take(&mut *report.lock().unwrap_or_else(PoisonError::into_inner));
+            open.access = access;
+            if !result.as_ref().is_err_and(is_final) {
+                let error = result.as_ref().err();
+                is_stale = Box::pin(self.after_dynamic(open, request, &read, error)).await?;
+            }
+        }
+        if !result.as_ref().is_err_and(is_final) {
+            let met = open.txn.schema_version().max(self.version_read(&scope)?);
+            self.catch_up(met, deadline).await?;
+            let (now, mut keys) = (self.catalog(), plan.prepared.dependencies.keys());
+            is_stale |= !Arc::ptr_eq(&committed, &now) && keys.any(|k| committed.differs(&now, k));
+        }
+        if is_stale {
+            return Ok(None);
+        }
+        let (outcome, state) = result?;
+        open.state = state;
+        Ok(Some(outcome))
+    }
+
+    async fn provide_ids(&self, open: &mut OpenTxn, request: &Request) -> Result<()> {
+        let access = &mut open.access;
+        (access.read_only, access.no_wait) = (request.read_only, false);
+        access.wanted.clear();
+        let count = match access.lacks_ids {
+            true => access.own_ids.last().map_or(0, |ids| ids.len() as u32),
+            false if access.ids.is_empty() => 0,
+            false => return Ok(()),
+        };
+        let count = count.saturating_mul(8).clamp(STATEMENT_IDS, 1 << 20);
+        access.reserve(self.take_ids(count, request.bounds.deadline.into()).await?);
+        open.txn.owned_mut().created.clone_from(&access.own_ids);
+        Ok(())
+    }
+
+    /// Takes the run's locks and refreshes the catalogue. Returns true if the run must be repeated.
+    async fn after_dynamic(
+        &self,
+        open: &mut OpenTxn,
+        request: &Request,
+        read: &Dependencies,
+        error: Option<&Error>,
+    ) -> Result<bool> {
+        let restarts = error.is_some_and(|error| error.is_retry(RESTART));
+        let locks = (restarts || error.is_none()) && !open.access.wanted.is_empty();
+        let mut exclusive = Vec::new();
+        if locks {
+            exclusive = open.take_wanted(&request.bounds).await?;
+        }
+        self.refresh_catalog(request.bounds.deadline.into()).await?;
+        let catalog = self.catalog();
+        for id in exclusive {
+            let table = catalog.table_by_id(id);
+            let first_new = table.map_or(u16::MAX, |table| table.next_index_id);
+            open.txn.owned_mut().locked.entry(id).or_insert(first_new);
+        }
+        open.looked_up = read.keys().filter_map(Key::oid).collect();
+        // A listing is outdated by any change. It counts only once, when it must reflect new locks.
+        Ok(restarts || (read.changed_in(&catalog)).any(|key| locks || key != Key::ALL))
+    }
+
+    /// Commits, and makes a schema change known to all nodes. After an error nothing has happened,
+    /// unless its class is Unknown.
+    pub(super) async fn commit_open(
+        &self,
+        mut open: OpenTxn,
+        record: Option<Recorded>,
+        bounds: &Bounds,
+    ) -> Result<Ended> {
+        open.txn.lock_writes(bounds).await?;
+        let Some(schema) = open.state.schema else {
+            return open.txn.commit_locked(record).await;
+        };
+        // Other holders of the version rows are committing, or are read leases, which expire.
+        let patient = Bounds {
+            lock_wait: None,
+            ..bounds.clone()
+        };
+        let version_row = open.txn.lock_version(&patient).await?;
+        let mut rows = schema.commit_rows(&self.catalog(), version_row.as_deref())?;
+        let writes = std::mem::take(&mut rows.writes);
+        open.txn.write_schema(&rows.version_row, writes);
+        let ended = open.txn.commit_locked(record).await?;
+        if matches!(ended, Ended::Committed(_)) {
+            self.publish(rows).await;
+        }
+        Ok(ended)
+    }
+}

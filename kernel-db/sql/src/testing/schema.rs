@@ -1,0 +1,102 @@
+//! Schema changes in the in-memory database, through the same rows as on a node.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kernel_base::Result;
+use kernel_base::transaction::{Store, Transaction};
+
+use super::Database;
+use crate::Value;
+use crate::catalog::Catalog;
+use crate::exec::{ExecCtx, Outcome};
+use crate::introspect::SinglePartition;
+use crate::prepare::Prepared;
+use crate::schema::{
+    Garbage, Refresh, SchemaAccess, SchemaWork, Uncommitted, decode, end_backfill,
+};
+use crate::transaction::{Backfill, schema_version_key};
+
+impl Database {
+    pub fn in_system_group(&mut self, work: &SchemaWork) -> Result<Bytes> {
+        let mut env = self.env();
+        work.run(&mut self.system, &mut env)
+    }
+
+    /// Brings `catalog` up to date. Also returns the bytes that this has fetched.
+    pub fn refreshed(&mut self, catalog: &Catalog) -> Result<(Catalog, usize)> {
+        let (mut refresh, mut bytes) = (Refresh::of(catalog), 0);
+        loop {
+            let response = self.in_system_group(&refresh.request())?;
+            bytes += response.len();
+            if let Some(catalog) = refresh.receive(&response)? {
+                return Ok((catalog, bytes));
+            }
+        }
+    }
+
+    /// Runs a statement that may change the schema, as a transaction of its own. The index of a
+    /// CREATE INDEX is left unfilled.
+    pub fn run_dynamic(&mut self, prepared: &Prepared, params: &[Value]) -> Result<Outcome> {
+        let ids: Range<u32> = decode(&self.in_system_group(&SchemaWork::ReserveIds(0))?)?;
+        let mut access = SchemaAccess::single_user(ids.start);
+        (access.is_alone, access.history_s) = (true, self.history_s);
+        let (mut env, mark) = (self.env(), self.rows.savepoint());
+        env.context = self.context.clone().or(env.context);
+        let mut ctx = ExecCtx::new(
+            &mut self.rows,
+            &mut env,
+            prepared.catalog(),
+            Some(&SinglePartition),
+        );
+        ctx.schema_access = Some(&mut access);
+        let (outcome, state) = (prepared.run_alone(&mut ctx, params), ctx.state);
+        self.in_system_group(&SchemaWork::ReserveIds(access.ids.start - ids.start))?;
+        if outcome.is_err() {
+            self.rows.rollback_to(mark);
+        } else if let Some(schema) = state.schema {
+            self.commit_schema(&schema)?;
+        }
+        outcome
+    }
+
+    fn commit_schema(&mut self, schema: &Uncommitted) -> Result<()> {
+        let (key, committed) = (schema_version_key(), Arc::clone(&self.catalog));
+        let rows = schema.commit_rows(&committed, self.system.get(&key, None)?.as_deref())?;
+        for (key, value) in rows.writes {
+            match value {
+                Some(value) => self.system.put(key, value)?,
+                None => self.system.delete(&key)?,
+            }
+        }
+        self.system.put(key.clone(), rows.version_row.clone())?;
+        self.rows.put(key, rows.version_row)?;
+        self.catalog = Arc::new(self.refreshed(&committed)?.0);
+        self.collect_garbage()
+    }
+
+    /// Removes the dropped and truncated rows that are due.
+    pub fn collect_garbage(&mut self) -> Result<()> {
+        let due: Vec<Garbage> = decode(&self.in_system_group(&SchemaWork::DueGarbage)?)?;
+        self.transact(&SchemaWork::Purge(due.clone()))?;
+        self.in_system_group(&SchemaWork::Forget(due)).map(drop)
+    }
+
+    /// Fills all unfinished indexes in small steps. An index that cannot be filled is removed.
+    pub fn fill_indexes(&mut self) -> Result<()> {
+        for (table, index) in self.catalog.unfinished_indexes() {
+            let mut step = Backfill::new(&self.catalog, table.id, index, None, 3);
+            let filled = loop {
+                match self.transact(&step).map(|reply| Backfill::decode(&reply)) {
+                    Ok(Some(next)) => step.after = Some(next),
+                    end => break end,
+                }
+            };
+            let end = end_backfill(&self.catalog, table.id, index, filled.is_err())?;
+            self.run_dynamic(&end, &[])?;
+            filled?;
+        }
+        Ok(())
+    }
+}
