@@ -38,6 +38,15 @@ pub(super) trait Rows {
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()>;
     /// As `expect`, of ranges, all of one limit.
     fn expect_ranges(&mut self, ranges: &[(u32, Scan<'_>)]) -> Result<()>;
+    /// These keys and ranges are going to be read with `intent`. The ranges have one limit.
+    fn prefetch(
+        &mut self,
+        _keys: &[(u32, Bytes)],
+        _ranges: &[(u32, Scan<'_>)],
+        _intent: Intent,
+    ) -> Result<()> {
+        Ok(())
+    }
     /// As `Store::sees_one_moment`.
     fn are_of_one_moment(&self) -> bool {
         false
@@ -274,6 +283,30 @@ impl Store for TxnStore<'_> {
             .collect();
         let mut pieces = ranges.chunks(RANGES_AT_ONCE);
         pieces.try_for_each(|some| self.rows.expect_ranges(some))
+    }
+
+    fn prefetches(&self) -> bool {
+        // SKIP LOCKED and NOWAIT lock each row when they come to it.
+        !matches!(self.intent, Intent::Lock(lock) if lock.wait != WaitPolicy::Wait)
+    }
+
+    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+        let placed =
+            |(key, slot): &(Bytes, Option<Slot>)| Some((self.group_of((*slot)?), key.clone()));
+        let keys: Vec<_> = keys.iter().filter_map(placed).collect();
+        let mut parts = Vec::new();
+        for scan in ranges {
+            parts.extend(
+                self.groups(scan.slot)
+                    .into_iter()
+                    .map(|group| (group, *scan)),
+            );
+        }
+        for some in keys.chunks(RANGES_AT_ONCE) {
+            self.rows.prefetch(some, &[], self.intent)?;
+        }
+        let mut pieces = parts.chunks(RANGES_AT_ONCE);
+        pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
     }
 
     fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {

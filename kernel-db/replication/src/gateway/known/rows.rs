@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::super::store::{Intent, Row, Rows};
 use super::sequences::{Replayed, Sequences};
 use super::{Held, How, Known, Need, Snapshot, View, range};
+use crate::gateway::Source;
 use crate::gateway::counters::CounterRequest;
 use crate::txn::messages::{CounterOp, LockMode, WaitPolicy};
 use kernel_base::error::Result;
@@ -127,6 +128,47 @@ impl Rows for Known {
         }
         let asked = groups.iter().map(|g| range(*g, scan, how));
         self.ranges(asked.collect(), scan.limit)
+    }
+
+    fn prefetch(
+        &mut self,
+        keys: &[(u32, Bytes)],
+        ranges: &[(u32, Scan<'_>)],
+        intent: Intent,
+    ) -> Result<()> {
+        self.check()?;
+        let limit = ranges.first().map_or(0, |(_, scan)| scan.limit);
+        let mode = match (&self.view, intent) {
+            (View::Newest { .. }, Intent::Lock(lock)) => lock.mode,
+            (View::Newest { mode, .. }, _) => *mode,
+            // The second row that is read brings a snapshot, and the statement starts over.
+            (View::Latest, _) => return Ok(()),
+            (View::Snapshot(at), _) => {
+                let is_far = |group: &u32| matches!(at.sources.get(group), Some(Source::Node(_)));
+                let far = ranges.iter().filter(|(group, _)| is_far(group));
+                let far = far
+                    .map(|(group, scan)| range(*group, *scan, How::Snapshot))
+                    .collect();
+                let missing = keys
+                    .iter()
+                    .filter(|key| is_far(&key.0) && !self.points.contains_key(key));
+                let needs: Vec<_> = missing
+                    .cloned()
+                    .map(|(group, key)| Need::Point { group, key })
+                    .collect();
+                if !needs.is_empty() {
+                    self.miss(needs)?;
+                }
+                return self.ranges(far, limit).map(drop);
+            }
+        };
+        self.before_batch(keys, mode)?;
+        let (lock, how) = (self.read_lock(mode), self.range_lock(mode));
+        self.lock_missing(keys, lock, false, |held| {
+            held.is_none_or(|held| held.mode < lock.mode)
+        })?;
+        let asked = ranges.iter().map(|(group, scan)| range(*group, *scan, how));
+        self.ranges(asked.collect(), limit).map(drop)
     }
 
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()> {
