@@ -215,6 +215,7 @@ impl Binder<'_> {
             let shown = alias.map_or_else(|| plain.clone(), |a| ident(&a.name));
             Source::Table {
                 wanted: table.types().into_iter().map(Some).collect(),
+                computed: self.readable_indexes(&table),
                 table,
                 alias: shown,
                 access: Access::full(),

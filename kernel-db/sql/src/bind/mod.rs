@@ -7,10 +7,12 @@ mod aggregate;
 mod arguments;
 mod array;
 mod as_of;
+mod assignments;
 mod between;
 mod call;
 mod clause_order;
 mod coerce;
+mod conflict;
 mod ddl;
 mod dialect;
 mod do_block;
@@ -20,6 +22,7 @@ mod from;
 mod group;
 mod grouping_sets;
 mod inline;
+mod insert_syntax;
 mod interval;
 mod join;
 mod long_chains;
@@ -35,6 +38,7 @@ mod recursive;
 mod rewrite;
 mod row_locks;
 mod rows;
+mod rules;
 mod scope;
 mod select;
 mod select_plan;
@@ -63,9 +67,11 @@ use super::plan::{AggregateCall, Expr, Plan, WindowCall, sites};
 use super::prepare::{Column, Kind, Name, ParamScope, Prepared, PreparedExpr};
 pub use as_of::{moment, stamp};
 use kernel_base::error::{Error, Result};
+pub use names::column_name;
 use named_windows::NamedWindows;
 use recursive::Cte;
 pub use rewrite::{COST, ROWS};
+pub use rules::{Definition, action_rules, bind_default, bind_definition, column_defaults, named_type, table_rules};
 use scope::Scope;
 
 /// How deep queries and expressions may nest.
@@ -200,30 +206,6 @@ pub fn prepare_expression(
     })
 }
 
-/// Binds SQL text of the catalogue (a check) over the columns of `table`.
-pub fn bind_check(
-    catalog: &Arc<Catalog>,
-    table: &super::catalog::Table,
-    text: &str,
-) -> Result<Expr> {
-    let names = HashMap::new();
-    let mut binder = Binder::new(catalog, Vec::new(), &names, Vec::new());
-    lasting(binder.check(table, text)?, "check constraint")
-}
-
-/// Binds SQL text of the catalogue (a default) as a value of `to`.
-pub fn bind_default(
-    catalog: &Arc<Catalog>,
-    text: &str,
-    to: DataType,
-    max_len: Option<u32>,
-) -> Result<Expr> {
-    let names = HashMap::new();
-    let mut binder = Binder::new(catalog, Vec::new(), &names, Vec::new());
-    let bound = binder.default_value(text, to, max_len)?;
-    lasting(bound, "DEFAULT expression")
-}
-
 /// What the catalogue may keep: no subquery, and no `'now'`, which in PostgreSQL would stay the time of CREATE.
 fn lasting(expr: Expr, place: &str) -> Result<Expr> {
     let mut names_time = false;
@@ -241,23 +223,6 @@ fn lasting(expr: Expr, place: &str) -> Result<Expr> {
         )),
         false => Ok(expr),
     }
-}
-
-/// Ids of the functions and sequences that a check or default of the catalogue names: of a check over `table`, or of a
-/// default of type `to`.
-pub fn uses(
-    catalog: &Arc<Catalog>,
-    table: &super::catalog::Table,
-    text: &str,
-    to: Option<DataType>,
-) -> Result<Vec<u32>> {
-    let names = HashMap::new();
-    let mut binder = Binder::new(catalog, Vec::new(), &names, Vec::new());
-    match to {
-        Some(to) => binder.default_value(text, to, None)?,
-        None => binder.check(table, text)?,
-    };
-    Ok(binder.uses)
 }
 
 impl<'a> Binder<'a> {

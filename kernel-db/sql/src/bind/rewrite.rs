@@ -1,7 +1,6 @@
 //! PostgreSQL's syntax that `sqlparser` does not take, brought to a form that it takes, token by token.
 //!
-//! `TABLE t` becomes `SELECT * FROM t`; the options of CREATE SEQUENCE, which PostgreSQL takes in any order, are put into the one
-//! order that the parser knows; AS OF SYSTEM TIME is taken out and handed over beside the statement; COST and ROWS of CREATE
+//! `TABLE t` becomes `SELECT * FROM t`; AS OF SYSTEM TIME is taken out and handed over beside the statement; COST and ROWS of CREATE
 //! FUNCTION become SET clauses. DO: see `do_block`.
 
 use sqlparser::ast::Expr;
@@ -23,8 +22,8 @@ pub struct Rewritten {
 pub fn rewrite(tokens: &[TokenWithSpan]) -> Result<Rewritten> {
     let mut tokens = tokens.to_vec();
     let as_of = take_as_of(&mut tokens)?;
+    super::insert_syntax::rewrite(&mut tokens);
     let tokens = super::query_syntax::rewrite(tables(tokens));
-    let tokens = sequence_options(tokens);
     let tokens = routine_options(tokens)?;
     let tokens = do_block::rewrite(tokens);
     Ok(Rewritten { tokens, as_of })
@@ -130,61 +129,6 @@ fn tables(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     out
 }
 
-/// Places in the parser's order: AS, INCREMENT, MINVALUE, MAXVALUE, START, CACHE, CYCLE, OWNED BY.
-fn option_rank(tokens: &[&TokenWithSpan]) -> Option<usize> {
-    let at = |i: usize| tokens.get(i).and_then(|t| keyword(t));
-    let ranked = |k: Option<Keyword>| match k? {
-        Keyword::AS => Some(0),
-        Keyword::INCREMENT => Some(1),
-        Keyword::MINVALUE => Some(2),
-        Keyword::MAXVALUE => Some(3),
-        Keyword::START => Some(4),
-        Keyword::CACHE => Some(5),
-        Keyword::CYCLE => Some(6),
-        Keyword::OWNED => Some(7),
-        _ => None,
-    };
-    match at(0) {
-        Some(Keyword::NO) => ranked(at(1)),
-        other => ranked(other),
-    }
-}
-
-/// The options of CREATE SEQUENCE and of identity columns in the parser's order.
-fn sequence_options(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    let places = solid(&tokens);
-    let word = |i: usize| places.get(i).and_then(|p| keyword(&tokens[*p]));
-    if word(0) != Some(Keyword::CREATE) {
-        return tokens;
-    }
-    let own: Vec<&TokenWithSpan> = places.iter().map(|p| &tokens[*p]).collect();
-    let temporary = matches!(word(1), Some(Keyword::TEMP | Keyword::TEMPORARY));
-    let named = 1 + usize::from(temporary);
-    if word(named) == Some(Keyword::SEQUENCE) {
-        let (head, options) = own.split_at(named + 1);
-        return copied(head.iter().copied().chain(in_order(options)));
-    }
-    let identity = |i: &usize| {
-        keyword(own[i - 1]) == Some(Keyword::IDENTITY) && own[*i].token == Token::LParen
-    };
-    if !(1..own.len()).any(|i| identity(&i)) {
-        return tokens;
-    }
-    let mut out = Vec::with_capacity(own.len());
-    let mut at = 0;
-    while at < own.len() {
-        out.push(own[at]);
-        at += 1;
-        if at >= 2 && identity(&(at - 1)) {
-            let length = own[at..].iter().position(|t| t.token == Token::RParen);
-            let end = at + length.unwrap_or(0);
-            out.extend(in_order(&own[at..end]));
-            at = end;
-        }
-    }
-    copied(out.into_iter())
-}
-
 /// Names under which COST and ROWS of CREATE FUNCTION become SET clauses. No text can contain them.
 pub const COST: &str = "\0cost";
 pub const ROWS: &str = "\0rows";
@@ -220,27 +164,6 @@ fn routine_options(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>>
         }
     }
     Ok(tokens)
-}
-
-fn copied<'t>(tokens: impl Iterator<Item = &'t TokenWithSpan>) -> Vec<TokenWithSpan> {
-    tokens.cloned().collect()
-}
-
-/// What is no option stays at the beginning, for the parser to refuse.
-fn in_order<'t>(tokens: &[&'t TokenWithSpan]) -> Vec<&'t TokenWithSpan> {
-    let begins: Vec<usize> = (0..tokens.len())
-        .filter(|i| option_rank(&tokens[*i..]).is_some())
-        .filter(|i| *i == 0 || keyword(tokens[i - 1]) != Some(Keyword::NO))
-        .collect();
-    let Some(first) = begins.first() else {
-        return tokens.to_vec();
-    };
-    let ends = begins.iter().skip(1).copied().chain([tokens.len()]);
-    let ranges = begins.iter().zip(ends);
-    let mut options: Vec<&[&TokenWithSpan]> = ranges.map(|(from, to)| &tokens[*from..to]).collect();
-    options.sort_by_key(|option| option_rank(option));
-    let head = tokens[..*first].iter();
-    head.chain(options.into_iter().flatten()).copied().collect()
 }
 
 /// A statement with the time of its AS OF SYSTEM TIME.

@@ -4,50 +4,31 @@ use std::sync::Arc;
 
 use sqlparser::ast;
 
+use super::assignments::generated_always;
 use super::from::From;
-use super::rows::row_fields;
+use super::insert_syntax::{Overriding, overriding};
+use super::rules::Writes;
 use super::scope::Scope;
-use super::{Binder, ident, object_name, parse};
-use crate::catalog::Table;
+use super::{Binder, ident};
+use crate::catalog::{ColumnDef, Identity, Table};
 use crate::plan::choose::{self, Planned};
 use crate::plan::{
-    Access, Assignment, Conflict, ConflictAction, ConflictTarget, Delete, Expr, Insert,
-    InsertSource, JoinKind, RowRules, Source, Step, Update,
+    Access, Assignment, Conflict, ConflictAction, Delete, Expr, Insert,
+    InsertSource, JoinKind, Source, Step, Update,
 };
 use crate::prepare::Column;
-use crate::{DataType, Value};
+use crate::DataType;
 use kernel_base::error::{Error, Result};
 
+/// The columns that an INSERT has values for.
+struct Targets {
+    columns: Vec<usize>,
+    /// The statement lists them.
+    named: bool,
+    overriding: Overriding,
+}
+
 impl Binder<'_> {
-    fn rules(&mut self, table: &Arc<Table>) -> Result<RowRules> {
-        let mut checks = Vec::with_capacity(table.checks.len());
-        for check in &table.checks {
-            checks.push((check.name.clone(), self.check(table, &check.expr)?));
-        }
-        Ok(RowRules {
-            table: Arc::clone(table),
-            types: table.types(),
-            checks,
-        })
-    }
-
-    /// SQL text of the catalogue as a condition over a table's columns.
-    pub(super) fn check(&mut self, table: &Table, text: &str) -> Result<Expr> {
-        let parsed = parse::parse_expression(text)?;
-        let outer = (
-            std::mem::take(&mut self.scopes),
-            self.text.take(),
-            std::mem::take(&mut self.aggregates),
-            // Variables of the procedure that writes have nothing to do with it.
-            std::mem::replace(&mut self.columns_win, true),
-        );
-        let target = Self::target_scope(table, table.name.clone(), 0);
-        self.scopes.push(Scope::of(target));
-        let bound = self.expr(&parsed).and_then(|b| self.condition(b, "CHECK"));
-        (self.scopes, self.text, self.aggregates, self.columns_win) = outer;
-        bound
-    }
-
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<(Insert, Vec<Column>)> {
         let ast::TableObject::TableName(name) = &insert.table else {
             return Err(Error::unsupported("INSERT into anything but a table"));
@@ -63,11 +44,16 @@ impl Binder<'_> {
             ));
         }
         let table = self.target(name)?;
-        let targets = self.insert_columns(&table, &insert.columns)?;
+        let (overriding, names) = overriding(&insert.columns);
+        let targets = Targets {
+ columns: self.insert_columns(&table, names)?,
+ named: !names.is_empty(),
+ overriding,
+ };
         let source = match insert.source.as_deref() {
-            None => InsertSource::Values(vec![self.full_row(&table, &targets, false, None)?]),
+            None => InsertSource::Values(vec![self.full_row(&table, &targets, None)?]),
             Some(query) => {
-                self.insert_source(&table, &targets, !insert.columns.is_empty(), query)?
+                self.insert_source(&table, &targets, query)?
             }
         };
         let alias = insert
@@ -84,7 +70,8 @@ impl Binder<'_> {
                 );
             }
         };
-        let rules = self.rules(&table)?;
+        let assigned = conflict.as_ref().map_or(&[][..], Conflict::assignments);
+        let rules = self.rules(&table, Writes::Insert(assigned))?;
         let (returning, columns) =
             self.returning_of(&table, &alias, insert.returning.as_deref())?;
         let subqueries = in_values(&source)
@@ -126,14 +113,8 @@ impl Binder<'_> {
         }
         let mut targets = Vec::with_capacity(names.len());
         for name in names {
-            let (_, column) = object_name(name)?;
-            let Some(place) = table
-                .column(&column)
-                .filter(|p| *p < table.visible_columns().len())
-            else {
-                let error = no_column(table, &column);
-                return Err(self.at(error, super::name_span(name)));
-            };
+            let place = self.written_column(table, name)?;
+            let column = &table.columns[place].name;
             if targets.contains(&place) {
                 return Err(Error::new(
                     "42701",
@@ -148,8 +129,7 @@ impl Binder<'_> {
     fn insert_source(
         &mut self,
         table: &Table,
-        targets: &[usize],
-        named: bool,
+        targets: &Targets,
         query: &ast::Query,
     ) -> Result<InsertSource> {
         if let ast::SetExpr::Values(values) = query.body.as_ref()
@@ -166,7 +146,7 @@ impl Binder<'_> {
             let mut rows = Vec::with_capacity(values.rows.len());
             self.scopes.push(Scope::default());
             for row in &values.rows {
-                let made = self.full_row(table, targets, named, Some(row));
+                let made = self.full_row(table, targets, Some(row));
                 match made {
                     Ok(made) => rows.push(made),
                     Err(e) => {
@@ -182,20 +162,20 @@ impl Binder<'_> {
         if let ast::SetExpr::Select(select) = query.body.as_ref()
             && select.distinct.is_none()
         {
-            let types = targets.iter().map(|t| table.columns[*t].data_type);
+            let types = targets.columns.iter().map(|t| table.columns[*t].data_type);
             self.target_types = types.collect();
         }
         let query = self.query(query)?;
         let types: Vec<DataType> = query.columns.iter().map(|c| c.data_type).collect();
-        check_count(types.len(), targets.len(), named)?;
+        check_count(types.len(), targets.columns.len(), targets.named)?;
         let mut columns = Vec::with_capacity(table.columns.len());
         for (place, column) in table.columns.iter().enumerate() {
             columns.push(
-                match targets.iter().take(types.len()).position(|t| *t == place) {
-                    Some(i) => {
+                match targets.columns.iter().take(types.len()).position(|t| *t == place) {
+                    Some(i) if Self::takes_value(column, targets.overriding)? => {
                         self.assign_column(super::Typed::new(Expr::Column(i), types[i]), column)?
                     }
-                    None => self.column_default(column)?,
+                    _ => self.column_default(column)?,
                 },
             );
         }
@@ -209,22 +189,21 @@ impl Binder<'_> {
     fn full_row(
         &mut self,
         table: &Table,
-        targets: &[usize],
-        named: bool,
+        targets: &Targets,
         row: Option<&[ast::Expr]>,
     ) -> Result<Vec<Expr>> {
         let given = row.unwrap_or_default();
         if row.is_some() {
-            check_count(given.len(), targets.len(), named)?;
+            check_count(given.len(), targets.columns.len(), targets.named)?;
         }
         let mut full = Vec::with_capacity(table.columns.len());
         for (place, column) in table.columns.iter().enumerate() {
-            let value = targets
+            let value = targets.columns
                 .iter()
                 .position(|t| *t == place)
                 .and_then(|i| given.get(i));
             full.push(match value {
-                Some(e) if !is_default(e) => {
+                Some(e) if !is_default(e) && Self::takes_value(column, targets.overriding)? => {
                     let bound = self.expr(e)?;
                     let span = ast::Spanned::span(e);
                     self.assign_column(bound, column)
@@ -236,133 +215,16 @@ impl Binder<'_> {
         Ok(full)
     }
 
-    fn column_default(&mut self, column: &crate::catalog::ColumnDef) -> Result<Expr> {
-        match &column.default {
-            Some(text) => self.default_value(text, column.data_type, column.max_len),
-            None => Ok(Expr::Const(Value::Null)),
+    /// Whether INSERT stores the value that it has for `column`; 428C9 if it may not have one.
+    fn takes_value(column: &ColumnDef, overriding: Overriding) -> Result<bool> {
+        let message = || format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+        match (column.identity, overriding) {
+            _ if column.generated.is_some() => Err(generated_always(column, message())),
+            (Some(Identity::Always), Overriding::Nothing) => Err(generated_always(column, message())
+                .hint("Use OVERRIDING SYSTEM VALUE to override.")),
+            (Some(_), Overriding::User) => Ok(false),
+            _ => Ok(true),
         }
-    }
-
-    fn on_conflict(
-        &mut self,
-        table: &Arc<Table>,
-        alias: &str,
-        on: &ast::OnConflict,
-    ) -> Result<Conflict> {
-        let target = match &on.conflict_target {
-            None => ConflictTarget::Any,
-            Some(ast::ConflictTarget::Columns(columns)) => conflict_columns(table, columns)?,
-            Some(ast::ConflictTarget::OnConstraint(name)) => {
-                let (_, name) = object_name(name)?;
-                if name == table.primary_key_name {
-                    ConflictTarget::PrimaryKey
-                } else {
-                    let index = table
-                        .indexes
-                        .iter()
-                        .position(|i| i.unique && i.name == name);
-                    ConflictTarget::Index(index.ok_or_else(|| {
-                        Error::new(
-                            "42704",
-                            format!(
-                                "constraint \"{name}\" for table \"{}\" does not exist",
-                                table.name
-                            ),
-                        )
-                    })?)
-                }
-            }
-        };
-        let action = match &on.action {
-            ast::OnConflictAction::DoNothing => ConflictAction::Nothing,
-            ast::OnConflictAction::DoUpdate(update) => {
-                if target == ConflictTarget::Any {
-                    return Err(Error::new(
-                        "42601",
-                        "ON CONFLICT DO UPDATE requires inference specification or constraint name",
-                    )
-                    .hint("For example, ON CONFLICT (column_name)."));
-                }
-                // An unqualified column means the existing row's.
-                let mut scope = Scope::of(Self::target_scope(table, alias.to_string(), 0));
-                let excluded = Self::target_scope(table, "excluded".to_string(), scope.width());
-                scope.tables.push(excluded);
-                self.scopes.push(scope);
-                let made = self.do_update(table, update);
-                self.scopes.pop();
-                made?
-            }
-        };
-        Ok(Conflict { target, action })
-    }
-
-    fn do_update(&mut self, table: &Table, update: &ast::DoUpdate) -> Result<ConflictAction> {
-        let assignments = self.assignments(table, &update.assignments)?;
-        let filter = match &update.selection {
-            Some(selection) => {
-                let bound = self.expr(selection)?;
-                Some(self.condition(bound, "WHERE")?)
-            }
-            None => None,
-        };
-        Ok(ConflictAction::Update {
-            assignments,
-            filter,
-        })
-    }
-
-    fn assignments(&mut self, table: &Table, list: &[ast::Assignment]) -> Result<Vec<Assignment>> {
-        let mut made: Vec<Assignment> = Vec::with_capacity(list.len());
-        for assignment in list {
-            let pairs: Vec<(&ast::ObjectName, &ast::Expr)> = match &assignment.target {
-                ast::AssignmentTarget::ColumnName(name) => vec![(name, &assignment.value)],
-                ast::AssignmentTarget::Tuple(names) => match row_fields(&assignment.value) {
-                    Some(values) if names.len() == values.len() => {
-                        names.iter().zip(values).collect()
-                    }
-                    Some(_) => {
-                        let message = "number of columns does not match number of values";
-                        return Err(Error::new("42601", message));
-                    }
-                    None if names.len() == 1 => vec![(&names[0], &assignment.value)],
-                    None => {
-                        return Err(Error::unsupported(
-                            "assigning a subquery to several columns",
-                        ));
-                    }
-                },
-            };
-            for (name, value) in pairs {
-                let (_, column) = object_name(name)?;
-                let Some(place) = table
-                    .column(&column)
-                    .filter(|p| *p < table.visible_columns().len())
-                else {
-                    let error = no_column(table, &column);
-                    return Err(self.at(error, super::name_span(name)));
-                };
-                if made.iter().any(|a| a.column == place) {
-                    return Err(Error::new(
-                        "42601",
-                        format!("multiple assignments to same column \"{column}\""),
-                    ));
-                }
-                let def = &table.columns[place];
-                let value = if is_default(value) {
-                    self.column_default(def)?
-                } else {
-                    let bound = self.expr(value)?;
-                    let span = ast::Spanned::span(value);
-                    self.assign_column(bound, def)
-                        .map_err(|e| self.at(e, span))?
-                };
-                made.push(Assignment {
-                    column: place,
-                    value,
-                });
-            }
-        }
-        Ok(made)
     }
 
     /// The written table and the tables of FROM or USING, with the conditions of WHERE, planned.
@@ -381,6 +243,7 @@ impl Binder<'_> {
             alias,
             wanted: table.types().into_iter().map(Some).collect(),
             access: Access::full(),
+            computed: self.readable_indexes(table),
         };
         let first = Step::new(source, JoinKind::Inner, 0, width);
         let rest = self.from(others)?;
@@ -421,11 +284,11 @@ impl Binder<'_> {
                 | ast::UpdateTableFromKind::BeforeSet(list),
             ) => list,
         };
-        let rules = self.rules(&table)?;
         self.write_scope(|binder| {
             let (steps, planned) =
                 binder.targets(&table, alias, others, update.selection.as_ref())?;
             let assignments = binder.assignments(&table, &update.assignments)?;
+            let rules = binder.rules(&table, Writes::Update(&assignments))?;
             let (returning, columns) = match &update.returning {
                 Some(items) => {
                     let (exprs, columns) = binder.returning(items)?;
@@ -468,11 +331,7 @@ impl Binder<'_> {
             ));
         }
         let (table, alias) = self.written_table(&target.relation)?;
-        let rules = RowRules {
-            table: Arc::clone(&table),
-            types: table.types(),
-            checks: Vec::new(),
-        };
+        let rules = self.rules(&table, Writes::Delete)?;
         self.write_scope(|binder| {
             let others = delete.using.as_deref().unwrap_or_default();
             let (steps, planned) =
@@ -536,29 +395,7 @@ fn in_assignments(list: &[Assignment]) -> bool {
     list.iter().any(|a| a.value.has_subquery())
 }
 
-fn conflict_columns(table: &Table, columns: &[ast::Ident]) -> Result<ConflictTarget> {
-    let mut places = Vec::with_capacity(columns.len());
-    for column in columns {
-        let name = ident(column);
-        places.push(table.column(&name).ok_or_else(|| no_column(table, &name))?);
-    }
-    let same = |key: &[usize]| key.len() == places.len() && key.iter().all(|c| places.contains(c));
-    if same(&table.primary_key) && !table.hidden_row_id {
-        return Ok(ConflictTarget::PrimaryKey);
-    }
-    let index = table.indexes.iter().position(|i| {
-        let key: Vec<usize> = i.columns.iter().map(|c| c.column).collect();
-        i.unique && same(&key)
-    });
-    index.map(ConflictTarget::Index).ok_or_else(|| {
-        Error::new(
-            "42P10",
-            "there is no unique or exclusion constraint matching the ON CONFLICT specification",
-        )
-    })
-}
-
-fn no_column(table: &Table, column: &str) -> Error {
+pub(super) fn no_column(table: &Table, column: &str) -> Error {
     Error::new(
         "42703",
         format!(
@@ -585,6 +422,6 @@ fn check_count(given: usize, targets: usize, named: bool) -> Result<()> {
     Ok(())
 }
 
-fn is_default(e: &ast::Expr) -> bool {
+pub(super) fn is_default(e: &ast::Expr) -> bool {
     matches!(e, ast::Expr::Identifier(id) if id.quote_style.is_none() && id.value.eq_ignore_ascii_case("default"))
 }

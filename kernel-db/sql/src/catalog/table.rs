@@ -6,6 +6,7 @@
 
 mod constraint;
 mod index;
+mod layout;
 mod sequence;
 
 use serde::{Deserialize, Serialize};
@@ -177,6 +178,16 @@ impl Table {
 
     pub fn column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|c| c.name == name)
+    }
+
+    /// The position of a column that statements can name.
+    pub fn visible_column(&self, name: &str) -> Option<usize> {
+        self.visible_columns().iter().position(|c| c.name == name)
+    }
+
+    /// The positions of the columns with these numbers; none if one of them does not exist.
+    pub fn positions_of(&self, numbers: &[u16]) -> Option<Vec<usize>> {
+        numbers.iter().map(|n| self.position_of(*n)).collect()
     }
 
     /// Columns that `*` shows: all but a hidden row id.

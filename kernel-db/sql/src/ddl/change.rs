@@ -182,6 +182,11 @@ impl Change<'_> {
         prepare::prepare_ast(&self.shared(), statement, self.params.0)
     }
 
+    /// The values of the statement's parameters.
+    pub(super) fn params(&self) -> Vec<crate::Value> {
+        self.params.1.to_vec()
+    }
+
     /// Runs a plan with the statement's parameters.
     pub fn run(&mut self, prepared: &Prepared) -> Result<Done> {
         let params = self.params.1;

@@ -109,10 +109,12 @@ impl Change<'_> {
             Some(ast::ArgMode::Out) => ArgMode::Out,
             Some(ast::ArgMode::InOut) => ArgMode::InOut,
         };
-        let (data_type, _) = DataType::from_sql(&arg.data_type)?;
+        let (data_type, _) = self.catalog.data_type(&arg.data_type)?;
         let default = arg.default_expr.as_ref().map(ToString::to_string);
         if let Some(default) = &default {
-            bind_default(&self.shared(), default, data_type, None)?;
+            let mut value = crate::catalog::ColumnDef::new("default", data_type);
+            value.default = Some(default.clone());
+            bind_default(&self.shared(), &value)?;
         }
         Ok(FunctionArg {
             name: arg.name.as_ref().map(argument_name).unwrap_or_default(),
@@ -145,7 +147,7 @@ impl Change<'_> {
         if let ast::DataType::Table(Some(columns)) = sql {
             let mut list = Vec::with_capacity(columns.len());
             for column in columns {
-                let (data_type, _) = DataType::from_sql(&column.data_type)?;
+                let (data_type, _) = self.catalog.data_type(&column.data_type)?;
                 let name = ident(&column.name);
                 args.push(FunctionArg {
                     name: name.clone(),
@@ -171,7 +173,7 @@ impl Change<'_> {
                 columns: columns.collect(),
             });
         }
-        let (data_type, _) = DataType::from_sql(sql)?;
+        let (data_type, _) = self.catalog.data_type(sql)?;
         if !outs.is_empty() {
             return Ok(row_type(outs, set));
         }
@@ -195,7 +197,7 @@ impl Change<'_> {
                     .iter()
                     .filter(|a| !matches!(a.mode, Some(ast::ArgMode::Out)));
                 let list: Result<Vec<DataType>> = inputs
-                    .map(|a| Ok(DataType::from_sql(&a.data_type)?.0))
+                    .map(|a| Ok(self.catalog.data_type(&a.data_type)?.0))
                     .collect();
                 types = Some(list?);
             }

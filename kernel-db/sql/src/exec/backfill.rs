@@ -3,10 +3,9 @@
 use bytes::Bytes;
 
 use super::scan::rows_within;
-use super::{keys, write};
-use crate::Value;
-use crate::catalog::{Index, Table};
-use crate::codec;
+use super::entries::{self, Entry};
+use super::{ExecCtx, keys};
+use crate::bind;
 use crate::transaction::Backfill;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Store, TxnEnv};
@@ -24,26 +23,22 @@ pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Op
     let (Some(table), Some(index)) = (table, index) else {
         return Err(dropped_index());
     };
-    let types = table.types();
-    let mut rows = Vec::new();
-    let next = read(job, store, &mut rows)?;
-    let rows: Result<Vec<_>> = rows
-        .iter()
-        .map(|(_, bytes)| codec::row::decode(bytes, &types))
-        .collect();
+    let rules = bind::table_rules(&job.catalog, table)?;
+    let mut stored = Vec::new();
+    let next = read(job, store, &mut stored)?;
+    let rows: Result<Vec<_>> = stored.iter().map(|(_, row)| rules.decode(row)).collect();
     let rows = rows?;
-    write::expect_entries(table, std::iter::once(index), &rows, store)?;
+    let ctx = &mut ExecCtx::new(store, env, &job.catalog, None);
+    entries::expect_rivals(&rules, std::iter::once(index), &rows, ctx)?;
     for row in &rows {
-        env.budget.step(1)?;
-        let (key, value) = keys::index_entry(table, index, row)?;
-        let same = match index.unique {
-            true => write::entry_of(table, index, row, store)?,
-            false => None,
+        ctx.step()?;
+        let Some(entry) = Entry::of(&rules, index, row, ctx)? else {
+            continue;
         };
-        if same.is_some_and(|(k, _)| k[..] != key[..]) {
-            return Err(duplicated(table, index, row));
+        if entry.rival(ctx.store)?.is_some_and(|(key, _)| key != entry.key) {
+            return Err(entries::unique_key(&rules, index, row, ctx)?.is_duplicated());
         }
-        store.put_at(key.into(), value, keys::slot_of_entry(table, index, row))?;
+        entry.put(ctx)?;
     }
     Ok(next)
 }
@@ -82,20 +77,4 @@ fn read(
 
 pub fn dropped_index() -> Error {
     Error::new("42704", "the index was dropped while it was being built")
-}
-
-/// Two rows have the same values.
-fn duplicated(table: &Table, index: &Index, row: &[Value]) -> Error {
-    let columns: Vec<usize> = index.columns.iter().map(|c| c.column).collect();
-    let cause = write::duplicate_key(table, &index.name, &columns, row);
-    let detail = cause
-        .get_detail()
-        .unwrap_or_default()
-        .replace("already exists", "is duplicated");
-    let message = format!("could not create unique index \"{}\"", index.name);
-    let error = Error::new("23505", message).detail(detail);
-    match cause.subject() {
-        Some(subject) => error.about(subject.clone()),
-        None => error,
-    }
 }

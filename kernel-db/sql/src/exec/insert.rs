@@ -11,10 +11,9 @@ use super::counters::next_counter;
 use super::eval::eval_all;
 use super::truth::truth;
 use super::write::{
-    WRITE_LOCK, assigned, check_row, conflict_of, duplicate, expect_entries, lock_of, replace_row,
-    store_row,
+    assigned, check_row, conflict_of, duplicate, generate, lock_of, put_row, replace_row, update_lock,
 };
-use super::{Done, ExecCtx, Frame, keys, query};
+use super::{Done, ExecCtx, Frame, entries, foreign_keys, keys, query};
 use crate::Value;
 use crate::catalog::Table;
 use crate::codec;
@@ -41,7 +40,8 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         }
         InsertSource::Values(rows) => {
             for exprs in rows {
-                let row = eval_all(exprs, &frame, ctx)?;
+                let mut row = eval_all(exprs, &frame, ctx)?;
+                generate(&insert.rules, &mut row, ctx)?;
                 let early = writer.early(&row, ctx)?;
                 writer.put(row, early, ctx)?;
             }
@@ -60,7 +60,8 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
                 writer.put_all(rows, ctx)?;
             } else {
                 for row in rows {
-                    let row = eval_all(columns, &frame.with_row(&row), ctx)?;
+                    let mut row = eval_all(columns, &frame.with_row(&row), ctx)?;
+                    generate(&insert.rules, &mut row, ctx)?;
                     writer.put(row, None, ctx)?;
                 }
             }
@@ -89,14 +90,16 @@ struct Early {
 }
 
 impl Writer<'_> {
-    fn put_all(&mut self, rows: Vec<Vec<Value>>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let table = &self.insert.rules.table;
+    fn put_all(&mut self, mut rows: Vec<Vec<Value>>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let rules = &self.insert.rules;
+        let table = &rules.table;
+        rows.iter_mut().try_for_each(|row| generate(rules, row, ctx))?;
         // A hidden row id is not known yet, and nobody else's.
         if ctx.store.takes_locks() && !table.hidden_row_id {
             let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();
             ctx.store.expect(&keys)?;
-            expect_entries(table, table.indexes.iter(), &rows, ctx.store)?;
         }
+        entries::expect_rivals(rules, table.indexes.iter(), &rows, ctx)?;
         let early: Result<Vec<_>> = rows.iter().map(|row| self.early(row, ctx)).collect();
         for (row, early) in rows.into_iter().zip(early?) {
             self.put(row, early, ctx)?;
@@ -168,7 +171,8 @@ impl Writer<'_> {
                 {
                     updated.insert(key.clone());
                 }
-                store_row(rules, &row, key, ctx)?;
+                put_row(rules, &row, key, ctx)?;
+                foreign_keys::note(rules, None, Some(&row), ctx);
                 (row, early.filter(|e| e.in_the_way.is_none()))
             }
             Some((existing, target)) => match self.resolve(&existing, target, row, early, ctx)? {
@@ -190,7 +194,7 @@ impl Writer<'_> {
     fn action(&self, target: ConflictTarget) -> Option<&ConflictAction> {
         let conflict = self.insert.conflict.as_ref();
         conflict
-            .filter(|c| c.target == ConflictTarget::Any || c.target == target)
+            .filter(|c| c.targets.is_empty() || c.targets.contains(&target))
             .map(|c| &c.action)
     }
 
@@ -198,10 +202,10 @@ impl Writer<'_> {
     fn existing(&self, bytes: &Bytes, ctx: &mut ExecCtx<'_>) -> Result<Vec<Value>> {
         let rules = &self.insert.rules;
         let mut old = Vec::with_capacity(2 * rules.types.len());
-        codec::row::decode_into(bytes, &rules.types, &mut old)?;
-        if ctx.store.takes_locks() {
+        codec::row::decode_into(&*rules.table.arranged(bytes)?, &rules.types, &mut old)?;
+        if ctx.store.takes_locks() || rules.changes_key && ctx.store.may_be_locked() {
             ctx.store
-                .lock_rows(&[lock_of(&rules.table, &old)], WRITE_LOCK)?;
+                .lock_rows(&[lock_of(&rules.table, &old)], update_lock(rules))?;
         }
         Ok(old)
     }
@@ -213,7 +217,7 @@ impl Writer<'_> {
             return Ok(());
         }
         let rules = &self.insert.rules;
-        let row = codec::row::decode(existing, &rules.types)?;
+        let row = rules.decode(existing)?;
         let (key, slot) = lock_of(&rules.table, &row);
         match ctx.store.get(&key, slot)? {
             Some(_) => Ok(()),
@@ -239,7 +243,7 @@ impl Writer<'_> {
             return Ok(None);
         }
         let old = &both[..self.insert.rules.types.len()];
-        assigned(old, assignments, &seen, ctx).map(Some)
+        assigned(&self.insert.rules, old, assignments, &seen, ctx).map(Some)
     }
 
     /// A row whose key is taken: the row written in its place, if any.
@@ -254,7 +258,7 @@ impl Writer<'_> {
         let rules = &self.insert.rules;
         let table = &rules.table;
         let (assignments, filter) = match self.action(target) {
-            None => return Err(duplicate(table, target, &row)),
+            None => return Err(duplicate(rules, target, &row, ctx)),
             Some(ConflictAction::Nothing) => {
                 return self.must_be_seen(existing, ctx).map(|()| None);
             }

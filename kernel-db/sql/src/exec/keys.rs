@@ -44,7 +44,7 @@ pub fn row_key(table: &Table, row: &[Value]) -> Vec<u8> {
     out
 }
 
-fn append_primary(out: &mut Vec<u8>, table: &Table, row: &[Value]) {
+pub fn append_primary(out: &mut Vec<u8>, table: &Table, row: &[Value]) {
     for column in &table.primary_key {
         key::encode_value(out, &row[*column], false);
     }
@@ -61,30 +61,25 @@ pub fn slot_of_key(table: &Table, row_key: &[u8]) -> Option<Slot> {
     codec::slot_of_key(row_key.get(PREFIX..)?, table.columns[column].data_type).ok()
 }
 
-/// The index's columns only: what must be unique.
-pub fn index_prefix(table: &Table, index: &Index, row: &[Value]) -> Vec<u8> {
+/// The first key after all that begin with `prefix`.
+pub fn end_of(prefix: &[u8]) -> Vec<u8> {
+    key::prefix_end(prefix).unwrap_or_else(|| vec![0xff; prefix.len() + 1])
+}
+
+/// The key of a row's entry in an index whose keys are all columns.
+pub fn entry_key(table: &Table, index: &Index, row: &[Value]) -> Vec<u8> {
     let mut out = start(table.id, index.id);
     for column in &index.columns {
         key::encode_value(&mut out, &row[column.column], column.desc);
     }
+    append_primary(&mut out, table, row);
     out
 }
 
-/// Slot of a row's entry in an index.
-pub fn slot_of_entry(table: &Table, index: &Index, row: &[Value]) -> Option<Slot> {
-    match table.is_global(index) {
-        true => Some(codec::slot_of_entry(&index_prefix(table, index, row))),
-        false => slot_of(table, row),
-    }
-}
-
-/// Key and value of a row's entry.
-pub fn index_entry(table: &Table, index: &Index, row: &[Value]) -> Result<(Vec<u8>, Bytes)> {
-    let mut out = index_prefix(table, index, row);
-    let begins =
-        u32::try_from(out.len()).map_err(|_| Error::new("54000", "index key is too long"))?;
-    append_primary(&mut out, table, row);
-    Ok((out, begins_at(begins)))
+/// The value of an entry in whose key the primary key begins at offset `begins`.
+pub fn entry_value(begins: usize) -> Result<Bytes> {
+    let begins = u32::try_from(begins).map_err(|_| Error::new("54000", "index key is too long"))?;
+    Ok(begins_at(begins))
 }
 
 /// Where nearly all primary keys begin, as the values of index entries: nothing to allocate, nothing to count.

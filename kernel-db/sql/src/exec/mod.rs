@@ -8,7 +8,9 @@ mod analyze;
 mod backfill;
 mod cost;
 mod counters;
+mod entries;
 mod eval;
+mod foreign_keys;
 mod group;
 mod hashed;
 mod insert;
@@ -16,6 +18,7 @@ mod kept;
 pub(super) mod keys;
 mod limit;
 mod query;
+pub(super) mod rebuild;
 mod recursive;
 pub(super) mod reply;
 mod routine;
@@ -27,6 +30,7 @@ mod state;
 mod statement;
 mod steps;
 mod truth;
+mod violations;
 mod window;
 mod window_frame;
 mod with;
@@ -43,6 +47,8 @@ use super::plan::{Expr, Plan};
 use super::schema::SchemaAccess;
 pub use backfill::{dropped_index, run as backfill};
 pub use counters::{count_of, rollback_to};
+pub use foreign_keys::{Deferred, check_deferred};
+pub(super) use foreign_keys::{set_constraints, validate_foreign_key};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{DEFAULT_USER, Store, TxnEnv};
@@ -94,6 +100,8 @@ pub struct ExecCtx<'a> {
     subqueries: Vec<(usize, Value)>,
     /// Of each CASE whose conditions are being evaluated.
     operands: Vec<Value>,
+    /// Writes that foreign keys must react to when their statement ends.
+    events: Vec<foreign_keys::Event>,
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
     statement: Option<Box<statement::StatementState>>,
@@ -122,6 +130,7 @@ impl<'a> ExecCtx<'a> {
             counts: Vec::new(),
             subqueries: Vec::new(),
             operands: Vec::new(),
+            events: Vec::new(),
             working: Vec::new(),
             statement: None,
         }
@@ -269,7 +278,14 @@ pub fn run_quiet(
     params: &[Value],
     rows_max: usize,
 ) -> Result<Done> {
-    as_statement(ctx, |ctx| run_statement(plan, ctx, params, rows_max))
+    let first = ctx.events.len();
+    let done = as_statement(ctx, |ctx| run_statement(plan, ctx, params, rows_max));
+    if ctx.events.len() == first {
+        return done;
+    }
+    let done = done.and_then(|done| as_statement(ctx, |ctx| foreign_keys::fire(first, ctx)).map(|()| done));
+    ctx.events.truncate(first);
+    done
 }
 
 /// Runs a statement with subqueries and queries of WITH of its own: the one that called it goes on with its results later.

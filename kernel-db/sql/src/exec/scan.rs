@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::eval::eval;
+use super::keys::end_of;
 use super::{ExecCtx, Frame, cost, keys};
 use crate::catalog::Table;
 use crate::codec::{self, key};
@@ -49,7 +50,7 @@ fn point(
     match ctx.read(&key, slot)? {
         Some(row) => {
             ctx.steps(cost::of_row(row.len()))?;
-            f(ctx, &row)
+            f(ctx, &*table.arranged(&row)?)
         }
         None => Ok(ControlFlow::Continue(())),
     }
@@ -236,10 +237,6 @@ fn apply(
     }
 }
 
-fn end_of(prefix: &[u8]) -> Vec<u8> {
-    key::prefix_end(prefix).unwrap_or_else(|| vec![0xff; prefix.len() + 1])
-}
-
 fn range_rows(
     table: &Table,
     range: &RangeAccess,
@@ -277,7 +274,7 @@ fn range_rows(
         for (key, value) in &found {
             ctx.steps(1 + cost::of_row(value.len()))?;
             let flow = if range.index.is_none() {
-                f(ctx, value)?
+                f(ctx, &*table.arranged(value)?)?
             } else {
                 let row_key = keys::row_key_of_entry(table.id, key, value)?;
                 let slot = match slot {
@@ -287,7 +284,7 @@ fn range_rows(
                 match ctx.read(&row_key, slot)? {
                     Some(row) if leads_to(table, range.index, key, &row, ctx)? => {
                         ctx.steps(cost::of_row(row.len()))?;
-                        f(ctx, &row)?
+                        f(ctx, &*table.arranged(&row)?)?
                     }
                     // Changed meanwhile, or deleted by a function called for an earlier row of this chunk.
                     _ => continue,
@@ -322,8 +319,13 @@ fn leads_to(
     let Some(index) = index.filter(|_| ctx.store.reads_apart()) else {
         return Ok(true);
     };
-    let row = codec::row::decode(row, &table.types())?;
-    Ok(keys::index_entry(table, &table.indexes[index], &row)?.0 == entry)
+    let index = &table.indexes[index];
+    if index.columns.iter().any(|key| key.expression.is_some()) {
+        // The step's conditions test the expressions again.
+        return Ok(true);
+    }
+    let row = codec::row::decode(&*table.arranged(row)?, &table.types())?;
+    Ok(keys::entry_key(table, index, &row) == entry)
 }
 
 /// How many rows such as these, at least one, make up to `bytes`.

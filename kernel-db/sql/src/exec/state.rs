@@ -11,6 +11,7 @@ use crate::schema::Uncommitted;
 pub struct TxnState {
     /// The transaction's schema changes, if it has made any.
     pub schema: Option<Uncommitted>,
+    pub deferred: super::Deferred,
 }
 
 impl TxnState {

@@ -70,18 +70,11 @@ fn equality(name: &str, value: &Expr, step: &Step) -> String {
 }
 
 fn range_parts(table: &Table, step: &Step, range: &RangeAccess, parts: &mut Vec<String>) {
-    let columns: Vec<usize> = match range.index {
-        Some(i) => {
-            let own = table.indexes[i].columns.iter().map(|c| c.column);
-            own.chain(table.primary_key.iter().copied()).collect()
-        }
-        None => table.primary_key.clone(),
-    };
-    let name = |i: usize| {
-        columns
-            .get(i)
-            .map_or("?", |c| table.columns[*c].name.as_str())
-    };
+    let column = |position: usize| table.columns[position].name.as_str();
+    let keys = range.index.iter().flat_map(|i| &table.indexes[*i].columns);
+    let keys = keys.map(|key| key.expression.as_deref().unwrap_or_else(|| column(key.column)));
+    let names: Vec<&str> = keys.chain(table.primary_key.iter().map(|c| column(*c))).collect();
+    let name = |i: usize| names.get(i).copied().unwrap_or("?");
     for (i, part) in range.equal.iter().enumerate() {
         parts.push(equality(name(i), &part.expr, step));
     }

@@ -165,7 +165,7 @@ fn of_subquery(step: &Step, condition: &Expr, at: usize) -> Option<Vec<Candidate
 }
 
 /// Whether one evaluation before the step's rows are read does for all of them.
-fn reads_prefix_only(expr: &Expr, offset: usize) -> bool {
+pub(super) fn reads_prefix_only(expr: &Expr, offset: usize) -> bool {
     let mut fine = expr.max_column().is_none_or(|c| c < offset) && !expr.is_volatile();
     expr.walk(&mut |e| {
         fine &= match e {

@@ -10,6 +10,7 @@ use super::candidates::{
     Candidate, candidates, equalities_as_list, from_outside, list_condition,
     single_value_as_equality,
 };
+use super::computed::Usable;
 use super::expr::{CompareOp, Expr};
 use super::join::{Reads, hash_keys, is_lasting};
 use super::key_path::{Path, best_path};
@@ -71,7 +72,7 @@ pub fn plan(
         // A scan may stop early. Lookups wait until the whole other table is read.
         joined.retain(|c| {
             c.joined_step()
-                .is_some_and(|i| is_narrow(&steps[i], &planned.known, types))
+                .is_some_and(|i| is_narrow(&steps[i], &planned.known))
         });
     }
     let (mut prefix, mut driver) = (Before::Empty, None);
@@ -85,7 +86,6 @@ pub fn plan(
             known: &planned.known,
             order: order.filter(|_| i == 0),
             limited,
-            types,
         };
         let sorted = plan_step(step, std::mem::take(&mut joined), &given);
         if let Some(Each::Joined { step, .. }) = &step.each {
@@ -203,7 +203,6 @@ struct Given<'g> {
     known: &'g [(usize, Expr)],
     order: Option<&'g Order>,
     limited: bool,
-    types: &'g [DataType],
 }
 
 /// Returns whether the rows come in the wanted order. `joined` are keys from later steps.
@@ -259,10 +258,12 @@ fn table_path(
     may_hash: bool,
     given: &Given<'_>,
 ) -> Option<(Path, Option<Access>)> {
-    let Source::Table { table, .. } = &step.source else {
+    let Source::Table { table, computed, .. } = &step.source else {
         return None;
     };
     let (offset, mut found) = (step.offset, candidates(step, conditions, given.known));
+    let mut usable = Usable::new(table, computed, offset, conditions);
+    found.append(&mut usable.candidates);
     if given.prefix == Before::Waiting {
         found.retain(|c| !c.reads(offset).prefix);
     }
@@ -277,7 +278,7 @@ fn table_path(
             order,
             limited,
             everywhere,
-            given.types,
+            &usable,
         )
     };
     let mut best = path(&found);
@@ -321,14 +322,16 @@ fn has_subquery(access: &Access) -> bool {
 }
 
 /// Whether a step that is not planned yet can be read without scanning a table.
-fn is_narrow(step: &Step, known: &[(usize, Expr)], types: &[DataType]) -> bool {
-    let Source::Table { table, .. } = &step.source else {
+fn is_narrow(step: &Step, known: &[(usize, Expr)]) -> bool {
+    let Source::Table { table, computed, .. } = &step.source else {
         return true;
     };
     let conditions = step.on.clone().map(Expr::conjuncts).unwrap_or_default();
     let mut found = candidates(step, &conditions, known);
+    let mut usable = Usable::new(table, computed, step.offset, &conditions);
+    found.append(&mut usable.candidates);
     found.retain(|c| !c.reads(step.offset).prefix);
-    let path = best_path(table, step.offset, &found, None, false, true, types);
+    let path = best_path(table, step.offset, &found, None, false, true, &usable);
     path.access.has_equality()
 }
 

@@ -4,6 +4,7 @@ use super::Each;
 use super::access::{Access, Bound, KeyPart, RangeAccess};
 use super::candidates::Candidate;
 use super::choose::Order;
+use super::computed::Usable;
 use super::expr::CompareOp;
 use super::join::Reads;
 use crate::DataType;
@@ -33,24 +34,25 @@ pub(super) fn best_path(
     order: Option<&Order>,
     limited: bool,
     everywhere: bool,
-    types: &[DataType],
+    usable: &Usable,
 ) -> Path {
-    let own_types = &types[offset..];
+    let own_types = &usable.types;
     let primary: Vec<(usize, bool)> = table.primary_key.iter().map(|c| (*c, false)).collect();
     let mut best = path(
         table, None, &primary, offset, found, order, limited, own_types,
     );
     for (i, index) in table.indexes.iter().enumerate() {
         // The entries of a global index are in other partitions than the rows.
-        if index.state != IndexState::Ready
-            || !index.is_plain()
-            || (table.is_global(index) && !everywhere)
-        {
+        if index.state != IndexState::Ready || (table.is_global(index) && !everywhere) {
             continue;
         }
+        let Some(mut columns) = usable.keys(index) else {
+            continue;
+        };
+        // The position of an expression must not be taken for a column of a later step.
+        let end = offset + table.columns.len();
+        let order = order.filter(|order| index.is_plain() || order.iter().all(|(place, _)| *place < end));
         // Rows of one index key follow in primary key order: its columns are part of the key.
-        let mut columns: Vec<(usize, bool)> =
-            index.columns.iter().map(|c| (c.column, c.desc)).collect();
         columns.extend(table.primary_key.iter().map(|c| (*c, false)));
         let other = path(
             table,
@@ -64,7 +66,8 @@ pub(super) fn best_path(
         );
         // Of two paths that are equal otherwise, the one without a list of keys is walked once.
         let rank = |path: &Path| (path.score, path.each.is_none());
-        if rank(&other) > rank(&best) {
+        let reads_less = index.predicate.is_some() && rank(&other) == rank(&best);
+        if rank(&other) > rank(&best) || reads_less {
             best = other;
         }
     }

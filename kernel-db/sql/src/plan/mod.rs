@@ -6,12 +6,15 @@
 mod access;
 mod candidates;
 pub mod choose;
+mod computed;
 mod expr;
 mod fold;
 mod join;
 pub mod join_order;
 mod key_path;
 pub mod min_max;
+pub mod implication;
+mod link;
 mod origin;
 mod query;
 mod route;
@@ -26,6 +29,7 @@ mod write;
 
 pub use access::{Access, Bound, KeyPart, RangeAccess};
 pub use expr::{AggregateCall, AnyOf, CompareOp, Expr, InList, RoutineCall, SubqueryKind};
+pub use link::{Link, Placement, Side, actions_stay_local, index_for};
 pub use origin::Origin;
 pub use query::{Grouping, GroupingSet, Query, QueryBody, Recursive, SetKind, SortKey, TableLock};
 pub use route::{Routing, Site};
@@ -37,7 +41,7 @@ pub use window::{
 };
 pub use with::{Part, With};
 pub use write::{
-    Assignment, Conflict, ConflictAction, ConflictTarget, Delete, Insert, InsertSource, RowRules,
+    Assignment, ComputedIndex, Conflict, ConflictAction, ConflictTarget, Delete, Insert, InsertSource, RowRules,
     Update,
 };
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::expr::{Expr, RoutineCall};
 use super::route::{Routing, Site};
-use super::write::{Assignment, Insert, InsertSource};
+use super::write::{Assignment, Insert, InsertSource, RowRules};
 use super::{ConflictAction, Plan};
 use super::{Query, QueryBody, SiteKeys, Source, Step};
 use crate::catalog::{Catalog, Table};
@@ -60,26 +60,15 @@ impl<'a> Found<'a> {
                 update.filter.iter().for_each(|e| self.expr(e));
                 update.assignments.iter().for_each(|a| self.expr(&a.value));
                 update.returning.iter().flatten().for_each(|e| self.expr(e));
-                update.rules.checks.iter().for_each(|(_, e)| self.expr(e));
-                let table = &update.rules.table;
-                let moves = |a: &Assignment| {
-                    let mut global = table.indexes.iter().filter(|i| table.is_global(i));
-                    table.primary_key.contains(&a.column)
-                        || global.any(|i| i.columns.iter().any(|c| c.column == a.column))
-                };
-                if table_is_scattered(table) && update.assignments.iter().any(moves) {
-                    self.sites.push(Site::Unknown);
-                }
-                let key = update.rules.table.partition_column();
-                for moved in update.assignments.iter().filter(|a| Some(a.column) == key) {
-                    self.key_site(&moved.value);
-                }
+                self.rules(&update.rules);
+                self.assigned(&update.rules, &update.assignments);
                 self.levels.pop();
             }
             Plan::Delete(delete) => {
                 if table_is_scattered(&delete.rules.table) {
                     self.sites.push(Site::Unknown);
                 }
+                self.rules(&delete.rules);
                 self.levels.push(delete.known.clone());
                 self.steps(&delete.steps);
                 delete.filter.iter().for_each(|e| self.expr(e));
@@ -162,26 +151,66 @@ impl<'a> Found<'a> {
         }
     }
 
+    fn rules(&mut self, rules: &RowRules) {
+        rules.expressions().for_each(|e| self.expr(e));
+        if rules.reaches_far {
+            self.sites.push(Site::Unknown);
+        }
+    }
+
+    /// The partitions that an update reaches besides its row's: those of the moved row, of its
+    /// global index entries, and of its new parents.
+    fn assigned(&mut self, rules: &RowRules, assignments: &[Assignment]) {
+        let table = &rules.table;
+        let changes = |column: usize| rules.changes(assignments, column);
+        let mut global = table.indexes.iter().filter(|i| table.is_global(i));
+        let moves_entry = global.any(|index| {
+            let mut inputs = table.primary_key.clone();
+            inputs.extend(index.columns.iter().filter_map(|key| key.position()));
+            if let Some(computed) = rules.computed(index) {
+                let keys = computed.keys.iter().map(|(key, _)| key);
+                keys.chain(&computed.predicate).for_each(|e| e.columns(&mut |c| inputs.push(c)));
+            }
+            inputs.into_iter().any(changes)
+        });
+        if moves_entry {
+            self.sites.push(Site::Unknown);
+        }
+        let parents = rules.parents.iter().filter(|link| !link.is_colocated());
+        let parents = parents.filter(|link| link.child.columns.iter().any(|c| changes(*c)));
+        let moved = table.partition_column().filter(|c| changes(*c));
+        for column in parents.map(|link| link.routing_column()).chain(moved.map(Some)) {
+            let sets = |a: &&Assignment| Some(a.column) == column && a.fields.is_empty();
+            match assignments.iter().find(sets).filter(|_| !is_generated(rules, column)) {
+                Some(assignment) => self.key_site(&assignment.value),
+                None => self.sites.push(Site::Unknown),
+            }
+        }
+    }
+
     fn insert(&mut self, insert: &Insert) {
-        self.tables.push(insert.rules.table.id);
-        let key = insert
-            .rules
-            .table
-            .partition_column()
-            .filter(|_| !insert.rules.table.hidden_row_id);
+        let rules = &insert.rules;
+        // The columns that are the partition keys of the row and of its parents.
+        let own = rules.table.partition_column().filter(|_| !rules.table.hidden_row_id);
+        let parents = rules.parents.iter().filter(|link| !link.is_colocated());
+        let mut keys = Vec::new();
+        for column in parents.map(|link| link.routing_column()).chain(own.map(Some)) {
+            match column.filter(|_| !is_generated(rules, column)) {
+                Some(column) => keys.push(column),
+                None => self.sites.push(Site::Unknown),
+            }
+        }
         match &insert.source {
             InsertSource::Values(rows) => {
                 for row in rows {
                     row.iter().for_each(|e| self.expr(e));
-                    if let Some(key) = key {
-                        self.key_site(&row[key]);
-                    }
+                    keys.iter().for_each(|key| self.key_site(&row[*key]));
                 }
             }
             InsertSource::Query { query, columns } => {
                 self.query(query);
                 columns.iter().for_each(|e| self.expr(e));
-                if let Some(key) = key {
+                for key in keys {
                     self.selected_key(query, &columns[key]);
                 }
             }
@@ -194,14 +223,12 @@ impl<'a> Found<'a> {
         {
             assignments.iter().for_each(|a| self.expr(&a.value));
             filter.iter().for_each(|e| self.expr(e));
-            for moved in assignments.iter().filter(|a| Some(a.column) == key) {
-                self.key_site(&moved.value);
-            }
+            self.assigned(rules, assignments);
         }
         if table_is_scattered(&insert.rules.table) {
             self.sites.push(Site::Unknown);
         }
-        insert.rules.checks.iter().for_each(|(_, e)| self.expr(e));
+        self.rules(rules);
         insert.returning.iter().flatten().for_each(|e| self.expr(e));
     }
 
@@ -287,6 +314,10 @@ impl<'a> Found<'a> {
             None => self.sites.push(Site::Unknown),
         }
     }
+}
+
+fn is_generated(rules: &RowRules, column: Option<usize>) -> bool {
+    rules.generated.iter().any(|g| Some(g.column) == column)
 }
 
 /// Without casts between integers: they keep the slot.

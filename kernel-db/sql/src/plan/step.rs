@@ -119,6 +119,8 @@ pub enum Source {
         /// Types of its columns; none for one that nobody reads. Those at the end may be missing.
         wanted: Vec<Option<DataType>>,
         access: Access,
+        /// Its readable indexes that have expressions or a predicate.
+        computed: Vec<super::ComputedIndex>,
     },
     System {
         table: Arc<Table>,

@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::expr::Expr;
+use super::link::Link;
 use super::{Query, Step};
-use crate::DataType;
-use crate::catalog::Table;
+use crate::catalog::{Index, Table};
+use crate::{DataType, Value, codec};
+use kernel_base::error::Result;
 
 /// What every row of a table must keep, compiled.
 #[derive(Clone, Debug)]
@@ -14,6 +18,73 @@ pub struct RowRules {
     pub types: Vec<DataType>,
     /// Constraint name and condition over the table's columns.
     pub checks: Vec<(String, Expr)>,
+    /// The indexes that have expressions or a predicate.
+    pub computed: Vec<ComputedIndex>,
+    /// The generated columns, over the row's other columns.
+    pub generated: Vec<Assignment>,
+    /// The table's foreign keys that the statement can affect.
+    pub parents: Vec<Arc<Link>>,
+    /// The foreign keys to the table that the statement can affect.
+    pub children: Vec<Arc<Link>>,
+    /// The checks and actions of `children` may leave the written row's partition.
+    pub reaches_far: bool,
+    /// The statement assigns a column of a unique key.
+    pub changes_key: bool,
+}
+
+/// The keys and the predicate of an index, over the table's columns.
+#[derive(Clone, Debug)]
+pub struct ComputedIndex {
+    /// `Index::id`.
+    pub id: u16,
+    pub keys: Vec<(Expr, DataType)>,
+    pub predicate: Option<Expr>,
+}
+
+impl RowRules {
+    /// Rules that need no binding: NOT NULL, and the plain indexes.
+    pub fn of(table: &Arc<Table>) -> Self {
+        Self {
+            table: Arc::clone(table),
+            types: table.types(),
+            checks: Vec::new(),
+            computed: Vec::new(),
+            generated: Vec::new(),
+            parents: Vec::new(),
+            children: Vec::new(),
+            reaches_far: false,
+            changes_key: false,
+        }
+    }
+
+    /// None for a plain index.
+    #[inline]
+    pub fn computed(&self, index: &Index) -> Option<&ComputedIndex> {
+        self.computed.iter().find(|own| own.id == index.id)
+    }
+
+    /// The values of a stored row.
+    pub fn decode(&self, stored: &Bytes) -> Result<Vec<Value>> {
+        codec::row::decode(&*self.table.arranged(stored)?, &self.types)
+    }
+
+    /// True if `assignments` may change `column`: they set it, or a column that it is computed from.
+    pub fn changes(&self, assignments: &[Assignment], column: usize) -> bool {
+        let mut assigned = assignments.iter().flat_map(Assignment::columns);
+        match self.generated.iter().find(|g| g.column == column) {
+            Some(generated) => assigned.any(|input| generated.value.reads(input)),
+            None => assigned.any(|own| own == column),
+        }
+    }
+
+    /// The expressions that a write evaluates.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expr> {
+        let keys = self.computed.iter().flat_map(|index| &index.keys);
+        (self.checks.iter().map(|(_, check)| check))
+            .chain(keys.map(|(key, _)| key))
+            .chain(self.computed.iter().flat_map(|index| &index.predicate))
+            .chain(self.generated.iter().map(|generated| &generated.value))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -41,13 +112,13 @@ pub enum InsertSource {
 /// ON CONFLICT.
 #[derive(Clone, Debug)]
 pub struct Conflict {
-    pub target: ConflictTarget,
+    /// The keys whose conflicts the action handles. Empty for all.
+    pub targets: Vec<ConflictTarget>,
     pub action: ConflictAction,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConflictTarget {
-    Any,
     PrimaryKey,
     /// Position in `Table::indexes`.
     Index(usize),
@@ -68,6 +139,31 @@ pub struct Assignment {
     pub column: usize,
     /// Cast to the column's type.
     pub value: Expr,
+    /// For `(a, b) = (subquery)`: one assignment per column, over the record that `value` yields.
+    pub fields: Vec<Assignment>,
+}
+
+impl Assignment {
+    pub fn new(column: usize, value: Expr) -> Self {
+        let fields = Vec::new();
+        Self { column, value, fields }
+    }
+
+    /// The columns that it sets.
+    pub fn columns(&self) -> impl Iterator<Item = usize> {
+        let others = self.fields.iter().skip(1).map(|field| field.column);
+        std::iter::once(self.column).chain(others)
+    }
+}
+
+impl Conflict {
+    /// The assignments of DO UPDATE.
+    pub fn assignments(&self) -> &[Assignment] {
+        match &self.action {
+            ConflictAction::Nothing => &[],
+            ConflictAction::Update { assignments, .. } => assignments,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]

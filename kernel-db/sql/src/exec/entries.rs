@@ -1,0 +1,210 @@
+//! The index entries of a row, and the uniqueness of their keys.
+//!
+//! Uniqueness is checked where the entry is stored: with the row if the index has the partition
+//! key, and otherwise in the partition that the hash of the key selects.
+
+use bytes::Bytes;
+
+use super::eval::eval;
+use super::truth::truth;
+use super::violations::UniqueKey;
+use super::{ExecCtx, Frame, keys};
+use crate::Value;
+use crate::catalog::Index;
+use crate::codec::{self, key};
+use crate::plan::RowRules;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Scan, Slot, Store};
+
+/// A row's entry in one index.
+pub(super) struct Entry {
+    pub key: Vec<u8>,
+    /// The offset in `key` at which the row's primary key begins.
+    begins: usize,
+    pub slot: Option<Slot>,
+    /// No other entry may have the same indexed values.
+    pub exclusive: bool,
+}
+
+impl Entry {
+    /// None if the index is partial and does not include the row.
+    pub fn of(
+        rules: &RowRules,
+        index: &Index,
+        row: &[Value],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Self>> {
+        let table = &rules.table;
+        let mut key = keys::start(table.id, index.id);
+        let mut has_null = false;
+        let mut append = |value: &Value, desc: bool| {
+            has_null |= value.is_null();
+            key::encode_value(&mut key, value, desc);
+        };
+        match rules.computed(index) {
+            None => index.columns.iter().for_each(|c| append(&row[c.column], c.desc)),
+            Some(computed) => {
+                let frame = Frame::new(&[]).with_row(row);
+                if let Some(predicate) = &computed.predicate
+                    && truth(predicate, &frame, ctx)? != Some(true)
+                {
+                    return Ok(None);
+                }
+                for ((expr, _), column) in computed.keys.iter().zip(&index.columns) {
+                    append(&eval(expr, &frame, ctx)?, column.desc);
+                }
+            }
+        }
+        let slot = match table.is_global(index) {
+            true => Some(codec::slot_of_entry(&key)),
+            false => keys::slot_of(table, row),
+        };
+        let begins = key.len();
+        keys::append_primary(&mut key, table, row);
+        Ok(Some(Self {
+            key,
+            begins,
+            slot,
+            exclusive: index.unique && (!has_null || index.nulls_not_distinct),
+        }))
+    }
+
+    /// The part of the key before the row's primary key.
+    pub fn prefix(&self) -> &[u8] {
+        &self.key[..self.begins]
+    }
+
+    pub fn put(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let value = keys::entry_value(self.begins)?;
+        ctx.put(self.key.into(), value, self.slot)
+    }
+
+    /// Writes the entry of a new row. It ends with the row's primary key, so it is new too.
+    pub fn put_new(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let value = keys::entry_value(self.begins)?;
+        ctx.put_new(self.key.into(), value, self.slot)
+    }
+
+    /// The stored entry that has the same values, if they must be unique. Other transactions that
+    /// want these values wait until this one ends.
+    pub fn rival(&self, store: &mut dyn Store) -> Result<Option<(Bytes, Bytes)>> {
+        if !self.exclusive {
+            return Ok(None);
+        }
+        let mut found = Vec::new();
+        store.scan_to_write(self.rivals(&keys::end_of(self.prefix())), &mut found)?;
+        Ok(found.pop())
+    }
+
+    fn rivals<'a>(&'a self, end: &'a [u8]) -> Scan<'a> {
+        Scan {
+            from: self.prefix(),
+            to: end,
+            reverse: false,
+            limit: 1,
+            slot: self.slot,
+        }
+    }
+
+    /// Makes other transactions that want the entry's values wait until this one ends.
+    pub fn hold(&self, store: &mut dyn Store) -> Result<()> {
+        if store.takes_locks() {
+            self.rival(store)?;
+        }
+        Ok(())
+    }
+}
+
+/// The stored row that has the same values as `row` in a unique index.
+pub(super) fn rival_row(
+    rules: &RowRules,
+    index: &Index,
+    row: &[Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Option<Bytes>> {
+    let Some(entry) = Entry::of(rules, index, row, ctx)? else {
+        return Ok(None);
+    };
+    let Some((key, value)) = entry.rival(ctx.store)? else {
+        return Ok(None);
+    };
+    let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
+    let slot = keys::slot_of_key(&rules.table, &row_key);
+    let row = ctx.store.get_to_write(&row_key, slot)?;
+    row.map(Some).ok_or_else(|| {
+        let name = &index.name;
+        let message = format!("index \"{name}\" has an entry for a row that does not exist");
+        Error::new("XX001", message)
+    })
+}
+
+/// Announces calls of [`Entry::rival`] for all of `rows`, so that the store can batch them.
+pub(super) fn expect_rivals<'a>(
+    rules: &RowRules,
+    indexes: impl Iterator<Item = &'a Index>,
+    rows: &[Vec<Value>],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if !ctx.store.takes_locks() {
+        return Ok(());
+    }
+    let mut entries = Vec::new();
+    for index in indexes.filter(|index| index.unique) {
+        for row in rows {
+            let entry = Entry::of(rules, index, row, ctx)?.filter(|entry| entry.exclusive);
+            entries.extend(entry.map(|entry| (keys::end_of(entry.prefix()), entry)));
+        }
+    }
+    let scans: Vec<_> = entries.iter().map(|(end, e)| e.rivals(end)).collect();
+    ctx.store.expect_ranges(&scans)
+}
+
+/// The values of `row` in an index, for an error message.
+pub(super) fn unique_key<'a>(
+    rules: &'a RowRules,
+    index: &'a Index,
+    row: &[Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<UniqueKey<'a>> {
+    let values = match rules.computed(index) {
+        None => index.columns.iter().map(|c| row[c.column].clone()).collect(),
+        Some(computed) => {
+            let frame = Frame::new(&[]).with_row(row);
+            let values = computed.keys.iter().map(|(e, _)| eval(e, &frame, ctx));
+            values.collect::<Result<_>>()?
+        }
+    };
+    Ok(UniqueKey {
+        table: &rules.table,
+        index: Some(index),
+        values,
+    })
+}
+
+/// Replaces the entry of `old` by that of `new`, if they differ. 23505 if the new values are taken.
+pub(super) fn replace(
+    rules: &RowRules,
+    index: &Index,
+    (old, new): (&[Value], &[Value]),
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let before = Entry::of(rules, index, old, ctx)?;
+    let after = Entry::of(rules, index, new, ctx)?;
+    if before.as_ref().map(|e| &e.key) == after.as_ref().map(|e| &e.key) {
+        return Ok(());
+    }
+    if before.as_ref().map(Entry::prefix) != after.as_ref().map(Entry::prefix) {
+        if let Some(after) = &after
+            && after.rival(ctx.store)?.is_some()
+        {
+            return Err(unique_key(rules, index, new, ctx)?.already_exists());
+        }
+        if let Some(before) = &before {
+            before.hold(ctx.store)?;
+        }
+    }
+    if let Some(before) = before {
+        ctx.delete(&before.key, before.slot)?;
+    }
+    after.map_or(Ok(()), |after| after.put(ctx))
+}

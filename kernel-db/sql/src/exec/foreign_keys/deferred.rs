@@ -1,0 +1,137 @@
+//! Deferred checks, and the modes that SET CONSTRAINTS has chosen.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rpds::ListSync;
+
+use super::super::ExecCtx;
+use super::Checks;
+use crate::Value;
+use crate::catalog::Deferral;
+use crate::plan::Link;
+use kernel_base::error::Result;
+
+/// A foreign key, as [`Link::id`] names it.
+type KeyId = (u32, u16);
+
+/// The deferred checks of a transaction. A savepoint keeps a clone, which is cheap.
+#[derive(Clone, Debug, Default)]
+pub struct Deferred(Option<Arc<State>>);
+
+#[derive(Clone, Debug, Default)]
+struct State {
+    /// The mode of SET CONSTRAINTS ALL: true for DEFERRED.
+    all: Option<bool>,
+    /// The modes that were set by name since then.
+    named: BTreeMap<KeyId, bool>,
+    /// Newest first.
+    pending: ListSync<Pending>,
+}
+
+#[derive(Clone, Debug)]
+struct Pending {
+    id: KeyId,
+    /// The table that was written.
+    table: u32,
+    removed: bool,
+    keys: Arc<[Vec<Value>]>,
+}
+
+impl Deferred {
+    /// True if a check must run before the transaction commits.
+    pub fn has_checks(&self) -> bool {
+        self.0.as_ref().is_some_and(|s| !s.pending.is_empty())
+    }
+
+    /// True if a write to the table with this object id has a check pending.
+    pub fn has_checks_of(&self, table: u32) -> bool {
+        let mut pending = self.0.iter().flat_map(|state| state.pending.iter());
+        pending.any(|pending| pending.table == table)
+    }
+
+    pub(super) fn defers(&self, link: &Link) -> bool {
+        self.chosen(link.id())
+            .filter(|_| link.key.deferral != Deferral::NotDeferrable)
+            .unwrap_or(link.key.deferral == Deferral::InitiallyDeferred)
+    }
+
+    fn chosen(&self, id: KeyId) -> Option<bool> {
+        let state = self.0.as_ref()?;
+        state.named.get(&id).copied().or(state.all)
+    }
+
+    fn state(&mut self) -> &mut State {
+        Arc::make_mut(self.0.get_or_insert_default())
+    }
+
+    pub(super) fn add(&mut self, checks: Checks) {
+        let side = match checks.removed {
+            true => &checks.link.parent,
+            false => &checks.link.child,
+        };
+        self.state().pending.push_front_mut(Pending {
+            id: checks.link.id(),
+            table: side.table.object_id(),
+            removed: checks.removed,
+            keys: checks.keys.into(),
+        });
+    }
+}
+
+/// SET CONSTRAINTS for the `named` foreign keys, or for all. IMMEDIATE runs their pending checks.
+pub fn set_constraints(
+    named: Option<&[KeyId]>,
+    deferred: bool,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if !deferred {
+        run(|id| named.is_none_or(|named| named.contains(&id)), ctx)?;
+    }
+    let state = ctx.state.deferred.state();
+    match named {
+        Some(named) => state.named.extend(named.iter().map(|id| (*id, deferred))),
+        None => (state.all, state.named) = (Some(deferred), BTreeMap::new()),
+    }
+    Ok(())
+}
+
+/// Runs all pending checks, at the end of a transaction.
+#[inline]
+pub fn check_deferred(ctx: &mut ExecCtx<'_>) -> Result<()> {
+    match ctx.state.deferred.has_checks() {
+        true => run(|_| true, ctx),
+        false => Ok(()),
+    }
+}
+
+/// Runs the pending checks of the foreign keys that are `due`, and forgets them if all pass.
+fn run(due: impl Fn(KeyId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let oldest_first = ctx.state.deferred.state().pending.reverse();
+    let mut kept = ListSync::new_sync();
+    let mut merged: Vec<(KeyId, bool, Vec<Vec<Value>>)> = Vec::new();
+    for pending in &oldest_first {
+        if !due(pending.id) {
+            kept.push_front_mut(pending.clone());
+            continue;
+        }
+        let kind = (pending.id, pending.removed);
+        match merged.iter_mut().find(|(id, removed, _)| (*id, *removed) == kind) {
+            Some((.., keys)) => keys.extend_from_slice(&pending.keys),
+            None => merged.push((pending.id, pending.removed, pending.keys.to_vec())),
+        }
+    }
+    for ((child, id), removed, keys) in merged {
+        let catalog = Arc::clone(ctx.catalog());
+        // The transaction may have dropped the table or the constraint since.
+        let Some(child) = catalog.table_by_oid(child) else {
+            continue;
+        };
+        let links = Link::outgoing(&catalog, child)?;
+        if let Some(link) = links.into_iter().find(|link| link.key.id == id) {
+            Checks { link, removed, keys }.run(ctx)?;
+        }
+    }
+    ctx.state.deferred.state().pending = kept;
+    Ok(())
+}

@@ -1,0 +1,308 @@
+//! Enforcement of foreign keys.
+//!
+//! A write that affects a foreign key queues an [`Event`]. At the end of the statement [`fire`]
+//! runs the referential actions in rounds, which may queue more events, and then the checks. A
+//! deferred check waits in [`Deferred`] for SET CONSTRAINTS or the commit.
+//!
+//! Every check tests the same condition for one key: no child row has the key, or a parent row has
+//! it. So a check stays correct whatever the transaction did to the rows after queueing it.
+//!
+//! Two rules make this safe at every isolation level:
+//!
+//! * A transaction that writes a child row locks the parent row FOR KEY SHARE before it commits.
+//! * A transaction that removes a parent key locks the row FOR UPDATE, and then reads the newest
+//!   child rows, including those that were committed after its snapshot.
+
+mod deferred;
+mod probe;
+
+use std::collections::{HashMap, HashSet};
+use std::mem::discriminant;
+use std::sync::Arc;
+
+use super::eval::eval;
+use super::write::{self, WRITE_LOCK};
+use super::{ExecCtx, Frame, keys, violations};
+use crate::cast::{self, CastContext};
+use crate::catalog::ReferentialAction;
+use crate::plan::{Link, RowRules, Side};
+use crate::{Value, bind, codec};
+pub use deferred::{Deferred, check_deferred, set_constraints};
+use kernel_base::error::Result;
+use probe::Wanted;
+
+/// Keys that are looked up together.
+const BATCH_KEYS: usize = 4096;
+
+/// A write that one foreign key must react to.
+pub(super) struct Event {
+    link: Arc<Link>,
+    key: Vec<Value>,
+    cause: Cause,
+}
+
+enum Cause {
+    ChildWritten,
+    ParentDeleted,
+    /// The parent's new key.
+    ParentUpdated(Vec<Value>),
+}
+
+/// Keys of one foreign key to check, in the order of their events.
+struct Checks {
+    link: Arc<Link>,
+    /// The keys were removed from the parent table. Otherwise they were written to the child.
+    removed: bool,
+    keys: Vec<Vec<Value>>,
+}
+
+fn key_of(side: &Side, row: &[Value]) -> Vec<Value> {
+    side.columns.iter().map(|c| row[*c].clone()).collect()
+}
+
+fn differs(side: &Side, old: &[Value], new: &[Value]) -> bool {
+    side.columns.iter().any(|c| old[*c] != new[*c])
+}
+
+/// The key of a child row, unless its NULLs exempt it from the constraint.
+fn constrained_key(link: &Link, row: &[Value]) -> Option<Vec<Value>> {
+    let columns = &link.child.columns;
+    let nulls = columns.iter().filter(|c| row[**c].is_null()).count();
+    let constrained = nulls == 0 || link.key.match_full && nulls < columns.len();
+    constrained.then(|| key_of(&link.child, row))
+}
+
+/// Queues the events of a write: an insert has no `old` row, and a delete has no `new` row.
+#[inline]
+pub(super) fn note(
+    rules: &RowRules,
+    old: Option<&[Value]>,
+    new: Option<&[Value]>,
+    ctx: &mut ExecCtx<'_>,
+) {
+    if let Some(old) = old {
+        note_parent(rules, old, new, ctx);
+    }
+    let Some(new) = new else { return };
+    for link in &rules.parents {
+        if old.is_none_or(|old| differs(&link.child, old, new))
+            && let Some(key) = constrained_key(link, new)
+        {
+            let (link, cause) = (Arc::clone(link), Cause::ChildWritten);
+            ctx.events.push(Event { link, key, cause });
+        }
+    }
+}
+
+fn note_parent(
+    rules: &RowRules,
+    old: &[Value],
+    new: Option<&[Value]>,
+    ctx: &mut ExecCtx<'_>,
+) {
+    for link in &rules.children {
+        let cause = match new {
+            None => Cause::ParentDeleted,
+            Some(new) if differs(&link.parent, old, new) => {
+                Cause::ParentUpdated(key_of(&link.parent, new))
+            }
+            Some(_) => continue,
+        };
+        let key = key_of(&link.parent, old);
+        if !key.iter().any(Value::is_null) {
+            let link = Arc::clone(link);
+            ctx.events.push(Event { link, key, cause });
+        }
+    }
+}
+
+/// Handles the events from `first` on, and those that their actions cause.
+pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut firing = Firing::default();
+    while ctx.events.len() > first {
+        let mut groups: Vec<Vec<Event>> = Vec::new();
+        let mut positions = HashMap::new();
+        for event in ctx.events.split_off(first) {
+            let kind = (event.link.id(), discriminant(&event.cause));
+            let position = *positions.entry(kind).or_insert(groups.len());
+            if position == groups.len() {
+                groups.push(Vec::new());
+            }
+            groups[position].push(event);
+        }
+        for events in groups {
+            firing.handle(events, ctx)?;
+        }
+    }
+    for checks in firing.checks {
+        match ctx.state.deferred.defers(&checks.link) {
+            true => ctx.state.deferred.add(checks),
+            false => checks.run(ctx)?,
+        }
+    }
+    Ok(())
+}
+
+/// The state of one call of [`fire`].
+#[derive(Default)]
+struct Firing {
+    /// The rules of the tables that actions have changed, by object id and whether they delete.
+    rules: HashMap<(u32, bool), RowRules>,
+    checks: Vec<Checks>,
+}
+
+impl Firing {
+    /// Handles events that have the same foreign key and the same kind of cause.
+    fn handle(&mut self, events: Vec<Event>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        use ReferentialAction::{Cascade, NoAction, Restrict, SetDefault, SetNull};
+        let Some(Event { link, cause, .. }) = events.first() else {
+            return Ok(());
+        };
+        let link = Arc::clone(link);
+        let (action, removed) = match cause {
+            Cause::ChildWritten => (NoAction, false),
+            Cause::ParentDeleted => (link.key.on_delete, true),
+            Cause::ParentUpdated(_) => (link.key.on_update, true),
+        };
+        for batch in events.chunks(BATCH_KEYS) {
+            match action {
+                NoAction => {}
+                Restrict => {
+                    let keys: Vec<&[Value]> = batch.iter().map(|e| &e.key[..]).collect();
+                    refuse_children(&link, &keys, ctx)?;
+                }
+                Cascade | SetNull | SetDefault => self.act(&link, action, batch, ctx)?,
+            }
+        }
+        // A default may be the removed key itself.
+        if matches!(action, NoAction | SetDefault) {
+            let mut seen = HashSet::new();
+            let keys = events.into_iter().map(|event| event.key);
+            let keys = keys.filter(|key| seen.insert(codec::key::encode(key, &[])));
+            let keys = keys.collect();
+            self.checks.push(Checks { link, removed, keys });
+        }
+        Ok(())
+    }
+
+    /// Deletes or updates the child rows of `events`.
+    fn act(
+        &mut self,
+        link: &Link,
+        action: ReferentialAction,
+        events: &[Event],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        use std::collections::hash_map::Entry;
+        let keys: Vec<&[Value]> = events.iter().map(|event| &event.key[..]).collect();
+        let found = probe::children(link, &keys, Wanted::All, ctx)?;
+        if found.is_empty() {
+            return Ok(());
+        }
+        let table = &link.child.table;
+        let deleted = matches!(events[0].cause, Cause::ParentDeleted);
+        let deletes = deleted && action == ReferentialAction::Cascade;
+        let rules = match self.rules.entry((table.object_id(), deletes)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(free) => free.insert(bind::action_rules(ctx.catalog(), table, deletes)?),
+        };
+        let slot = |key: &[u8]| keys::slot_of_key(table, key);
+        let locks: Vec<_> = found.iter().map(|(_, k)| (k.clone(), slot(k))).collect();
+        if ctx.store.may_be_locked() {
+            // Above READ COMMITTED this fails for a row that is newer than the snapshot.
+            ctx.store.lock_rows(&locks, WRITE_LOCK)?;
+        }
+        let defaults = match action {
+            ReferentialAction::SetDefault => bind::column_defaults(ctx.catalog(), &link.child)?,
+            _ => Vec::new(),
+        };
+        let frame = Frame::new(&[]);
+        for ((event, _), (key, slot)) in found.iter().zip(&locks) {
+            let Some(stored) = ctx.store.get_to_write(key, *slot)? else {
+                continue;
+            };
+            let old = rules.decode(&stored)?;
+            if deletes {
+                write::remove_row(rules, &old, ctx)?;
+                continue;
+            }
+            let mut new = old.clone();
+            let listed = &link.key.delete_sets;
+            for (field, position) in link.child.columns.iter().enumerate() {
+                if deleted && !listed.is_empty() && !listed.contains(&link.key.columns[field]) {
+                    continue;
+                }
+                let column = &table.columns[*position];
+                new[*position] = match (action, &events[*event].cause) {
+                    (ReferentialAction::Cascade, Cause::ParentUpdated(key)) => {
+                        assigned_to(&key[field], column)?
+                    }
+                    (ReferentialAction::SetDefault, _) => eval(&defaults[field], &frame, ctx)?,
+                    _ => Value::Null,
+                };
+            }
+            write::generate(rules, &mut new, ctx)?;
+            write::replace_row(rules, &old, &new, &frame, ctx)?;
+        }
+        Ok(())
+    }
+}
+
+fn assigned_to(value: &Value, column: &crate::catalog::ColumnDef) -> Result<Value> {
+    let context = CastContext::Assignment;
+    let value = cast::cast(value, column.data_type, context)?;
+    match column.max_len {
+        Some(modifier) if !value.is_null() => cast::fit(value, modifier, context),
+        _ => Ok(value),
+    }
+}
+
+/// 23503 if a child row has one of `keys`.
+fn refuse_children(link: &Link, keys: &[&[Value]], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    match probe::children(link, keys, Wanted::Any, ctx)?.first() {
+        Some((key, _)) => Err(violations::still_referenced(link, keys[*key])),
+        None => Ok(()),
+    }
+}
+
+impl Checks {
+    fn run(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let link = &self.link;
+        for batch in self.keys.chunks(BATCH_KEYS) {
+            let orphaned = probe::without_parent(link, batch, ctx)?;
+            if self.removed {
+                refuse_children(link, &orphaned, ctx)?;
+                continue;
+            }
+            for key in orphaned {
+                // The transaction may have changed or deleted the child row since.
+                if probe::first_row(&link.child, key, false, ctx)?.is_some() {
+                    return Err(violations::parent_missing(link, key));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// 23503 unless every row of the child table has its parent. Both tables must be locked.
+pub fn validate_foreign_key(link: &Link, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    /// Verified keys that are remembered.
+    const VERIFIED_MAX: usize = 1 << 16;
+    let mut verified = HashSet::new();
+    super::rebuild::each_row(&link.child.table, ctx, &mut |ctx, row| {
+        let Some(key) = constrained_key(link, row) else {
+            return Ok(());
+        };
+        if verified.len() == VERIFIED_MAX {
+            verified.clear();
+        }
+        if verified.insert(codec::key::encode(&key, &[]))
+            && (key.iter().any(Value::is_null)
+                || probe::first_row(&link.parent, &key, false, ctx)?.is_none())
+        {
+            return Err(violations::parent_missing(link, &key));
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,297 @@
+//! Finds the parent row or the child rows of a key. Both sides have an index that begins with it.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+
+use super::super::write::WRITE_LOCK;
+use super::super::{ExecCtx, keys};
+use crate::Value;
+use crate::cast::{self, CastContext};
+use crate::codec;
+use crate::plan::{Link, Placement, Side};
+use kernel_base::error::Result;
+use kernel_base::locks::LockMode;
+use kernel_base::transaction::{RowLock, Scan, Slot};
+
+const KEY_SHARE: RowLock = RowLock {
+    mode: LockMode::KeyShare,
+    ..WRITE_LOCK
+};
+
+/// Index entries that one scan returns.
+const PAGE_ENTRIES: usize = 512;
+/// Up to so many keys, a search first waits for the transactions that hold the child rows.
+const WAITING_KEYS_MAX: usize = 16;
+/// For more keys than this, a search locks one range that covers them all.
+const RANGES_MAX: usize = 512;
+
+/// The index entries of one key.
+struct Range {
+    from: Vec<u8>,
+    to: Vec<u8>,
+    slot: Option<Slot>,
+}
+
+impl Range {
+    /// None if a value is out of its column's range, so that no row has the key.
+    fn of(side: &Side, key: &[Value]) -> Option<Self> {
+        let mut from = keys::start(side.table.id, side.index);
+        let mut slot = None;
+        for part in &side.parts {
+            let value = cast::cast(&key[part.field], part.data_type, CastContext::Assignment);
+            let value = value.ok()?;
+            if side.placement == Placement::Field(part.field) {
+                slot = Some(codec::slot(&value));
+            }
+            codec::key::encode_value(&mut from, &value, part.desc);
+        }
+        if side.placement == Placement::Hashed {
+            slot = Some(codec::slot_of_entry(&from));
+        }
+        let to = keys::end_of(&from);
+        Some(Self { from, to, slot })
+    }
+
+    fn scan(&self, limit: usize) -> Scan<'_> {
+        Scan {
+            from: &self.from,
+            to: &self.to,
+            reverse: false,
+            limit,
+            slot: self.slot,
+        }
+    }
+
+    /// Calls `visit` with the newest entries, and locks the range against writers.
+    fn each_newest(
+        &self,
+        page: usize,
+        ctx: &mut ExecCtx<'_>,
+        mut visit: impl FnMut(&Bytes, &Bytes) -> Result<ControlFlow<()>>,
+    ) -> Result<()> {
+        let mut next = self.from.clone();
+        let mut found = Vec::new();
+        loop {
+            found.clear();
+            let scan = Scan {
+                from: &next,
+                ..self.scan(page)
+            };
+            ctx.store.scan_to_write(scan, &mut found)?;
+            ctx.steps(1 + found.len() as u64)?;
+            for (key, value) in &found {
+                if visit(key, value)?.is_break() {
+                    return Ok(());
+                }
+            }
+            match found.last() {
+                Some((last, _)) if found.len() >= page => next = [&last[..], &[0]].concat(),
+                _ => return Ok(()),
+            }
+        }
+    }
+}
+
+fn row_key(side: &Side, key: &Bytes, value: &Bytes) -> Result<Bytes> {
+    match side.index {
+        0 => Ok(key.clone()),
+        _ => keys::row_key_of_entry(side.table.id, key, value).map(Bytes::from),
+    }
+}
+
+fn with_slot(side: &Side, row_key: Bytes) -> (Bytes, Option<Slot>) {
+    let slot = keys::slot_of_key(&side.table, &row_key);
+    (row_key, slot)
+}
+
+/// The storage key of the first row that has `key`: among the `newest` rows, or in the snapshot.
+pub(super) fn first_row(
+    side: &Side,
+    key: &[Value],
+    newest: bool,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Option<Bytes>> {
+    let Some(range) = Range::of(side, key) else {
+        return Ok(None);
+    };
+    ctx.step()?;
+    if side.index == 0 && side.parts.len() == side.table.primary_key.len() {
+        let found = match newest {
+            true => ctx.store.get_to_write(&range.from, range.slot)?,
+            false => ctx.store.get(&range.from, range.slot)?,
+        };
+        return Ok(found.map(|_| range.from.into()));
+    }
+    let mut found = Vec::new();
+    match newest {
+        true => ctx.store.scan_to_write(range.scan(1), &mut found)?,
+        false => ctx.store.scan(range.scan(1), &mut found)?,
+    }
+    let first = found.first().map(|(key, value)| row_key(side, key, value));
+    first.transpose()
+}
+
+/// Returns the keys that no parent row has, and locks the parent rows of the others.
+pub(super) fn without_parent<'k>(
+    link: &Link,
+    keys: &'k [Vec<Value>],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<&'k [Value]>> {
+    let parent = &link.parent;
+    let complete = |key: &[Value]| !key.iter().any(Value::is_null);
+    if parent.index == 0 && ctx.store.takes_locks() {
+        // One request per partition locks all the rows and fetches them.
+        let ranges = keys.iter().filter(|key| complete(key));
+        let ranges = ranges.filter_map(|key| Range::of(parent, key));
+        let rows: Vec<_> = ranges.map(|r| (Bytes::from(r.from), r.slot)).collect();
+        ctx.store.lock_rows(&rows, KEY_SHARE)?;
+    }
+    // READ COMMITTED also accepts a parent that was committed after the statement's snapshot.
+    let accepts_newer = ctx.store.takes_locks() && !ctx.store.sees_one_moment();
+    let (mut missing, mut rows) = (Vec::new(), Vec::new());
+    for key in keys {
+        let mut found = None;
+        if complete(key) {
+            let outer = ctx.store.will_lock(Some(KEY_SHARE));
+            let read = first_row(parent, key, false, ctx);
+            ctx.store.will_lock(outer);
+            found = read?;
+            if found.is_none() && accepts_newer {
+                found = first_row(parent, key, true, ctx)?;
+            }
+        }
+        match found {
+            Some(row) => rows.push(with_slot(parent, row)),
+            None => missing.push(&key[..]),
+        }
+    }
+    if ctx.store.may_be_locked() {
+        ctx.store.lock_rows(&rows, KEY_SHARE)?;
+    }
+    Ok(missing)
+}
+
+/// Which child rows a search is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wanted {
+    /// The first one found.
+    Any,
+    All,
+}
+
+impl Wanted {
+    fn page(self) -> usize {
+        match self {
+            Self::Any => 1,
+            Self::All => PAGE_ENTRIES,
+        }
+    }
+
+    fn after_match(self) -> ControlFlow<()> {
+        match self {
+            Self::Any => ControlFlow::Break(()),
+            Self::All => ControlFlow::Continue(()),
+        }
+    }
+}
+
+/// The newest child rows of `keys`, each as the key's index and the row's storage key, in the
+/// order of `keys`.
+pub(super) fn children(
+    link: &Link,
+    keys: &[&[Value]],
+    wanted: Wanted,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<(usize, Bytes)>> {
+    let child = &link.child;
+    let range = |(i, key): (usize, &&[Value])| Some((i, Range::of(child, key)?));
+    let ranges: Vec<(usize, Range)> = keys.iter().enumerate().filter_map(range).collect();
+    if ctx.store.takes_locks() {
+        if ranges.len() > RANGES_MAX {
+            return children_in_one_range(child, ranges, wanted, ctx);
+        }
+        if ranges.len() <= WAITING_KEYS_MAX {
+            wait_for_holders(child, &ranges, wanted, ctx)?;
+        }
+        expect(&ranges, wanted, ctx)?;
+    }
+    let mut found = Vec::new();
+    for (i, range) in &ranges {
+        range.each_newest(wanted.page(), ctx, |key, value| {
+            found.push((*i, row_key(child, key, value)?));
+            Ok(wanted.after_match())
+        })?;
+        if wanted == Wanted::Any && !found.is_empty() {
+            break;
+        }
+    }
+    Ok(found)
+}
+
+/// Locks the child rows that the snapshot shows. A transaction that is deleting one of them needs
+/// its index entry to commit, so it must end before this one locks the entries' range.
+fn wait_for_holders(
+    child: &Side,
+    ranges: &[(usize, Range)],
+    wanted: Wanted,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let mut found = Vec::new();
+    for (_, range) in ranges {
+        ctx.store.scan(range.scan(wanted.page()), &mut found)?;
+    }
+    let lock = |(key, value): &(Bytes, Bytes)| Ok(with_slot(child, row_key(child, key, value)?));
+    let rows: Vec<_> = found.iter().map(lock).collect::<Result<_>>()?;
+    let lock = match wanted {
+        Wanted::Any => KEY_SHARE,
+        Wanted::All => WRITE_LOCK,
+    };
+    ctx.store.lock_rows(&rows, lock).map(drop)
+}
+
+/// Lets the store fetch the first page of all ranges together.
+fn expect(ranges: &[(usize, Range)], wanted: Wanted, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut scans = Vec::with_capacity(ranges.len());
+    for (_, range) in ranges {
+        let scan = range.scan(wanted.page());
+        if scan.slot.is_some() {
+            scans.push(scan);
+            continue;
+        }
+        // Partition p owns slot p.
+        let slots = (0..ctx.env.partitions).map(|p| Slot::try_from(p).ok());
+        scans.extend(slots.map(|slot| Scan { slot, ..scan }));
+    }
+    ctx.store.expect_ranges(&scans)
+}
+
+fn children_in_one_range(
+    child: &Side,
+    mut ranges: Vec<(usize, Range)>,
+    wanted: Wanted,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<(usize, Bytes)>> {
+    ranges.sort_by(|(_, a), (_, b)| a.from.cmp(&b.from));
+    let mut found = Vec::new();
+    let (Some((_, first)), Some((_, last))) = (ranges.first(), ranges.last()) else {
+        return Ok(found);
+    };
+    let all = Range {
+        from: first.from.clone(),
+        to: last.to.clone(),
+        slot: first.slot.filter(|_| ranges.iter().all(|(_, r)| r.slot == first.slot)),
+    };
+    all.each_newest(PAGE_ENTRIES, ctx, |key, value| {
+        let next = ranges.partition_point(|(_, range)| range.to[..] <= key[..]);
+        match ranges.get(next) {
+            Some((i, range)) if key.starts_with(&range.from) => {
+                found.push((*i, row_key(child, key, value)?));
+                Ok(wanted.after_match())
+            }
+            _ => Ok(ControlFlow::Continue(())),
+        }
+    })?;
+    found.sort_by_key(|(i, _)| *i);
+    Ok(found)
+}
