@@ -214,6 +214,8 @@ settings! {
     result_bytes_max: u64 = 256 << 20;
     /// Prepared query plans that each node caches.
     plan_cache_max: u32 = 2_048;
+    /// A connection to a database that was never created reaches `dbos`, with a warning.
+    database_fallback: bool = true;
 }
 
 /// Settings that had another name once.

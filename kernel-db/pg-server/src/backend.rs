@@ -59,6 +59,8 @@ pub struct Statement {
     pub effect: Effect,
     /// A transaction with this statement takes the next number of the client's session (I11).
     pub numbered: bool,
+    /// It may change a setting, or ask for the id or the modes of its transaction.
+    pub uses_session: bool,
     /// The backend's own plan.
     pub handle: Arc<dyn Any + Send + Sync>,
 }
@@ -153,6 +155,26 @@ pub struct ConnInfo {
 }
 
 impl ConnInfo {
+    pub fn new(peer: String, session: Option<u128>, next_request: u64, context: Context) -> Self {
+        Self {
+            pid: context.pid,
+            peer,
+            user: context.user.as_str().into(),
+            database: context.database.clone(),
+            session,
+            given_request: Cell::new(next_request),
+            application_name: RefCell::default(),
+            statement_timeout_ms: Cell::new(0),
+            lock_timeout_ms: Cell::new(0),
+            ordered: Cell::new(true),
+            submitted: Cell::new(0),
+            hung_up: Arc::default(),
+            running: RefCell::default(),
+            scope: RefCell::new(Arc::new(name_scope(&context))),
+            context: RefCell::new(Arc::new(context)),
+        }
+    }
+
     /// The context of the connection's next statement.
     pub fn context(&self) -> Arc<Context> {
         Arc::clone(&self.context.borrow())
@@ -267,6 +289,20 @@ pub trait Backend {
         sql: &str,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<Statement>>;
+
+    /// Plans a statement again if the connection's search path has changed since it was planned.
+    fn replan(
+        &self,
+        _conn: &Rc<ConnInfo>,
+        _statement: &Statement,
+    ) -> Option<LocalBoxFuture<'static, Result<Statement>>> {
+        None
+    }
+
+    /// A new value for `txid_current()`, unique in the cluster; 0 if there are none.
+    fn transaction_id(&self) -> i64 {
+        0
+    }
 
     /// 42601 if the statement cannot be parsed, whatever its names mean.
     fn check_syntax(&self, sql: &str) -> Result<()>;

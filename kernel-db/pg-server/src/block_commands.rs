@@ -142,7 +142,7 @@ impl Reader {
         let isolation = self.settings.get("default_transaction_isolation")?;
         Ok(BlockMode {
             isolation: Isolation::from_name(isolation).unwrap_or(Isolation::Serializable),
-            read_only: false,
+            read_only: self.is_read_only_by_default(),
         })
     }
 
@@ -220,6 +220,7 @@ impl Reader {
         let outcome = running.await;
         self.info.running.borrow_mut().pop_back();
         let mut outcome = outcome?;
+        self.apply_setting_changes(&mut outcome)?;
         if let Some(open) = &mut self.block {
             open.keep()?;
         }

@@ -1,7 +1,7 @@
 //! Executes statements about the connection itself.
 
-use super::backend::Outcome;
-use super::block::{Modes, aborted, done};
+use super::backend::{Isolation, Outcome};
+use super::block::{BlockCommand, Modes, aborted, done};
 use super::queue::Reply;
 use super::reader::Reader;
 use super::session::{Command, NEW_REQUEST, REQUEST, SEEN, SESSION};
@@ -9,7 +9,7 @@ use super::settings::{Changed, Settings, severity_rank};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
-use kernel_sql::settings::check;
+use kernel_sql::settings::{check, shown, unrecognized};
 
 /// SET LOCAL where there is nothing that could end.
 const NO_LOCAL: (&str, &str) = ("25P01", "SET LOCAL can only be used in transaction blocks");
@@ -17,6 +17,7 @@ const NO_LOCAL: (&str, &str) = ("25P01", "SET LOCAL can only be used in transact
 impl Reader {
     /// Takes effect at once, before anything that comes later on the connection is submitted.
     pub(super) async fn command(&mut self, command: &Command) -> Result<Outcome> {
+        self.catch_up().await?;
         if let Command::Block(command) = command {
             return self.block_command(command).await;
         }
@@ -43,12 +44,28 @@ impl Reader {
                         .hint("set it in the startup options: -c dbos.session=<32 hex digits>"),
                 );
             }
+            Command::Set { name, value, .. }
+                if name == "transaction_isolation" || name == "transaction_read_only" =>
+            {
+                let modes = transaction_modes(name, value.as_deref())?;
+                return self
+                    .block_command(&BlockCommand::SetTransaction(modes))
+                    .await;
+            }
             Command::Set { name, value, local } => {
+                self.before_setting(name).await?;
                 warning = (*local && !self.in_transaction()).then_some(NO_LOCAL);
                 self.set(name, value.as_deref(), *local)?;
             }
-            Command::Reset { name } => self.set(name, None, false)?,
-            Command::ResetAll => self.reset_all(),
+            Command::Reset { name } => {
+                self.before_setting(name).await?;
+                self.set(name, None, false)?;
+            }
+            Command::ResetAll => {
+                self.run_under_this_context().await?;
+                self.reset_all();
+            }
+            Command::DiscardTemp => self.discard_temporary().await?,
             Command::Show { name } => rows.push(vec![self.show(name)?]),
             Command::ShowAll => rows = self.show_all(),
             Command::DiscardAll => {
@@ -56,6 +73,7 @@ impl Reader {
                     let message = "DISCARD ALL cannot run inside a transaction block";
                     return Err(Error::new("25001", message));
                 }
+                self.discard_temporary().await?;
                 self.reset_all();
                 self.cursors.close(None);
                 self.deallocate(None)?;
@@ -78,7 +96,7 @@ impl Reader {
     }
 
     /// Before the first change of a transaction.
-    fn save_settings(&mut self) {
+    pub(super) fn save_settings(&mut self) {
         if self.saved.is_none() {
             self.saved = Some(self.settings.clone());
         }
@@ -93,6 +111,7 @@ impl Reader {
                 false => self.settings.restore(saved),
             };
             self.took_effect_all(&changed);
+            self.owes_commit_actions |= committed && self.has_commit_actions();
         }
     }
 
@@ -102,12 +121,15 @@ impl Reader {
         self.took_effect_all(&changed);
     }
 
-    fn took_effect_all(&mut self, changed: &[Changed]) {
+    pub(super) fn took_effect_all(&mut self, changed: &[Changed]) {
         for changed in changed {
             self.took_effect(changed);
         }
         let mut context = Context::clone(&self.info.context());
         context.settings.clone_from(self.settings.values());
+        if self.saved.is_none() {
+            context.transaction_id = 0;
+        }
         self.info.set_context(context);
     }
 
@@ -135,8 +157,10 @@ impl Reader {
                 .map_or_else(|| "unknown".to_owned(), |next| next.to_string()),
             SEEN => self.backend.seen().to_string(),
             "transaction_isolation" => self.isolation().to_owned(),
-            "transaction_read_only" if self.read_only() => "on".to_owned(),
-            name => self.settings.shown(name)?,
+            "transaction_read_only" if self.block.is_some() => {
+                if self.read_only() { "on" } else { "off" }.to_owned()
+            }
+            name => shown(Some(&self.info.context()), name).ok_or_else(|| unrecognized(name))?,
         };
         Ok(Value::Text(value.into()))
     }
@@ -147,9 +171,9 @@ impl Reader {
 
     /// Defaults of later blocks.
     fn characteristics(&mut self, modes: Modes) -> Result<()> {
-        if modes.read_only == Some(true) {
-            return Err(Error::unsupported("READ ONLY for a whole session")
-                .hint("BEGIN READ ONLY is supported"));
+        if let Some(read_only) = modes.read_only {
+            let value = if read_only { "on" } else { "off" };
+            self.set("default_transaction_read_only", Some(value), false)?;
         }
         match modes.isolation {
             Some(isolation) => {
@@ -202,6 +226,21 @@ impl Reader {
             });
         }
     }
+}
+
+/// `SET transaction_isolation` and `SET transaction_read_only` mean SET TRANSACTION.
+fn transaction_modes(name: &str, value: Option<&str>) -> Result<Modes> {
+    let value = check(&format!("default_{name}"), value)?;
+    Ok(match name {
+        "transaction_isolation" => Modes {
+            isolation: value.as_deref().and_then(Isolation::from_name),
+            read_only: None,
+        },
+        _ => Modes {
+            isolation: None,
+            read_only: value.map(|value| value == "on"),
+        },
+    })
 }
 
 /// What another node has shown by SHOW dbos.seen.

@@ -83,10 +83,13 @@ impl Reader {
 
     /// Fills in what the collected statements were answered.
     fn ran(&mut self, result: Result<Vec<Outcome>, Failed>) -> Result<()> {
-        let (done, error) = match outcome::read(result) {
+        let (mut done, error) = match outcome::read(result) {
             Ok(done) => (done, None),
             Err(Failed { before, error }) => (before, Some(error)),
         };
+        for outcome in &mut done {
+            self.apply_setting_changes(outcome)?;
+        }
         let shown = done.len();
         for (cursor, outcome) in self.part.cursors.iter().zip(done) {
             cursor.fill(outcome);

@@ -12,6 +12,7 @@ mod block_commands;
 mod budget;
 mod commands;
 mod connection;
+mod context;
 mod copy;
 mod format;
 mod frame;

@@ -84,6 +84,8 @@ pub struct Reader {
     pub(super) settings: Settings,
     /// As they were before the present transaction changed some.
     pub(super) saved: Option<Settings>,
+    /// A transaction has committed, and the ON COMMIT actions of temporary tables have not run yet.
+    pub(super) owes_commit_actions: bool,
     /// Number of the session's next transaction (I11). `None` until the client sets it: something that it may have counted was not.
     pub(super) next_request: Option<u64>,
     pub(super) prepared: HashMap<String, Rc<Prepared>>,
@@ -122,6 +124,7 @@ impl Reader {
             kept: Rc::new(kept),
             settings,
             saved: None,
+            owes_commit_actions: false,
             next_request: Some(next_request),
             prepared: HashMap::new(),
             portals: Portals::default(),
@@ -317,6 +320,7 @@ impl Reader {
     /// Plans a statement in the backend. It waits for what must run alone, because that may change
     /// what names mean.
     pub(super) async fn plan_query(&mut self, sql: &str, oids: &[u32]) -> Result<Statement> {
+        self.catch_up().await?;
         let queue = self.queue.clone();
         wait(|| queue.is_open()).await;
         let mut planned = self.backend.prepare(&self.info, sql, oids).await;
@@ -511,6 +515,7 @@ impl Reader {
 
     /// Runs a statement in the open block, or adds it to the implicit transaction.
     pub(super) async fn run_query(&mut self, bound: Bound, text: Arc<str>) -> Result<Rc<Cursor>> {
+        let bound = self.in_context(bound).await?;
         match self.block {
             None => self.collect(bound, text).await,
             Some(_) => self.in_block_run(bound, text).await.map(Cursor::done),

@@ -4,7 +4,7 @@
 //! message (cancel requests still work); far past it they are closed unheard.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -230,28 +230,17 @@ struct Started {
 
 impl Started {
     fn new(pid: i32, peer: String, hello: Hello, context: Context) -> Self {
-        let info = Rc::new(ConnInfo {
-            pid,
-            peer,
-            user: hello.user.into(),
-            database: context.database.clone(),
-            session: hello.session,
-            given_request: Cell::new(hello.next_request),
-            application_name: RefCell::default(),
-            statement_timeout_ms: Cell::new(0),
-            lock_timeout_ms: Cell::new(0),
-            ordered: Cell::new(true),
-            submitted: Cell::new(0),
-            hung_up: Arc::default(),
-            running: RefCell::new(VecDeque::new()),
-            context: RefCell::default(),
-            scope: RefCell::default(),
-        });
-        info.set_context(Context {
+        let context = Context {
             pid,
             settings: hello.settings.values().clone(),
             ..context
-        });
+        };
+        let info = Rc::new(ConnInfo::new(
+            peer,
+            hello.session,
+            hello.next_request,
+            context,
+        ));
         Self {
             info,
             settings: hello.settings,

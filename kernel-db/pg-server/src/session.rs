@@ -38,6 +38,7 @@ pub enum Command {
     },
     ResetAll,
     DiscardAll,
+    DiscardTemp,
     /// DISCARD and UNLISTEN of something this server does not keep.
     DiscardNothing {
         tag: &'static str,
@@ -72,6 +73,7 @@ impl Command {
             Command::Show { .. } | Command::ShowAll => "SHOW",
             Command::Reset { .. } | Command::ResetAll => "RESET",
             Command::DiscardAll => "DISCARD ALL",
+            Command::DiscardTemp => "DISCARD TEMP",
             Command::DiscardNothing { tag } => tag,
             Command::Deallocate { name: Some(_) } => "DEALLOCATE",
             Command::Deallocate { name: None } => "DEALLOCATE ALL",
@@ -137,7 +139,15 @@ fn set(words: &mut Words<'_>) -> Result<Command> {
             let modes = block::modes(words, next)?;
             return Ok(Command::Block(BlockCommand::SetTransaction(modes)));
         }
-        "authorization" | "role" => return Err(Error::unsupported("changing the role")),
+        "authorization" | "role" => {
+            // The connection keeps its user, so only a return to that user is possible.
+            if !matches!(words.upper().as_deref(), Some("DEFAULT" | "NONE")) {
+                return Err(Error::unsupported("changing the role"));
+            }
+            let (name, value) = ("role".to_owned(), None);
+            return Ok(Command::Set { name, value, local });
+        }
+        "schema" => name = "search_path".to_owned(),
         _ => match words.next() {
             Some("=") => {}
             Some(word) if word.eq_ignore_ascii_case("TO") => {}
@@ -145,7 +155,10 @@ fn set(words: &mut Words<'_>) -> Result<Command> {
             None => return Err(end()),
         },
     }
-    let value = words.value()?;
+    let value = match name.as_str() {
+        "search_path" => words.search_path()?,
+        _ => words.value()?,
+    };
     Ok(Command::Set { name, value, local })
 }
 
@@ -166,6 +179,11 @@ fn show(words: &mut Words<'_>) -> Result<Command> {
                 name: "transaction_isolation".to_owned(),
             }
         }
+        "session" => {
+            words.expect("AUTHORIZATION")?;
+            let name = "session_authorization".to_owned();
+            Command::Show { name }
+        }
         _ => Command::Show { name },
     })
 }
@@ -179,6 +197,11 @@ fn reset(words: &mut Words<'_>) -> Result<Command> {
             Command::Reset {
                 name: "timezone".to_owned(),
             }
+        }
+        "session" => {
+            words.expect("AUTHORIZATION")?;
+            let name = "role".to_owned();
+            Command::Reset { name }
         }
         _ => Command::Reset { name },
     })
@@ -194,9 +217,7 @@ fn discard(words: &mut Words<'_>) -> Result<Command> {
         "sequences" => Command::DiscardNothing {
             tag: "DISCARD SEQUENCES",
         },
-        "temp" | "temporary" => Command::DiscardNothing {
-            tag: "DISCARD TEMP",
-        },
+        "temp" | "temporary" => Command::DiscardTemp,
         other => return Err(syntax(other)),
     })
 }
@@ -220,6 +241,25 @@ pub(super) fn end() -> Error {
 }
 
 impl Words<'_> {
+    /// The value of SET search_path: names and strings, each one schema; `None` for DEFAULT.
+    fn search_path(&mut self) -> Result<Option<String>> {
+        let mut names = Vec::new();
+        loop {
+            let word = self.next().ok_or_else(end)?;
+            names.push(match word.starts_with(['\'', '"']) {
+                true => unquoted(word),
+                false if word.eq_ignore_ascii_case("DEFAULT") => return Ok(None),
+                false if word.starts_with(['$', ',']) => return Err(syntax(word)),
+                false => word.to_lowercase(),
+            });
+            match self.next() {
+                Some(",") => {}
+                Some(word) => return Err(syntax(word)),
+                None => return Ok(Some(kernel_sql::settings::joined("search_path", &names))),
+            }
+        }
+    }
+
     /// The value of SET: words, numbers and strings, separated by commas; `None` for DEFAULT.
     fn value(&mut self) -> Result<Option<String>> {
         let first = self.next().ok_or_else(end)?;
@@ -244,6 +284,9 @@ impl Words<'_> {
 }
 
 fn unquoted(word: &str) -> String {
+    if let Some(inner) = word.strip_prefix('"').and_then(|w| w.strip_suffix('"')) {
+        return inner.replace("\"\"", "\"");
+    }
     match word.strip_prefix('\'').and_then(|w| w.strip_suffix('\'')) {
         Some(inner) => inner.replace("''", "'"),
         None => word.to_owned(),

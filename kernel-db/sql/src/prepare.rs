@@ -16,6 +16,7 @@ use super::ddl::DdlPlan;
 use super::exec::{Done, ExecCtx, Outcome, SystemTables};
 use super::plan::{Expr, Origin, Plan, Routing};
 use super::{DataType, Value};
+use kernel_base::context::SettingChange;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 
@@ -247,6 +248,11 @@ impl Prepared {
         (self.ddl.as_ref()).is_none_or(|ddl| ddl.statement.ddl_query().is_some())
     }
 
+    /// True if it may change a setting, or ask for the id or the modes of its transaction.
+    pub fn uses_session(&self) -> bool {
+        self.is_dynamic() || self.dependencies.has(Flag::SESSION)
+    }
+
     /// True if running it may read or write a table: such statements are numbered under a session.
     pub fn touches_tables(&self) -> bool {
         !matches!(self.routing, Routing::Nothing) || self.writes
@@ -392,9 +398,15 @@ impl Prepared {
 }
 
 fn with_notices(ctx: &mut ExecCtx<'_>, outcome: Result<Outcome>) -> Result<Outcome> {
-    let notices = std::mem::take(&mut ctx.notices);
+    let mut notices = std::mem::take(&mut ctx.notices);
     match outcome {
-        Ok(outcome) => Ok(Outcome { notices, ..outcome }),
+        Ok(outcome) => {
+            if let Some(context) = ctx.env.context.as_mut().filter(|c| !c.changes.is_empty()) {
+                let changes = Arc::make_mut(context).changes.drain(..);
+                notices.extend(changes.map(SettingChange::into_notice));
+            }
+            Ok(Outcome { notices, ..outcome })
+        }
         Err(error) => Err(error.said(notices)),
     }
 }

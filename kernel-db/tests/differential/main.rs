@@ -10,6 +10,7 @@
 //! The environment variable `SCRIPT` selects the scripts whose names start with its value.
 
 mod kernel;
+mod namespace;
 mod outcome;
 mod postgres;
 mod random;

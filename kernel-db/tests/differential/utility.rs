@@ -3,13 +3,13 @@
 use testkit::raw::{Client, Reply};
 use testkit::{Configs, LocalPostgres, NodeProcesses, Program};
 
-struct Servers {
+pub struct Servers {
     clients: [Client; 2],
     _processes: (NodeProcesses, LocalPostgres),
 }
 
 impl Servers {
-    fn start() -> Self {
+    pub fn start() -> Self {
         let configs = Configs::new(1, 2, 1).with("durability = 'memory'");
         let mut node = NodeProcesses::new(configs, Program::Test("server::node_process"));
         node.spawn(1);
@@ -42,6 +42,19 @@ impl Servers {
     fn queries(&mut self, lines: &str) {
         for sql in lines.lines().map(str::trim) {
             self.same(sql, |client| client.query(sql));
+        }
+    }
+
+    /// As `queries`, but ignores row descriptions, and when a changed setting is reported.
+    #[track_caller]
+    pub fn results(&mut self, lines: &str) {
+        for sql in lines.lines().map(str::trim) {
+            let [kernel, postgres] = self.clients.each_mut().map(|client| {
+                let replies = client.query(sql).ask();
+                let compared = replies.iter().filter(|r| !matches!(r.kind, 'S' | 'T'));
+                compared.map(describe).collect::<Vec<_>>()
+            });
+            assert_eq!(kernel, postgres, "{sql}");
         }
     }
 

@@ -8,6 +8,7 @@
 mod calls;
 mod cluster_store;
 mod contexts;
+mod databases;
 mod leader;
 mod members;
 mod order;
@@ -90,6 +91,7 @@ pub struct Gateway {
     catalog_since: Cell<Instant>,
     plans: RefCell<PlanCache>,
     contexts: RefCell<contexts::Contexts>,
+    databases: databases::Databases,
     /// Leaders of groups that no replica here follows, as last heard.
     hints: RefCell<BTreeMap<u32, u64>>,
     connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
@@ -120,6 +122,7 @@ impl Gateway {
             catalog: RefCell::new(Arc::new(Catalog::new())),
             catalog_since: Cell::new(Instant::now()),
             contexts: RefCell::default(),
+            databases: databases::Databases::default(),
             hints: RefCell::default(),
             connections: RefCell::default(),
             version_heard: Cell::default(),
@@ -131,6 +134,7 @@ impl Gateway {
         tokio::task::spawn_local(Rc::clone(&gateway).serve_fetches(jobs));
         tokio::task::spawn_local(Rc::clone(&gateway).keep_schema());
         tokio::task::spawn_local(Rc::clone(&gateway).keep_topology());
+        tokio::task::spawn_local(Rc::clone(&gateway).sweep_temporary_schemas());
         let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
         gateway.core.set_chores(chores);
         let txns = Rc::clone(&gateway.txns);
@@ -215,6 +219,44 @@ fn lock_wait(info: &ConnInfo) -> Option<Duration> {
 }
 
 impl Backend for Gateway {
+    fn admit(&self, user: &str, database: &str) -> LocalBoxFuture<'static, Result<pg::Admission>> {
+        let admitted = self.own().admit_to(user.to_string(), database.to_string());
+        admitted.boxed_local()
+    }
+
+    fn replan(
+        &self,
+        conn: &Rc<ConnInfo>,
+        old: &pg::Statement,
+    ) -> Option<LocalBoxFuture<'static, Result<pg::Statement>>> {
+        let plan = old.handle.downcast_ref::<Plan>()?;
+        if *plan.scope() == conn.scope() {
+            return None;
+        }
+        let shape = |s: &pg::Statement| {
+            let columns = s.columns.iter().flatten();
+            let columns: Vec<_> = columns.map(|c| (c.name.clone(), c.data_type)).collect();
+            (s.params.clone(), columns)
+        };
+        let (before, planned) = (shape(old), self.prepare(conn, &plan.text, &plan.param_oids));
+        let check = move |new: pg::Statement| match shape(&new) == before {
+            true => Ok(new),
+            false => Err(Error::new(
+                "0A000",
+                "cached plan must not change result type",
+            )),
+        };
+        Some(
+            planned
+                .map(move |planned| planned.and_then(&check))
+                .boxed_local(),
+        )
+    }
+
+    fn transaction_id(&self) -> i64 {
+        self.next_transaction_id()
+    }
+
     fn prepare(
         &self,
         conn: &Rc<ConnInfo>,
@@ -284,6 +326,9 @@ impl Backend for Gateway {
 
     fn disconnected(&self, conn: &Rc<ConnInfo>) {
         self.connections.borrow_mut().remove(&conn.pid);
+        if conn.scope().temp.is_some() {
+            self.databases.sweep.notify_one();
+        }
     }
 }
 
@@ -302,6 +347,7 @@ fn statement(plan: &Arc<Plan>) -> Result<pg::Statement> {
             .then(|| columns.map(column).collect()),
         effect: effect(plan),
         numbered: plan.numbered(),
+        uses_session: plan.prepared.uses_session(),
         handle: Arc::clone(plan) as Arc<dyn std::any::Any + Send + Sync>,
     })
 }

@@ -79,14 +79,18 @@ impl Binder<'_> {
         columns: &[usize],
         query: &ast::Query,
     ) -> Result<Assignment> {
-        self.target_types = columns.iter().map(|c| table.columns[*c].data_type).collect();
+        self.target_types = columns
+            .iter()
+            .map(|c| table.columns[*c].data_type)
+            .collect();
         let query = self.query(query)?;
         check_width(columns.len(), query.columns.len())?;
         let mut fields = Vec::with_capacity(columns.len());
         for (i, (position, source)) in columns.iter().zip(&query.columns).enumerate() {
             let column = &table.columns[*position];
             check_assignable(column)?;
-            let value = self.assign_column(Typed::new(Expr::Column(i), source.data_type), column)?;
+            let value =
+                self.assign_column(Typed::new(Expr::Column(i), source.data_type), column)?;
             fields.push(Assignment::new(*position, value));
         }
         Ok(Assignment {
@@ -99,7 +103,10 @@ impl Binder<'_> {
 fn check_width(columns: usize, values: usize) -> Result<()> {
     match columns == values {
         true => Ok(()),
-        false => Err(Error::new("42601", "number of columns does not match number of values")),
+        false => Err(Error::new(
+            "42601",
+            "number of columns does not match number of values",
+        )),
     }
 }
 

@@ -11,12 +11,13 @@ use super::coerce::{cast_expr, compared_as};
 use super::inline::inlined;
 use super::names::column_parts;
 use super::set_function::returns_rows;
+use super::stored::{is_regclass, name_in_text};
 use super::table_function::expression_call;
 use super::window::check_has_over;
 use super::{Binder, Typed, name_span, object_name, parse};
 use crate::aggregate::is_aggregate;
 use crate::cast::CastContext;
-use crate::catalog::Sequence;
+use crate::catalog::{Flag, Sequence, no_schema};
 use crate::functions::{
     Function, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_operator,
     resolve_unary, unknown_function,
@@ -28,6 +29,8 @@ use kernel_base::error::{Error, Result};
 /// The parts of a call that matter here.
 pub struct Call<'a> {
     pub name: String,
+    /// The schema, if one is given, and the name without it.
+    pub written: (Option<String>, String),
     pub args: Vec<&'a ast::Expr>,
     /// The names of the last arguments.
     pub names: Vec<String>,
@@ -40,13 +43,15 @@ pub struct Call<'a> {
 }
 
 fn parts(call: &ast::Function) -> Result<Call<'_>> {
-    let (schema, name) = object_name(&call.name)?;
+    let written = object_name(&call.name)?;
+    let (schema, name) = written.clone();
     let name = match schema.as_deref() {
         None | Some("public" | "pg_catalog") => name,
         Some(schema) => format!("{schema}.{name}"),
     };
     let mut parts = Call {
         name,
+        written,
         args: Vec::new(),
         names: Vec::new(),
         variadic: false,
@@ -183,6 +188,18 @@ impl Binder<'_> {
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
         if let ("pg_typeof", [of]) = (call.name.as_str(), &types[..]) {
             return self.type_of(*of, args);
+        }
+        let literal = args.first().and_then(|arg| match &arg.expr {
+            Expr::Const(value) => value.as_str(),
+            _ => None,
+        });
+        if crate::functions::uses_session(&call.name, literal) {
+            Flag::SESSION.note();
+            // The later statements of a procedure must be planned under the new path.
+            let may_be_path = literal.is_none_or(|name| name.eq_ignore_ascii_case("search_path"));
+            if call.name == "set_config" && may_be_path && !self.growable {
+                Flag::DYNAMIC.note();
+            }
         }
         check_has_over(&call.name)?;
         if !is_function(&call.name) {
@@ -395,6 +412,12 @@ impl Binder<'_> {
                 format!("function {} takes the name of a sequence", call.name),
             ));
         };
+        let name = match name {
+            ast::Expr::Cast {
+                expr, data_type, ..
+            } if is_regclass(data_type) => expr,
+            other => *other,
+        };
         let bound = self.expr(name)?;
         let Expr::Const(Value::Text(name)) = bound.expr else {
             return Err(Error::unsupported("a computed sequence name"));
@@ -411,12 +434,8 @@ impl Binder<'_> {
     }
 
     fn sequence(&self, name: &str) -> Result<Arc<Sequence>> {
-        let plain = name.trim_start_matches("public.");
-        let plain = match plain.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
-            Some(quoted) => quoted.to_string(),
-            None => plain.to_lowercase(),
-        };
-        let found = self.catalog.sequence(&plain).cloned();
+        let (schema, plain) = name_in_text(name)?;
+        let found = self.catalog.sequence_in(schema.as_deref(), &plain).cloned();
         found.ok_or_else(|| Error::new("42P01", format!("relation \"{name}\" does not exist")))
     }
 
@@ -432,7 +451,11 @@ impl Binder<'_> {
         let Expr::Const(Value::Text(name)) = table.expr else {
             return Err(Error::unsupported("a computed table name"));
         };
-        let found = self.catalog.table(None, &name).cloned();
+        let qualified = || {
+            let (schema, plain) = name_in_text(&name).ok()?;
+            self.catalog.table(schema.as_deref(), &plain)
+        };
+        let found = self.catalog.table(None, &name).or_else(qualified).cloned();
         let table = found
             .ok_or_else(|| Error::new("42P01", format!("relation \"{name}\" does not exist")))?;
         let Some(column) = table.partition_column() else {
@@ -453,7 +476,11 @@ impl Binder<'_> {
     /// The overload of the user's that a call means, if it means one.
     fn overload(&self, call: &Call<'_>, args: &[Typed]) -> Result<Option<Chosen>> {
         let name = call.name.as_str();
-        let named = self.catalog.functions_named(name);
+        let (schema, plain) = (call.written.0.as_deref(), &call.written.1);
+        if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {
+            return Err(no_schema(schema));
+        }
+        let named = self.catalog.functions_in(schema, plain);
         if named.is_empty() {
             return Ok(None);
         }

@@ -86,7 +86,8 @@ impl Binder<'_> {
             let bound = self.over_table(table, alias, predicate)?;
             known = self.condition(bound, "WHERE")?.conjuncts();
         }
-        let within = |some: &[Expr], all: &[Expr]| some.iter().all(|a| all.iter().any(|b| same(a, b)));
+        let within =
+            |some: &[Expr], all: &[Expr]| some.iter().all(|a| all.iter().any(|b| same(a, b)));
         let matches = |own: Vec<Expr>| within(&own, &keys) && within(&keys, &own);
         let mut targets = Vec::new();
         if matches(table.primary_key.iter().map(|c| Expr::Column(*c)).collect()) {
@@ -95,7 +96,9 @@ impl Binder<'_> {
         for (i, index) in table.indexes.iter().enumerate().filter(|(_, i)| i.unique) {
             let index = self.computed_index(table, index)?;
             if matches(index.keys.into_iter().map(|(key, _)| key).collect())
-                && index.predicate.is_none_or(|wanted| implies(&known, &wanted))
+                && index
+                    .predicate
+                    .is_none_or(|wanted| implies(&known, &wanted))
             {
                 targets.push(ConflictTarget::Index(i));
             }
@@ -114,10 +117,16 @@ fn constraint(table: &Table, name: &str) -> Result<ConflictTarget> {
     if name == table.primary_key_name && !table.hidden_row_id {
         return Ok(ConflictTarget::PrimaryKey);
     }
-    if let Some(i) = table.indexes.iter().position(|i| i.unique && i.name == name) {
+    if let Some(i) = table
+        .indexes
+        .iter()
+        .position(|i| i.unique && i.name == name)
+    {
         return Ok(ConflictTarget::Index(i));
     }
-    if table.checks.iter().any(|c| c.name == name) || table.foreign_keys.iter().any(|k| k.name == name) {
+    if table.checks.iter().any(|c| c.name == name)
+        || table.foreign_keys.iter().any(|k| k.name == name)
+    {
         let message = "constraint in ON CONFLICT clause has no associated index";
         return Err(Error::new("42809", message));
     }

@@ -9,7 +9,7 @@ use super::recursive::CteOf;
 use super::scope::ScopeTable;
 use super::{Binder, ident, name_span, object_name};
 use crate::DataType;
-use crate::catalog::Table;
+use crate::catalog::{Relation, Table};
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
 
@@ -200,8 +200,15 @@ impl Binder<'_> {
         {
             return self.cte(position, alias);
         }
-        let Some(table) = self.catalog.table(schema.as_deref(), &plain).cloned() else {
-            return Err(self.no_table(name, schema.as_deref(), &plain));
+        let table = match self.catalog.relation(schema.as_deref(), &plain) {
+            Some(Relation::Table(table)) => Arc::clone(table),
+            Some(Relation::View(view)) => {
+                let mut factor = self.derived_by(false, None, |binder| binder.view_query(view))?;
+                factor.alias = plain;
+                factor.rename(alias)?;
+                return Ok(factor);
+            }
+            _ => return Err(self.no_table(name, schema.as_deref(), &plain)),
         };
         let columns = table
             .columns
@@ -356,6 +363,10 @@ impl Binder<'_> {
     pub(super) fn target(&self, name: &ast::ObjectName) -> Result<Arc<Table>> {
         let (schema, plain) = object_name(name)?;
         let Some(table) = self.catalog.table(schema.as_deref(), &plain) else {
+            if self.catalog.view(schema.as_deref(), &plain).is_some() {
+                return Err(Error::unsupported("writing to a view in this position")
+                    .hint("write to its table"));
+            }
             return Err(self.no_table(name, schema.as_deref(), &plain));
         };
         if table.is_system {

@@ -14,7 +14,11 @@ const NODES_MAX: usize = 128;
 /// need not be; and an argument that is more than a name stands in the body exactly once, so that it is neither computed
 /// twice nor forgotten.
 pub(super) fn inlined(def: &FunctionDef, catalog: &Arc<Catalog>, args: &[Expr]) -> Option<Typed> {
-    if def.strict || def.options.security_definer || def.compiling() {
+    if def.strict
+        || def.options.security_definer
+        || !def.options.settings.is_empty()
+        || def.compiling()
+    {
         return None;
     }
     // A body that does not compile says so when it is called.

@@ -29,7 +29,10 @@ pub(super) enum Overriding {
 }
 
 pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
-    if !tokens.iter().any(|token| keyword(token) == Some(Keyword::INSERT)) {
+    if !tokens
+        .iter()
+        .any(|token| keyword(token) == Some(Keyword::INSERT))
+    {
         return;
     }
     let places = solid(tokens);
@@ -41,7 +44,11 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
         }
         let is = |i: usize, word: &str| is_word(&tokens[window[i]], word);
         if is(0, "overriding") && is(2, "value") && (is(1, "system") || is(1, "user")) {
-            let marker = if is(1, "user") { OVERRIDING_USER } else { OVERRIDING_SYSTEM };
+            let marker = if is(1, "user") {
+                OVERRIDING_USER
+            } else {
+                OVERRIDING_SYSTEM
+            };
             end = mark_columns(tokens, &places[..n], window, marker);
         } else if is(0, "on") && is(1, "conflict") && tokens[window[2]].token == Token::LParen {
             mark_target(tokens, window[2], end);
@@ -67,16 +74,28 @@ fn mark_columns(
     clause: &[usize],
     marker: &str,
 ) -> usize {
-    let has_list = before.last().is_some_and(|p| tokens[*p].token == Token::RParen);
+    let has_list = before
+        .last()
+        .is_some_and(|p| tokens[*p].token == Token::RParen);
     let mut opening = before.iter().rev().filter(|_| has_list);
-    let opening = opening.find(|p| tokens[**p].token == Token::LParen).copied();
+    let opening = opening
+        .find(|p| tokens[**p].token == Token::LParen)
+        .copied();
     let clause = clause[0]..clause[2] + 1;
     let Some(opening) = opening else {
-        replace(tokens, clause.clone(), vec![Token::LParen, name(marker), Token::RParen]);
+        replace(
+            tokens,
+            clause.clone(),
+            vec![Token::LParen, name(marker), Token::RParen],
+        );
         return clause.start;
     };
     tokens.drain(clause);
-    replace(tokens, opening..opening + 1, vec![Token::LParen, name(marker), Token::Comma]);
+    replace(
+        tokens,
+        opening..opening + 1,
+        vec![Token::LParen, name(marker), Token::Comma],
+    );
     opening
 }
 
@@ -87,7 +106,11 @@ fn mark_target(tokens: &mut Vec<TokenWithSpan>, start: usize, end: usize) {
     let Ok((keys, predicate)) = target(&mut parser) else {
         return;
     };
-    if predicate.is_none() && keys.iter().all(|key| matches!(key, ast::Expr::Identifier(_))) {
+    if predicate.is_none()
+        && keys
+            .iter()
+            .all(|key| matches!(key, ast::Expr::Identifier(_)))
+    {
         return;
     }
     let keys = keys.iter().map(|key| format!("{KEY}{key}"));
@@ -102,7 +125,9 @@ fn target(parser: &mut Parser<'_>) -> std::result::Result<Target, ParserError> {
     parser.expect_token(&Token::LParen)?;
     let keys = parser.parse_comma_separated(Parser::parse_expr)?;
     parser.expect_token(&Token::RParen)?;
-    let predicate = parser.parse_keyword(Keyword::WHERE).then(|| parser.parse_expr());
+    let predicate = parser
+        .parse_keyword(Keyword::WHERE)
+        .then(|| parser.parse_expr());
     Ok((keys, predicate.transpose()?))
 }
 

@@ -45,9 +45,11 @@ mod select_plan;
 mod session;
 mod set_call;
 mod set_function;
+pub mod stored;
 mod subquery;
 mod system;
 mod table_function;
+pub mod view;
 mod window;
 mod window_frame;
 mod with_writes;
@@ -67,11 +69,14 @@ use super::plan::{AggregateCall, Expr, Plan, WindowCall, sites};
 use super::prepare::{Column, Kind, Name, ParamScope, Prepared, PreparedExpr};
 pub use as_of::{moment, stamp};
 use kernel_base::error::{Error, Result};
-pub use names::column_name;
 use named_windows::NamedWindows;
+pub use names::column_name;
 use recursive::Cte;
 pub use rewrite::{COST, ROWS};
-pub use rules::{Definition, action_rules, bind_default, bind_definition, column_defaults, named_type, table_rules};
+pub use rules::{
+    Definition, action_rules, bind_default, bind_definition, column_defaults, named_type,
+    table_rules,
+};
 use scope::Scope;
 
 /// How deep queries and expressions may nest.
@@ -139,6 +144,10 @@ pub(super) struct Binder<'a> {
     uses: Vec<u32>,
     /// Of the columns that the next SELECT's rows go into.
     target_types: Vec<DataType>,
+    /// While a view is being defined.
+    resolved: Option<Box<view::Resolved>>,
+    /// The query of a view is being bound.
+    in_view: bool,
 }
 
 /// Prepares the one statement in `text`.
@@ -249,6 +258,8 @@ impl<'a> Binder<'a> {
             writes: false,
             uses: Vec::new(),
             target_types: Vec::new(),
+            resolved: None,
+            in_view: false,
         }
     }
 
@@ -293,6 +304,9 @@ impl<'a> Binder<'a> {
 
     pub(crate) fn statement(mut self, statement: &Statement, own_text: &str) -> Result<Prepared> {
         self.nodes_left += own_text.len() * NODES_PER_BYTE;
+        if let Some(on_relation) = self.through_view(statement)? {
+            return self.statement(&on_relation, "");
+        }
         match statement {
             Statement::Query(_)
             | Statement::Insert(_)

@@ -41,8 +41,15 @@ impl Binder<'_> {
             parents = Link::outgoing(self.catalog, table)?;
             parents.retain(|link| matches!(writes, Writes::Insert(_)) || changes(&link.child));
         }
-        let mut keys = table.indexes.iter().filter(|index| index.unique).flat_map(|i| &i.columns);
-        let changes_key = table.primary_key.iter().any(|c| rules.changes(assigned, *c))
+        let mut keys = table
+            .indexes
+            .iter()
+            .filter(|index| index.unique)
+            .flat_map(|i| &i.columns);
+        let changes_key = table
+            .primary_key
+            .iter()
+            .any(|c| rules.changes(assigned, *c))
             || keys.any(|key| key.position().is_some_and(|c| rules.changes(assigned, c)));
         if deletes || changes_key {
             children = Link::incoming(self.catalog, table)?;
@@ -79,10 +86,16 @@ impl Binder<'_> {
 
     /// The computed indexes of `table` that a query may read.
     pub(super) fn readable_indexes(&self, table: &Table) -> Vec<ComputedIndex> {
-        let ready = table.indexes.iter().filter(|index| index.state == IndexState::Ready);
+        let ready = table
+            .indexes
+            .iter()
+            .filter(|index| index.state == IndexState::Ready);
         // A binder of its own keeps the indexes' functions out of what the statement uses.
         let bind = |index| alone(self.catalog, |binder| binder.computed_index(table, index)).ok();
-        ready.filter(|index| !index.is_plain()).filter_map(bind).collect()
+        ready
+            .filter(|index| !index.is_plain())
+            .filter_map(bind)
+            .collect()
     }
 
     pub(super) fn computed_index(&mut self, table: &Table, index: &Index) -> Result<ComputedIndex> {
@@ -94,7 +107,10 @@ impl Binder<'_> {
                     let bound = self.settle(bound)?;
                     (bound.expr, bound.data_type)
                 }
-                None => (Expr::Column(key.column), table.columns[key.column].data_type),
+                None => (
+                    Expr::Column(key.column),
+                    table.columns[key.column].data_type,
+                ),
             });
         }
         let predicate = match &index.predicate {
@@ -105,7 +121,11 @@ impl Binder<'_> {
             None => None,
         };
         let id = index.id;
-        Ok(ComputedIndex { id, keys, predicate })
+        Ok(ComputedIndex {
+            id,
+            keys,
+            predicate,
+        })
     }
 
     /// SQL text of the catalogue as a condition over a table's columns.
@@ -149,7 +169,12 @@ impl Binder<'_> {
 }
 
 fn alone<T>(catalog: &Arc<Catalog>, bind: impl FnOnce(&mut Binder<'_>) -> Result<T>) -> Result<T> {
-    bind(&mut Binder::new(catalog, Vec::new(), &HashMap::new(), Vec::new()))
+    bind(&mut Binder::new(
+        catalog,
+        Vec::new(),
+        &HashMap::new(),
+        Vec::new(),
+    ))
 }
 
 /// The rules of a table without its foreign keys.

@@ -200,6 +200,7 @@ impl Binder<'_> {
     /// An unqualified name: a column of the nearest level that has it, or a variable; both is 42702 as in PostgreSQL.
     pub(super) fn name(&mut self, id: &ast::Ident) -> Result<Typed> {
         let name = ident(id);
+        self.note_column(id);
         let column = self.column(&name).map_err(|e| self.at(e, id.span))?;
         match (column, self.variable(&name)) {
             (Some(found), Some(_)) if self.columns_win => Ok(found),

@@ -125,6 +125,7 @@ impl Binder<'_> {
             columns: Vec::new(),
         };
         for item in items {
+            self.note_star(item);
             match item {
                 SelectItem::Wildcard(_) => {
                     if self.scope()?.tables.is_empty() {

@@ -11,7 +11,8 @@ use super::{Aggregates, Binder};
 use crate::DataType;
 use crate::plan::choose::{self, Order, Planned};
 use crate::plan::{
-    Expr, Grouping, Matches, Query, QueryBody, SortKey, Step, WindowCall, join_order, min_max,
+    Expr, Grouping, Matches, Query, QueryBody, SortKey, Step, Unplanned, WindowCall, join_order,
+    min_max,
 };
 use kernel_base::error::{Error, Result};
 
@@ -41,6 +42,16 @@ impl Binder<'_> {
         let matches = (plain && level.set_calls.is_empty())
             .then(|| Matches::of(steps, conditions, &types))
             .flatten();
+        let is_view = self.in_view && self.scopes.len() == 1;
+        let unplanned = (is_view && plain && level.set_calls.is_empty() && bound.sort.is_empty())
+            .then(|| {
+                let (steps, conditions, types) = (steps.clone(), conditions.clone(), types.clone());
+                std::sync::Arc::new(Unplanned {
+                    steps,
+                    conditions,
+                    types,
+                })
+            });
         let ends = (grouped && bound.group_by.is_empty())
             .then(|| min_max::plan(steps, conditions, &level.calls, &types))
             .flatten();
@@ -96,6 +107,7 @@ impl Binder<'_> {
             sets,
             expands_late,
             matches,
+            unplanned,
             ..Query::new(body, bound.selected.columns)
         })
     }

@@ -10,14 +10,14 @@ use super::insert_syntax::{Overriding, overriding};
 use super::rules::Writes;
 use super::scope::Scope;
 use super::{Binder, ident};
+use crate::DataType;
 use crate::catalog::{ColumnDef, Identity, Table};
 use crate::plan::choose::{self, Planned};
 use crate::plan::{
-    Access, Assignment, Conflict, ConflictAction, Delete, Expr, Insert,
-    InsertSource, JoinKind, Source, Step, Update,
+    Access, Assignment, Conflict, ConflictAction, Delete, Expr, Insert, InsertSource, JoinKind,
+    Source, Step, Update,
 };
 use crate::prepare::Column;
-use crate::DataType;
 use kernel_base::error::{Error, Result};
 
 /// The columns that an INSERT has values for.
@@ -46,15 +46,13 @@ impl Binder<'_> {
         let table = self.target(name)?;
         let (overriding, names) = overriding(&insert.columns);
         let targets = Targets {
- columns: self.insert_columns(&table, names)?,
- named: !names.is_empty(),
- overriding,
- };
+            columns: self.insert_columns(&table, names)?,
+            named: !names.is_empty(),
+            overriding,
+        };
         let source = match insert.source.as_deref() {
             None => InsertSource::Values(vec![self.full_row(&table, &targets, None)?]),
-            Some(query) => {
-                self.insert_source(&table, &targets, query)?
-            }
+            Some(query) => self.insert_source(&table, &targets, query)?,
         };
         let alias = insert
             .table_alias
@@ -171,7 +169,12 @@ impl Binder<'_> {
         let mut columns = Vec::with_capacity(table.columns.len());
         for (place, column) in table.columns.iter().enumerate() {
             columns.push(
-                match targets.columns.iter().take(types.len()).position(|t| *t == place) {
+                match targets
+                    .columns
+                    .iter()
+                    .take(types.len())
+                    .position(|t| *t == place)
+                {
                     Some(i) if Self::takes_value(column, targets.overriding)? => {
                         self.assign_column(super::Typed::new(Expr::Column(i), types[i]), column)?
                     }
@@ -198,7 +201,8 @@ impl Binder<'_> {
         }
         let mut full = Vec::with_capacity(table.columns.len());
         for (place, column) in table.columns.iter().enumerate() {
-            let value = targets.columns
+            let value = targets
+                .columns
                 .iter()
                 .position(|t| *t == place)
                 .and_then(|i| given.get(i));
@@ -217,11 +221,18 @@ impl Binder<'_> {
 
     /// Whether INSERT stores the value that it has for `column`; 428C9 if it may not have one.
     fn takes_value(column: &ColumnDef, overriding: Overriding) -> Result<bool> {
-        let message = || format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+        let message = || {
+            format!(
+                "cannot insert a non-DEFAULT value into column \"{}\"",
+                column.name
+            )
+        };
         match (column.identity, overriding) {
             _ if column.generated.is_some() => Err(generated_always(column, message())),
-            (Some(Identity::Always), Overriding::Nothing) => Err(generated_always(column, message())
-                .hint("Use OVERRIDING SYSTEM VALUE to override.")),
+            (Some(Identity::Always), Overriding::Nothing) => {
+                Err(generated_always(column, message())
+                    .hint("Use OVERRIDING SYSTEM VALUE to override."))
+            }
             (Some(_), Overriding::User) => Ok(false),
             _ => Ok(true),
         }

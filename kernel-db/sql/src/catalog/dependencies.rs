@@ -44,6 +44,8 @@ pub struct Flag(u8);
 impl Flag {
     /// It may run DDL, or SQL that is planned at run time.
     pub const DYNAMIC: Self = Self(1);
+    /// It may change a setting, or ask for the id or the modes of its transaction.
+    pub const SESSION: Self = Self(2);
 
     /// Marks the statement or function that is being planned on this thread.
     pub fn note(self) {

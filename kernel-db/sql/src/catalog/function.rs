@@ -172,7 +172,7 @@ impl FunctionDef {
     /// A copy whose body resolves names in `scope`.
     pub(super) fn under(&self, scope: &Arc<NameScope>) -> Self {
         Self {
-            scope: Some(Arc::clone(scope)),
+            scope: Some(scope.within_function(&self.options.settings)),
             ..self.clone()
         }
     }

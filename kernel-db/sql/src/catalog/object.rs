@@ -130,6 +130,33 @@ impl Object {
         self.meta().oid
     }
 
+    /// The stored SQL text in which the object may name others.
+    pub fn texts_mut(&mut self) -> Vec<&mut String> {
+        match self {
+            Self::View(view) => vec![&mut Arc::make_mut(view).query],
+            Self::Function(def) => {
+                let args = Arc::make_mut(def).args.iter_mut();
+                args.filter_map(|arg| arg.default.as_mut()).collect()
+            }
+            Self::Table(table) => {
+                let table = Arc::make_mut(table);
+                let mut texts: Vec<_> = table.checks.iter_mut().map(|c| &mut c.expr).collect();
+                for column in &mut table.columns {
+                    texts.extend(column.default.iter_mut().chain(&mut column.generated));
+                }
+                for index in &mut table.indexes {
+                    let keys = index
+                        .columns
+                        .iter_mut()
+                        .filter_map(|c| c.expression.as_mut());
+                    texts.extend(keys.chain(&mut index.predicate));
+                }
+                texts
+            }
+            _ => Vec::new(),
+        }
+    }
+
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
         serde_json::to_vec(self).map_err(|e| Error::internal(format!("catalogue: {e}")))
     }

@@ -36,6 +36,16 @@ pub enum Relation<'a> {
 }
 
 impl Relation<'_> {
+    /// None for an index or a system table.
+    pub fn oid(self) -> Option<u32> {
+        match self {
+            Self::Table(table) => (!table.is_system).then_some(table.meta.oid),
+            Self::View(view) => Some(view.meta.oid),
+            Self::Sequence(sequence) => Some(sequence.meta.oid),
+            Self::Index(..) => None,
+        }
+    }
+
     /// The kind as messages name it.
     pub fn kind(self) -> &'static str {
         match self {

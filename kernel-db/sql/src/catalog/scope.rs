@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use super::{Catalog, DEFAULT_DATABASE, FunctionDef, PUBLIC};
 use crate::introspect::oid::PartOids;
+use crate::settings::{parse_clause, schema_path};
 use kernel_base::transaction::DEFAULT_USER;
 
 /// Scoped handles that one catalogue caches. The cache is emptied when it is full.
@@ -23,6 +24,23 @@ pub struct NameScope {
     pub path: Vec<String>,
     /// The name of the connection's temporary schema, which need not exist yet.
     pub temp: Option<String>,
+}
+
+impl NameScope {
+    /// The scope of a function with these SET clauses when it is called in this one.
+    pub(super) fn within_function(self: &Arc<Self>, clauses: &[String]) -> Arc<Self> {
+        let mut clauses = clauses
+            .iter()
+            .rev()
+            .filter_map(|clause| parse_clause(clause));
+        match clauses.find(|(name, _)| name == "search_path") {
+            None => Arc::clone(self),
+            Some((_, path)) => Arc::new(Self {
+                path: schema_path(&path, &self.user),
+                ..Self::clone(self)
+            }),
+        }
+    }
 }
 
 impl Default for NameScope {

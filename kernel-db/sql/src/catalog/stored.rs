@@ -52,11 +52,26 @@ impl Catalog {
         let sequences = stored.sequences.into_values().map(|s| (s.id, s.into()));
         let functions = stored.functions.into_values().flatten();
         let functions = functions.map(|f| (f.id, Object::from(f)));
+        let mut released = Vec::new();
         for (oid, mut object) in functions.chain(tables).chain(sequences) {
             *object.meta_mut() = Meta {
                 version: stored.version,
                 ..Meta::new(oid, PUBLIC_SCHEMA)
             };
+            catalog.install(object.clone());
+            released.push(object);
+        }
+        // Their defaults and checks name functions and sequences without a schema.
+        for mut object in released {
+            let mut depends = Vec::new();
+            for text in object.texts_mut() {
+                let (qualified, named) = crate::bind::stored::renamed(&catalog, &catalog, text);
+                *text = qualified;
+                depends.extend(named);
+            }
+            depends.sort_unstable();
+            depends.dedup();
+            object.meta_mut().depends = depends;
             catalog.install(object);
         }
         Ok(catalog)

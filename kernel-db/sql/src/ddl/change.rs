@@ -40,7 +40,7 @@ pub struct Change<'a> {
     system: Option<&'a dyn SystemTables>,
     access: &'a mut SchemaAccess,
     params: (&'a ParamScope, &'a [Value]),
-    notices: Vec<Notice>,
+    pub(super) notices: Vec<Notice>,
     /// Functions being called around the statement.
     depth: u32,
     /// The statement changes nothing that concerns the writers of a table.
@@ -57,7 +57,7 @@ impl DdlPlan {
             return Err(Error::unsupported("DDL in this position"));
         };
         let mut catalog = Catalog::clone(&before);
-        catalog.set_scope(Arc::clone(&self.scope));
+        catalog.set_scope(with_temporary_schema(&self.scope, ctx.env));
         catalog.next_id = access.ids.start;
         catalog.dropped.clear();
         let mut change = Change {
@@ -73,9 +73,14 @@ impl DdlPlan {
             depth,
             spares_writers: false,
         };
-        let (tag, read) = Dependencies::record(&before, || match &self.statement {
-            Syntax::Standard(statement) => change.statement(statement, &self.text),
-            Syntax::Ddl(statement) => statement.apply(&mut change),
+        let (tag, read) = Dependencies::record(&before, || {
+            let tag = match &self.statement {
+                Syntax::Standard(statement) => change.statement(statement, &self.text),
+                Syntax::Ddl(statement) => statement.apply(&mut change),
+            }?;
+            change.follow_changes(&before)?;
+            change.report_temporary_schema();
+            Ok(tag)
         });
         let tag = change.use_ids().and(tag);
         let tag = tag.and_then(|tag| change.finish(&before, &read, &tag).map(|()| tag));
@@ -84,6 +89,15 @@ impl DdlPlan {
         }
         tag
     }
+}
+
+/// DDL may create the connection's temporary schema, so it needs the name before the schema exists.
+fn with_temporary_schema(scope: &NameScope, env: &TxnEnv) -> Arc<NameScope> {
+    let name = env.context.as_ref().map(|context| &context.temp_schema);
+    Arc::new(NameScope {
+        temp: name.filter(|name| !name.is_empty()).cloned(),
+        ..scope.clone()
+    })
 }
 
 fn kept_until_us(wall_us: i64, history_s: u64) -> Option<i64> {

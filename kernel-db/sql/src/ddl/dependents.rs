@@ -81,8 +81,12 @@ impl Change<'_> {
         cascade: bool,
     ) -> Result<()> {
         if !dependents.is_empty() && !cascade {
-            let shown = dependents.iter().filter_map(|dependent| self.describe(dependent));
-            let lines: Vec<String> = shown.map(|own| format!("{own} depends on {what}")).collect();
+            let shown = dependents
+                .iter()
+                .filter_map(|dependent| self.describe(dependent));
+            let lines: Vec<String> = shown
+                .map(|own| format!("{own} depends on {what}"))
+                .collect();
             let message = format!("cannot drop {what} because other objects depend on it");
             return Err(Error::new("2BP01", message)
                 .detail(lines.join("\n"))
@@ -92,7 +96,9 @@ impl Change<'_> {
             // An earlier one may have taken it along.
             if let Some(shown) = self.describe(&dependent) {
                 self.tell("00000", format!("drop cascades to {shown}"));
-                stacker::maybe_grow(256 << 10, 2 << 20, || self.remove_dependent(&dependent, &shown))?;
+                stacker::maybe_grow(256 << 10, 2 << 20, || {
+                    self.remove_dependent(&dependent, &shown)
+                })?;
             }
         }
         Ok(())
@@ -113,7 +119,9 @@ impl Change<'_> {
                 }
             })?,
             Dependent::Check(oid, name) => {
-                self.revise(*oid, |table| table.checks.retain(|check| check.name != *name))?;
+                self.revise(*oid, |table| {
+                    table.checks.retain(|check| check.name != *name)
+                })?;
             }
             Dependent::Index(_, id) => self.drop_index_of(target, *id, shown, true)?,
             Dependent::ForeignKey(oid, id) => self.remove_foreign_key(*oid, *id)?,
@@ -126,7 +134,8 @@ impl Change<'_> {
         let object = self.catalog.object(dependent.oid())?;
         let whole = format!("{} {}", object.kind(), object.name());
         let table = object.as_table();
-        let column = |number: u16| table.and_then(|t| Some(&t.columns[t.position_of(number)?].name));
+        let column =
+            |number: u16| table.and_then(|t| Some(&t.columns[t.position_of(number)?].name));
         Some(match dependent {
             Dependent::Object(_) => whole,
             Dependent::Column(_, number) => format!("column {} of {whole}", column(*number)?),
@@ -135,7 +144,10 @@ impl Change<'_> {
             }
             Dependent::Check(_, name) => format!("constraint {name} on {whole}"),
             Dependent::Index(_, id) => {
-                format!("index {}", table?.indexes.iter().find(|index| index.id == *id)?.name)
+                format!(
+                    "index {}",
+                    table?.indexes.iter().find(|index| index.id == *id)?.name
+                )
             }
             Dependent::ForeignKey(_, id) => {
                 let key = table?.foreign_keys.iter().find(|key| key.id == *id)?;

@@ -5,9 +5,12 @@ use sqlparser::ast::{self, CreateFunctionBody, FunctionReturnType};
 use super::Change;
 use super::options::function_options;
 use crate::DataType;
-use crate::bind::{bind_default, ident, object_name, parse};
-use crate::catalog::{ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Meta, Returns};
+use crate::bind::{bind_default, ident, object_name, parse, stored};
+use crate::catalog::{
+    ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Meta, PUBLIC, Returns,
+};
 use crate::functions::is_built_in;
+use crate::settings;
 use kernel_base::error::{Error, Result};
 
 impl Change<'_> {
@@ -21,7 +24,7 @@ impl Change<'_> {
         let types = def.arg_types();
         // As in PostgreSQL, whose own functions are found before those of schema public. So a script can bring a
         // function for servers that do not have it.
-        if is_built_in(&def.name, &types) {
+        if self.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types) {
             let name = &def.name;
             let message = format!("function \"{name}\" is built in, skipping");
             self.tell("00000", message);
@@ -47,13 +50,23 @@ impl Change<'_> {
                         .hint(format!("Use DROP FUNCTION {} first.", def.name)),
                 );
             }
-            (def.id, def.meta) = (existing.id, existing.meta.clone());
+            let depends = std::mem::take(&mut def.meta.depends);
+            (def.id, def.meta) = (
+                existing.id,
+                Meta {
+                    depends,
+                    ..existing.meta.clone()
+                },
+            );
             if existing.options.owner.is_some() {
                 def.options.owner.clone_from(&existing.options.owner);
             }
         }
         self.catalog.put(def.clone());
-        self.check_body(&def, text)?;
+        let checks = settings::shown(self.env.context.as_deref(), "check_function_bodies");
+        if checks.as_deref() != Some("off") {
+            self.check_body(&def, text)?;
+        }
         Ok(())
     }
 
@@ -83,6 +96,14 @@ impl Change<'_> {
         let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
         def.options = function_options(create, def.returns.set)?;
         def.options.variadic = is_variadic(create, &def)?;
+        for clause in &mut def.options.settings {
+            *clause = self.checked_clause(clause)?;
+        }
+        for default in def.args.iter_mut().filter_map(|arg| arg.default.as_mut()) {
+            let (text, named) = stored::renamed(&self.catalog, &self.catalog, default);
+            *default = text;
+            def.meta.depends.extend(named);
+        }
         def.options.owner = Some(self.env.user().to_string());
         Ok(def)
     }

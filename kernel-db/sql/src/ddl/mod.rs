@@ -9,6 +9,7 @@ mod dependents;
 mod function;
 mod grammar;
 mod lock_table;
+mod namespace;
 mod options;
 mod syntax;
 mod tables;
@@ -20,11 +21,13 @@ use super::catalog::{IndexState, Table};
 pub use backfill_end::end_backfill;
 pub use change::{Change, DdlPlan};
 use kernel_base::error::{Error, Result};
+pub use namespace::{COMMIT_ACTIONS, DISCARD_TEMP};
 pub use syntax::{DdlStatement, Parse, Syntax, parse_own};
 
 /// Parsers that get each statement before `sqlparser` does, in this order.
 #[rustfmt::skip]
 const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
+    namespace::try_parse,
     lock_table::try_parse,
     grammar::try_parse,
 ];
@@ -52,7 +55,9 @@ impl Change<'_> {
                 .create_function(create, text)
                 .map(|()| "CREATE FUNCTION"),
             Statement::DropFunction(drop) => self.drop_function(drop).map(|()| "DROP FUNCTION"),
-            Statement::Drop { object_type, .. } => Err(Error::unsupported(format!("DROP {object_type}"))),
+            Statement::Drop { object_type, .. } => {
+                Err(Error::unsupported(format!("DROP {object_type}")))
+            }
             other => Err(Error::new(
                 "42601",
                 format!("{other} does not change the catalogue"),

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::scan::rows_within;
 use super::entries::{self, Entry};
+use super::scan::rows_within;
 use super::{ExecCtx, keys};
 use crate::bind;
 use crate::transaction::Backfill;
@@ -35,7 +35,10 @@ pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Op
         let Some(entry) = Entry::of(&rules, index, row, ctx)? else {
             continue;
         };
-        if entry.rival(ctx.store)?.is_some_and(|(key, _)| key != entry.key) {
+        if entry
+            .rival(ctx.store)?
+            .is_some_and(|(key, _)| key != entry.key)
+        {
             return Err(entries::unique_key(&rules, index, row, ctx)?.is_duplicated());
         }
         entry.put(ctx)?;

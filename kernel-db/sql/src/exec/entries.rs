@@ -42,7 +42,10 @@ impl Entry {
             key::encode_value(&mut key, value, desc);
         };
         match rules.computed(index) {
-            None => index.columns.iter().for_each(|c| append(&row[c.column], c.desc)),
+            None => index
+                .columns
+                .iter()
+                .for_each(|c| append(&row[c.column], c.desc)),
             Some(computed) => {
                 let frame = Frame::new(&[]).with_row(row);
                 if let Some(predicate) = &computed.predicate
@@ -167,7 +170,11 @@ pub(super) fn unique_key<'a>(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<UniqueKey<'a>> {
     let values = match rules.computed(index) {
-        None => index.columns.iter().map(|c| row[c.column].clone()).collect(),
+        None => index
+            .columns
+            .iter()
+            .map(|c| row[c.column].clone())
+            .collect(),
         Some(computed) => {
             let frame = Frame::new(&[]).with_row(row);
             let values = computed.keys.iter().map(|(e, _)| eval(e, &frame, ctx));

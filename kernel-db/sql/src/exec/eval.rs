@@ -11,6 +11,7 @@ use crate::catalog::{Returned, Sequence};
 use crate::compare::{compare, sql_compare};
 use crate::functions::Function;
 use crate::plan::{Expr, Query, RoutineCall, SubqueryKind};
+use crate::settings::Overridden;
 use crate::{DataType, Value, array, codec};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
@@ -404,8 +405,14 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     ctx.depth += 1;
     let is_definer = call.def.options.security_definer;
     let outer_definer = is_definer.then(|| ctx.definer.replace(Arc::clone(&call.def)));
+    let clauses = &def.options.settings;
+    let overridden =
+        (!clauses.is_empty()).then(|| Overridden::enter(&mut ctx.env.context, clauses));
     let call = || compiled.call(ctx, args);
     let returned = stacker::maybe_grow(CALL_STACK_BYTES, 4 * CALL_STACK_BYTES, call);
+    if let Some(overridden) = overridden {
+        overridden.leave(&mut ctx.env.context);
+    }
     if let Some(outer) = outer_definer {
         ctx.definer = outer;
     }

@@ -11,7 +11,8 @@ use super::counters::next_counter;
 use super::eval::eval_all;
 use super::truth::truth;
 use super::write::{
-    assigned, check_row, conflict_of, duplicate, generate, lock_of, put_row, replace_row, update_lock,
+    assigned, check_row, conflict_of, duplicate, generate, lock_of, put_row, replace_row,
+    update_lock,
 };
 use super::{Done, ExecCtx, Frame, entries, foreign_keys, keys, query};
 use crate::Value;
@@ -93,7 +94,8 @@ impl Writer<'_> {
     fn put_all(&mut self, mut rows: Vec<Vec<Value>>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let rules = &self.insert.rules;
         let table = &rules.table;
-        rows.iter_mut().try_for_each(|row| generate(rules, row, ctx))?;
+        rows.iter_mut()
+            .try_for_each(|row| generate(rules, row, ctx))?;
         // A hidden row id is not known yet, and nobody else's.
         if ctx.store.takes_locks() && !table.hidden_row_id {
             let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();

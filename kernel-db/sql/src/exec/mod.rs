@@ -154,8 +154,6 @@ impl<'a> ExecCtx<'a> {
     /// Surroundings of the built-in functions.
     #[inline]
     pub fn functions(&mut self) -> FnCtx<'_> {
-        let context = self.env.context.as_deref();
-        let session_user = context.map_or(DEFAULT_USER, |c| &c.user);
         let owner = self
             .definer
             .as_ref()
@@ -167,10 +165,8 @@ impl<'a> ExecCtx<'a> {
             seed: &mut self.env.seed,
             wait: self.env.wait.as_mut(),
             lease: self.env.lease.as_mut(),
-            session_user,
-            user: owner.map_or(session_user, |owner| owner.unwrap_or(DEFAULT_USER)),
-            database: context.map_or("dbos", |c| &c.database),
-            application: "",
+            context: &mut self.env.context,
+            definer: owner.map(|owner| owner.unwrap_or(DEFAULT_USER)),
         }
     }
 
@@ -283,7 +279,8 @@ pub fn run_quiet(
     if ctx.events.len() == first {
         return done;
     }
-    let done = done.and_then(|done| as_statement(ctx, |ctx| foreign_keys::fire(first, ctx)).map(|()| done));
+    let done = done
+        .and_then(|done| as_statement(ctx, |ctx| foreign_keys::fire(first, ctx)).map(|()| done));
     ctx.events.truncate(first);
     done
 }

@@ -112,7 +112,9 @@ fn check_unique(rules: &RowRules, index: &Index, ctx: &mut ExecCtx<'_>) -> Resul
         if values != previous {
             (previous, may_repeat) = (values, false);
         } else if !may_repeat {
-            let stored = ctx.store.get(&row_key, keys::slot_of_key(table, &row_key))?;
+            let stored = ctx
+                .store
+                .get(&row_key, keys::slot_of_key(table, &row_key))?;
             let stored = stored.ok_or_else(|| Error::internal("an indexed row is missing"))?;
             let row = rules.decode(&stored)?;
             if Entry::of(rules, index, &row, ctx)?.is_some_and(|entry| entry.exclusive) {

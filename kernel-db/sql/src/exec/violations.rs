@@ -141,6 +141,9 @@ pub(super) fn still_referenced(link: &Link, key: &[Value]) -> Error {
     );
     let key = key_text(&link.parent, key);
     Error::new("23503", message)
-        .detail(format!("{key} is still referenced from table \"{}\".", child.name))
+        .detail(format!(
+            "{key} is still referenced from table \"{}\".",
+            child.name
+        ))
         .about(subject(child, None, Some(name)))
 }

@@ -16,10 +16,10 @@ use super::eval::{eval, eval_all};
 use super::truth::truth;
 use super::violations::{self, UniqueKey};
 use super::{Done, ExecCtx, Frame, cost, foreign_keys, keys, steps};
+use crate::Value;
 use crate::catalog::Table;
 use crate::codec;
 use crate::plan::{Assignment, Conflict, ConflictTarget, Delete, RowRules, Step, Update};
-use crate::Value;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::{RowLock, Slot};
@@ -321,7 +321,8 @@ pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let count = found.len() as u64;
     for mut row in found {
         let new = assigned(
- rules,           &row[..width],
+            rules,
+            &row[..width],
             &update.assignments,
             &frame.with_row(&row),
             ctx,
@@ -346,7 +347,13 @@ fn evaluate_then_write(
     let mut changes = Vec::with_capacity(found.len());
     for mut row in found {
         let seen = frame.with_row(&row);
-        let new = assigned(&update.rules, &row[..width], &update.assignments, &seen, ctx)?;
+        let new = assigned(
+            &update.rules,
+            &row[..width],
+            &update.assignments,
+            &seen,
+            ctx,
+        )?;
         let old: Vec<Value> = row.splice(..width, new.iter().cloned()).collect();
         if let Some(returning) = &update.returning {
             returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);

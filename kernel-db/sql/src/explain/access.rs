@@ -72,8 +72,14 @@ fn equality(name: &str, value: &Expr, step: &Step) -> String {
 fn range_parts(table: &Table, step: &Step, range: &RangeAccess, parts: &mut Vec<String>) {
     let column = |position: usize| table.columns[position].name.as_str();
     let keys = range.index.iter().flat_map(|i| &table.indexes[*i].columns);
-    let keys = keys.map(|key| key.expression.as_deref().unwrap_or_else(|| column(key.column)));
-    let names: Vec<&str> = keys.chain(table.primary_key.iter().map(|c| column(*c))).collect();
+    let keys = keys.map(|key| {
+        key.expression
+            .as_deref()
+            .unwrap_or_else(|| column(key.column))
+    });
+    let names: Vec<&str> = keys
+        .chain(table.primary_key.iter().map(|c| column(*c)))
+        .collect();
     let name = |i: usize| names.get(i).copied().unwrap_or("?");
     for (i, part) in range.equal.iter().enumerate() {
         parts.push(equality(name(i), &part.expr, step));

@@ -15,12 +15,6 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("lease_recalls", &[Int8, Int8, Float8], Int8, lease_recalls).volatile(),
     f("pg_advisory_unlock_all", &[], Void, advisory_unlock_all).volatile(),
     f("version", &[], Text, version).stable(),
-    f("current_schema", &[], Text, current_schema).stable(),
-    f("current_user", &[], Text, current_user).stable(),
-    f("session_user", &[], Text, session_user).stable(),
-    f("user", &[], Text, current_user).stable(),
-    f("current_database", &[], Text, current_database).stable(),
-    f("current_catalog", &[], Text, current_database).stable(),
     f("num_nulls", &[ANY], Int4, num_nulls).accepts_null().variadic(),
     f("num_nonnulls", &[ANY], Int4, num_nonnulls).accepts_null().variadic(),
 ];
@@ -114,18 +108,6 @@ pub(super) fn version(_: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(VERSION.into())
 }
 
-pub(super) fn current_schema(_: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    Ok("public".into())
-}
-
-pub(super) fn current_user(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    Ok(context.user.into())
-}
-
-pub(super) fn session_user(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    Ok(context.session_user.into())
-}
-
 /// Selects a field of type `ret`. The arguments are the record and the field's index from 0.
 pub fn record_field(ret: DataType) -> Function {
     Function {
@@ -142,10 +124,6 @@ pub fn record_field(ret: DataType) -> Function {
             field.cloned().ok_or_else(|| mismatch(args))
         },
     }
-}
-
-pub(super) fn current_database(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    Ok(context.database.into())
 }
 
 pub(super) fn num_nulls(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {

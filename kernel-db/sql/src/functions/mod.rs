@@ -24,6 +24,7 @@ mod polymorphic;
 mod regex;
 mod registry;
 mod resolve;
+mod session;
 pub mod set;
 mod sizes;
 mod split;
@@ -47,14 +48,18 @@ pub use resolve::{
     choose_own, does_not_exist, is_built_in, is_collecting, is_function, resolve_collecting,
     resolve_function,
 };
+pub use session::uses_session;
 pub use split::match_each;
 pub use statistics::is_ordered_set;
 pub(super) use string::check_size;
 pub use subscripts::{array_element, array_slice, name_byte};
 
+use std::sync::Arc;
+
 use super::catalog::Catalog;
 use super::plan::Expr;
 use super::{DataType, Value};
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Lease, Wait};
 
@@ -83,12 +88,10 @@ pub struct FnCtx<'a> {
     pub lease: Option<&'a mut Lease>,
     /// State of the random numbers; any value to start with.
     pub seed: &'a mut u64,
-    /// The connection's user.
-    pub session_user: &'a str,
-    /// The same, except inside a SECURITY DEFINER function, where it is the function's owner.
-    pub user: &'a str,
-    pub database: &'a str,
-    pub application: &'a str,
+    /// `set_config` replaces it.
+    pub context: &'a mut Option<Arc<Context>>,
+    /// The owner of the SECURITY DEFINER function that is running.
+    pub definer: Option<&'a str>,
 }
 
 impl FnCtx<'_> {

@@ -25,6 +25,7 @@ static SUBJECTS: &[&[Overload]] = &[
     super::split::FUNCTIONS,
     super::statistics::FUNCTIONS,
     super::statistics::SPREADS,
+    super::session::FUNCTIONS,
     super::string::FUNCTIONS,
     super::trigonometry::FUNCTIONS,
     crate::introspect::functions::FUNCTIONS,

@@ -16,10 +16,8 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
         seed,
         wait: None,
         lease: None,
-        session_user: "me",
-        user: "me",
-        database: "db",
-        application: "",
+        context: Box::leak(Box::default()),
+        definer: Some("me"),
     }
 }
 

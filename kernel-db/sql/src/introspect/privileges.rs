@@ -127,7 +127,7 @@ pub(super) fn default_acl(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> 
         }
     };
     let oid = oid_of(&args[1]);
-    let owner = reg::role_name(ctx.session_user, oid);
+    let owner = reg::role_name(ctx.session_user(), oid);
     let owner = owner.map_or_else(|| oid.to_string(), crate::functions::quoted_identifier);
     let granted = [("", public), (&owner, own)].into_iter();
     let granted = granted.filter(|(_, privileges)| !privileges.is_empty());

@@ -65,6 +65,9 @@ pub fn plan(
         give_place(steps, condition);
     }
     planned.filter = Expr::all(without_row);
+    for step in steps.iter_mut() {
+        super::pushdown::push_conditions(step, &planned.known);
+    }
     // Rows of a right join without a match come last, whatever the order of the others.
     let order = order.filter(|_| !steps.iter().any(|s| s.kind.keeps_right()));
     let mut joined = semi_join::of_joins(steps, &planned.known, types);
@@ -258,7 +261,10 @@ fn table_path(
     may_hash: bool,
     given: &Given<'_>,
 ) -> Option<(Path, Option<Access>)> {
-    let Source::Table { table, computed, .. } = &step.source else {
+    let Source::Table {
+        table, computed, ..
+    } = &step.source
+    else {
         return None;
     };
     let (offset, mut found) = (step.offset, candidates(step, conditions, given.known));
@@ -271,15 +277,7 @@ fn table_path(
     let everywhere = step.site.is_none();
     let path = |found: &[Candidate]| {
         let (order, limited) = (given.order, given.limited);
-        best_path(
-            table,
-            offset,
-            found,
-            order,
-            limited,
-            everywhere,
-            &usable,
-        )
+        best_path(table, offset, found, order, limited, everywhere, &usable)
     };
     let mut best = path(&found);
     let reads = best.reads(offset);
@@ -323,7 +321,10 @@ fn has_subquery(access: &Access) -> bool {
 
 /// Whether a step that is not planned yet can be read without scanning a table.
 fn is_narrow(step: &Step, known: &[(usize, Expr)]) -> bool {
-    let Source::Table { table, computed, .. } = &step.source else {
+    let Source::Table {
+        table, computed, ..
+    } = &step.source
+    else {
         return true;
     };
     let conditions = step.on.clone().map(Expr::conjuncts).unwrap_or_default();

@@ -34,7 +34,12 @@ fn shifted(expr: &Expr, offset: usize) -> Expr {
 }
 
 impl Usable {
-    pub fn new(table: &Table, computed: &[ComputedIndex], offset: usize, conditions: &[Expr]) -> Self {
+    pub fn new(
+        table: &Table,
+        computed: &[ComputedIndex],
+        offset: usize,
+        conditions: &[Expr],
+    ) -> Self {
         let mut usable = Self {
             types: table.types(),
             indexes: Vec::new(),
@@ -52,7 +57,9 @@ impl Usable {
                     continue;
                 }
                 let (column, key) = (usable.types.len(), shifted(key, offset));
-                let found = conditions.iter().filter_map(|c| candidate(c, &key, column, offset));
+                let found = conditions
+                    .iter()
+                    .filter_map(|c| candidate(c, &key, column, offset));
                 usable.candidates.extend(found);
                 usable.types.push(*data_type);
                 keys.push(column);
@@ -77,10 +84,16 @@ impl Usable {
 fn candidate(condition: &Expr, key: &Expr, column: usize, offset: usize) -> Option<Candidate> {
     let listed = |each| (CompareOp::Eq, Expr::Column(offset), Some(each));
     let (op, value, each) = match condition {
-        Expr::Compare { op: CompareOp::Ne, .. } => return None,
+        Expr::Compare {
+            op: CompareOp::Ne, ..
+        } => return None,
         Expr::Compare { op, left, right } if same(left, key) => (*op, Expr::clone(right), None),
-        Expr::Compare { op, left, right } if same(right, key) => (op.flip(), Expr::clone(left), None),
-        Expr::In(list) if !list.negated && same(&list.expr, key) => listed(Each::List(list.list.clone())),
+        Expr::Compare { op, left, right } if same(right, key) => {
+            (op.flip(), Expr::clone(left), None)
+        }
+        Expr::In(list) if !list.negated && same(&list.expr, key) => {
+            listed(Each::List(list.list.clone()))
+        }
         Expr::Any(any) if any.op == CompareOp::Eq && !any.all && same(&any.expr, key) => {
             listed(Each::Elements(any.array.clone()))
         }
@@ -91,5 +104,11 @@ fn candidate(condition: &Expr, key: &Expr, column: usize, offset: usize) -> Opti
         Some(each) => each.expressions(&mut |e| is_known &= reads_prefix_only(e, offset)),
         None => is_known = reads_prefix_only(&value, offset),
     }
-    is_known.then_some(Candidate { column, op, value, condition: None, each })
+    is_known.then_some(Candidate {
+        column,
+        op,
+        value,
+        condition: None,
+        each,
+    })
 }

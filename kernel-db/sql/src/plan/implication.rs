@@ -73,7 +73,11 @@ impl Prover {
 
 /// True if `wanted` is `x IS NOT NULL`, and `known` is NULL when x is.
 fn excludes_null(known: &Expr, wanted: &Expr) -> bool {
-    let Expr::IsNull { expr, negated: true } = wanted else {
+    let Expr::IsNull {
+        expr,
+        negated: true,
+    } = wanted
+    else {
         return false;
     };
     match known {
@@ -114,7 +118,11 @@ fn test(condition: &Expr) -> Option<Test<'_>> {
         },
         Expr::Column(_) => (condition, CompareOp::Eq, vec![Value::Bool(true)]),
         Expr::Not(inner) => (inner, CompareOp::Eq, vec![Value::Bool(false)]),
-        Expr::IsBool { expr, want, negated: false } => (expr, CompareOp::Eq, vec![(*want).into()]),
+        Expr::IsBool {
+            expr,
+            want,
+            negated: false,
+        } => (expr, CompareOp::Eq, vec![(*want).into()]),
         _ => return None,
     };
     Some(Test { expr, op, values })
@@ -127,7 +135,10 @@ fn narrows(known: &Expr, wanted: &Expr) -> bool {
         return false;
     };
     let covered = |own: &Value| {
-        let mut orders = wanted.values.iter().filter_map(|other| sql_compare(own, other));
+        let mut orders = wanted
+            .values
+            .iter()
+            .filter_map(|other| sql_compare(own, other));
         orders.any(|order| is_within(known.op, wanted.op, order))
     };
     same(known.expr, wanted.expr) && known.values.iter().all(covered)

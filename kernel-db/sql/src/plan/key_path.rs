@@ -51,7 +51,8 @@ pub(super) fn best_path(
         };
         // The position of an expression must not be taken for a column of a later step.
         let end = offset + table.columns.len();
-        let order = order.filter(|order| index.is_plain() || order.iter().all(|(place, _)| *place < end));
+        let order =
+            order.filter(|order| index.is_plain() || order.iter().all(|(place, _)| *place < end));
         // Rows of one index key follow in primary key order: its columns are part of the key.
         columns.extend(table.primary_key.iter().map(|c| (*c, false)));
         let other = path(

@@ -9,13 +9,14 @@ pub mod choose;
 mod computed;
 mod expr;
 mod fold;
+pub mod implication;
 mod join;
 pub mod join_order;
 mod key_path;
-pub mod min_max;
-pub mod implication;
 mod link;
+pub mod min_max;
 mod origin;
+mod pushdown;
 mod query;
 mod route;
 mod rows_call;
@@ -31,6 +32,7 @@ pub use access::{Access, Bound, KeyPart, RangeAccess};
 pub use expr::{AggregateCall, AnyOf, CompareOp, Expr, InList, RoutineCall, SubqueryKind};
 pub use link::{Link, Placement, Side, actions_stay_local, index_for};
 pub use origin::Origin;
+pub use pushdown::Unplanned;
 pub use query::{Grouping, GroupingSet, Query, QueryBody, Recursive, SetKind, SortKey, TableLock};
 pub use route::{Routing, Site};
 pub use rows_call::{RowsCall, RowsFunction};
@@ -41,8 +43,8 @@ pub use window::{
 };
 pub use with::{Part, With};
 pub use write::{
-    Assignment, ComputedIndex, Conflict, ConflictAction, ConflictTarget, Delete, Insert, InsertSource, RowRules,
-    Update,
+    Assignment, ComputedIndex, Conflict, ConflictAction, ConflictTarget, Delete, Insert,
+    InsertSource, RowRules, Update,
 };
 
 /// A planned statement.

@@ -37,6 +37,8 @@ pub struct Query {
     pub shared: Option<usize>,
     /// Another way to answer EXISTS, which the planner of the outer query may take.
     pub matches: Option<Box<Matches>>,
+    /// Of a view, into which the outer query may move its conditions.
+    pub unplanned: Option<Arc<super::Unplanned>>,
 }
 
 /// A table of FROM whose rows are locked before they are shown.
@@ -139,6 +141,7 @@ impl Query {
             locks: Vec::new(),
             shared: None,
             matches: None,
+            unplanned: None,
         }
     }
 

@@ -169,7 +169,8 @@ impl<'a> Found<'a> {
             inputs.extend(index.columns.iter().filter_map(|key| key.position()));
             if let Some(computed) = rules.computed(index) {
                 let keys = computed.keys.iter().map(|(key, _)| key);
-                keys.chain(&computed.predicate).for_each(|e| e.columns(&mut |c| inputs.push(c)));
+                keys.chain(&computed.predicate)
+                    .for_each(|e| e.columns(&mut |c| inputs.push(c)));
             }
             inputs.into_iter().any(changes)
         });
@@ -179,9 +180,16 @@ impl<'a> Found<'a> {
         let parents = rules.parents.iter().filter(|link| !link.is_colocated());
         let parents = parents.filter(|link| link.child.columns.iter().any(|c| changes(*c)));
         let moved = table.partition_column().filter(|c| changes(*c));
-        for column in parents.map(|link| link.routing_column()).chain(moved.map(Some)) {
+        for column in parents
+            .map(|link| link.routing_column())
+            .chain(moved.map(Some))
+        {
             let sets = |a: &&Assignment| Some(a.column) == column && a.fields.is_empty();
-            match assignments.iter().find(sets).filter(|_| !is_generated(rules, column)) {
+            match assignments
+                .iter()
+                .find(sets)
+                .filter(|_| !is_generated(rules, column))
+            {
                 Some(assignment) => self.key_site(&assignment.value),
                 None => self.sites.push(Site::Unknown),
             }
@@ -191,10 +199,16 @@ impl<'a> Found<'a> {
     fn insert(&mut self, insert: &Insert) {
         let rules = &insert.rules;
         // The columns that are the partition keys of the row and of its parents.
-        let own = rules.table.partition_column().filter(|_| !rules.table.hidden_row_id);
+        let own = rules
+            .table
+            .partition_column()
+            .filter(|_| !rules.table.hidden_row_id);
         let parents = rules.parents.iter().filter(|link| !link.is_colocated());
         let mut keys = Vec::new();
-        for column in parents.map(|link| link.routing_column()).chain(own.map(Some)) {
+        for column in parents
+            .map(|link| link.routing_column())
+            .chain(own.map(Some))
+        {
             match column.filter(|_| !is_generated(rules, column)) {
                 Some(column) => keys.push(column),
                 None => self.sites.push(Site::Unknown),

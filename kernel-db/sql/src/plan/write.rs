@@ -146,7 +146,11 @@ pub struct Assignment {
 impl Assignment {
     pub fn new(column: usize, value: Expr) -> Self {
         let fields = Vec::new();
-        Self { column, value, fields }
+        Self {
+            column,
+            value,
+            fields,
+        }
     }
 
     /// The columns that it sets.

@@ -6,14 +6,21 @@
 
 mod checks;
 mod definitions;
+mod function;
 mod path;
 
+use std::sync::Arc;
+
+use crate::functions::quoted_identifier;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::DEFAULT_USER;
 
+pub use crate::ddl::{COMMIT_ACTIONS, DISCARD_TEMP};
 pub use checks::severity_rank;
 pub use definitions::DEFINITIONS;
-pub use path::{identifier_list, name_scope, schema_path};
+pub use function::{Overridden, clause, parse_clause};
+pub use path::{DEFAULT_PATH, identifier_list, name_scope, schema_path};
 
 /// The server's version as clients compare it: the dialect follows this PostgreSQL.
 pub const SERVER_VERSION: &str = "15.0";
@@ -131,6 +138,20 @@ pub fn shown(context: Option<&Context>, name: &str) -> Option<String> {
         None if is_custom(name) => context?.setting(&name.to_lowercase()).map(str::to_owned),
         None => None,
     }
+}
+
+/// The value of `SET name TO a, b`. The elements of a search path are quoted as identifiers.
+pub fn joined(name: &str, values: &[String]) -> String {
+    if name != "search_path" {
+        return values.join(", ");
+    }
+    let names: Vec<String> = values.iter().map(|v| quoted_identifier(v)).collect();
+    names.join(", ")
+}
+
+/// A transaction's own copy of its context.
+pub fn editable(context: &mut Option<Arc<Context>>) -> &mut Context {
+    Arc::make_mut(context.get_or_insert_with(|| Arc::new(Context::of_user(DEFAULT_USER))))
 }
 
 /// Puts the parameter's name into the message of a check.

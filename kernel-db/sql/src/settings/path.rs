@@ -4,7 +4,7 @@ use super::TEMPORARY;
 use crate::catalog::{DEFAULT_DATABASE, KERNEL_SCHEMA, NameScope};
 use kernel_base::context::Context;
 
-pub(super) const DEFAULT_PATH: &str = "\"$user\", public";
+pub const DEFAULT_PATH: &str = "\"$user\", public";
 
 /// Splits `a, "B c"` at `separator` into names as PostgreSQL folds them. None if it is malformed.
 pub fn identifier_list(text: &str, separator: char) -> Option<Vec<String>> {

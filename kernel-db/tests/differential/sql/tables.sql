@@ -156,7 +156,6 @@ CREATE TABLE bad (a int4, PRIMARY KEY (b));
 CREATE TABLE bad (a int4 DEFAULT 'x');
 CREATE TABLE bad (a int4 CHECK (nosuch > 1));
 CREATE TABLE bad (a int4 CHECK (a));
--- differs: a default sees no columns, so the column is unknown
 CREATE TABLE bad (a int4 DEFAULT b, b int4);
 CREATE TABLE "Quoted Name" ("A b" int4 PRIMARY KEY, "select" text);
 INSERT INTO "Quoted Name" VALUES (1, 'x');

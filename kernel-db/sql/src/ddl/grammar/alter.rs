@@ -70,15 +70,24 @@ impl Reader<'_, '_> {
             self.take("column");
             let if_not_exists = self.take("if not exists");
             let column = Box::new(self.column()?);
-            Ok(Action::AddColumn { column, if_not_exists })
+            Ok(Action::AddColumn {
+                column,
+                if_not_exists,
+            })
         } else if self.take("drop constraint") {
             self.removal().map(Action::DropConstraint)
         } else if self.take("drop column") || self.take("drop") {
             self.removal().map(Action::DropColumn)
         } else if self.take("alter constraint") {
-            Ok(Action::AlterConstraint(self.identifier()?, self.deferral(false)?.0))
+            Ok(Action::AlterConstraint(
+                self.identifier()?,
+                self.deferral(false)?.0,
+            ))
         } else if self.take("alter column") || self.take("alter") {
-            Ok(Action::AlterColumn(self.identifier()?, Box::new(self.column_action()?)))
+            Ok(Action::AlterColumn(
+                self.identifier()?,
+                Box::new(self.column_action()?),
+            ))
         } else if self.take("validate constraint") {
             self.identifier().map(Action::ValidateConstraint)
         } else {
@@ -148,7 +157,12 @@ impl Reader<'_, '_> {
         } else if self.take("set statistics") {
             self.integer().map(|_| ColumnAction::Nothing)?
         } else if self.take("set storage") {
-            self.choose(&[("plain", ()), ("external", ()), ("extended", ()), ("main", ())])?;
+            self.choose(&[
+                ("plain", ()),
+                ("external", ()),
+                ("extended", ()),
+                ("main", ()),
+            ])?;
             ColumnAction::Nothing
         } else if self.parser.peek_nth_token_ref(1).token == Token::LParen && self.take("set") {
             self.storage_options().map(|_| ColumnAction::Nothing)?

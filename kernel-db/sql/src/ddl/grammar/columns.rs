@@ -45,7 +45,9 @@ impl Reader<'_, '_> {
     fn value_source(&mut self) -> Read<Option<ValueSource>> {
         if self.take("default") {
             // The expression ends before NOT NULL.
-            let expr = self.parser.parse_subexpr(DIALECT.prec_value(Precedence::Is))?;
+            let expr = self
+                .parser
+                .parse_subexpr(DIALECT.prec_value(Precedence::Is))?;
             return Ok(Some(ValueSource::Default(expr)));
         }
         if !self.take("generated") {
@@ -62,7 +64,10 @@ impl Reader<'_, '_> {
     }
 
     pub(super) fn identity_kind(&mut self) -> Read<Identity> {
-        self.choose(&[("always", Identity::Always), ("by default", Identity::ByDefault)])
+        self.choose(&[
+            ("always", Identity::Always),
+            ("by default", Identity::ByDefault),
+        ])
     }
 
     /// `IDENTITY [(options)]`.
@@ -75,7 +80,13 @@ impl Reader<'_, '_> {
     }
 
     pub(super) fn sees_constraint(&self) -> bool {
-        let starts = ["constraint", "check", "unique", "primary key", "foreign key"];
+        let starts = [
+            "constraint",
+            "check",
+            "unique",
+            "primary key",
+            "foreign key",
+        ];
         let opens = self.parser.peek_nth_token_ref(1).token == Token::LParen;
         starts.iter().any(|words| self.sees(words))
             || self.sees("exclude using")
@@ -83,7 +94,9 @@ impl Reader<'_, '_> {
     }
 
     fn constraint_name(&mut self) -> Read<Option<String>> {
-        self.take("constraint").then(|| self.identifier()).transpose()
+        self.take("constraint")
+            .then(|| self.identifier())
+            .transpose()
     }
 
     pub(super) fn table_constraint(&mut self) -> Read<ConstraintSpec> {
@@ -218,7 +231,9 @@ impl Reader<'_, '_> {
             ConstraintKind::Check(_) if deferrable && !of_table => {
                 return invalid("misplaced DEFERRABLE clause");
             }
-            ConstraintKind::Check(_) if deferrable => "CHECK constraints cannot be marked DEFERRABLE",
+            ConstraintKind::Check(_) if deferrable => {
+                "CHECK constraints cannot be marked DEFERRABLE"
+            }
             ConstraintKind::Key(_) if deferrable => {
                 return unsupported("a deferrable primary key or unique constraint");
             }

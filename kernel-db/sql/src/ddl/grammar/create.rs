@@ -129,7 +129,10 @@ impl Reader<'_, '_> {
             let Some(word) = known.find(|word| self.take(word)) else {
                 return self.unexpected("an option of LIKE");
             };
-            for (_, flag) in flags.into_iter().filter(|(w, _)| word == "all" || word == *w) {
+            for (_, flag) in flags
+                .into_iter()
+                .filter(|(w, _)| word == "all" || word == *w)
+            {
                 *flag = included;
             }
         }

@@ -69,8 +69,8 @@ impl Reader<'_, '_> {
     }
 
     pub(super) fn integer(&mut self) -> Read<i64> {
-        let negative = !self.parser.consume_token(&Token::Plus)
-            && self.parser.consume_token(&Token::Minus);
+        let negative =
+            !self.parser.consume_token(&Token::Plus) && self.parser.consume_token(&Token::Minus);
         let Token::Number(digits, _) = &self.parser.peek_token_ref().token else {
             return self.unexpected("a number");
         };
@@ -79,12 +79,14 @@ impl Reader<'_, '_> {
         self.parser.advance_token();
         let error = match text.parse() {
             Ok(number) => return Ok(number),
-            Err(_) if is_whole => {
-                Error::new("22003", format!("value \"{text}\" is out of range for type bigint"))
-            }
-            Err(_) => {
-                Error::new("22P02", format!("invalid input syntax for type bigint: \"{text}\""))
-            }
+            Err(_) if is_whole => Error::new(
+                "22003",
+                format!("value \"{text}\" is out of range for type bigint"),
+            ),
+            Err(_) => Error::new(
+                "22P02",
+                format!("invalid input syntax for type bigint: \"{text}\""),
+            ),
         };
         Err(error.into())
     }

@@ -249,8 +249,12 @@ pub enum ColumnAction {
     DropNotNull,
     AddIdentity(Identity, SequenceOptions),
     SetIdentity(Option<Identity>, SequenceOptions),
-    DropIdentity { if_exists: bool },
-    DropExpression { if_exists: bool },
+    DropIdentity {
+        if_exists: bool,
+    },
+    DropExpression {
+        if_exists: bool,
+    },
     /// SET STATISTICS and SET STORAGE.
     Nothing,
 }

@@ -39,7 +39,9 @@ fn pass_of_constraint(constraint: &ConstraintSpec) -> Pass {
 }
 
 fn pass_of(action: &Action) -> Pass {
-    use ColumnAction::{AddIdentity, DropDefault, DropExpression, DropIdentity, DropNotNull, SetDefault, SetNotNull};
+    use ColumnAction::{
+        AddIdentity, DropDefault, DropExpression, DropIdentity, DropNotNull, SetDefault, SetNotNull,
+    };
     match action {
         Action::DropColumn(_) | Action::DropConstraint(_) => Pass::Drop,
         Action::AddColumn { .. } => Pass::AddColumn,
@@ -71,18 +73,30 @@ impl Change<'_> {
             (Alteration::Sequence(options), Subject::Sequence(sequence)) => {
                 self.alter_sequence(&sequence, options)
             }
-            (Alteration::Actions(actions), _) if actions.iter().all(|a| matches!(a, Action::Nothing)) => Ok(()),
-            (Alteration::Actions(actions), Subject::Table(table)) if alter.kind == RelationKind::Table => {
+            (Alteration::Actions(actions), _)
+                if actions.iter().all(|a| matches!(a, Action::Nothing)) =>
+            {
+                Ok(())
+            }
+            (Alteration::Actions(actions), Subject::Table(table))
+                if alter.kind == RelationKind::Table =>
+            {
                 self.alter_table(&table, actions)
             }
             (Alteration::Actions(actions), Subject::Index(table, Some(i))) => {
                 self.revise(table.meta.oid, |table| {
                     let options = &mut table.indexes[i].options;
-                    actions.iter().try_for_each(|action| change_options(options, action, true))
+                    actions
+                        .iter()
+                        .try_for_each(|action| change_options(options, action, true))
                 })?
             }
-            (Alteration::RenameColumn(old, new), Subject::View(oid)) => self.rename_view_column(oid, old, new),
-            (_, Subject::Index(_, None)) => Err(Error::unsupported("altering the index of a primary key")),
+            (Alteration::RenameColumn(old, new), Subject::View(oid)) => {
+                self.rename_view_column(oid, old, new)
+            }
+            (_, Subject::Index(_, None)) => {
+                Err(Error::unsupported("altering the index of a primary key"))
+            }
             _ => Err(wrong_kind(&alter.name, alter.kind)),
         }
     }
@@ -95,12 +109,16 @@ impl Change<'_> {
             Some(Relation::View(view)) => Subject::View(view.meta.oid),
             Some(Relation::Sequence(sequence)) => Subject::Sequence(Arc::clone(sequence)),
             Some(Relation::Index(table, index)) => {
-                let position = index.and_then(|own| table.indexes.iter().position(|i| i.id == own.id));
+                let position =
+                    index.and_then(|own| table.indexes.iter().position(|i| i.id == own.id));
                 Subject::Index(Arc::clone(table), position)
             }
             None if alter.if_exists => {
                 let name = &alter.name.name;
-                self.tell("00000", format!("relation \"{name}\" does not exist, skipping"));
+                self.tell(
+                    "00000",
+                    format!("relation \"{name}\" does not exist, skipping"),
+                );
                 return Ok(None);
             }
             None => return Err(self.no_relation(&alter.name, "relation")),
@@ -116,7 +134,14 @@ impl Change<'_> {
         let target = Target::existing(table.meta.oid);
         // The constraints of the added columns.
         let mut implied: Vec<&ConstraintSpec> = Vec::new();
-        for pass in [Pass::Drop, Pass::AddColumn, Pass::NotNull, Pass::AddKey, Pass::AddOther, Pass::Last] {
+        for pass in [
+            Pass::Drop,
+            Pass::AddColumn,
+            Pass::NotNull,
+            Pass::AddKey,
+            Pass::AddOther,
+            Pass::Last,
+        ] {
             for constraint in implied.iter().filter(|c| pass_of_constraint(c) == pass) {
                 self.add_constraint(target, constraint)?;
             }
@@ -131,9 +156,16 @@ impl Change<'_> {
     }
 
     /// Returns the constraints that the action implies.
-    fn run_action<'s>(&mut self, target: Target, action: &'s Action) -> Result<&'s [ConstraintSpec]> {
+    fn run_action<'s>(
+        &mut self,
+        target: Target,
+        action: &'s Action,
+    ) -> Result<&'s [ConstraintSpec]> {
         match action {
-            Action::AddColumn { column, if_not_exists } => {
+            Action::AddColumn {
+                column,
+                if_not_exists,
+            } => {
                 if self.add_column(target, column, *if_not_exists)? {
                     return Ok(&column.constraints);
                 }
@@ -143,10 +175,14 @@ impl Change<'_> {
             Action::AddConstraint(constraint) => self.add_constraint(target, constraint)?,
             Action::DropConstraint(removal) => self.drop_constraint(target, removal)?,
             Action::ValidateConstraint(name) => self.validate_constraint(target, name)?,
-            Action::AlterConstraint(name, deferral) => self.alter_constraint(target, name, *deferral)?,
+            Action::AlterConstraint(name, deferral) => {
+                self.alter_constraint(target, name, *deferral)?
+            }
             Action::SetUnlogged(unlogged) => self.revise(target.oid, |t| t.unlogged = *unlogged)?,
             Action::SetOptions(_) | Action::ResetOptions(_) | Action::Nothing => {
-                self.revise(target.oid, |t| change_options(&mut t.options, action, false))??;
+                self.revise(target.oid, |t| {
+                    change_options(&mut t.options, action, false)
+                })??;
             }
         }
         Ok(&[])
@@ -158,7 +194,12 @@ fn change_options(options: &mut Vec<String>, action: &Action, of_index: bool) ->
         Action::SetOptions(added) => set_options(options, added, of_index)?,
         Action::ResetOptions(removed) => reset_options(options, removed),
         Action::Nothing => {}
-        _ => return Err(Error::new("42809", "this ALTER action cannot be performed on an index")),
+        _ => {
+            return Err(Error::new(
+                "42809",
+                "this ALTER action cannot be performed on an index",
+            ));
+        }
     }
     Ok(())
 }

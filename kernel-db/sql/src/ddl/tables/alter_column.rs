@@ -7,27 +7,46 @@ use crate::catalog::Table;
 use kernel_base::error::{Error, Result};
 
 /// The SQLSTATE and the end of the message, if `action` does not apply to the column.
-fn obstacle(table: &Table, position: usize, action: &ColumnAction) -> Option<(&'static str, &'static str)> {
-    use ColumnAction::{AddIdentity, DropDefault, DropExpression, DropIdentity, DropNotNull, SetDefault, SetIdentity};
+fn obstacle(
+    table: &Table,
+    position: usize,
+    action: &ColumnAction,
+) -> Option<(&'static str, &'static str)> {
+    use ColumnAction::{
+        AddIdentity, DropDefault, DropExpression, DropIdentity, DropNotNull, SetDefault,
+        SetIdentity,
+    };
     let column = &table.columns[position];
     let (is_identity, is_generated) = (column.identity.is_some(), column.generated.is_some());
     Some(match action {
-        SetDefault(_) | DropDefault | DropNotNull if is_identity => ("42601", "is an identity column"),
+        SetDefault(_) | DropDefault | DropNotNull if is_identity => {
+            ("42601", "is an identity column")
+        }
         SetDefault(_) | DropDefault if is_generated => ("42601", "is a generated column"),
         DropNotNull if table.primary_key.contains(&position) => ("42P16", "is in a primary key"),
-        AddIdentity(..) if !column.not_null => {
-            ("55000", "must be declared NOT NULL before identity can be added")
-        }
+        AddIdentity(..) if !column.not_null => (
+            "55000",
+            "must be declared NOT NULL before identity can be added",
+        ),
         AddIdentity(..) if is_identity => ("55000", "is already an identity column"),
-        AddIdentity(..) if column.declared_default().is_some() => ("55000", "already has a default value"),
-        SetIdentity(..) | DropIdentity { .. } if !is_identity => ("55000", "is not an identity column"),
+        AddIdentity(..) if column.declared_default().is_some() => {
+            ("55000", "already has a default value")
+        }
+        SetIdentity(..) | DropIdentity { .. } if !is_identity => {
+            ("55000", "is not an identity column")
+        }
         DropExpression { .. } if !is_generated => ("55000", "is not a stored generated column"),
         _ => return None,
     })
 }
 
 impl Change<'_> {
-    pub(super) fn alter_column(&mut self, target: Target, name: &str, action: &ColumnAction) -> Result<()> {
+    pub(super) fn alter_column(
+        &mut self,
+        target: Target,
+        name: &str,
+        action: &ColumnAction,
+    ) -> Result<()> {
         let table = self.definition(target.oid)?;
         let position = column_of(&table, name)?;
         if let Some((code, why)) = obstacle(&table, position, action) {

@@ -28,9 +28,13 @@ pub(super) fn check_storable(column: &ColumnDef) -> Result<()> {
     if data_type.is_storable() {
         Ok(())
     } else if data_type.scalar().is_reg() {
-        Err(Error::unsupported(format!("a column of type {data_type}")).hint("store an oid or a name"))
+        Err(Error::unsupported(format!("a column of type {data_type}"))
+            .hint("store an oid or a name"))
     } else {
-        Err(Error::new("42P16", format!("column \"{}\" has pseudo-type {data_type}", column.name)))
+        Err(Error::new(
+            "42P16",
+            format!("column \"{}\" has pseudo-type {data_type}", column.name),
+        ))
     }
 }
 
@@ -38,7 +42,10 @@ fn check_room(table: &Table) -> Result<()> {
     if table.visible_columns().len() + table.dropped_columns.len() < COLUMNS_MAX {
         return Ok(());
     }
-    Err(Error::new("54011", format!("tables can have at most {COLUMNS_MAX} columns")))
+    Err(Error::new(
+        "54011",
+        format!("tables can have at most {COLUMNS_MAX} columns"),
+    ))
 }
 
 /// The name of the hidden row id.
@@ -49,7 +56,10 @@ pub(super) fn check_column_name(table: &Table, name: &str) -> Result<()> {
     if table.column(name).is_none() && name != ROW_ID {
         return Ok(());
     }
-    let message = format!("column \"{name}\" of relation \"{}\" already exists", table.name);
+    let message = format!(
+        "column \"{name}\" of relation \"{}\" already exists",
+        table.name
+    );
     Err(Error::new("42701", message))
 }
 
@@ -85,7 +95,8 @@ impl Change<'_> {
             None => bind::named_type(&self.shared(), &spec.data_type)?,
         };
         let is_counted = serial.is_some() || matches!(spec.value, Some(ValueSource::Identity(..)));
-        let conflict = |what: &str| Err(Error::new("42601", format!("{what} for column \"{name}\"")));
+        let conflict =
+            |what: &str| Err(Error::new("42601", format!("{what} for column \"{name}\"")));
         if serial.is_some() && spec.value.is_some() {
             return conflict("multiple default values specified");
         }
@@ -142,9 +153,13 @@ impl Change<'_> {
             };
             let bound = self.immutable(table, text, Some(column), "a generation expression")?;
             let mut columns = table.columns.iter().enumerate();
-            if let Some((_, used)) = columns.find(|(i, c)| c.generated.is_some() && bound.expr.reads(*i)) {
+            if let Some((_, used)) =
+                columns.find(|(i, c)| c.generated.is_some() && bound.expr.reads(*i))
+            {
                 let name = &used.name;
-                let message = format!("cannot use generated column \"{name}\" in column generation expression");
+                let message = format!(
+                    "cannot use generated column \"{name}\" in column generation expression"
+                );
                 return Err(Error::new("42P17", message));
             }
         }

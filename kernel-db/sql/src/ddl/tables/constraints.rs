@@ -20,10 +20,18 @@ fn key_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
     check_key_count(names.len())?;
     let mut positions = Vec::with_capacity(names.len());
     for name in names {
-        let missing = || Error::new("42703", format!("column \"{name}\" named in key does not exist"));
+        let missing = || {
+            Error::new(
+                "42703",
+                format!("column \"{name}\" named in key does not exist"),
+            )
+        };
         let position = table.visible_column(name).ok_or_else(missing)?;
         if positions.contains(&position) {
-            return Err(Error::new("42701", format!("column \"{name}\" appears twice in a key")));
+            return Err(Error::new(
+                "42701",
+                format!("column \"{name}\" appears twice in a key"),
+            ));
         }
         positions.push(position);
     }
@@ -32,7 +40,8 @@ fn key_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
 
 /// Why `index` cannot become a constraint, if it cannot.
 fn unfit_for_constraint(index: &Index) -> Option<&'static str> {
-    let is_reordered = |key: &IndexColumn| key.desc || key.nulls_reversed || key.operator_class.is_some();
+    let is_reordered =
+        |key: &IndexColumn| key.desc || key.nulls_reversed || key.operator_class.is_some();
     if !index.unique || index.state != IndexState::Ready {
         Some("is not a unique index")
     } else if !index.is_plain() {
@@ -71,7 +80,12 @@ impl Change<'_> {
             _ => Vec::new(),
         };
         let name = constraint_name(&table, name, &columns, "check")?;
-        let check = CheckDef { name: name.clone(), expr, not_valid, comment: None };
+        let check = CheckDef {
+            name: name.clone(),
+            expr,
+            not_valid,
+            comment: None,
+        };
         self.revise(target.oid, |table| table.checks.push(check))?;
         match not_valid {
             true => Ok(()),
@@ -80,13 +94,20 @@ impl Change<'_> {
     }
 
     /// Adds a primary key or a unique constraint.
-    pub(super) fn add_key(&mut self, target: Target, name: Option<&str>, key: &KeySpec) -> Result<()> {
+    pub(super) fn add_key(
+        &mut self,
+        target: Target,
+        name: Option<&str>,
+        key: &KeySpec,
+    ) -> Result<()> {
         if let Some(index) = &key.using_index {
             return self.adopt_index(target, name, index, key.primary);
         }
         let table = self.definition(target.oid)?;
         let columns = key_columns(&table, &key.columns)?;
-        columns.iter().try_for_each(|c| check_ordered(table.columns[*c].data_type))?;
+        columns
+            .iter()
+            .try_for_each(|c| check_ordered(table.columns[*c].data_type))?;
         let mut index = Index {
             columns: columns.iter().copied().map(IndexColumn::of).collect(),
             include: key_columns(&table, &key.include)?,
@@ -141,15 +162,30 @@ impl Change<'_> {
     }
 
     /// ADD CONSTRAINT ... USING INDEX.
-    fn adopt_index(&mut self, target: Target, name: Option<&str>, old: &str, primary: bool) -> Result<()> {
+    fn adopt_index(
+        &mut self,
+        target: Target,
+        name: Option<&str>,
+        old: &str,
+        primary: bool,
+    ) -> Result<()> {
         if target.is_new {
-            return Err(Error::new("0A000", "cannot use an existing index in CREATE TABLE"));
+            return Err(Error::new(
+                "0A000",
+                "cannot use an existing index in CREATE TABLE",
+            ));
         }
         let table = self.definition(target.oid)?;
         let refused = |code, why: &str| Err(Error::new(code, format!("index \"{old}\" {why}")));
-        let position = table.indexes.iter().position(|i| i.name == old && !i.is_constraint);
+        let position = table
+            .indexes
+            .iter()
+            .position(|i| i.name == old && !i.is_constraint);
         let Some(position) = position else {
-            let name = Name { schema: Some(table.schema.clone()), name: old.to_string() };
+            let name = Name {
+                schema: Some(table.schema.clone()),
+                name: old.to_string(),
+            };
             return match self.find_relation(&name) {
                 None => refused("42704", "does not exist"),
                 Some(_) => refused("55000", "belongs to a constraint or to another table"),
@@ -162,7 +198,9 @@ impl Change<'_> {
         let name = name.unwrap_or(old);
         if name != old {
             self.checked_key_name(&table, name)?;
-            let message = format!("ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{old}\" to \"{name}\"");
+            let message = format!(
+                "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{old}\" to \"{name}\""
+            );
             self.tell("00000", message);
         }
         if !primary {
@@ -177,7 +215,8 @@ impl Change<'_> {
         for (child, id) in self.keys_referring_to(&table, |key| key.parent_index == index.id)? {
             self.revise(child, |child| {
                 let keys = child.foreign_keys.iter_mut();
-                keys.filter(|key| key.id == id).for_each(|key| key.parent_index = 0);
+                keys.filter(|key| key.id == id)
+                    .for_each(|key| key.parent_index = 0);
             })?;
         }
         Ok(())
@@ -197,7 +236,9 @@ impl Change<'_> {
             Constraint::Check(_) | Constraint::ForeignKey(_) => Ok(()),
             Constraint::PrimaryKey | Constraint::Unique(_) => {
                 let table = &table.name;
-                let message = format!("constraint \"{name}\" of relation \"{table}\" is not a foreign key or check constraint");
+                let message = format!(
+                    "constraint \"{name}\" of relation \"{table}\" is not a foreign key or check constraint"
+                );
                 Err(Error::new("42809", message))
             }
         }
@@ -215,8 +256,12 @@ impl Change<'_> {
         let what = format!("constraint {} on table {}", removal.name, table.name);
         match constraint {
             Constraint::Check(i) => self.revise(target.oid, |table| drop(table.checks.remove(i))),
-            Constraint::ForeignKey(i) => self.remove_foreign_key(target.oid, table.foreign_keys[i].id),
-            Constraint::Unique(i) => self.drop_index_of(target, table.indexes[i].id, &what, removal.cascade),
+            Constraint::ForeignKey(i) => {
+                self.remove_foreign_key(target.oid, table.foreign_keys[i].id)
+            }
+            Constraint::Unique(i) => {
+                self.drop_index_of(target, table.indexes[i].id, &what, removal.cascade)
+            }
             Constraint::PrimaryKey => self.drop_index_of(target, 0, &what, removal.cascade),
         }
     }
@@ -231,11 +276,15 @@ impl Change<'_> {
     ) -> Result<()> {
         let table = self.definition(target.oid)?;
         let keys = self.keys_referring_to(&table, |key| key.parent_index == id)?;
-        let keys = keys.into_iter().map(|(child, id)| Dependent::ForeignKey(child, id));
+        let keys = keys
+            .into_iter()
+            .map(|(child, id)| Dependent::ForeignKey(child, id));
         self.remove_dependents(keys.collect(), what, cascade)?;
         if id != 0 {
             self.drop_storage(table.id, Some(id));
-            return self.revise(target.oid, |table| table.indexes.retain(|index| index.id != id));
+            return self.revise(target.oid, |table| {
+                table.indexes.retain(|index| index.id != id)
+            });
         }
         let mut table = Table::clone(&*self.definition(target.oid)?);
         table.primary_key_include.clear();

@@ -1,7 +1,9 @@
 //! CREATE TABLE.
 
 use super::super::Change;
-use super::super::grammar::syntax::{ConstraintKind, ConstraintSpec, CreateTable, Element, KeySpec};
+use super::super::grammar::syntax::{
+    ConstraintKind, ConstraintSpec, CreateTable, Element, KeySpec,
+};
 use super::columns::{add_row_id, push_column};
 use super::storage::set_options;
 use super::{Target, is_temporary};
@@ -38,9 +40,14 @@ impl Change<'_> {
         set_options(&mut table.options, &create.options, false)?;
         let count = match &create.query {
             Some(source) => self.create_from_query(table, source)?,
-            None => self.create_from_elements(table, &create.elements).map(|()| None)?,
+            None => self
+                .create_from_elements(table, &create.elements)
+                .map(|()| None)?,
         };
-        self.complete(Target { oid: id, is_new: true })?;
+        self.complete(Target {
+            oid: id,
+            is_new: true,
+        })?;
         Ok(count.map_or_else(|| tag.to_string(), |count| format!("SELECT {count}")))
     }
 

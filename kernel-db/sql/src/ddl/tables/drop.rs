@@ -12,8 +12,11 @@ use kernel_base::error::{Error, Result};
 
 /// 2BP01 for an object that is a part of `whole`.
 fn is_required(what: &str, whole: &str) -> Error {
-    Error::new("2BP01", format!("cannot drop {what} because {whole} requires it"))
-        .hint(format!("You can drop {whole} instead."))
+    Error::new(
+        "2BP01",
+        format!("cannot drop {what} because {whole} requires it"),
+    )
+    .hint(format!("You can drop {whole} instead."))
 }
 
 impl Change<'_> {
@@ -22,7 +25,10 @@ impl Change<'_> {
         let before = self.shared();
         let mut tables = Vec::new();
         for name in &drop.names {
-            match (drop.kind, before.relation(name.schema.as_deref(), &name.name)) {
+            match (
+                drop.kind,
+                before.relation(name.schema.as_deref(), &name.name),
+            ) {
                 (_, None) => self.missing_relation(name, drop)?,
                 (RelationKind::Table, Some(Relation::Table(table))) => {
                     if table.is_system {
@@ -62,8 +68,16 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(super) fn drop_sequence(&mut self, sequence: &Sequence, cascade: bool) -> Result<()> {
-        self.release(sequence.meta.oid, &format!("sequence {}", sequence.name), cascade)?;
+    pub(in crate::ddl) fn drop_sequence(
+        &mut self,
+        sequence: &Sequence,
+        cascade: bool,
+    ) -> Result<()> {
+        self.release(
+            sequence.meta.oid,
+            &format!("sequence {}", sequence.name),
+            cascade,
+        )?;
         self.remove_sequence(sequence);
         Ok(())
     }
@@ -84,7 +98,9 @@ impl Change<'_> {
             let table = self.definition(*oid)?;
             let parents = table.foreign_keys.iter().map(|key| key.parent);
             for parent in parents.filter(|parent| !doomed.contains(parent)) {
-                self.revise(parent, |parent| parent.referenced_by.retain(|child| child != oid))?;
+                self.revise(parent, |parent| {
+                    parent.referenced_by.retain(|child| child != oid)
+                })?;
             }
             self.catalog.remove(*oid);
             self.drop_rows(table.id);
@@ -92,7 +108,9 @@ impl Change<'_> {
                 self.drop_rows(emptied.id);
             }
         }
-        sequences.iter().try_for_each(|sequence| self.drop_sequence(sequence, cascade))
+        sequences
+            .iter()
+            .try_for_each(|sequence| self.drop_sequence(sequence, cascade))
     }
 
     pub(super) fn drop_named_column(&mut self, target: Target, removal: &Removal) -> Result<()> {
@@ -107,14 +125,26 @@ impl Change<'_> {
     }
 
     /// Drops the column with this number, and the table's indexes and constraints that use it.
-    pub(in super::super) fn drop_column(&mut self, target: Target, number: u16, cascade: bool) -> Result<()> {
+    pub(in super::super) fn drop_column(
+        &mut self,
+        target: Target,
+        number: u16,
+        cascade: bool,
+    ) -> Result<()> {
         let table = self.definition(target.oid)?;
         let Some(position) = table.position_of(number) else {
             return Ok(());
         };
-        let what = format!("column {} of table {}", table.columns[position].name, table.name);
+        let what = format!(
+            "column {} of table {}",
+            table.columns[position].name, table.name
+        );
         self.drop_views_on(target.oid, Some(&table.columns[position].name), cascade)?;
-        for key in table.foreign_keys.iter().filter(|key| key.columns.contains(&number)) {
+        for key in table
+            .foreign_keys
+            .iter()
+            .filter(|key| key.columns.contains(&number))
+        {
             self.remove_foreign_key(target.oid, key.id)?;
         }
         let dependents = self.dependents_of_column(target, position)?;
@@ -124,22 +154,36 @@ impl Change<'_> {
         let (catalog, table) = (self.shared(), self.definition(target.oid)?);
         let position = table.position_of(number).unwrap_or(position);
         for index in &table.indexes {
-            if References::of_index(&catalog, &table, index).columns.contains(&position) {
+            if References::of_index(&catalog, &table, index)
+                .columns
+                .contains(&position)
+            {
                 self.drop_index_of(target, index.id, &what, cascade)?;
             }
         }
         self.revise(target.oid, |own| {
-            let uses = |text: &str| References::of_text(&catalog, &table, text).columns.contains(&position);
+            let uses = |text: &str| {
+                References::of_text(&catalog, &table, text)
+                    .columns
+                    .contains(&position)
+            };
             own.checks.retain(|check| !uses(&check.expr));
         })?;
-        if table.primary_key.iter().chain(&table.primary_key_include).any(|c| *c == position) {
+        if table
+            .primary_key
+            .iter()
+            .chain(&table.primary_key_include)
+            .any(|c| *c == position)
+        {
             self.drop_index_of(target, 0, &what, cascade)?;
         }
         self.maintain_key_indexes(target)?;
         self.revise(target.oid, |table| table.drop_column(position))?;
         let mut owned = self.owned_sequences(target.oid);
         owned.retain(|sequence| sequence.owner_column == Some(number));
-        owned.iter().try_for_each(|sequence| self.drop_sequence(sequence, cascade))
+        owned
+            .iter()
+            .try_for_each(|sequence| self.drop_sequence(sequence, cascade))
     }
 
     /// What needs CASCADE when a column is dropped.
@@ -147,9 +191,15 @@ impl Change<'_> {
         let (catalog, table) = (self.shared(), self.definition(target.oid)?);
         let number = table.number_of(position);
         let keys = self.keys_referring_to(&table, |key| key.parent_columns.contains(&number))?;
-        let mut found: Vec<_> = keys.into_iter().map(|(child, id)| Dependent::ForeignKey(child, id)).collect();
+        let mut found: Vec<_> = keys
+            .into_iter()
+            .map(|(child, id)| Dependent::ForeignKey(child, id))
+            .collect();
         for (other, column) in table.columns.iter().enumerate() {
-            if References::of_column(&catalog, &table, column).columns.contains(&position) {
+            if References::of_column(&catalog, &table, column)
+                .columns
+                .contains(&position)
+            {
                 found.push(Dependent::Column(target.oid, table.number_of(other)));
             }
         }

@@ -12,7 +12,9 @@ use super::naming::{Constraint, constraint_name};
 use super::storage::take_index_id;
 use super::{Target, is_temporary};
 use crate::cast::{CastContext, can_cast};
-use crate::catalog::{Deferral, ForeignKey, Index, IndexColumn, IndexState, ReferentialAction, Table};
+use crate::catalog::{
+    Deferral, ForeignKey, Index, IndexColumn, IndexState, ReferentialAction, Table,
+};
 use crate::plan::{Link, index_for};
 use crate::{DataType, exec};
 use kernel_base::error::{Error, Result};
@@ -25,7 +27,8 @@ fn named_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
     check_key_count(names.len())?;
     let position = |name: &String| {
         table.visible_column(name).ok_or_else(|| {
-            let message = format!("column \"{name}\" referenced in foreign key constraint does not exist");
+            let message =
+                format!("column \"{name}\" referenced in foreign key constraint does not exist");
             Error::new("42703", message)
         })
     };
@@ -50,7 +53,8 @@ fn referenced_key(parent: &Table, names: &[String]) -> Result<(Vec<usize>, u16)>
     if has_duplicates(&columns) {
         return invalid("foreign key referenced-columns list must not contain duplicates");
     }
-    let matches = |key: &[usize]| key.len() == columns.len() && columns.iter().all(|c| key.contains(c));
+    let matches =
+        |key: &[usize]| key.len() == columns.len() && columns.iter().all(|c| key.contains(c));
     let fits = |index: &&Index| {
         let key: Vec<usize> = index.columns.iter().map(|key| key.column).collect();
         index.unique && index.is_plain() && index.state == IndexState::Ready && matches(&key)
@@ -58,14 +62,19 @@ fn referenced_key(parent: &Table, names: &[String]) -> Result<(Vec<usize>, u16)>
     let primary = matches(&parent.primary_key).then_some(0);
     match primary.or_else(|| parent.indexes.iter().find(fits).map(|index| index.id)) {
         Some(id) => Ok((columns, id)),
-        None => invalid(format!("there is no unique constraint matching given keys for referenced table \"{name}\"")),
+        None => invalid(format!(
+            "there is no unique constraint matching given keys for referenced table \"{name}\""
+        )),
     }
 }
 
 /// Both sides must encode equal values alike, after a cast that loses nothing.
 fn check_types(link: &Link) -> Result<()> {
     for (own, other) in link.child.columns.iter().zip(&link.parent.columns) {
-        let (own, other) = (&link.child.table.columns[*own], &link.parent.table.columns[*other]);
+        let (own, other) = (
+            &link.child.table.columns[*own],
+            &link.parent.table.columns[*other],
+        );
         let (a, b) = (own.data_type, other.data_type);
         let is_text = |t| matches!(t, DataType::Text | DataType::Varchar);
         if a == b || a.is_int() && b.is_int() || is_text(a) && is_text(b) {
@@ -75,7 +84,10 @@ fn check_types(link: &Link) -> Result<()> {
             return Err(Error::unsupported(format!("a foreign key from {a} to {b}"))
                 .hint("give both columns the same type"));
         }
-        let message = format!("foreign key constraint \"{}\" cannot be implemented", link.key.name);
+        let message = format!(
+            "foreign key constraint \"{}\" cannot be implemented",
+            link.key.name
+        );
         return Err(Error::new("42804", message).detail(format!(
             "Key columns \"{}\" and \"{}\" are of incompatible types: {a} and {b}.",
             own.name, other.name
@@ -86,13 +98,23 @@ fn check_types(link: &Link) -> Result<()> {
 
 fn check_actions(child: &Table, columns: &[usize], spec: &ForeignKeySpec) -> Result<()> {
     use ReferentialAction::{Cascade, SetDefault, SetNull};
-    if let Some(name) = spec.delete_sets.iter().find(|name| !spec.columns.contains(name)) {
-        let message = format!("column \"{name}\" referenced in ON DELETE SET action must be part of foreign key");
+    if let Some(name) = spec
+        .delete_sets
+        .iter()
+        .find(|name| !spec.columns.contains(name))
+    {
+        let message = format!(
+            "column \"{name}\" referenced in ON DELETE SET action must be part of foreign key"
+        );
         return Err(Error::new("42P10", message));
     }
     let assigns = matches!(spec.on_update, Cascade | SetNull | SetDefault)
         || matches!(spec.on_delete, SetNull | SetDefault);
-    if assigns && columns.iter().any(|c| child.columns[*c].generated.is_some()) {
+    if assigns
+        && columns
+            .iter()
+            .any(|c| child.columns[*c].generated.is_some())
+    {
         let message = "invalid action for foreign key constraint containing generated column";
         return Err(Error::new("42601", message));
     }
@@ -119,10 +141,14 @@ impl Change<'_> {
         check_actions(&child, &columns, spec)?;
         let (parent_columns, parent_index) = referenced_key(&parent, &spec.parent_columns)?;
         if columns.len() != parent_columns.len() {
-            return invalid("number of referencing and referenced columns for foreign key disagree");
+            return invalid(
+                "number of referencing and referenced columns for foreign key disagree",
+            );
         }
         if has_duplicates(&columns) {
-            return Err(Error::unsupported("a foreign key that lists a column twice"));
+            return Err(Error::unsupported(
+                "a foreign key that lists a column twice",
+            ));
         }
         let numbers = |table: &Table, positions: &[usize]| -> Vec<u16> {
             positions.iter().map(|c| table.number_of(*c)).collect()
@@ -224,7 +250,12 @@ impl Change<'_> {
                 continue;
             }
             let id = take_index_id(&mut table)?;
-            let index = Index { id, name: key.name.clone(), columns, ..Index::default() };
+            let index = Index {
+                id,
+                name: key.name.clone(),
+                columns,
+                ..Index::default()
+            };
             table.key_indexes.push(index.clone());
             added.push(index);
         }
@@ -232,17 +263,28 @@ impl Change<'_> {
         for index in unused {
             self.drop_storage(old.id, Some(index.id));
         }
-        added.iter().try_for_each(|index| self.build_index(target, index))
+        added
+            .iter()
+            .try_for_each(|index| self.build_index(target, index))
     }
 
-    pub(super) fn alter_constraint(&mut self, target: Target, name: &str, deferral: Deferral) -> Result<()> {
+    pub(super) fn alter_constraint(
+        &mut self,
+        target: Target,
+        name: &str,
+        deferral: Deferral,
+    ) -> Result<()> {
         let table = self.definition(target.oid)?;
         let Constraint::ForeignKey(i) = Constraint::required(&table, name)? else {
             let table = &table.name;
-            let message = format!("constraint \"{name}\" of relation \"{table}\" is not a foreign key constraint");
+            let message = format!(
+                "constraint \"{name}\" of relation \"{table}\" is not a foreign key constraint"
+            );
             return Err(Error::new("42809", message));
         };
-        self.revise(target.oid, |table| table.foreign_keys[i].deferral = deferral)
+        self.revise(target.oid, |table| {
+            table.foreign_keys[i].deferral = deferral
+        })
     }
 
     pub(super) fn set_constraints(&mut self, names: Option<&[Name]>, deferred: bool) -> Result<()> {
@@ -250,7 +292,9 @@ impl Change<'_> {
         for name in names.unwrap_or_default() {
             for (table, constraint) in self.constraints_named(name)? {
                 match constraint {
-                    Constraint::ForeignKey(i) if table.foreign_keys[i].deferral != Deferral::NotDeferrable => {
+                    Constraint::ForeignKey(i)
+                        if table.foreign_keys[i].deferral != Deferral::NotDeferrable =>
+                    {
                         ids.push((table.meta.oid, table.foreign_keys[i].id));
                     }
                     _ if deferred => {
@@ -267,15 +311,26 @@ impl Change<'_> {
     /// The constraints of this name in the first schema on the path that has any.
     fn constraints_named(&self, name: &Name) -> Result<Vec<(Arc<Table>, Constraint)>> {
         let schemas = self.catalog.search(name.schema.as_deref());
-        for schema in schemas.into_iter().filter_map(|schema| self.catalog.schema(schema)) {
-            let tables = self.catalog.children(schema.meta.oid).filter_map(|object| object.as_table());
+        for schema in schemas
+            .into_iter()
+            .filter_map(|schema| self.catalog.schema(schema))
+        {
+            let tables = self
+                .catalog
+                .children(schema.meta.oid)
+                .filter_map(|object| object.as_table());
             let found: Vec<_> = tables
-                .filter_map(|table| Constraint::named(table, &name.name).map(|found| (Arc::clone(table), found)))
+                .filter_map(|table| {
+                    Constraint::named(table, &name.name).map(|found| (Arc::clone(table), found))
+                })
                 .collect();
             if !found.is_empty() {
                 return Ok(found);
             }
         }
-        Err(Error::new("42704", format!("constraint \"{}\" does not exist", name.name)))
+        Err(Error::new(
+            "42704",
+            format!("constraint \"{}\" does not exist", name.name),
+        ))
     }
 }

@@ -20,14 +20,18 @@ pub(super) fn check_key_count(count: usize) -> Result<()> {
     if count <= COLUMNS_MAX {
         return Ok(());
     }
-    Err(Error::new("54011", format!("cannot use more than {COLUMNS_MAX} columns in an index")))
+    Err(Error::new(
+        "54011",
+        format!("cannot use more than {COLUMNS_MAX} columns in an index"),
+    ))
 }
 
 pub(super) fn check_ordered(data_type: DataType) -> Result<()> {
     if data_type.is_ordered() && data_type.is_storable() {
         return Ok(());
     }
-    let message = format!("data type {data_type} has no default operator class for access method \"btree\"");
+    let message =
+        format!("data type {data_type} has no default operator class for access method \"btree\"");
     Err(Error::new("42704", message))
 }
 
@@ -47,8 +51,14 @@ pub(super) fn check_class(class: &str, data_type: DataType) -> Result<bool> {
     let class = format!("operator class \"{class}\"");
     match accepts {
         Some(true) => Ok(pattern.is_some()),
-        Some(false) => Err(Error::new("42804", format!("{class} does not accept data type {data_type}"))),
-        None => Err(Error::new("42704", format!("{class} does not exist for access method \"btree\""))),
+        Some(false) => Err(Error::new(
+            "42804",
+            format!("{class} does not accept data type {data_type}"),
+        )),
+        None => Err(Error::new(
+            "42704",
+            format!("{class} does not exist for access method \"btree\""),
+        )),
     }
 }
 
@@ -61,7 +71,10 @@ fn check_method(create: &CreateIndex) -> Result<()> {
         IndexMethod::Hash if create.keys.iter().any(is_ordered) => "ordering options",
         _ => return Ok(()),
     };
-    Err(Error::new("0A000", format!("access method \"hash\" does not support {lacks}")))
+    Err(Error::new(
+        "0A000",
+        format!("access method \"hash\" does not support {lacks}"),
+    ))
 }
 
 fn indexed_column(table: &Table, name: &str) -> Result<usize> {
@@ -75,7 +88,10 @@ impl Change<'_> {
         check_method(create)?;
         check_key_count(create.keys.len() + create.include.len())?;
         let keys = create.keys.iter().map(|key| self.index_key(&table, key));
-        let include = create.include.iter().map(|name| indexed_column(&table, name));
+        let include = create
+            .include
+            .iter()
+            .map(|name| indexed_column(&table, name));
         let mut index = Index {
             columns: keys.collect::<Result<_>>()?,
             include: include.collect::<Result<_>>()?,
@@ -87,7 +103,10 @@ impl Change<'_> {
         set_options(&mut index.options, &create.options, true)?;
         if let Some(predicate) = &create.predicate {
             let text = self.stored_text(predicate);
-            require_boolean(&self.immutable(&table, &text, None, "index predicate")?, "WHERE")?;
+            require_boolean(
+                &self.immutable(&table, &text, None, "index predicate")?,
+                "WHERE",
+            )?;
             index.predicate = Some(text);
         }
         index.name = match &create.name {
@@ -136,7 +155,9 @@ impl Change<'_> {
         let included: Vec<_> = index.include.iter().copied().map(IndexColumn::of).collect();
         for key in index.columns.iter().chain(&included) {
             let base = match &key.expression {
-                Some(text) => column_name(&parse::parse_expression(text)?).replace("?column?", "expr"),
+                Some(text) => {
+                    column_name(&parse::parse_expression(text)?).replace("?column?", "expr")
+                }
                 None => table.columns[key.column].name.clone(),
             };
             let numbered = (1..).map(|n| format!("{base}{n}"));
@@ -150,11 +171,20 @@ impl Change<'_> {
 
     /// Adds an index and builds it. An `online` index is built after the commit instead, while
     /// other transactions write to the table.
-    pub(super) fn add_index(&mut self, target: Target, mut index: Index, online: bool) -> Result<()> {
+    pub(super) fn add_index(
+        &mut self,
+        target: Target,
+        mut index: Index,
+        online: bool,
+    ) -> Result<()> {
         let mut table = Table::clone(&*self.definition(target.oid)?);
         index.id = take_index_id(&mut table)?;
         index.since = Some(self.next_version());
-        index.state = if online { IndexState::WriteOnly } else { IndexState::Ready };
+        index.state = if online {
+            IndexState::WriteOnly
+        } else {
+            IndexState::Ready
+        };
         table.indexes.push(index.clone());
         self.catalog.put(table);
         match online {

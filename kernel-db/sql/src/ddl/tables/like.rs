@@ -51,14 +51,21 @@ impl Change<'_> {
         for (position, column) in model.columns.iter().enumerate() {
             if let Some(identity) = column.identity.filter(|_| including.identity) {
                 let original = self.identity_sequence(model, position)?;
-                let copy = Sequence { restart: None, ..Sequence::clone(&original) };
+                let copy = Sequence {
+                    restart: None,
+                    ..Sequence::clone(&original)
+                };
                 self.attach_sequence(target, first + position, copy, None, Some(identity))?;
             }
         }
         let comment = |text: &Option<String>| text.clone().filter(|_| including.comments);
         for check in model.checks.iter().filter(|_| including.constraints) {
             check_constraint_name(&*self.definition(target.oid)?, &check.name)?;
-            let copy = CheckDef { not_valid: false, comment: comment(&check.comment), ..check.clone() };
+            let copy = CheckDef {
+                not_valid: false,
+                comment: comment(&check.comment),
+                ..check.clone()
+            };
             self.revise(target.oid, |table| table.checks.push(copy))?;
         }
         if !including.indexes {
@@ -76,7 +83,11 @@ impl Change<'_> {
                 constraint_comment: comment(&index.constraint_comment),
                 ..index.clone()
             };
-            for key in copy.columns.iter_mut().filter(|key| key.expression.is_none()) {
+            for key in copy
+                .columns
+                .iter_mut()
+                .filter(|key| key.expression.is_none())
+            {
                 key.column += first;
             }
             copy.name = self.index_name(&*self.definition(target.oid)?, &copy)?;

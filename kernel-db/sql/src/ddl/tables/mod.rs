@@ -21,7 +21,6 @@ mod sequence;
 mod storage;
 pub(super) mod texts;
 mod truncate;
-mod unqualified;
 
 use std::sync::Arc;
 
@@ -152,14 +151,24 @@ fn system_table(table: &Table) -> Error {
 }
 
 fn wrong_kind(name: &Name, wanted: RelationKind) -> Error {
-    let article = if wanted == RelationKind::Index { "an" } else { "a" };
-    Error::new("42809", format!("\"{}\" is not {article} {}", name.name, wanted.name()))
+    let article = if wanted == RelationKind::Index {
+        "an"
+    } else {
+        "a"
+    };
+    Error::new(
+        "42809",
+        format!("\"{}\" is not {article} {}", name.name, wanted.name()),
+    )
 }
 
 /// The position of a column that ALTER TABLE names.
 fn column_of(table: &Table, name: &str) -> Result<usize> {
     table.visible_column(name).ok_or_else(|| {
-        let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
+        let message = format!(
+            "column \"{name}\" of relation \"{}\" does not exist",
+            table.name
+        );
         Error::new("42703", message)
     })
 }

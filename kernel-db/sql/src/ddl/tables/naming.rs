@@ -27,7 +27,11 @@ fn object_name(table: &str, columns: &str, label: &str) -> String {
             false => second -= 1,
         }
     }
-    format!("{}{separator}{}_{label}", clipped(table, first), clipped(columns, second))
+    format!(
+        "{}{separator}{}_{label}",
+        clipped(table, first),
+        clipped(columns, second)
+    )
 }
 
 /// The first name of the form `table_columns_label`, `table_columns_label1`, ... that is free.
@@ -64,7 +68,8 @@ impl Constraint {
         }
         // Release 46ffae7 did not mark constraints; it made their indexes with the table.
         let mut indexes = table.indexes.iter();
-        let unique = indexes.position(|i| i.name == name && (i.is_constraint || i.unique && i.since.is_none()));
+        let unique = indexes
+            .position(|i| i.name == name && (i.is_constraint || i.unique && i.since.is_none()));
         let check = || table.checks.iter().position(|c| c.name == name);
         let key = || table.foreign_keys.iter().position(|k| k.name == name);
         (unique.map(Self::Unique))
@@ -87,7 +92,10 @@ pub(super) fn check_constraint_name(table: &Table, name: &str) -> Result<()> {
     if Constraint::named(table, name).is_none() {
         return Ok(());
     }
-    let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+    let message = format!(
+        "constraint \"{name}\" for relation \"{}\" already exists",
+        table.name
+    );
     Err(Error::new("42710", message))
 }
 
@@ -110,12 +118,20 @@ impl Change<'_> {
     pub(super) fn check_relation_name(&self, schema: u32, name: &str) -> Result<()> {
         match self.catalog.relation_in(schema, name) {
             None => Ok(()),
-            Some(_) => Err(Error::new("42P07", format!("relation \"{name}\" already exists"))),
+            Some(_) => Err(Error::new(
+                "42P07",
+                format!("relation \"{name}\" already exists"),
+            )),
         }
     }
 
     /// Returns false, after a notice, if IF NOT EXISTS finds the name taken.
-    pub(super) fn may_create(&mut self, schema: u32, name: &str, if_not_exists: bool) -> Result<bool> {
+    pub(super) fn may_create(
+        &mut self,
+        schema: u32,
+        name: &str,
+        if_not_exists: bool,
+    ) -> Result<bool> {
         match self.check_relation_name(schema, name) {
             Err(error) if if_not_exists => {
                 self.tell("42P07", format!("{}, skipping", error.message()));
@@ -132,7 +148,8 @@ impl Change<'_> {
             let message = "cannot create temporary relation in non-temporary schema";
             return Err(Error::new("42P16", message));
         }
-        self.catalog.creation_schema(given.or(temporary.then_some(PG_TEMP)))
+        self.catalog
+            .creation_schema(given.or(temporary.then_some(PG_TEMP)))
     }
 
     /// A free name for an index or a sequence of `table`.

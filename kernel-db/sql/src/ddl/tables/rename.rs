@@ -19,7 +19,10 @@ impl Change<'_> {
                 self.check_relation_name(table.meta.parent, name)?;
                 for sequence in self.owned_sequences(table.meta.oid) {
                     let owner = Some(name.to_string());
-                    self.catalog.put(Sequence { owner, ..Sequence::clone(&sequence) });
+                    self.catalog.put(Sequence {
+                        owner,
+                        ..Sequence::clone(&sequence)
+                    });
                 }
                 let mut renamed = Table::clone(&table);
                 renamed.name = name.to_string();
@@ -71,9 +74,10 @@ impl Change<'_> {
         match subject {
             Subject::View(oid) => self.move_object(oid, schema),
             Subject::Index(..) => Err(Error::new("42809", "cannot change schema of an index")),
-            Subject::Sequence(sequence) if sequence.owner.is_some() => {
-                Err(Error::new("0A000", "cannot move an owned sequence into another schema"))
-            }
+            Subject::Sequence(sequence) if sequence.owner.is_some() => Err(Error::new(
+                "0A000",
+                "cannot move an owned sequence into another schema",
+            )),
             Subject::Sequence(sequence) => self.move_object(sequence.meta.oid, schema),
             Subject::Table(table) => self.move_table(&table, schema),
         }
@@ -92,6 +96,8 @@ impl Change<'_> {
         for sequence in self.owned_sequences(table.meta.oid) {
             self.move_object(sequence.meta.oid, schema)?;
         }
-        self.revise(table.meta.oid, |table| table.schema.clone_from(&destination.name))
+        self.revise(table.meta.oid, |table| {
+            table.schema.clone_from(&destination.name)
+        })
     }
 }

@@ -29,7 +29,9 @@ fn fits_unchanged(old: &ColumnDef, to: DataType, modifier: Option<u32>) -> bool 
         (_, None) => true,
         (None, Some(_)) => false,
         (Some(before), Some(after)) => match to {
-            DataType::Varchar | DataType::Time | DataType::Timestamp | DataType::Timestamptz => before <= after,
+            DataType::Varchar | DataType::Time | DataType::Timestamp | DataType::Timestamptz => {
+                before <= after
+            }
             // The precision is in the upper half of the modifier, and the scale in the lower.
             DataType::Numeric => before <= after && before & 0xffff == after & 0xffff,
             _ => before == after,
@@ -41,8 +43,11 @@ fn fits_unchanged(old: &ColumnDef, to: DataType, modifier: Option<u32>) -> bool 
 fn keeps_value(conversion: &Expr, old: &Table, position: usize) -> bool {
     match conversion {
         Expr::Column(column) => *column == position,
-        Expr::Cast { expr, to, max_len, .. } => {
-            fits_unchanged(&old.columns[position], *to, *max_len) && keeps_value(expr, old, position)
+        Expr::Cast {
+            expr, to, max_len, ..
+        } => {
+            fits_unchanged(&old.columns[position], *to, *max_len)
+                && keeps_value(expr, old, position)
         }
         _ => false,
     }
@@ -50,7 +55,10 @@ fn keeps_value(conversion: &Expr, old: &Table, position: usize) -> bool {
 
 fn cannot_cast(what: &str, column: &ColumnDef) -> Error {
     let (name, to) = (&column.name, column.data_type);
-    Error::new("42804", format!("{what} \"{name}\" cannot be cast automatically to type {to}"))
+    Error::new(
+        "42804",
+        format!("{what} \"{name}\" cannot be cast automatically to type {to}"),
+    )
 }
 
 impl Change<'_> {
@@ -60,11 +68,18 @@ impl Change<'_> {
         let (mut new, mut values) = (Table::clone(&old), same_columns(&old));
         let (mut changed, mut must_rewrite) = (Vec::new(), false);
         for action in actions {
-            let Action::AlterColumn(name, action) = action else { continue };
-            let ColumnAction::SetType(sql, using) = &**action else { continue };
+            let Action::AlterColumn(name, action) = action else {
+                continue;
+            };
+            let ColumnAction::SetType(sql, using) = &**action else {
+                continue;
+            };
             let position = column_of(&old, name)?;
             if changed.contains(&position) {
-                return Err(Error::new("0A000", format!("cannot alter type of column \"{name}\" twice")));
+                return Err(Error::new(
+                    "0A000",
+                    format!("cannot alter type of column \"{name}\" twice"),
+                ));
             }
             changed.push(position);
             let column = &mut new.columns[position];
@@ -88,7 +103,12 @@ impl Change<'_> {
     }
 
     /// The new value of `column`, over a row of `old`.
-    fn conversion(&self, old: &Table, column: &ColumnDef, using: Option<&ast::Expr>) -> Result<Expr> {
+    fn conversion(
+        &self,
+        old: &Table,
+        column: &ColumnDef,
+        using: Option<&ast::Expr>,
+    ) -> Result<Expr> {
         let name = quoted_identifier(&column.name);
         let text = using.map_or_else(|| name.clone(), ToString::to_string);
         let catalog = self.shared();
@@ -110,15 +130,27 @@ impl Change<'_> {
 
     fn check_retypable(&self, table: &Table, position: usize) -> Result<()> {
         let catalog = self.shared();
-        let is_computed = |c: &ColumnDef| References::of_column(&catalog, table, c).columns.contains(&position);
+        let is_computed = |c: &ColumnDef| {
+            References::of_column(&catalog, table, c)
+                .columns
+                .contains(&position)
+        };
         if !table.columns.iter().any(is_computed) {
             return Ok(());
         }
-        Err(Error::new("0A000", "cannot alter type of a column used by a generated column"))
+        Err(Error::new(
+            "0A000",
+            "cannot alter type of a column used by a generated column",
+        ))
     }
 
     /// Adapts the default or the identity sequence of a column to its new type.
-    fn convert_default(&mut self, old: &Table, position: usize, column: &mut ColumnDef) -> Result<()> {
+    fn convert_default(
+        &mut self,
+        old: &Table,
+        position: usize,
+        column: &mut ColumnDef,
+    ) -> Result<()> {
         if column.identity.is_some() {
             let mut sequence = Sequence::clone(&*self.identity_sequence(old, position)?);
             sequence::set_type(&mut sequence, identity_type(column.data_type)?);
@@ -137,7 +169,9 @@ impl Change<'_> {
             *text = format!("{text}::{}", before.name_with(None));
         }
         match bind::bind_default(&self.shared(), column) {
-            Err(error) if error.sqlstate() == "42804" => Err(cannot_cast("default for column", column)),
+            Err(error) if error.sqlstate() == "42804" => {
+                Err(cannot_cast("default for column", column))
+            }
             bound => bound.map(drop),
         }
     }
@@ -157,7 +191,10 @@ impl Change<'_> {
             }
             for key in &index.columns {
                 let data_type = match &key.expression {
-                    Some(text) => self.immutable(table, text, None, "index expression")?.data_type,
+                    Some(text) => {
+                        self.immutable(table, text, None, "index expression")?
+                            .data_type
+                    }
                     None => table.columns[key.column].data_type,
                 };
                 check_ordered(data_type)?;
@@ -170,7 +207,12 @@ impl Change<'_> {
     }
 
     /// Checks the foreign keys that use the columns with these numbers, on either side.
-    fn recheck_foreign_keys(&mut self, table: &Table, numbers: &[u16], rewritten: bool) -> Result<()> {
+    fn recheck_foreign_keys(
+        &mut self,
+        table: &Table,
+        numbers: &[u16],
+        rewritten: bool,
+    ) -> Result<()> {
         let uses = |columns: &[u16]| columns.iter().any(|number| numbers.contains(number));
         let mut keys = self.keys_referring_to(table, |key| uses(&key.parent_columns))?;
         let own = table.foreign_keys.iter().filter(|key| uses(&key.columns));

@@ -27,7 +27,9 @@ pub(super) fn set_type(sequence: &mut Sequence, new: SequenceType) {
 
 /// Applies the numeric options. A new sequence takes the defaults of those that are not given.
 fn configure(sequence: &mut Sequence, options: &SequenceOptions, is_new: bool) -> Result<()> {
-    sequence.increment = options.increment.unwrap_or(if is_new { 1 } else { sequence.increment });
+    sequence.increment = options
+        .increment
+        .unwrap_or(if is_new { 1 } else { sequence.increment });
     let ascends = sequence.increment > 0;
     let (least, greatest) = sequence.value_type.range();
     if let Some(min) = options.min.or(is_new.then_some(None)) {
@@ -38,7 +40,9 @@ fn configure(sequence: &mut Sequence, options: &SequenceOptions, is_new: bool) -
     }
     let first = if ascends { sequence.min } else { sequence.max };
     let old_start = sequence.start;
-    sequence.start = options.start.unwrap_or(if is_new { first } else { sequence.start });
+    sequence.start = options
+        .start
+        .unwrap_or(if is_new { first } else { sequence.start });
     sequence.cycle = options.cycle.unwrap_or(sequence.cycle);
     sequence.cache = options.cache.or(sequence.cache);
     if let Some(restart) = options.restart {
@@ -60,11 +64,15 @@ pub(super) fn check(sequence: &Sequence) -> Result<()> {
     for (name, bound) in [("MAXVALUE", max), ("MINVALUE", min)] {
         if !(least..=greatest).contains(&bound) {
             let data_type = sequence.value_type.data_type();
-            return invalid(format!("{name} ({bound}) is out of range for sequence data type {data_type}"));
+            return invalid(format!(
+                "{name} ({bound}) is out of range for sequence data type {data_type}"
+            ));
         }
     }
     if min >= max {
-        return invalid(format!("MINVALUE ({min}) must be less than MAXVALUE ({max})"));
+        return invalid(format!(
+            "MINVALUE ({min}) must be less than MAXVALUE ({max})"
+        ));
     }
     if let Some(cache) = sequence.cache.filter(|cache| *cache < 1) {
         return invalid(format!("CACHE ({cache}) must be greater than zero"));
@@ -75,9 +83,13 @@ pub(super) fn check(sequence: &Sequence) -> Result<()> {
 fn check_within(sequence: &Sequence, option: &str, value: i64) -> Result<()> {
     let Sequence { min, max, .. } = *sequence;
     if value < min {
-        invalid(format!("{option} value ({value}) cannot be less than MINVALUE ({min})"))
+        invalid(format!(
+            "{option} value ({value}) cannot be less than MINVALUE ({min})"
+        ))
     } else if value > max {
-        invalid(format!("{option} value ({value}) cannot be greater than MAXVALUE ({max})"))
+        invalid(format!(
+            "{option} value ({value}) cannot be greater than MAXVALUE ({max})"
+        ))
     } else {
         Ok(())
     }
@@ -85,7 +97,10 @@ fn check_within(sequence: &Sequence, option: &str, value: i64) -> Result<()> {
 
 pub(super) fn identity_type(data_type: crate::DataType) -> Result<SequenceType> {
     let found = SequenceType::of(data_type);
-    found.map_or_else(|| invalid("identity column type must be smallint, integer, or bigint"), Ok)
+    found.map_or_else(
+        || invalid("identity column type must be smallint, integer, or bigint"),
+        Ok,
+    )
 }
 
 fn set_owner(sequence: &mut Sequence, owner: Option<(&Table, usize)>) {
@@ -112,9 +127,16 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(super) fn alter_sequence(&mut self, old: &Sequence, options: &SequenceOptions) -> Result<()> {
+    pub(super) fn alter_sequence(
+        &mut self,
+        old: &Sequence,
+        options: &SequenceOptions,
+    ) -> Result<()> {
         if options.owned_by.is_some() && self.identity_of(old).is_some() {
-            return Err(Error::new("0A000", "cannot change ownership of identity sequence"));
+            return Err(Error::new(
+                "0A000",
+                "cannot change ownership of identity sequence",
+            ));
         }
         let mut sequence = old.clone();
         self.apply_options(&mut sequence, options, false)?;
@@ -131,7 +153,12 @@ impl Change<'_> {
         sequence.id = self.catalog.take_id();
     }
 
-    fn apply_options(&self, sequence: &mut Sequence, options: &SequenceOptions, is_new: bool) -> Result<()> {
+    fn apply_options(
+        &self,
+        sequence: &mut Sequence,
+        options: &SequenceOptions,
+        is_new: bool,
+    ) -> Result<()> {
         if options.name.is_some() {
             return Err(Error::new("42601", "invalid sequence option SEQUENCE NAME"));
         }
@@ -205,14 +232,25 @@ impl Change<'_> {
     /// The sequences that are dropped with a table.
     pub(in super::super) fn owned_sequences(&self, table: u32) -> Vec<Arc<Sequence>> {
         let dependents = self.catalog.dependents(table);
-        dependents.filter_map(Object::as_sequence).cloned().collect()
+        dependents
+            .filter_map(Object::as_sequence)
+            .cloned()
+            .collect()
     }
 
     /// The sequence of an identity column.
-    pub(super) fn identity_sequence(&self, table: &Table, position: usize) -> Result<Arc<Sequence>> {
+    pub(super) fn identity_sequence(
+        &self,
+        table: &Table,
+        position: usize,
+    ) -> Result<Arc<Sequence>> {
         let used = texts::References::of_default(&self.shared(), &table.columns[position]).objects;
-        let found = used.iter().find_map(|oid| self.catalog.object(*oid)?.as_sequence());
-        found.cloned().ok_or_else(|| Error::internal("an identity column has no sequence"))
+        let found = used
+            .iter()
+            .find_map(|oid| self.catalog.object(*oid)?.as_sequence());
+        found
+            .cloned()
+            .ok_or_else(|| Error::internal("an identity column has no sequence"))
     }
 
     /// The identity column that takes its values from `sequence`, as messages name it.
@@ -220,8 +258,11 @@ impl Change<'_> {
         let table = self.catalog.table_by_oid(*sequence.meta.depends.first()?)?;
         let position = table.position_of(sequence.owner_column?)?;
         let column = &table.columns[position];
-        let own = column.identity.and_then(|_| self.identity_sequence(table, position).ok())?;
-        (own.meta.oid == sequence.meta.oid).then(|| format!("column {} of table {}", column.name, table.name))
+        let own = column
+            .identity
+            .and_then(|_| self.identity_sequence(table, position).ok())?;
+        (own.meta.oid == sequence.meta.oid)
+            .then(|| format!("column {} of table {}", column.name, table.name))
     }
 
     /// Removes a sequence that nothing uses.

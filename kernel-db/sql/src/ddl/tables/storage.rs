@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use super::super::Change;
 use super::Target;
+use crate::bind;
 use crate::catalog::{Index, IndexState, Table};
 use crate::exec::rebuild;
 use crate::plan::{Expr, RowRules};
-use crate::bind;
 use kernel_base::error::{Error, Result};
 
 /// Each visible column of `table`, unchanged.
 pub(super) fn same_columns(table: &Table) -> Vec<Expr> {
-    (0..table.visible_columns().len()).map(Expr::Column).collect()
+    (0..table.visible_columns().len())
+        .map(Expr::Column)
+        .collect()
 }
 
 impl Change<'_> {
@@ -20,14 +22,23 @@ impl Change<'_> {
     pub(super) fn assign_storage(&mut self, table: &mut Table) {
         table.id = self.catalog.take_id();
         table.since = Some(self.next_version());
-        for index in table.indexes.iter_mut().filter(|i| i.state == IndexState::WriteOnly) {
+        for index in table
+            .indexes
+            .iter_mut()
+            .filter(|i| i.state == IndexState::WriteOnly)
+        {
             (index.state, index.since) = (IndexState::Ready, table.since);
         }
     }
 
     /// Replaces the target's definition by `new`, and its rows by those that `columns` computes
     /// from them.
-    pub(super) fn rewrite(&mut self, target: Target, mut new: Table, columns: &[Expr]) -> Result<()> {
+    pub(super) fn rewrite(
+        &mut self,
+        target: Target,
+        mut new: Table,
+        columns: &[Expr],
+    ) -> Result<()> {
         new.reset_layout();
         if target.is_new {
             self.catalog.put(new);
@@ -44,7 +55,9 @@ impl Change<'_> {
         self.catalog.put(new);
         let mut rules = self.current_rules(target)?;
         let table = Arc::clone(&rules.table);
-        rules.checks.retain(|(name, _)| table.checks.iter().any(|c| c.name == *name && !c.not_valid));
+        rules
+            .checks
+            .retain(|(name, _)| table.checks.iter().any(|c| c.name == *name && !c.not_valid));
         self.with_executor(|ctx| rebuild::copy_rows(&old, columns, &rules, ctx))
     }
 
@@ -58,7 +71,9 @@ impl Change<'_> {
             return Ok(());
         }
         let mut rules = self.current_rules(target)?;
-        rules.checks.retain(|(name, _)| Some(name.as_str()) == check);
+        rules
+            .checks
+            .retain(|(name, _)| Some(name.as_str()) == check);
         self.lock_table(&rules.table)?;
         self.with_executor(|ctx| rebuild::validate_rows(&rules, ctx))
     }
@@ -77,7 +92,9 @@ impl Change<'_> {
 /// The next id for an index or a foreign key of `table`.
 pub(super) fn take_index_id(table: &mut Table) -> Result<u16> {
     let id = table.next_index_id;
-    let next = id.checked_add(1).ok_or_else(|| Error::new("54000", "too many indexes"));
+    let next = id
+        .checked_add(1)
+        .ok_or_else(|| Error::new("54000", "too many indexes"));
     table.next_index_id = next?;
     Ok(id)
 }
@@ -87,11 +104,19 @@ fn option_name(option: &str) -> &str {
 }
 
 pub(super) fn reset_options(options: &mut Vec<String>, removed: &[String]) {
-    options.retain(|own| removed.iter().all(|other| option_name(other) != option_name(own)));
+    options.retain(|own| {
+        removed
+            .iter()
+            .all(|other| option_name(other) != option_name(own))
+    });
 }
 
 /// Adds storage parameters to those of a table or an index. 22023 for one that PostgreSQL lacks.
-pub(super) fn set_options(options: &mut Vec<String>, added: &[String], of_index: bool) -> Result<()> {
+pub(super) fn set_options(
+    options: &mut Vec<String>,
+    added: &[String],
+    of_index: bool,
+) -> Result<()> {
     const OF_TABLES: [&str; 7] = [
         "autovacuum_",
         "log_autovacuum_min_duration",

@@ -7,8 +7,8 @@ use sqlparser::ast::{self, Expr};
 
 use super::super::Change;
 use crate::DataType;
+use crate::bind::stored;
 use crate::bind::{self, Definition, ident, parse};
-use super::unqualified::stored;
 use crate::catalog::{Catalog, ColumnDef, Index, Object, PG_TEMP, Sequence, Table};
 use crate::functions::quoted_identifier;
 use kernel_base::error::{Error, Result};
@@ -42,7 +42,11 @@ impl References {
 
     pub fn of_text(catalog: &Arc<Catalog>, table: &Table, text: &str) -> Self {
         let mut found = Self::default();
-        found.add(catalog, text, bind::bind_definition(catalog, table, text, None, ""));
+        found.add(
+            catalog,
+            text,
+            bind::bind_definition(catalog, table, text, None, ""),
+        );
         found
     }
 
@@ -66,11 +70,17 @@ impl References {
 
     pub fn of_index(catalog: &Arc<Catalog>, table: &Table, index: &Index) -> Self {
         let mut found = Self::default();
-        found.columns.extend(index.columns.iter().filter_map(|key| key.position()));
+        found
+            .columns
+            .extend(index.columns.iter().filter_map(|key| key.position()));
         found.columns.extend(&index.include);
         let expressions = index.columns.iter().flat_map(|key| &key.expression);
         for text in expressions.chain(&index.predicate) {
-            found.add(catalog, text, bind::bind_definition(catalog, table, text, None, ""));
+            found.add(
+                catalog,
+                text,
+                bind::bind_definition(catalog, table, text, None, ""),
+            );
         }
         found
     }
@@ -130,8 +140,12 @@ pub(super) fn next_value(catalog: &Catalog, sequence: &Sequence) -> String {
         schema if super::is_temporary(schema) => PG_TEMP,
         schema => schema,
     };
-    let name = format!("{}.{}", quoted_identifier(schema), quoted_identifier(&sequence.name));
-    format!("nextval('{}')", name.replace('\'', "''"))
+    let name = format!(
+        "{}.{}",
+        quoted_identifier(schema),
+        quoted_identifier(&sequence.name)
+    );
+    format!("nextval('{}'::regclass)", name.replace('\'', "''"))
 }
 
 impl Change<'_> {
@@ -152,7 +166,10 @@ impl Change<'_> {
         let bound = bind::bind_definition(&self.shared(), table, text, column, place)?;
         match bound.is_immutable() {
             true => Ok(bound),
-            false => Err(Error::new("42P17", format!("functions in {place} must be marked IMMUTABLE"))),
+            false => Err(Error::new(
+                "42P17",
+                format!("functions in {place} must be marked IMMUTABLE"),
+            )),
         }
     }
 }

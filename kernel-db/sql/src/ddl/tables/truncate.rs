@@ -28,7 +28,10 @@ impl Change<'_> {
                 if !truncate.cascade {
                     return Err(is_referenced(&parent, &child));
                 }
-                self.tell("00000", format!("truncate cascades to table \"{}\"", child.name));
+                self.tell(
+                    "00000",
+                    format!("truncate cascades to table \"{}\"", child.name),
+                );
                 tables.push(child);
             }
         }
@@ -37,7 +40,10 @@ impl Change<'_> {
             self.empty_table(table);
             if truncate.restart_identity {
                 for sequence in self.owned_sequences(table.meta.oid) {
-                    let mut sequence = Sequence { restart: None, ..Sequence::clone(&sequence) };
+                    let mut sequence = Sequence {
+                        restart: None,
+                        ..Sequence::clone(&sequence)
+                    };
                     self.restart_counter(&mut sequence);
                     self.catalog.put(sequence);
                 }
@@ -67,7 +73,12 @@ impl Change<'_> {
 
 fn is_referenced(parent: &Table, child: &Table) -> Error {
     let (parent, child) = (&parent.name, &child.name);
-    Error::new("0A000", "cannot truncate a table referenced in a foreign key constraint")
-        .detail(format!("Table \"{child}\" references \"{parent}\"."))
-        .hint(format!("Truncate table \"{child}\" at the same time, or use TRUNCATE ... CASCADE."))
+    Error::new(
+        "0A000",
+        "cannot truncate a table referenced in a foreign key constraint",
+    )
+    .detail(format!("Table \"{child}\" references \"{parent}\"."))
+    .hint(format!(
+        "Truncate table \"{child}\" at the same time, or use TRUNCATE ... CASCADE."
+    ))
 }

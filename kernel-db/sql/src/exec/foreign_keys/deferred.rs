@@ -116,7 +116,10 @@ fn run(due: impl Fn(KeyId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
             continue;
         }
         let kind = (pending.id, pending.removed);
-        match merged.iter_mut().find(|(id, removed, _)| (*id, *removed) == kind) {
+        match merged
+            .iter_mut()
+            .find(|(id, removed, _)| (*id, *removed) == kind)
+        {
             Some((.., keys)) => keys.extend_from_slice(&pending.keys),
             None => merged.push((pending.id, pending.removed, pending.keys.to_vec())),
         }
@@ -129,7 +132,12 @@ fn run(due: impl Fn(KeyId) -> bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
         };
         let links = Link::outgoing(&catalog, child)?;
         if let Some(link) = links.into_iter().find(|link| link.key.id == id) {
-            Checks { link, removed, keys }.run(ctx)?;
+            Checks {
+                link,
+                removed,
+                keys,
+            }
+            .run(ctx)?;
         }
     }
     ctx.state.deferred.state().pending = kept;

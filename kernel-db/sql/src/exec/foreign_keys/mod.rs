@@ -94,12 +94,7 @@ pub(super) fn note(
     }
 }
 
-fn note_parent(
-    rules: &RowRules,
-    old: &[Value],
-    new: Option<&[Value]>,
-    ctx: &mut ExecCtx<'_>,
-) {
+fn note_parent(rules: &RowRules, old: &[Value], new: Option<&[Value]>, ctx: &mut ExecCtx<'_>) {
     for link in &rules.children {
         let cause = match new {
             None => Cause::ParentDeleted,
@@ -180,7 +175,11 @@ impl Firing {
             let keys = events.into_iter().map(|event| event.key);
             let keys = keys.filter(|key| seen.insert(codec::key::encode(key, &[])));
             let keys = keys.collect();
-            self.checks.push(Checks { link, removed, keys });
+            self.checks.push(Checks {
+                link,
+                removed,
+                keys,
+            });
         }
         Ok(())
     }

@@ -280,7 +280,9 @@ fn children_in_one_range(
     let all = Range {
         from: first.from.clone(),
         to: last.to.clone(),
-        slot: first.slot.filter(|_| ranges.iter().all(|(_, r)| r.slot == first.slot)),
+        slot: first
+            .slot
+            .filter(|_| ranges.iter().all(|(_, r)| r.slot == first.slot)),
     };
     all.each_newest(PAGE_ENTRIES, ctx, |key, value| {
         let next = ranges.partition_point(|(_, range)| range.to[..] <= key[..]);

@@ -13,6 +13,8 @@ use crate::plpgsql::ast::{Block, Statement, StatementKind};
 use crate::plpgsql::code::{Code, Place, ResultShape, Target};
 use crate::plpgsql::scope::{Level, Scopes, Variable};
 use crate::prepare::Column;
+use crate::settings::name_scope;
+use kernel_base::context::Context;
 use kernel_base::error::Result;
 
 /// What each call of such a procedure starts with.
@@ -79,6 +81,9 @@ pub struct LateCompiler<'p> {
     program: &'p LateProgram,
     scopes: Scopes,
     targets: Target,
+    /// The scope of the next statement, and the context that it was derived from.
+    scope: Arc<NameScope>,
+    context: Option<Arc<Context>>,
 }
 
 impl<'p> LateCompiler<'p> {
@@ -97,6 +102,8 @@ impl<'p> LateCompiler<'p> {
             program,
             scopes,
             targets: 0,
+            scope: Arc::clone(&program.scope),
+            context: None,
         };
         (compiler, body)
     }
@@ -106,9 +113,24 @@ impl<'p> LateCompiler<'p> {
         self.scopes.slots.len()
     }
 
+    /// Follows a change of the search path, or the creation of the temporary schema.
+    pub fn follow(&mut self, context: Option<&Arc<Context>>) {
+        let is_seen =
+            |new: &&Arc<Context>| self.context.as_ref().is_some_and(|c| Arc::ptr_eq(c, new));
+        let Some(context) = context.filter(|new| !is_seen(new)) else {
+            return;
+        };
+        self.context = Some(Arc::clone(context));
+        let scope = name_scope(context);
+        if scope != *self.scope {
+            self.scope = Arc::new(scope);
+            self.scopes.reshaped += 1;
+        }
+    }
+
     /// The transaction's catalogue under the procedure's search path.
     pub fn scoped(&self, catalog: &Arc<Catalog>) -> Arc<Catalog> {
-        catalog.scoped(&self.program.scope)
+        catalog.scoped(&self.scope)
     }
 
     /// The code of statement number `n` of `body`.

@@ -71,6 +71,7 @@ impl Run<'_> {
 
     fn guarded(&mut self, ctx: &mut ExecCtx<'_>, block: &BlockCode) -> Result<Flow> {
         let (savepoint, state) = (ctx.store.savepoint(), ctx.state.clone());
+        let context = ctx.env.context.clone();
         let error = match self.statements(ctx, &block.body) {
             Ok(flow) => return Ok(flow),
             Err(error) => error,
@@ -83,6 +84,10 @@ impl Run<'_> {
         };
         ctx.raised = false;
         ctx.state = state;
+        if let Some(context) = &context {
+            crate::time::style::refresh(context);
+        }
+        ctx.env.context = context;
         rollback_to(savepoint, ctx)?;
         self.frame[block.state] = Value::text(error.sqlstate());
         self.frame[block.message] = Value::text(error.message());

@@ -34,6 +34,7 @@ impl<'p> Run<'p> {
 
     pub(super) fn late(&mut self, ctx: &mut ExecCtx<'_>, body: &LateBody) -> Result<Flow> {
         for n in 0..body.count() {
+            self.compiler()?.follow(ctx.env.context.as_ref());
             let Some(code) = self.compiler()?.statement(ctx.catalog(), body, n)? else {
                 continue;
             };
@@ -102,6 +103,7 @@ impl<'p> Run<'p> {
         let mut last = Executed::default();
         self.row_count = 0;
         for (statement, text) in parse_many(&command)? {
+            self.compiler()?.follow(ctx.env.context.as_ref());
             let catalog = self.compiler()?.scoped(ctx.catalog());
             let prepared = prepare_syntax(&catalog, &statement, &text, &scope)?;
             if matches!(prepared.kind, Kind::Session(_)) {

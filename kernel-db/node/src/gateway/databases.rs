@@ -1,0 +1,180 @@
+//! The database of a new connection, and the removal of temporary schemas.
+
+use std::cell::Cell;
+use std::collections::HashSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::Gateway;
+use crate::clock::wall_us;
+use kernel_base::context::Context;
+use kernel_base::error::{Error, Notice, Result};
+use kernel_base::transaction::DEFAULT_USER;
+use kernel_pg_server::{Admission, Backend, Bound, ConnInfo};
+use kernel_sql::catalog::{Catalog, DEFAULT_DATABASE, Database};
+use kernel_sql::functions::quoted_identifier;
+
+const DEFAULT_NAME: &str = "dbos";
+/// How long a connection to the default database waits for that database's newest settings.
+const SETTINGS_WAIT: Duration = Duration::from_millis(250);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// 1 January 2020. Transaction ids count microseconds from here, and last for 71 years.
+const ID_EPOCH_US: i64 = 1_577_836_800_000_000;
+/// The low bits of a transaction id are those of the node's id.
+const ID_NODE_BITS: u32 = 12;
+
+#[derive(Default)]
+pub(super) struct Databases {
+    /// The last value of [`Gateway::unique_us`].
+    last_us: Cell<i64>,
+    /// Wakes the sweep when a connection with a temporary schema has ended.
+    pub sweep: Notify,
+}
+
+impl Gateway {
+    /// The time in microseconds, strictly increasing on this node.
+    fn unique_us(&self) -> i64 {
+        let now = wall_us().max(self.databases.last_us.get() + 1);
+        self.databases.last_us.set(now);
+        now
+    }
+
+    pub(super) fn next_transaction_id(&self) -> i64 {
+        let node = self.config.node_id % (1 << ID_NODE_BITS);
+        (self.unique_us() - ID_EPOCH_US) << ID_NODE_BITS | node as i64
+    }
+
+    /// Reads the newest catalogue first, because another node may just have created or dropped the
+    /// database. Only the default database is reachable while that is impossible.
+    pub(super) async fn admit_to(self: Rc<Self>, user: String, name: String) -> Result<Admission> {
+        let is_default = name == DEFAULT_NAME;
+        let wait = match is_default {
+            true => SETTINGS_WAIT,
+            false => Duration::from_millis(self.config.leader_wait_ms),
+        };
+        let refreshed = self.refresh_catalog(Instant::now() + wait);
+        let refreshed = tokio::time::timeout(wait, refreshed).await;
+        if !is_default && !matches!(refreshed, Ok(Ok(()))) {
+            let message = format!("database \"{name}\" cannot be looked up now");
+            return Err(Error::retry("57P03", message)
+                .hint("a majority of the nodes must be alive; try again, or connect to \"dbos\""));
+        }
+        let catalog = self.catalog();
+        let (database, warning) = find(&catalog, &name, self.config.database_fallback)?;
+        let mut context = Context {
+            user,
+            database: database.name.clone(),
+            database_id: database.meta.oid,
+            temp_schema: format!("pg_temp_{}_{}", self.config.node_id, self.unique_us()),
+            ..Context::default()
+        };
+        context.put(
+            "max_connections",
+            Some(self.config.connections_max.to_string()),
+        );
+        if database.meta.oid != DEFAULT_DATABASE {
+            context.put(
+                "default_transaction_isolation",
+                Some("read committed".into()),
+            );
+        }
+        context.settings.extend(database.settings.clone());
+        Ok(Admission { context, warning })
+    }
+
+    /// Drops the temporary schemas of connections that have ended, also by a crash of this node, and
+    /// those of nodes that have left the cluster.
+    pub(super) async fn sweep_temporary_schemas(self: Rc<Self>) {
+        loop {
+            let _ = tokio::time::timeout(SWEEP_INTERVAL, self.databases.sweep.notified()).await;
+            for (database_id, schema) in self.abandoned_schemas() {
+                if let Err(error) = self.drop_schema(database_id, &schema).await {
+                    tracing::debug!(schema, "could not drop a temporary schema: {error}");
+                }
+            }
+        }
+    }
+
+    fn abandoned_schemas(&self) -> Vec<(u32, String)> {
+        let catalog = self.catalog();
+        let schemas = catalog
+            .databases()
+            .flat_map(|db| catalog.children(db.meta.oid));
+        let schemas = schemas.filter_map(|schema| Some((schema, node_of(schema.name())?)));
+        let schemas: Vec<_> = schemas.collect();
+        if schemas.is_empty() {
+            return Vec::new();
+        }
+        let connections = self.connections.borrow();
+        let live = connections
+            .values()
+            .map(|c| c.info.context().temp_schema.clone());
+        let (live, nodes): (HashSet<String>, _) = (live.collect(), self.placement.nodes());
+        let abandoned =
+            schemas
+                .into_iter()
+                .filter(|(schema, node)| match *node == self.config.node_id {
+                    true => !live.contains(schema.name()),
+                    // A node that has just joined has a higher id than all that this one knows.
+                    false => {
+                        nodes.iter().all(|n| n.id != *node) && nodes.iter().any(|n| n.id > *node)
+                    }
+                });
+        abandoned
+            .map(|(schema, _)| (schema.meta().parent, schema.name().to_string()))
+            .collect()
+    }
+
+    async fn drop_schema(&self, database_id: u32, schema: &str) -> Result<()> {
+        let context = Context {
+            database_id,
+            ..Context::of_user(DEFAULT_USER)
+        };
+        let info = Rc::new(ConnInfo::new(String::new(), None, 1, context));
+        let sql = format!(
+            "DROP SCHEMA IF EXISTS {} CASCADE",
+            quoted_identifier(schema)
+        );
+        let bound = Bound {
+            statement: Rc::new(self.prepare(&info, &sql, &[]).await?),
+            params: Vec::new(),
+        };
+        let done = self.submit(&info, vec![bound], None).await;
+        self.disconnected(&info);
+        done.map(drop).map_err(|failed| failed.error)
+    }
+}
+
+/// The node in the name of a temporary schema.
+fn node_of(schema: &str) -> Option<u64> {
+    let (node, _) = schema.strip_prefix("pg_temp_")?.split_once('_')?;
+    node.parse().ok()
+}
+
+/// The database that a name reaches, and a warning if that has another name.
+fn find<'a>(
+    catalog: &'a Catalog,
+    name: &str,
+    fallback: bool,
+) -> Result<(&'a Database, Option<Notice>)> {
+    let message = format!("database \"{name}\" does not exist");
+    match (catalog.database_entry(name), catalog.database(DEFAULT_NAME)) {
+        (Some(found), _) if !found.dropped => Ok((found, None)),
+        (None, Some(default)) if fallback => {
+            let warning = Notice {
+                severity: "WARNING".to_string(),
+                sqlstate: "01000".to_string(),
+                message: format!("{message}; connected to \"{DEFAULT_NAME}\" instead"),
+                detail: None,
+                hint: Some(format!(
+                    "connect to \"{DEFAULT_NAME}\", or run CREATE DATABASE"
+                )),
+            };
+            Ok((default, Some(warning)))
+        }
+        _ => Err(Error::new("3D000", message)),
+    }
+}

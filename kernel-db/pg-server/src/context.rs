@@ -1,0 +1,150 @@
+//! Keeps the transaction context in step with the connection's statements.
+//!
+//! Statements outside a block are collected and run together at the next Sync, under one context.
+//! So they run earlier if the context is about to change, or if one of them may change it itself
+//! (`set_config`, the first temporary table). Such a statement reports its changes among its
+//! notices, and the connection applies them before it plans anything else.
+
+use std::rc::Rc;
+
+use super::backend::{Bound, Effect, Outcome};
+use super::outcome;
+use super::reader::{Reader, wait};
+use kernel_base::context::{Context, SettingChange};
+use kernel_base::error::Result;
+use kernel_sql::settings::{COMMIT_ACTIONS, DISCARD_TEMP, TEMPORARY, WITH_COMMIT_ACTIONS};
+
+impl Reader {
+    fn setting_is(&self, name: &str, value: &str) -> bool {
+        let own = self.settings.values().get(name);
+        own.is_some_and(|own| own == value)
+    }
+
+    pub(super) fn is_read_only_by_default(&self) -> bool {
+        self.setting_is("default_transaction_read_only", "on")
+    }
+
+    pub(super) fn has_commit_actions(&self) -> bool {
+        self.setting_is(TEMPORARY, WITH_COMMIT_ACTIONS)
+    }
+
+    /// Makes the context current. Called before a statement is planned or run.
+    pub(super) async fn catch_up(&mut self) -> Result<()> {
+        // Only this connection sees its temporary tables, so their ON COMMIT actions can wait.
+        if self.owes_commit_actions {
+            Box::pin(self.run_internal(COMMIT_ACTIONS)).await?;
+            self.owes_commit_actions = false;
+        }
+        // DDL changes nothing in the context that the next DDL statement needs.
+        let last = self.txn.last().map(|bound| &bound.statement);
+        if last.is_some_and(|last| last.uses_session && last.effect != Effect::Schema) {
+            Box::pin(self.run_under_this_context()).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the collected statements before the context changes.
+    pub(super) async fn run_under_this_context(&mut self) -> Result<()> {
+        if self.txn.is_empty() {
+            return Ok(());
+        }
+        self.run_schema_change().await
+    }
+
+    /// Runs the collected statements before a SET that could change their results.
+    pub(super) async fn before_setting(&mut self, name: &str) -> Result<()> {
+        if name.starts_with("dbos.") || name.ends_with("_timeout") {
+            return Ok(());
+        }
+        self.run_under_this_context().await
+    }
+
+    /// Prepares the connection for a statement, which is planned again if its names may mean other
+    /// objects by now.
+    pub(super) async fn in_context(&mut self, mut bound: Bound) -> Result<Bound> {
+        self.catch_up().await?;
+        if self.changes_schema() && bound.statement.effect != Effect::Schema {
+            Box::pin(self.run_under_this_context()).await?;
+        }
+        if let Some(replanned) = self.backend.replan(&self.info, &bound.statement) {
+            bound.statement = Rc::new(replanned.await?);
+        }
+        let statement = &bound.statement;
+        let writes = !matches!(statement.effect, Effect::Reads | Effect::Past);
+        if writes && self.block.is_none() && self.is_read_only_by_default() {
+            Box::pin(self.run_schema_change()).await?;
+        }
+        if statement.uses_session || self.has_commit_actions() {
+            // The connection then waits for the transaction's end.
+            self.save_settings();
+        }
+        if statement.uses_session {
+            self.describe_transaction();
+        }
+        Ok(bound)
+    }
+
+    /// Adds the transaction's id and modes to the context.
+    fn describe_transaction(&mut self) {
+        let mut context = Context::clone(&self.info.context());
+        if context.transaction_id == 0 {
+            context.transaction_id = self.backend.transaction_id();
+        }
+        if let Some(open) = &self.block {
+            let read_only = if open.mode.read_only { "on" } else { "off" };
+            context.put("transaction_read_only", Some(read_only.to_owned()));
+            context.put("transaction_isolation", Some(self.isolation().to_owned()));
+        }
+        self.info.set_context(context);
+    }
+
+    /// Takes a statement's setting changes out of its notices, and applies them.
+    pub(super) fn apply_setting_changes(&mut self, outcome: &mut Outcome) -> Result<()> {
+        for notice in std::mem::take(&mut outcome.notices) {
+            match SettingChange::from_notice(&notice) {
+                Some(SettingChange { name, value, local }) => {
+                    let changed = self.settings.assign(&name, value, local)?;
+                    self.took_effect_all(changed.as_slice());
+                }
+                None => outcome.notices.push(notice),
+            }
+        }
+        Ok(())
+    }
+
+    /// DISCARD TEMP.
+    pub(super) async fn discard_temporary(&mut self) -> Result<()> {
+        self.run_under_this_context().await?;
+        if !self.settings.values().contains_key(TEMPORARY) {
+            return Ok(());
+        }
+        if self.block.is_none() && self.saved.is_none() {
+            return self.run_internal(DISCARD_TEMP).await;
+        }
+        self.enter_transaction().await?;
+        let bound = self.plan_internal(DISCARD_TEMP).await?;
+        self.save_settings();
+        self.in_block_run(bound, DISCARD_TEMP.into())
+            .await
+            .map(drop)
+    }
+
+    async fn plan_internal(&self, sql: &str) -> Result<Bound> {
+        Ok(Bound {
+            statement: Rc::new(self.backend.prepare(&self.info, sql, &[]).await?),
+            params: Vec::new(),
+        })
+    }
+
+    /// Runs a statement that the client did not send, as a transaction of its own.
+    async fn run_internal(&mut self, sql: &str) -> Result<()> {
+        let queue = self.queue.clone();
+        wait(|| queue.is_idle()).await;
+        let bound = self.plan_internal(sql).await?;
+        let done = self.backend.submit(&self.info, vec![bound], None).await;
+        for mut done in outcome::read(done).map_err(|failed| failed.error)? {
+            self.apply_setting_changes(&mut done)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,67 @@
+//! Views: their expansion in a query, and the text that is stored for them.
+
+mod columns;
+mod freeze;
+mod write;
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use super::Binder;
+use super::stored::parse_query;
+use crate::catalog::View;
+use crate::plan::Query;
+use crate::prepare::Name;
+pub use columns::{ColumnUse, column_use, rename_column};
+pub(super) use freeze::Resolved;
+pub use freeze::define;
+use kernel_base::error::{Error, Result};
+
+static NO_VARIABLES: LazyLock<HashMap<String, Name>> = LazyLock::new(HashMap::new);
+
+/// Runs `work` with enough stack to clone the deepest syntax tree that the parser accepts.
+fn with_deep_stack<T>(work: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(64 << 20, 128 << 20, work)
+}
+
+impl Binder<'_> {
+    /// Binds a view's query. It sees nothing of the statement around it.
+    pub(super) fn view_query(&mut self, view: &View) -> Result<Query> {
+        let parsed = parse_query(&view.query)?;
+        let outer = (
+            std::mem::take(&mut self.scopes),
+            std::mem::take(&mut self.aggregates),
+            std::mem::take(&mut self.ctes),
+            std::mem::replace(&mut self.names, &NO_VARIABLES),
+            self.text.take(),
+            self.resolved.take(),
+            std::mem::replace(&mut self.in_view, true),
+        );
+        let bound = self.query(&parsed);
+        (
+            self.scopes,
+            self.aggregates,
+            self.ctes,
+            self.names,
+            self.text,
+            self.resolved,
+            self.in_view,
+        ) = outer;
+        let mut query = bound?;
+        let types = query.columns.iter().map(|c| c.data_type);
+        if !types.eq(view.columns.iter().map(|c| c.data_type)) {
+            let what = format!("a change of the column types of view \"{}\"", view.name);
+            return Err(Error::unsupported(what).hint("drop the view and create it again"));
+        }
+        for (column, declared) in query.columns.iter_mut().zip(&view.columns) {
+            column.name.clone_from(&declared.name);
+        }
+        Ok(query)
+    }
+}
+
+/// Fails if the view cannot be expanded in this catalogue.
+pub fn check(catalog: &std::sync::Arc<crate::catalog::Catalog>, view: &View) -> Result<()> {
+    let mut binder = Binder::new(catalog, Vec::new(), &NO_VARIABLES, Vec::new());
+    binder.view_query(view).map(drop)
+}

@@ -1,0 +1,168 @@
+//! DROP SCHEMA and DROP VIEW, and the views that go with a dropped object.
+
+use std::collections::BTreeSet;
+
+use super::target::{Target, describe, is_missing};
+use crate::bind::view::{ColumnUse, column_use};
+use crate::catalog::Object;
+use crate::ddl::Change;
+use crate::exec::Notice;
+use kernel_base::error::{Error, Result};
+
+/// Objects that one message lists, as in PostgreSQL.
+const LISTED_MAX: usize = 100;
+
+/// An object that has to go, and the description of what it depends on.
+type Dependent = (Object, String);
+
+impl Change<'_> {
+    pub(super) fn drop_targets(
+        &mut self,
+        targets: &[Target],
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<()> {
+        let mut roots = Vec::new();
+        for target in targets {
+            match self.find_target(target) {
+                Ok(object) => roots.push(object),
+                Err(error) if if_exists && is_missing(&error) => {
+                    self.tell("00000", format!("{}, skipping", error.message()));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let mut dependents = Vec::new();
+        for root in &roots {
+            let shown = describe(&self.catalog, root);
+            let mut children: Vec<&Object> = self.catalog.children(root.oid()).collect();
+            children.sort_by_key(|child| child.oid());
+            // A sequence that belongs to a column goes with its table, unmentioned.
+            children.retain(|child| child.as_sequence().is_none_or(|s| s.owner.is_none()));
+            dependents.extend(
+                children
+                    .into_iter()
+                    .map(|child| (child.clone(), shown.clone())),
+            );
+        }
+        self.add_views(&roots, &mut dependents);
+        let what = match roots.as_slice() {
+            [only] => describe(&self.catalog, only),
+            _ => "desired object(s)".to_string(),
+        };
+        self.report(&what, &dependents, cascade)?;
+        let views = roots
+            .iter()
+            .chain(dependents.iter().map(|(object, _)| object));
+        for view in views.filter(|object| object.as_view().is_some()) {
+            self.catalog.remove(view.oid());
+        }
+        let schemas = roots
+            .iter()
+            .filter_map(|root| Some(root.as_schema()?.meta.oid));
+        self.remove_schemas(&schemas.collect::<Vec<_>>())
+    }
+
+    /// Makes an object, or a column of a table, free to be dropped. 2BP01 if views use it; under
+    /// CASCADE they are dropped.
+    pub fn drop_views_on(&mut self, oid: u32, column: Option<&str>, cascade: bool) -> Result<()> {
+        let Some(object) = self.catalog.object(oid) else {
+            return Ok(());
+        };
+        let mut what = describe(&self.catalog, object);
+        if let Some(column) = column {
+            what = format!("column {column} of {what}");
+        }
+        let mut dependents = Vec::new();
+        for view in self.catalog.dependents(oid).filter_map(Object::as_view) {
+            let used = column.map(|name| column_use(&self.catalog, view, oid, name));
+            if used.transpose()? != Some(ColumnUse::None) {
+                dependents.push((Object::View(view.clone()), what.clone()));
+            }
+        }
+        self.add_views(&[], &mut dependents);
+        self.report(&what, &dependents, cascade)?;
+        for (view, _) in dependents {
+            self.catalog.remove(view.oid());
+        }
+        Ok(())
+    }
+
+    /// Adds the views that depend on `roots` or on `found`, directly or through other views.
+    fn add_views(&self, roots: &[Object], found: &mut Vec<Dependent>) {
+        let known = roots.iter().chain(found.iter().map(|(object, _)| object));
+        let mut queue: Vec<Object> = known.cloned().collect();
+        let mut seen: BTreeSet<u32> = queue.iter().map(Object::oid).collect();
+        let mut next = 0;
+        while let Some(used) = queue.get(next).cloned() {
+            for view in self.catalog.dependents(used.oid()) {
+                if view.as_view().is_some() && seen.insert(view.oid()) {
+                    queue.push(view.clone());
+                    found.push((view.clone(), describe(&self.catalog, &used)));
+                }
+            }
+            next += 1;
+        }
+    }
+
+    /// Refuses to drop `what`, or tells the client what goes with it.
+    fn report(&mut self, what: &str, dependents: &[Dependent], cascade: bool) -> Result<()> {
+        let line = |(object, used): &Dependent| match cascade {
+            true => format!("drop cascades to {}", describe(&self.catalog, object)),
+            false => format!("{} depends on {used}", describe(&self.catalog, object)),
+        };
+        let lines: Vec<String> = dependents.iter().take(LISTED_MAX).map(line).collect();
+        let lines = lines.join("\n");
+        match dependents.len() {
+            0 => {}
+            _ if !cascade => {
+                let message = format!("cannot drop {what} because other objects depend on it");
+                return Err(Error::new("2BP01", message)
+                    .detail(lines)
+                    .hint("Use DROP ... CASCADE to drop the dependent objects too."));
+            }
+            1 => self.tell("00000", lines),
+            count => self.notify(Notice {
+                severity: "NOTICE".to_string(),
+                sqlstate: "00000".to_string(),
+                message: format!("drop cascades to {count} other objects"),
+                detail: Some(lines),
+                hint: None,
+            }),
+        }
+        Ok(())
+    }
+
+    /// Removes schemas, their objects and all that depends on those, without notices.
+    pub(super) fn remove_schemas(&mut self, schemas: &[u32]) -> Result<()> {
+        let children = schemas.iter().flat_map(|&oid| self.catalog.children(oid));
+        self.remove_objects(children.cloned().collect())?;
+        for &oid in schemas {
+            self.catalog.remove(oid);
+        }
+        Ok(())
+    }
+
+    /// Removes objects and all that depends on them, without notices.
+    pub(super) fn remove_objects(&mut self, objects: Vec<Object>) -> Result<()> {
+        let notices = self.notices.len();
+        let tables: Vec<u32> = objects
+            .iter()
+            .filter_map(|o| Some(o.as_table()?.meta.oid))
+            .collect();
+        self.remove_tables(&tables, true)?;
+        // An object may be gone by its turn, because it depended on an earlier one.
+        for oid in objects.iter().map(Object::oid) {
+            match self.catalog.object(oid).cloned() {
+                Some(Object::Sequence(sequence)) => self.drop_sequence(&sequence, true)?,
+                Some(other) => {
+                    self.release(oid, &describe(&self.catalog, &other), true)?;
+                    self.catalog.remove(oid);
+                }
+                None => {}
+            }
+        }
+        self.notices.truncate(notices);
+        Ok(())
+    }
+}

@@ -1,0 +1,123 @@
+//! Keeps stored SQL text valid when the objects that it names change.
+//!
+//! This runs at the end of every DDL statement and compares the catalogues before and after it. So
+//! no statement can rename, retype or drop something without its views being checked.
+
+use std::collections::BTreeSet;
+
+use super::target::describe;
+use crate::bind::stored::renamed;
+use crate::bind::view::{ColumnUse, column_use, rename_column};
+use crate::catalog::{Catalog, ColumnDef, Object, View};
+use crate::ddl::Change;
+use kernel_base::error::{Error, Result};
+
+impl Change<'_> {
+    pub(in crate::ddl) fn follow_changes(&mut self, before: &Catalog) -> Result<()> {
+        let mut before = before.clone();
+        before.set_scope(self.catalog.scope().clone());
+        let mut stale = BTreeSet::new();
+        for oid in self.catalog.changed().collect::<Vec<_>>() {
+            let Some(old) = before.object(oid) else {
+                continue;
+            };
+            let Some(new) = self.catalog.object(oid).cloned() else {
+                self.check_no_view(&before, old)?;
+                continue;
+            };
+            self.follow_columns(&before, old, &new)?;
+            let old_name = (before.schema_name(old.meta()), old.name());
+            if old_name != (self.catalog.schema_name(new.meta()), new.name()) {
+                stale.extend(self.catalog.dependents(oid).map(Object::oid));
+            }
+        }
+        for oid in stale {
+            let mut object = self.stored(oid)?;
+            for text in object.texts_mut() {
+                *text = renamed(&before, &self.catalog, text).0;
+            }
+            self.catalog.put(object);
+        }
+        Ok(())
+    }
+
+    fn check_no_view(&self, before: &Catalog, dropped: &Object) -> Result<()> {
+        let mut users = self.catalog.dependents(dropped.oid());
+        let Some(view) = users.find(|user| user.as_view().is_some()) else {
+            return Ok(());
+        };
+        Err(in_use(&describe(before, dropped), &describe(before, view)))
+    }
+
+    fn follow_columns(&mut self, before: &Catalog, old: &Object, new: &Object) -> Result<()> {
+        for (old_column, new_column) in column_pairs(old, new) {
+            let is_retyped = |new: &ColumnDef| {
+                old.as_table().is_some()
+                    && (new.data_type, new.max_len) != (old_column.data_type, old_column.max_len)
+            };
+            if new_column.is_some_and(|new| new.name == old_column.name && !is_retyped(new)) {
+                continue;
+            }
+            let views = self
+                .catalog
+                .dependents(old.oid())
+                .filter_map(Object::as_view);
+            for mut view in views.map(|view| View::clone(view)).collect::<Vec<_>>() {
+                let (oid, name) = (old.oid(), &old_column.name);
+                let user = format!("view {}", view.name);
+                match (column_use(before, &view, oid, name)?, new_column) {
+                    (ColumnUse::None, _) => {}
+                    (_, None) => {
+                        let what = format!("column {name} of {}", describe(before, old));
+                        return Err(in_use(&what, &user));
+                    }
+                    (_, Some(new)) if is_retyped(new) => {
+                        let message = "cannot alter type of a column used by a view or rule";
+                        let detail = format!("{user} depends on column \"{name}\"");
+                        return Err(Error::new("0A000", message).detail(detail));
+                    }
+                    (ColumnUse::Renamable, Some(new)) => {
+                        view.query = rename_column(before, &view.query, oid, name, &new.name)?.0;
+                        self.catalog.put(view);
+                    }
+                    (ColumnUse::Fixed, Some(_)) => {
+                        let what = format!("renaming a column that {user} joins by or reads whole");
+                        return Err(Error::unsupported(what).hint("drop the view first"));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Each old column of a relation, and the same column afterwards unless it was dropped.
+fn column_pairs<'a>(
+    old: &'a Object,
+    new: &'a Object,
+) -> Vec<(&'a ColumnDef, Option<&'a ColumnDef>)> {
+    match (old, new) {
+        (Object::Table(old), Object::Table(new)) => {
+            let after = |position| Some(&new.columns[new.position_of(old.number_of(position))?]);
+            let columns = old.visible_columns().iter().enumerate();
+            columns
+                .map(|(position, column)| (column, after(position)))
+                .collect()
+        }
+        (Object::View(old), Object::View(new)) => old
+            .columns
+            .iter()
+            .zip(new.columns.iter().map(Some))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn in_use(what: &str, user: &str) -> Error {
+    Error::new(
+        "2BP01",
+        format!("cannot drop {what} because other objects depend on it"),
+    )
+    .detail(format!("{user} depends on {what}"))
+    .hint("Drop the view first.")
+}

@@ -1,0 +1,151 @@
+//! Functions that read or change the transaction context.
+
+use super::overload::{Overload, f};
+use super::{Args, FnCtx};
+use crate::DataType::{Bool, Int4, Int8, Name, Text};
+use crate::catalog::{PG_TEMP, is_built_in_schema};
+use crate::settings::{self, SETTINGS_MAX};
+use crate::{Value, array};
+use kernel_base::context::{Context, SettingChange};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::DEFAULT_USER;
+
+pub(super) static FUNCTIONS: &[Overload] = &[
+    f("current_user", &[], Name, current_user).stable(),
+    f("user", &[], Name, current_user).stable(),
+    f("session_user", &[], Name, |_, ctx| {
+        Ok(ctx.session_user().into())
+    })
+    .stable(),
+    f("current_database", &[], Name, current_database).stable(),
+    f("current_catalog", &[], Name, current_database).stable(),
+    f("current_schema", &[], Name, current_schema).stable(),
+    f("current_schemas", &[Bool], Name.array_of(), current_schemas).stable(),
+    f("current_setting", &[Text], Text, current_setting).stable(),
+    f("current_setting", &[Text, Bool], Text, current_setting).stable(),
+    f("set_config", &[Text, Text, Bool], Text, set_config)
+        .volatile()
+        .accepts_null(),
+    f("pg_backend_pid", &[], Int4, backend_pid).stable(),
+    f("txid_current", &[], Int8, transaction_id).stable(),
+    f("pg_current_xact_id", &[], Int8, transaction_id).stable(),
+];
+
+/// True if the connection must prepare for a call of this function, and wait for its result.
+/// `first` is the first argument if that is a string literal.
+pub fn uses_session(name: &str, first: Option<&str>) -> bool {
+    match name {
+        "set_config" | "txid_current" | "pg_current_xact_id" => true,
+        "current_setting" => first.is_none_or(|s| s.to_lowercase().starts_with("transaction_")),
+        _ => false,
+    }
+}
+
+impl FnCtx<'_> {
+    /// None for work that no connection has requested.
+    pub fn context(&self) -> Option<&Context> {
+        self.context.as_deref()
+    }
+
+    /// The connection's user.
+    pub fn session_user(&self) -> &str {
+        self.context().map_or(DEFAULT_USER, |context| &context.user)
+    }
+
+    /// The same, except inside a SECURITY DEFINER function, where it is the function's owner.
+    pub fn user(&self) -> &str {
+        self.definer.unwrap_or_else(|| self.session_user())
+    }
+
+    pub fn database(&self) -> &str {
+        self.context().map_or("dbos", |context| &context.database)
+    }
+
+    /// The schemas of the search path that exist. The path is that of the running function.
+    fn schemas(&self) -> Vec<String> {
+        let own = self.context().and_then(|c| c.setting("search_path"));
+        let path =
+            settings::schema_path(own.unwrap_or(settings::DEFAULT_PATH), self.session_user());
+        let mut schemas = Vec::new();
+        for name in path.into_iter().filter_map(|name| self.existing(name)) {
+            if !schemas.contains(&name) {
+                schemas.push(name);
+            }
+        }
+        schemas
+    }
+
+    fn existing(&self, schema: String) -> Option<String> {
+        match is_built_in_schema(&schema) {
+            true => Some(schema),
+            false => Some(self.catalog.schema(&schema)?.name.clone()),
+        }
+    }
+}
+
+fn current_user(_: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(ctx.user().into())
+}
+
+fn current_database(_: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(ctx.database().into())
+}
+
+fn current_schema(_: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    let first = ctx.schemas().into_iter().next();
+    Ok(first.map_or(Value::Null, Value::from))
+}
+
+fn current_schemas(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    let mut schemas = ctx.schemas();
+    if args.first() == Some(&Value::Bool(true)) {
+        for implicit in ["pg_catalog", PG_TEMP] {
+            let name = ctx.existing(implicit.to_string());
+            if let Some(name) = name.filter(|name| !schemas.contains(name)) {
+                schemas.insert(0, name);
+            }
+        }
+    }
+    let schemas: Vec<Value> = schemas.into_iter().map(Value::from).collect();
+    array::value(Name, schemas)
+}
+
+fn current_setting(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    let name = args.text(0)?;
+    match settings::shown(ctx.context(), name) {
+        Some(value) => Ok(value.into()),
+        None if args.get(1) == Some(&Value::Bool(true)) => Ok(Value::Null),
+        None => Err(settings::unrecognized(name)),
+    }
+}
+
+fn set_config(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    let Some(name) = args.first().and_then(Value::as_str) else {
+        return Err(Error::new("22004", "SET requires parameter name"));
+    };
+    let change = SettingChange {
+        name: name.to_lowercase(),
+        value: settings::check(name, args.get(1).and_then(Value::as_str))?,
+        local: args.get(2) == Some(&Value::Bool(true)),
+    };
+    let context = settings::editable(ctx.context);
+    if context.settings.len().max(context.changes.len()) >= 2 * SETTINGS_MAX {
+        return Err(settings::too_many());
+    }
+    context.change(change);
+    crate::time::style::refresh(context);
+    Ok(settings::shown(Some(context), name)
+        .unwrap_or_default()
+        .into())
+}
+
+fn backend_pid(_: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(Value::Int4(ctx.context().map_or(0, |context| context.pid)))
+}
+
+fn transaction_id(_: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    match ctx.context().map(|context| context.transaction_id) {
+        None | Some(0) => Err(Error::unsupported("a transaction id in this position")),
+        Some(id) => Ok(Value::Int8(id)),
+    }
+}

@@ -1,0 +1,103 @@
+//! Moves conditions on a view into the view's query, where they can select a key and a partition.
+//!
+//! The query is planned again with the added conditions. They also stay where they were, so the
+//! result does not depend on which of them are moved.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use super::choose;
+use super::expr::{CompareOp, Expr};
+use super::join::Reads;
+use super::{Query, QueryBody, Source, Step};
+use crate::DataType;
+
+/// The FROM and WHERE of a SELECT before planning. It has no grouping, window or ORDER BY.
+#[derive(Clone)]
+pub struct Unplanned {
+    pub steps: Vec<Step>,
+    pub conditions: Vec<Expr>,
+    pub types: Vec<DataType>,
+}
+
+/// It repeats the planned query, so printing it would double the text with each nested view.
+impl std::fmt::Debug for Unplanned {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Unplanned")
+    }
+}
+
+/// `step.on` holds the step's conditions. `known` are the places with a known value.
+pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)]) {
+    let Source::Query(query) = &mut step.source else {
+        return;
+    };
+    let Some(unplanned) = unplanned_of(query).filter(|_| !step.kind.keeps_right()) else {
+        return;
+    };
+    let QueryBody::Select {
+        steps,
+        filter,
+        project,
+        known: inner_known,
+        ..
+    } = &mut query.body
+    else {
+        return;
+    };
+    let own = step.offset..step.offset + step.width;
+    let equalities = known.iter().filter(|(place, _)| own.contains(place));
+    let equalities = equalities.map(|(place, value)| Expr::Compare {
+        op: CompareOp::Eq,
+        left: Box::new(Expr::Column(*place)),
+        right: Box::new(value.clone()),
+    });
+    let written = step.on.clone().map(Expr::conjuncts).unwrap_or_default();
+    let (mut pushed, mut seen) = (Vec::new(), HashSet::new());
+    for mut condition in written.into_iter().chain(equalities) {
+        let reads = Reads::of(&condition, own.start);
+        if !reads.own || reads.prefix || reads.unrepeatable {
+            continue;
+        }
+        // A computed column would be computed twice, and nested views would multiply that.
+        let mut is_plain = true;
+        condition.columns(&mut |place| {
+            is_plain &= matches!(project.get(place - own.start), Some(Expr::Column(_)));
+        });
+        if is_plain {
+            move_inside(&mut condition, own.start, project);
+            if seen.insert(format!("{condition:?}")) {
+                pushed.push(condition);
+            }
+        }
+    }
+    if pushed.is_empty() {
+        return;
+    }
+    let mut inner = Arc::unwrap_or_clone(unplanned);
+    inner.conditions.extend(pushed);
+    let planned = choose::plan(
+        &mut inner.steps,
+        inner.conditions,
+        None,
+        false,
+        &inner.types,
+    );
+    (*steps, *filter, *inner_known) = (inner.steps, planned.filter, planned.known);
+}
+
+/// Some if a condition on the query's result may be applied to the rows of its FROM.
+fn unplanned_of(query: &Query) -> Option<Arc<Unplanned>> {
+    let is_whole = query.limit.is_none() && query.offset.is_none() && query.distinct_on.is_empty();
+    let is_plain = query.sort.is_empty() && query.locks.is_empty() && query.shared.is_none();
+    query.unplanned.clone().filter(|_| is_whole && is_plain)
+}
+
+/// Rewrites an expression over the enclosing row into one over the row of the query's FROM.
+fn move_inside(expr: &mut Expr, offset: usize, project: &[Expr]) {
+    match expr {
+        Expr::Column(place) => *expr = project[*place - offset].clone(),
+        Expr::Outer { depth, .. } => *depth += 1,
+        other => other.children_mut(&mut |e| move_inside(e, offset, project)),
+    }
+}

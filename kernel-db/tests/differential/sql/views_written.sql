@@ -1,0 +1,28 @@
+-- INSERT, UPDATE and DELETE through views.
+CREATE TABLE item (id int PRIMARY KEY, name text, price int DEFAULT 5, secret text DEFAULT 's');
+CREATE TABLE change (id int PRIMARY KEY, secret int);
+INSERT INTO change VALUES (1, 3), (2, 4);
+CREATE VIEW cheap (number, price, name, gross) AS SELECT id, i.price, name, price * 2 FROM item i WHERE price < 10;
+CREATE VIEW named AS SELECT name AS label, number FROM cheap WHERE name IS NOT NULL;
+CREATE VIEW counted AS SELECT count(*) AS n FROM item;
+CREATE VIEW kinds AS SELECT DISTINCT name FROM item;
+INSERT INTO cheap VALUES (1, 2, 'nail'), (2, 30, 'saw') RETURNING *;
+INSERT INTO cheap (number) VALUES (3) RETURNING gross, number + 1;
+INSERT INTO named SELECT 'bolt', 4 RETURNING named.*;
+INSERT INTO cheap VALUES (5, 1, 'x', 2);
+INSERT INTO cheap (secret) VALUES ('x');
+INSERT INTO cheap VALUES (1);
+INSERT INTO counted VALUES (1);
+UPDATE cheap SET price = gross - 1 RETURNING number, gross;
+UPDATE cheap c SET (name, price) = (c.name || '!', DEFAULT) WHERE number = 3;
+UPDATE cheap SET price = secret FROM change WHERE id = number RETURNING *;
+UPDATE named SET label = upper(label) WHERE EXISTS (SELECT 1 FROM item i WHERE i.id = number + 1);
+UPDATE cheap SET price = (SELECT max(cheap.number) FROM cheap) WHERE cheap.number = 3;
+UPDATE cheap SET gross = 1;
+UPDATE cheap SET name = secret;
+UPDATE kinds SET name = 'x';
+SELECT * FROM item;
+DELETE FROM named WHERE number > 1 RETURNING label;
+DELETE FROM cheap USING change WHERE change.id = number;
+DELETE FROM counted;
+SELECT * FROM item;
