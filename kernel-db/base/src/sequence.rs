@@ -1,9 +1,12 @@
 //! The state of a sequence, and how it advances. SQL and the partitions' leaders share it.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message;
 
-use crate::error::{Error, Result};
+use crate::context::Context;
+use crate::error::{Error, Notice, Result};
 
 /// Where a sequence stands: PostgreSQL's `last_value` and `is_called`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -105,6 +108,74 @@ impl SequenceRow {
     pub fn to_bytes(self) -> Bytes {
         self.encode_to_vec().into()
     }
+}
+
+/// The severity of a notice that carries a [`Drawn`]. No client is sent such a notice.
+const DRAWN_SEVERITY: &str = "SEQUENCE";
+const LAST_SETTING: &str = "dbos.lastval";
+
+/// A connection's newest value of a sequence. It travels among its statement's notices.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Drawn {
+    pub oid: u32,
+    pub value: i64,
+    /// `lastval` refers to this sequence from now on.
+    pub is_last: bool,
+}
+
+impl Drawn {
+    pub fn into_notice(self) -> Notice {
+        Notice {
+            severity: DRAWN_SEVERITY.to_owned(),
+            sqlstate: "00000".to_owned(),
+            message: format!("{} {} {}", self.oid, self.value, self.is_last),
+            detail: None,
+            hint: None,
+        }
+    }
+
+    pub fn from_notice(notice: &Notice) -> Option<Self> {
+        let mut words = (notice.severity == DRAWN_SEVERITY).then(|| notice.message.split(' '))?;
+        Some(Self {
+            oid: words.next()?.parse().ok()?,
+            value: words.next()?.parse().ok()?,
+            is_last: words.next()?.parse().ok()?,
+        })
+    }
+}
+
+/// What `currval` and `lastval` return on one connection.
+#[derive(Debug, Default)]
+pub struct SessionValues {
+    by_oid: BTreeMap<u32, i64>,
+    last: Option<u32>,
+}
+
+impl SessionValues {
+    pub fn record(&mut self, drawn: Drawn) {
+        self.by_oid.insert(drawn.oid, drawn.value);
+        if drawn.is_last {
+            self.last = Some(drawn.oid);
+        }
+    }
+
+    /// Adds the values to the context of a statement that may ask for them.
+    pub fn describe(&self, context: &mut Context) {
+        (context.settings).retain(|name, _| !name.starts_with(LAST_SETTING));
+        context.put(LAST_SETTING, self.last.map(|oid| oid.to_string()));
+        for (oid, value) in &self.by_oid {
+            context.put(&format!("{LAST_SETTING}.{oid}"), Some(value.to_string()));
+        }
+    }
+}
+
+/// The value that [`SessionValues::describe`] has added for a sequence, or without one the oid of
+/// the last sequence.
+pub fn session_value(context: &Context, oid: Option<u32>) -> Option<i64> {
+    let name = oid.map_or(LAST_SETTING.to_owned(), |oid| {
+        format!("{LAST_SETTING}.{oid}")
+    });
+    context.setting(&name)?.parse().ok()
 }
 
 /// The count in the row of a plain counter, such as the one for a table's row ids.

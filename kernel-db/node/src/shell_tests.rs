@@ -311,6 +311,7 @@ async fn abandon(gateway: &Gateway, number: u64, key: &'static [u8], value: u8, 
         ..Part::default()
     };
     let prepare = Work::Prepare(Prepare {
+        local_to: 0,
         part: part(key),
         coordinator: 1,
     });

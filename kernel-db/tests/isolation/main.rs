@@ -4,7 +4,7 @@
 //! A file begins with a comment that says what is shown, and why PostgreSQL differs if it does; then comes the script,
 //! `T1: statement`, then what each level answered. A statement that does not answer soon `waits`; its answer is shown where
 //! it comes. What has an answer in the file gets more time for it. `UPDATE_GOLDEN=1 cargo test --release --test isolation` writes
-//! the answers anew: read the difference.
+//! the answers anew: read the difference. `SCRIPT=a,b` plays only the files whose names start so.
 
 mod bank;
 mod implicit;
@@ -88,8 +88,12 @@ fn check(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn every_level_promises_what_it_says() {
-    let paths = scripts();
+    let mut paths = scripts();
     assert!(paths.len() > 10);
+    if let Ok(starts) = std::env::var("SCRIPT") {
+        let name = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();
+        paths.retain(|path| starts.split(',').any(|start| name(path).starts_with(start)));
+    }
     let differing: String = futures::stream::iter(paths)
         .map(|path| tokio::task::spawn_blocking(move || check(&path)))
         .buffer_unordered(SCRIPTS_AT_ONCE)

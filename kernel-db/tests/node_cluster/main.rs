@@ -9,6 +9,7 @@ mod event_loop;
 mod faults;
 mod large_reads;
 mod life;
+mod locks;
 mod members;
 mod numbers;
 mod past;

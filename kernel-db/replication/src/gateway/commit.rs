@@ -91,6 +91,9 @@ impl TxnManager {
         if let Some(record) = record {
             commit.record(record.request, record.outcome);
         }
+        if self.env.is_only_voter(coordinator) {
+            commit.share_sync(self.config.node);
+        }
         if wrote {
             // From here on two-phase commit ends the locks.
             holds.forget();

@@ -26,6 +26,8 @@ pub trait Env {
     fn pause(&self, group: u32, error: &Error) -> Task<()>;
     /// True if the leader of `group` is on this node.
     fn leads(&self, group: u32) -> bool;
+    /// True if this node is believed to be the only voter of `group`. The leader checks it.
+    fn is_only_voter(&self, group: u32) -> bool;
 
     /// The latest commit timestamp of `group`.
     fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>>;

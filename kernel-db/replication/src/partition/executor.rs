@@ -8,6 +8,7 @@
 mod commit;
 mod counters;
 mod lease;
+mod local;
 mod promises;
 mod queueing;
 mod run;
@@ -61,6 +62,7 @@ pub struct Executor<S: StateStore> {
     fresh: VecDeque<(u64, u64)>,
     locks: Locks,
     leases: Leases,
+    local: local::Local,
     queues: Queues,
     waits: Waits,
     pipelines: Pipelines,
@@ -138,6 +140,7 @@ impl<S: StateStore> Executor<S> {
             fresh: VecDeque::new(),
             locks,
             leases,
+            local: local::Local::default(),
             queues: Queues::default(),
             waits: Waits::default(),
             pipelines: Pipelines::default(),

@@ -195,6 +195,9 @@ pub struct Prepare {
     /// Group that decides.
     #[prost(uint32, tag = "2")]
     pub coordinator: u32,
+    /// The gateway's node, or 0. If that is the only voter, the response does not wait for the sync.
+    #[prost(uint64, tag = "3")]
+    pub local_to: u64,
 }
 
 /// Decides, and writes the coordinator's own part with the decision. Answer: `Committed` or `Repeated`.
@@ -216,6 +219,9 @@ pub struct Commit {
     /// What to record for (session, number): `partition::encode_outcome` of what the client will be told.
     #[prost(bytes = "bytes", tag = "6")]
     pub outcome: Bytes,
+    /// As in the prepares: 40001 unless this node is the coordinator's only voter.
+    #[prost(uint64, tag = "7")]
+    pub local_to: u64,
 }
 
 /// One step of going back to an earlier time, where a staged part is prepared: what the range must become is written down,

@@ -62,7 +62,16 @@ impl TwoPhase {
             ..Part::default()
         });
         let others: Vec<u32> = parts.keys().copied().collect();
-        let prepare = |(group, part)| (group, Work::Prepare(Prepare { part, coordinator }));
+        let prepare = |(group, part)| {
+            (
+                group,
+                Work::Prepare(Prepare {
+                    part,
+                    coordinator,
+                    local_to: 0,
+                }),
+            )
+        };
         Self {
             txn,
             coordinator,
@@ -98,6 +107,7 @@ impl TwoPhase {
                 Work::Prepare(Prepare {
                     part: staged(part),
                     coordinator,
+                    local_to: 0,
                 }),
             )
         };
@@ -121,6 +131,16 @@ impl TwoPhase {
         if let Some(commit) = &mut self.commit {
             commit.session = Bytes::copy_from_slice(&session.to_be_bytes());
             (commit.number, commit.outcome) = (number, outcome);
+        }
+    }
+
+    /// `node` runs the gateway and is the coordinator's only voter. Participants of which it is the
+    /// only voter too then share the decision's sync (`partition/executor/local.rs`).
+    pub fn share_sync(&mut self, node: u64) {
+        for (_, work) in &mut self.prepares {
+            if let (Work::Prepare(prepare), Some(commit)) = (work, &mut self.commit) {
+                (prepare.local_to, commit.local_to) = (node, node);
+            }
         }
     }
 

@@ -178,7 +178,9 @@ pub struct Clients {
     pub retries: u64,
     /// Attempts that met another transaction.
     pub conflicts: u64,
-    locks_in_order: bool,
+    /// As in `Plan`.
+    ordered_permille: u64,
+    crossing_permille: u64,
     /// They send messages, and wait for them.
     waits: bool,
     counting: usize,
@@ -235,7 +237,8 @@ impl Clients {
             rows,
             retries: 0,
             conflicts: 0,
-            locks_in_order: plan.locks_in_order(),
+            ordered_permille: plan.ordered_permille(),
+            crossing_permille: plan.crossing_permille(),
             waits: plan.waits,
             counting: plan.counting(),
             rollbacks: plan.rollbacks,

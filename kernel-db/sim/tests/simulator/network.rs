@@ -13,6 +13,7 @@ use kernel_base::error::Error;
 use kernel_replication::gateway::{Far, Page, PageRequest};
 use kernel_replication::partition::{Input, Request, Task, Waited};
 use kernel_replication::raft::member_id::node_of;
+use kernel_replication::txn::messages::Work;
 use kernel_storage::{StateSnapshot, StateStore};
 
 /// A client gives up on an answer after this time, and asks again.
@@ -203,6 +204,11 @@ impl World {
         if !self.node(node).machine.is_up() {
             let error = Error::retry("08006", "node down");
             self.answer(question, Heard::Reply(Err(error), 0));
+            return Ok(());
+        }
+        let is_local = matches!(&what, What::Work(Work::Commit(commit)) if commit.local_to == node);
+        if is_local && !self.links.questions.contains_key(&question) {
+            // A call within a process does not outlive it.
             return Ok(());
         }
         let plain = |task, waited| {

@@ -147,9 +147,26 @@ impl Plan {
         self.sought == Some(Mutation::LocksNotLookedAt)
     }
 
-    /// Some transactions lock rows in one global order, with lock timeouts.
-    pub fn locks_in_order(&self) -> bool {
-        self.disasters % 4 == 1 || self.sought == Some(Mutation::AbandonedWaitKept)
+    /// Thousandths of operations that lock rows in one global order, with lock timeouts.
+    pub fn ordered_permille(&self) -> u64 {
+        match self.sought {
+            Some(Mutation::AbandonedWaitKept) => 900,
+            _ if self.disasters % 4 == 1 => 150,
+            _ => 0,
+        }
+    }
+
+    /// Thousandths of operations that use the same two lists of two groups, in either order.
+    pub fn crossing_permille(&self) -> u64 {
+        match self.sought {
+            Some(
+                Mutation::LocalDeadlocksOnly
+                | Mutation::PrepareWithoutReadLocks
+                | Mutation::LocksNotLookedAt,
+            ) => 800,
+            _ if self.disasters % 4 == 2 => 200,
+            _ => 0,
+        }
     }
 
     /// A leader that leaves its group does not transfer leadership first. Otherwise a leader is

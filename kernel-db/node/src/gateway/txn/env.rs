@@ -24,6 +24,7 @@ use kernel_replication::txn::messages::{Answer, Work};
 const CANCEL_LOOK: Duration = Duration::from_millis(20);
 
 struct NodeEnv {
+    node: u64,
     gateway: Weak<Gateway>,
     core: Rc<Core>,
     scratch: Scratch,
@@ -36,6 +37,7 @@ pub(in super::super) fn start(
     config: &NodeConfig,
 ) -> Rc<TxnManager> {
     let env = NodeEnv {
+        node: config.node_id,
         gateway: Weak::clone(gateway),
         core: Rc::clone(core),
         scratch: crate::scratch::on_disk(config),
@@ -86,6 +88,11 @@ impl Env for NodeEnv {
 
     fn leads(&self, group: u32) -> bool {
         self.core.role(group).is_some_and(|role| role.open)
+    }
+
+    fn is_only_voter(&self, group: u32) -> bool {
+        let topology = self.core.placement().topology();
+        topology.voters(group) == [self.node] && topology.is_settled(group, self.node)
     }
 
     fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>> {

@@ -66,13 +66,15 @@ impl<S: StateStore> Executor<S> {
             }
             Work::Withdraw(withdraw) => {
                 self.withdraw(withdraw, out);
-                return self.tell(id, Answer::Done(Nothing {}), out);
+                // A deposed leader must not confirm it: the request may wait at its successor.
+                Ok(Step::Leased(Answer::Done(Nothing {})))
             }
-            Work::Prepare(prepare) => self.prepare(config, now, prepare),
+            Work::Prepare(prepare) => self.prepare_request(config, now, id, prepare),
             Work::Commit(commit) => {
                 // A lock that was given up is not for a transaction that is over.
                 self.end_waits(commit.part.txn, out);
-                self.commit(config, now, commit)
+                let local = self.check_local(config, commit);
+                local.and_then(|()| self.commit(config, now, commit))
             }
             Work::Settle(settle) => {
                 self.end_waits(settle.txn, out);

@@ -318,6 +318,9 @@ impl<S: StateStore> Replica<S> {
         loop {
             self.collect(out);
             self.follow_role(out)?;
+            if let Some(executor) = &mut self.executor {
+                executor.written(self.driver.is_alone(), out);
+            }
             if !self.work(out) {
                 break;
             }

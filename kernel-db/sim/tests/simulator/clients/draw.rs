@@ -27,9 +27,8 @@ impl Clients {
         if self.rollbacks && rng.range(0, 6) == 0 {
             return self.marks(lane, op, rng);
         }
-        if self.locks_in_order && rng.range(0, 8) == 0 {
-            let rows = (0..ORDERED_ROWS).filter(|_| rng.permille(600));
-            return Job::LockInOrder(rows.collect());
+        if let Some(job) = self.contended(op, rng) {
+            return job;
         }
         if lane < self.counting && rng.range(0, 10) == 0 {
             return self.rank(group as u64, op, rng);
@@ -87,6 +86,31 @@ impl Clients {
                 rows: self.snapshot_rows(rng),
             },
         }
+    }
+
+    /// A job that is likely to wait for another of its kind, in some runs.
+    fn contended(&mut self, op: u64, rng: &mut Rng) -> Option<Job> {
+        if self.ordered_permille > 0 && rng.permille(self.ordered_permille) {
+            let rows = (0..ORDERED_ROWS).filter(|_| rng.permille(600));
+            return Some(Job::LockInOrder(rows.collect()));
+        }
+        if self.crossing_permille == 0 || !rng.permille(self.crossing_permille) {
+            return None;
+        }
+        let first = rng.range(0, 2) as usize;
+        let step = |group: usize| {
+            let list = use_row(
+                &mut self.lists[group][0],
+                group,
+                self.groups,
+                &mut self.rows,
+            );
+            match rng.range(0, 2) {
+                0 => Step::Read(list),
+                _ => Step::Append(list, op * 8 + group as u64),
+            }
+        };
+        Some(Job::Lists([first, 1 - first].map(step).into()))
     }
 
     /// The range of one group, or those that all groups have for this.

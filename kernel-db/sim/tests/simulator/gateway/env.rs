@@ -54,6 +54,8 @@ pub struct State {
     /// Leaders may change between two read locks of one transaction.
     slow: bool,
     pub nodes: RefCell<Vec<u64>>,
+    /// The groups whose only voter the topology names this node.
+    pub only_voter: RefCell<Vec<u32>>,
     pub effects: RefCell<Vec<Effect>>,
 }
 
@@ -78,6 +80,7 @@ impl SimEnv {
             leaders: RefCell::new(vec![node; plan.all_groups() as usize]),
             slow: plan.slow_readers(),
             nodes: RefCell::default(),
+            only_voter: RefCell::default(),
             effects: RefCell::default(),
         }))
     }
@@ -192,6 +195,10 @@ impl Env for SimEnv {
 
     fn leads(&self, group: u32) -> bool {
         self.leader(group) == self.node
+    }
+
+    fn is_only_voter(&self, group: u32) -> bool {
+        self.only_voter.borrow().contains(&group)
     }
 
     fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>> {

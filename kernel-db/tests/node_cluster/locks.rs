@@ -1,0 +1,91 @@
+//! Lock queues, deadlocks and sequences across nodes.
+
+use futures::future::join_all;
+use kernel_db::node::Durability;
+use tokio_postgres::Client;
+
+use crate::cluster::{Cluster, query};
+
+async fn clients(cluster: &Cluster, nodes: &[u64]) -> Vec<Client> {
+    let clients = join_all(nodes.iter().map(|node| cluster.connect(*node))).await;
+    cluster.ready(&clients[0]).await;
+    clients
+}
+
+/// The transactions of pgbench's built-in workload, all on two branches.
+async fn tpcb(client: &Client, number: usize) {
+    for round in 0..25 {
+        let (key, delta) = (number * 31 + round * 7, number * 100 + round);
+        let (account, teller, branch) = (key % 20, key % 5, key % 2);
+        for statement in [
+            "BEGIN ISOLATION LEVEL READ COMMITTED".to_owned(),
+            format!("UPDATE accounts SET balance = balance + {delta} WHERE id = {account}"),
+            format!("SELECT balance FROM accounts WHERE id = {account}"),
+            format!("UPDATE tellers SET balance = balance + {delta} WHERE id = {teller}"),
+            format!("UPDATE branches SET balance = balance + {delta} WHERE id = {branch}"),
+            format!("INSERT INTO history VALUES ({account}, {delta})"),
+            "END".to_owned(),
+        ] {
+            client.batch_execute(&statement).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contended_transactions_at_read_committed_never_fail() {
+    let cluster = Cluster::steady(1, 4, 1, Durability::Fsync);
+    let clients = clients(&cluster, &[1; 8]).await;
+    let tables = ["accounts", "tellers", "branches"];
+    for table in tables {
+        query(
+            &clients[0],
+            &format!("CREATE TABLE {table} (id int PRIMARY KEY, balance int)"),
+        )
+        .await;
+        query(
+            &clients[0],
+            &format!("INSERT INTO {table} SELECT g, 0 FROM generate_series(0, 19) g"),
+        )
+        .await;
+    }
+    query(&clients[0], "CREATE TABLE history (account int, delta int)").await;
+    join_all(
+        clients
+            .iter()
+            .enumerate()
+            .map(|(n, client)| tpcb(client, n)),
+    )
+    .await;
+    assert_eq!(
+        query(&clients[0], "SELECT count(*) FROM history").await,
+        "200"
+    );
+    let total = query(&clients[0], "SELECT sum(delta) FROM history").await;
+    for table in tables {
+        assert_eq!(
+            query(&clients[0], &format!("SELECT sum(balance) FROM {table}")).await,
+            total
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cycle_over_three_nodes_has_one_victim() {
+    let cluster = Cluster::steady(3, 3, 1, Durability::Memory);
+    let clients = clients(&cluster, &[1, 2, 3]).await;
+    query(&clients[0], "CREATE TABLE t (id int PRIMARY KEY, v int)").await;
+    query(&clients[0], "INSERT INTO t VALUES (0, 0), (1, 0), (2, 0)").await;
+    let update = |id: usize| format!("UPDATE t SET v = v + 1 WHERE id = {}", id % 3);
+    for (id, client) in clients.iter().enumerate() {
+        query(client, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
+        query(client, &update(id)).await;
+    }
+    let finish = clients.iter().enumerate().map(|(id, client)| async move {
+        let failure = client.batch_execute(&update(id + 1)).await.err();
+        query(client, "COMMIT").await;
+        failure.map(|error| error.code().unwrap().code().to_owned())
+    });
+    let failures: Vec<String> = join_all(finish).await.into_iter().flatten().collect();
+    assert_eq!(failures, ["40P01"]);
+    assert_eq!(query(&clients[0], "SELECT sum(v) FROM t").await, "4");
+}
