@@ -89,6 +89,7 @@ pub fn parse(sql: &str) -> Result<Option<Command>> {
         return Ok(None);
     };
     let command = match first.to_ascii_uppercase().as_str() {
+        "SET" if words.eat("CONSTRAINTS") => return Ok(None),
         "SET" => set(&mut words)?,
         "SHOW" => show(&mut words)?,
         "RESET" => reset(&mut words)?,

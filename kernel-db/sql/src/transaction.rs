@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Value;
 use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
-use super::exec::{ExecCtx, Outcome};
+use super::exec::{ExecCtx, Outcome, check_deferred};
 use super::prepare::Prepared;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
@@ -136,13 +136,16 @@ impl SqlTransaction {
         );
         // One alone needs no list.
         if let [(only, params)] = &self.statements[..] {
-            return Ok(Outcomes::encode(&[only.run_alone(&mut ctx, params)?]));
+            let outcome = only.run_alone(&mut ctx, params)?;
+            check_deferred(&mut ctx)?;
+            return Ok(Outcomes::encode(&[outcome]));
         }
         let mut outcomes = Vec::with_capacity(self.statements.len());
         for (statement, params) in &self.statements {
             let outcome = statement.run_alone(&mut ctx, params);
             outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
         }
+        Outcomes::check_deferred(&outcomes, &mut ctx)?;
         Ok(Outcomes::encode(&outcomes))
     }
 }
@@ -178,6 +181,12 @@ impl Outcomes {
 
     pub fn decode(bytes: &Bytes) -> Result<Vec<Outcome>> {
         super::exec::reply::decode(bytes)
+    }
+
+    /// Runs the deferred checks of an implicit transaction. A violation fails its last statement.
+    pub fn check_deferred(outcomes: &[Outcome], ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let earlier = &outcomes[..outcomes.len().saturating_sub(1)];
+        check_deferred(ctx).map_err(|error| Self::before(earlier, error))
     }
 
     /// `error` of the statement that came after `outcomes`.

@@ -74,6 +74,40 @@ impl Catalog {
             object.meta_mut().depends = depends;
             catalog.install(object);
         }
+        catalog.link_released_sequences();
         Ok(catalog)
+    }
+
+    /// Store format 5 records only the name of the table that owns a sequence. The owning column
+    /// is the one whose default names the sequence.
+    fn link_released_sequences(&mut self) {
+        let mut linked = Vec::new();
+        for sequence in self.sequences().filter(|s| s.meta.depends.is_empty()) {
+            let owner = sequence.owner.as_deref();
+            let Some(table) = owner.and_then(|name| self.table(Some(super::PUBLIC), name)) else {
+                continue;
+            };
+            let names_it = |text: &String| {
+                let (_, named) = crate::bind::stored::renamed(self, self, text);
+                named.contains(&sequence.meta.oid)
+            };
+            let column = table
+                .columns
+                .iter()
+                .position(|c| c.default.iter().any(names_it));
+            let mut sequence = Sequence::clone(sequence);
+            sequence.meta.depends = vec![table.meta.oid];
+            sequence.owner_column = column.map(|position| table.number_of(position));
+            let data_type =
+                column.and_then(|c| super::SequenceType::of(table.columns[c].data_type));
+            let fits = |own: &super::SequenceType| {
+                own.range().0 <= sequence.min && sequence.max <= own.range().1
+            };
+            sequence.value_type = data_type.filter(fits).unwrap_or_default();
+            linked.push(sequence);
+        }
+        for sequence in linked {
+            self.install(sequence.into());
+        }
     }
 }

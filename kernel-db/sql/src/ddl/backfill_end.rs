@@ -22,6 +22,10 @@ impl DdlStatement for BackfillEnd {
             true => change.index_failed(self.table, self.index),
             false => change.index_ready(self.table, self.index),
         }
+        // Writers must stop using a hidden index before it is dropped.
+        if !self.failed && change.drop_replaced_key_indexes(self.table)? {
+            change.spares_writers = false;
+        }
         Ok("ALTER INDEX".to_string())
     }
 }

@@ -47,7 +47,7 @@ impl Syntax {
         match self {
             Self::Ddl(statement) => statement.query(),
             Self::Standard(statement) => match &**statement {
-                Statement::CreateTable(create) => create.query.as_deref(),
+                Statement::Query(query) if super::is_ddl(statement) => Some(&**query),
                 _ => None,
             },
         }

@@ -10,7 +10,7 @@ use kernel_base::transaction::{Store, Transaction};
 use super::Database;
 use crate::Value;
 use crate::catalog::Catalog;
-use crate::exec::{ExecCtx, Outcome};
+use crate::exec::{ExecCtx, Outcome, check_deferred};
 use crate::introspect::SinglePartition;
 use crate::prepare::Prepared;
 use crate::schema::{
@@ -51,7 +51,9 @@ impl Database {
             Some(&SinglePartition),
         );
         ctx.schema_access = Some(&mut access);
-        let (outcome, state) = (prepared.run_alone(&mut ctx, params), ctx.state);
+        let outcome = prepared.run_alone(&mut ctx, params);
+        let outcome = outcome.and_then(|done| check_deferred(&mut ctx).map(|()| done));
+        let state = ctx.state;
         self.in_system_group(&SchemaWork::ReserveIds(access.ids.start - ids.start))?;
         if outcome.is_err() {
             self.rows.rollback_to(mark);

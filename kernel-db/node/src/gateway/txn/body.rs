@@ -64,6 +64,7 @@ impl Body for SqlBody {
             let outcome = statement.run_alone(&mut ctx, params);
             outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
         }
+        Outcomes::check_deferred(&outcomes, &mut ctx)?;
         Ok(outcomes)
     }
 }

@@ -338,6 +338,19 @@ impl Gateway {
         Ok(restarts || (read.changed_in(&catalog)).any(|key| locks || key != Key::ALL))
     }
 
+    /// Runs the deferred constraint checks. They read the newest rows at every isolation level.
+    async fn check_deferred(&self, open: &mut OpenTxn, bounds: &Bounds) -> Result<()> {
+        let request = Request {
+            plan: self.plan(self.catalog().scope(), "SET CONSTRAINTS ALL IMMEDIATE", &[])?,
+            params: [].into(),
+            system: None,
+            isolation: Isolation::ReadCommitted,
+            read_only: false,
+            bounds: bounds.clone(),
+        };
+        self.run_in(open, &request).await.map(drop)
+    }
+
     /// Commits, and makes a schema change known to all nodes. After an error nothing has happened,
     /// unless its class is Unknown.
     pub(super) async fn commit_open(
@@ -346,6 +359,9 @@ impl Gateway {
         record: Option<Recorded>,
         bounds: &Bounds,
     ) -> Result<Ended> {
+        if open.state.deferred.has_checks() {
+            Box::pin(self.check_deferred(&mut open, bounds)).await?;
+        }
         open.txn.lock_writes(bounds).await?;
         let Some(schema) = open.state.schema else {
             return open.txn.commit_locked(record).await;

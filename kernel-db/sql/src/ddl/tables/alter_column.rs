@@ -2,6 +2,7 @@
 
 use super::super::Change;
 use super::super::grammar::syntax::ColumnAction;
+use super::sequence::identity_type;
 use super::{Target, column_of};
 use crate::catalog::Table;
 use kernel_base::error::{Error, Result};
@@ -49,6 +50,9 @@ impl Change<'_> {
     ) -> Result<()> {
         let table = self.definition(target.oid)?;
         let position = column_of(&table, name)?;
+        if matches!(action, ColumnAction::AddIdentity(..)) {
+            identity_type(table.columns[position].data_type)?;
+        }
         if let Some((code, why)) = obstacle(&table, position, action) {
             let message = format!("column \"{name}\" of relation \"{}\" {why}", table.name);
             let (ColumnAction::DropIdentity { if_exists: true }

@@ -268,6 +268,17 @@ impl Change<'_> {
             .try_for_each(|index| self.build_index(target, index))
     }
 
+    /// Drops the hidden indexes that a declared index of the table with this storage id has made
+    /// unnecessary. Returns true if there were any.
+    pub(in super::super) fn drop_replaced_key_indexes(&mut self, id: u32) -> Result<bool> {
+        let table = self.catalog.table_by_id(id).cloned();
+        let Some(table) = table.filter(|table| !table.key_indexes.is_empty()) else {
+            return Ok(false);
+        };
+        self.maintain_key_indexes(Target::existing(table.meta.oid))?;
+        Ok(self.definition(table.meta.oid)?.key_indexes != table.key_indexes)
+    }
+
     pub(super) fn alter_constraint(
         &mut self,
         target: Target,

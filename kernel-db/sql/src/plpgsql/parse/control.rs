@@ -55,7 +55,7 @@ impl Parser<'_> {
                     word.to_uppercase()
                 )));
             }
-            word if SCHEMA.contains(&word) => {
+            word if SCHEMA.contains(&word) || word == "set" && self.word_at(1, "constraints") => {
                 self.is_dynamic = true;
                 let text = self.fragment(&[";"])?;
                 self.advance();
