@@ -94,7 +94,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
                     || if bytes {
                         *given == Bytea
                     } else {
-                        given.is_string()
+                        crate::cast::can_cast(*given, Text, crate::cast::CastContext::Implicit)
                     }
             };
             if !fits(text) || !fits(separator) {

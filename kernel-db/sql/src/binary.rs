@@ -1,8 +1,8 @@
 //! PostgreSQL's binary representation of values, in and out (the `*send` and `*recv` functions).
 
 use bigdecimal::BigDecimal;
-use bigdecimal::num_bigint::BigInt;
-use bigdecimal::num_traits::{Signed, Zero};
+use bigdecimal::num_bigint::{BigInt, Sign};
+use bigdecimal::num_traits::Signed;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::types::temporal;
@@ -201,14 +201,15 @@ pub(crate) fn decimal(bytes: &[u8], _: DataType) -> Result<Value> {
     if !(0..=16_383).contains(&scale) || bytes.len() != 8 + 2 * count {
         return Err(malformed());
     }
-    let mut digits = BigInt::zero();
+    let mut decimal = Vec::with_capacity(4 * count);
     for _ in 0..count {
         let group = next()?;
         if !(0..10_000).contains(&group) {
             return Err(malformed());
         }
-        digits = digits * 10_000 + group;
+        decimal.extend([1000, 100, 10, 1].map(|unit| (group / unit % 10) as u8));
     }
+    let mut digits = BigInt::from_radix_be(Sign::Plus, &decimal, 10).ok_or_else(malformed)?;
     if sign == NEGATIVE {
         digits = -digits;
     }

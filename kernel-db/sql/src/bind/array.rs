@@ -183,12 +183,7 @@ impl Binder<'_> {
             (_, Some(element)) if is_slice => functions::array_slice(element.array_of()),
             (_, Some(element)) => functions::array_element(element),
             (DataType::Name, _) if !is_slice && subscripts.len() == 1 => functions::name_byte(),
-            (other, _) => {
-                let message = format!(
-                    "cannot subscript type {other} because it does not support subscripting"
-                );
-                return Err(Error::new("42804", message));
-            }
+            (other, _) => return Err(no_subscripts(other)),
         };
         let (mut args, data_type) = (Vec::new(), function.ret);
         for subscript in subscripts {
@@ -273,4 +268,28 @@ fn listed(array: &Expr) -> Option<Vec<Expr>> {
         }
         _ => None,
     }
+}
+
+/// The parser reads the `ALL (patterns)` after LIKE as a call.
+pub(super) fn all_argument(pattern: &ast::Expr) -> Option<&ast::Expr> {
+    let ast::Expr::Function(call) = pattern else {
+        return None;
+    };
+    let ast::FunctionArguments::List(list) = &call.args else {
+        return None;
+    };
+    match &list.args[..] {
+        [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] => call
+            .name
+            .to_string()
+            .eq_ignore_ascii_case("all")
+            .then_some(argument),
+        _ => None,
+    }
+}
+
+pub(super) fn no_subscripts(data_type: DataType) -> Error {
+    let message =
+        format!("cannot subscript type {data_type} because it does not support subscripting");
+    Error::new("42804", message)
 }

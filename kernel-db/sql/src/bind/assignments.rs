@@ -4,7 +4,7 @@ use sqlparser::ast;
 
 use super::rows::{row_fields, unnested};
 use super::write::{is_default, no_column};
-use super::{Binder, Typed, name_span, object_name};
+use super::{Binder, Typed, element_assignment, name_span, object_name};
 use crate::catalog::{ColumnDef, Identity, Table};
 use crate::plan::{Assignment, Expr, SubqueryKind};
 use kernel_base::error::{Error, Result};
@@ -16,16 +16,20 @@ impl Binder<'_> {
         list: &[ast::Assignment],
     ) -> Result<Vec<Assignment>> {
         let mut made: Vec<Assignment> = Vec::with_capacity(list.len());
-        let mut seen = Vec::new();
+        // The columns assigned so far, and those of them that have had only elements assigned.
+        let (mut seen, mut by_element) = (Vec::new(), Vec::new());
         for assignment in list {
             let names = match &assignment.target {
                 ast::AssignmentTarget::ColumnName(name) => std::slice::from_ref(name),
                 ast::AssignmentTarget::Tuple(names) => names,
             };
+            let element = element_assignment::parts(&assignment.value);
             let first = seen.len();
             for name in names {
                 let position = self.written_column(table, name)?;
-                if seen.contains(&position) {
+                if seen.contains(&position)
+                    && !(element.is_some() && by_element.contains(&position))
+                {
                     let name = &table.columns[position].name;
                     let message = format!("multiple assignments to same column \"{name}\"");
                     return Err(Error::new("42601", message));
@@ -33,6 +37,15 @@ impl Binder<'_> {
                 seen.push(position);
             }
             let (columns, value) = (&seen[first..], &assignment.value);
+            if let (Some(element), &[position]) = (element, columns) {
+                check_assignable(&table.columns[position])?;
+                let earlier = made.extract_if(.., |made| made.column == position).next();
+                let array = earlier.map_or(Expr::Column(position), |earlier| earlier.value);
+                let value = self.with_element(array, &table.columns[position], element)?;
+                made.push(Assignment::new(position, value));
+                by_element.push(position);
+                continue;
+            }
             let is_list = matches!(assignment.target, ast::AssignmentTarget::Tuple(_));
             let values = match (row_fields(value), unnested(value)) {
                 (Some(values), _) if is_list => values,

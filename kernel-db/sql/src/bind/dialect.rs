@@ -141,7 +141,9 @@ impl Dialect for Grammar {
             _ => {
                 let found = query(parser)
                     .or_else(|| variadic(parser))
+                    .or_else(|| super::element_assignment::parse(parser))
                     .or_else(|| name(parser))
+                    .or_else(|| typed_literal(parser))
                     .or_else(|| precise_interval(parser));
                 return found.or_else(|| trim(parser));
             }
@@ -285,6 +287,26 @@ fn name(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
                 | Token::DollarQuotedString(_)
         );
     is_name.then(|| parser.parse_identifier().map(Expr::Identifier))
+}
+
+/// `name 'text'` for a type whose name the parser does not know, as a cast.
+fn typed_literal(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+    let is_type = |keyword| matches!(keyword, Keyword::NoKeyword | Keyword::NAME);
+    let found = matches!(&parser.peek_token_ref().token, Token::Word(word) if is_type(word.keyword))
+        && matches!(
+            parser.peek_nth_token_ref(1).token,
+            Token::SingleQuotedString(_)
+        );
+    found.then(|| {
+        let data_type = parser.parse_data_type()?;
+        Ok(Expr::Cast {
+            kind: CastKind::Cast,
+            expr: Box::new(Expr::Value(parser.parse_value()?)),
+            data_type,
+            array: false,
+            format: None,
+        })
+    })
 }
 
 /// `interval(3) '...'`, as a cast. The parser would drop the precision.

@@ -2,6 +2,7 @@
 
 use sqlparser::ast::{self, BinaryOperator, UnaryOperator};
 
+use super::array::all_argument;
 use super::coerce::{no_operator, parameter};
 use super::inline::is_plain;
 use super::rows::row_fields;
@@ -25,6 +26,16 @@ impl Binder<'_> {
             E::Value(value) => self.literal(value),
             E::BinaryOp { left, op, right } => self.binary(left, op, right),
             E::UnaryOp { op, expr } => self.unary(*op, expr),
+            E::Cast {
+                expr,
+                data_type,
+                array: true,
+                ..
+            } => {
+                let element =
+                    ast::ArrayElemTypeDef::SquareBracket(Box::new(data_type.clone()), None);
+                self.cast(expr, &ast::DataType::Array(element))
+            }
             E::Cast {
                 kind: ast::CastKind::Cast | ast::CastKind::DoubleColon,
                 expr,
@@ -102,6 +113,11 @@ impl Binder<'_> {
                 low,
                 high,
             } => self.between(expr, *negated, low, high),
+            E::Like { pattern, .. } | E::ILike { pattern, .. }
+                if all_argument(pattern).is_some() =>
+            {
+                self.special_form(e)
+            }
             E::Like {
                 negated,
                 any: false,
@@ -374,6 +390,9 @@ impl Binder<'_> {
             (true, true) => "!~~*",
         };
         let (l, r) = (x.data_type, pattern.data_type);
+        if l == DataType::Bytea {
+            return Err(Error::unsupported("LIKE for bytea").hint("use position or substring"));
+        }
         for side in [l, r] {
             if !cast::can_cast(side, DataType::Text, CastContext::Implicit) {
                 return Err(no_operator(symbol, l, r));

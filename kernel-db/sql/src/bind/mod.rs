@@ -16,6 +16,7 @@ mod conflict;
 mod ddl;
 mod dialect;
 mod do_block;
+mod element_assignment;
 mod explain;
 mod expr;
 mod from;
@@ -241,10 +242,12 @@ impl<'a> Binder<'a> {
         names: &'a HashMap<String, Name>,
         positional: Vec<usize>,
     ) -> Self {
+        // A parameter that is declared as `unknown` takes the type of its surroundings.
+        let declared = |param: Option<DataType>| param.filter(|t| *t != DataType::Unknown);
         Self {
             catalog,
             text: None,
-            params,
+            params: params.into_iter().map(declared).collect(),
             names,
             columns_win: false,
             positional,

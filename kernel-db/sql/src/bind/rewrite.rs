@@ -24,6 +24,7 @@ pub fn rewrite(tokens: &[TokenWithSpan]) -> Result<Rewritten> {
     let as_of = take_as_of(&mut tokens)?;
     super::insert_syntax::rewrite(&mut tokens);
     let tokens = super::query_syntax::rewrite(tables(tokens));
+    let tokens = super::element_assignment::rewrite(tokens);
     let tokens = routine_options(tokens)?;
     let tokens = do_block::rewrite(tokens);
     Ok(Rewritten { tokens, as_of })

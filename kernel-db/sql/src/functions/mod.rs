@@ -52,7 +52,7 @@ pub use session::uses_session;
 pub use split::match_each;
 pub use statistics::is_ordered_set;
 pub(super) use string::check_size;
-pub use subscripts::{array_element, array_slice, name_byte};
+pub use subscripts::{array_element, array_slice, array_with_element, name_byte};
 
 use std::sync::Arc;
 

@@ -2,6 +2,7 @@
 
 use super::{Args, Eval, Function, Volatility};
 use crate::{DataType, Value, array, text};
+use kernel_base::error::Error;
 
 fn function(name: &'static str, ret: DataType, eval: Eval) -> Function {
     let volatility = Volatility::Immutable;
@@ -44,4 +45,22 @@ pub fn name_byte() -> Function {
             bytes.get(index as usize).copied().unwrap_or(0),
         ))
     })
+}
+
+/// An array with one element replaced. The arguments are the array, the element and the subscripts.
+pub fn array_with_element(ret: DataType) -> Function {
+    let eval: Eval = |args, context| {
+        let subscripts: Option<Vec<i64>> = args[2..].iter().map(Value::as_int).collect();
+        let null = || Error::new("22004", "array subscript in assignment must not be null");
+        array::with_element(
+            &args[0],
+            context.ret.scalar(),
+            &subscripts.ok_or_else(null)?,
+            args[1].clone(),
+        )
+    };
+    Function {
+        strict: false,
+        ..function("array_with_element", ret, eval)
+    }
 }

@@ -6,14 +6,15 @@ use crate::DataType;
 use crate::catalog::{Table, oid};
 use crate::prepare::Column;
 
-/// A table's column, identified as in `pg_attribute`.
+/// A table's column, identified as in `pg_attribute`. For a cast to a type with a modifier, table
+/// and column are 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// `attrelid`.
     pub table: i32,
     /// `attnum`, from 1.
     pub column: i16,
-    /// `atttypmod`: n + 4 for varchar(n), else -1.
+    /// `atttypmod`.
     pub type_modifier: i32,
 }
 
@@ -53,6 +54,18 @@ fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> 
     else {
         return None;
     };
+    if let Expr::Cast {
+        to,
+        max_len: modifier @ Some(_),
+        ..
+    } = project.get(index)?
+    {
+        return Some(Origin {
+            table: 0,
+            column: 0,
+            type_modifier: to.typmod(*modifier),
+        });
+    }
     let mut place = place_of(project.get(index)?)?;
     if let Some(grouping) = grouping {
         place = place_of(grouping.keys.get(place)?)?;

@@ -9,5 +9,6 @@ mod plans;
 mod routes;
 mod scripts;
 mod users;
+mod value_formats;
 
 use kernel_sql::testing as database;

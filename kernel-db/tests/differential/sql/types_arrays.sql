@@ -33,7 +33,7 @@ SELECT ARRAY[1] @> ARRAY['a'];
 SELECT ARRAY[[1, 2]] || ARRAY[3, 4], ARRAY[0, 0] || ARRAY[[1, 2]], '[0:0]={1}'::int[] || 2, 0 || '[0:0]={1}'::int[], ARRAY[1] || 2.5, NULL::int[] || NULL::int;
 SELECT ARRAY[[1, 2]] || ARRAY[3];
 SELECT ARRAY[[1, 2]] || 3;
-SELECT 3 = ANY ('{{1,2},{3,4}}'), 3 = ANY (ARRAY[[1], [3]]), 'ab' LIKE ANY (ARRAY['x', 'a%']), 'ab' LIKE ANY ('{x,NULL}'), 'ab' ~ ANY ('{^b,b$}'), 'a' !~ ALL ('{}');
+SELECT 3 = ANY ('{{1,2},{3,4}}'), 3 = ANY (ARRAY[[1], [3]]), 'ab' LIKE ANY (ARRAY['x', 'a%']), 'ab' NOT ILIKE ALL (ARRAY['X%', 'A_']), 'ab' LIKE ANY ('{x,NULL}'), 'ab' ~ ANY ('{^b,b$}'), 'a' !~ ALL ('{}');
 -- Functions.
 SELECT array_position(ARRAY['a', 'b', 'a'], 'a', 2), array_position(ARRAY[1, NULL], NULL), array_position('[5:6]={1,2}'::int[], 2), array_position(NULL::int[], 1), array_positions(ARRAY[1, 2, 1], 1), array_positions(ARRAY[1], 2);
 SELECT array_position(ARRAY[[1]], 1);
@@ -52,3 +52,18 @@ SELECT array_agg(k) FROM a;
 SELECT array_agg(x) FROM (VALUES (ARRAY[1]), (NULL)) v (x);
 SELECT ('{"a": [5, {"b": 6}]}'::jsonb)['a'][1]['b'], ('[1]'::jsonb)['x'], ('[1, 2]'::jsonb)[-1];
 SELECT (1)[1];
+-- Assignment to an element.
+CREATE TABLE e (k int PRIMARY KEY, l int[], m int[], v varchar(1)[], b bool[]);
+INSERT INTO e VALUES (1, '{1,2}', '{{1,2},{3,4}}', '{a}', '{}'), (2, NULL, NULL, NULL, NULL);
+UPDATE e SET l[1] = l[2] + 10, l[k + 3] = 4.6, m[2][1] = NULL, b[0] = k IS DISTINCT FROM 1 OR false, v[1] = 'z' RETURNING *, l[1], m[1];
+UPDATE e SET l[-1] = 0 FROM (VALUES (1)) x (k), unnest(ARRAY[1]) y WHERE e.k = x.k RETURNING l;
+INSERT INTO e VALUES (1, '{7}') ON CONFLICT (k) DO UPDATE SET l[2] = excluded.l[1] RETURNING l;
+UPDATE e SET m[3][1] = 0;
+UPDATE e SET m[1] = 0;
+UPDATE e SET l[NULL] = 0;
+UPDATE e SET v[1] = 'long';
+UPDATE e SET l[1] = now();
+UPDATE e SET k[1] = 0;
+UPDATE e SET l[1] = 0, l = '{}';
+UPDATE e SET l = '{}', l[1] = 0;
+UPDATE e SET l[2000000000] = 0 WHERE k = 1;

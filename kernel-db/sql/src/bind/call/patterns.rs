@@ -2,6 +2,7 @@
 
 use sqlparser::ast::{self, BinaryOperator};
 
+use crate::bind::array::all_argument;
 use crate::bind::coerce::no_operator;
 use crate::bind::rows::unnested;
 use crate::bind::{Binder, Typed};
@@ -126,23 +127,5 @@ impl Binder<'_> {
             functions::match_each().applied_to(args),
             DataType::Bool,
         ))
-    }
-}
-
-/// The parser reads the `ALL (patterns)` after LIKE as a call.
-fn all_argument(pattern: &ast::Expr) -> Option<&ast::Expr> {
-    let ast::Expr::Function(call) = pattern else {
-        return None;
-    };
-    let ast::FunctionArguments::List(list) = &call.args else {
-        return None;
-    };
-    match &list.args[..] {
-        [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))] => call
-            .name
-            .to_string()
-            .eq_ignore_ascii_case("all")
-            .then_some(argument),
-        _ => None,
     }
 }

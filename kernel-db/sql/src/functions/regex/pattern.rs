@@ -11,6 +11,8 @@ use std::rc::Rc;
 
 use lru::LruCache;
 use regex::{Regex, RegexBuilder};
+use regex_automata::nfa::thompson::{self, pikevm};
+use regex_automata::{Anchored, Input, MatchKind};
 
 use super::syntax::{Options, Translated, invalid, translate};
 use kernel_base::error::{Error, Result};
@@ -37,6 +39,8 @@ pub struct Match {
 pub struct Pattern {
     source: Translated,
     first: Regex,
+    /// Finds the ends of all matches from one start. Built when positions are first asked for.
+    ends: OnceCell<(pikevm::PikeVM, RefCell<pikevm::Cache>)>,
     /// Matches only up to the end of the text.
     to_end: OnceCell<Regex>,
 }
@@ -73,6 +77,7 @@ impl Pattern {
                 Ok(Rc::new(Pattern {
                     source,
                     first,
+                    ends: OnceCell::new(),
                     to_end: OnceCell::new(),
                 }))
             });
@@ -114,10 +119,26 @@ impl Pattern {
     }
 
     fn preferred_end(&self, text: &str, start: usize) -> Result<Option<usize>> {
-        Ok(self
-            .first
-            .shortest_match_at(text, start)
-            .filter(|_| self.source.prefers_shortest))
+        let (automaton, cache) = match self.ends.get() {
+            Some(built) => built,
+            None => {
+                let automaton = pikevm::PikeVM::builder()
+                    .configure(pikevm::Config::new().match_kind(MatchKind::All))
+                    .thompson(
+                        thompson::Config::new().which_captures(thompson::WhichCaptures::Implicit),
+                    )
+                    .build(&self.source.pattern)
+                    .map_err(|_| too_complex())?;
+                let cache = RefCell::new(automaton.create_cache());
+                self.ends.get_or_init(|| (automaton, cache))
+            }
+        };
+        let input = Input::new(text).range(start..).anchored(Anchored::Yes);
+        let found = automaton.find(
+            &mut cache.borrow_mut(),
+            input.earliest(self.source.prefers_shortest),
+        );
+        Ok(found.map(|found| found.end()))
     }
 
     /// The matches from byte `from` on. They do not overlap.
