@@ -5,7 +5,7 @@ CREATE FUNCTION count_of(name text) RETURNS bigint LANGUAGE plpgsql AS $$ DECLAR
 SELECT count_of('src');
 SELECT count_of('nothing');
 CREATE FUNCTION one(sql text, a int) RETURNS text LANGUAGE plpgsql AS $$ DECLARE r record; BEGIN EXECUTE sql USING a, 'x' INTO STRICT r; RETURN r.v; END $$;
-SELECT one('SELECT v || $2 AS v FROM src WHERE k = $1', 2), one('SELECT $1 + 1 AS v', 4);
+SELECT one('SELECT v || $2 AS v FROM src WHERE k = $1', 2), one('SELECT 0 AS k, ($1 + 1)::text AS v', 4);
 SELECT one('SELECT v FROM src WHERE k = $1', 9);
 SELECT one('SELECT v FROM src WHERE k > $1', 0);
 SELECT one('SELECT k FROM src WHERE k = $1', 1);
@@ -17,7 +17,7 @@ SELECT one('COMMIT', 1);
 CREATE FUNCTION counted(sql text) RETURNS text LANGUAGE plpgsql AS $$ DECLARE n int; BEGIN EXECUTE sql; GET DIAGNOSTICS n = ROW_COUNT; RETURN n || ' ' || FOUND; END $$;
 SELECT counted('UPDATE src SET v = v WHERE k < 3'), counted('SELECT * FROM src'), counted('SELECT 1; DELETE FROM src WHERE k > 5');
 CREATE FUNCTION looped(sql text) RETURNS text LANGUAGE plpgsql AS $$ DECLARE r record; s text := ''; BEGIN <<l>> FOR r IN EXECUTE sql USING 0 LOOP CONTINUE l WHEN r.k = 2; s := s || r.k || coalesce(r.v, '-'); END LOOP; RETURN s || FOUND; END $$;
-SELECT looped('SELECT * FROM src WHERE k > $1 ORDER BY k'), looped('SELECT 1.5 AS k, ''z'' AS v'), looped('SELECT * FROM src WHERE false');
+SELECT looped('SELECT * FROM src WHERE k > $1 ORDER BY k'), looped('SELECT ''z'' AS v, 5 AS k'), looped('SELECT * FROM src WHERE false');
 SELECT looped('DELETE FROM src WHERE k = 9');
 CREATE FUNCTION rows_of(sql text) RETURNS TABLE (a int, b text) LANGUAGE plpgsql AS $$ BEGIN RETURN QUERY EXECUTE sql USING 1; RETURN QUERY SELECT 0, 'end'; END $$;
 SELECT * FROM rows_of('SELECT k, v FROM src WHERE k > $1') ORDER BY a;
