@@ -74,8 +74,8 @@ pub enum Mutation {
     LocalDeadlocksOnly,
     /// A request that has timed out stays in its lock queue, where it can close a phantom cycle.
     AbandonedWaitKept,
-    /// A schema change does not lock its table's rows, so single-partition writers go on beside it.
-    SchemaChangeBesideWriters,
+    /// A schema change takes its table's lock in one partition, and misses the writers of others.
+    TableLockedInOnePartition,
 }
 
 /// The fault planted in a replica, if any.
@@ -143,8 +143,8 @@ impl Mutation {
         ("local-deadlocks-only", Self::LocalDeadlocksOnly),
         ("abandoned-wait-kept", Self::AbandonedWaitKept),
         (
-            "schema-change-beside-writers",
-            Self::SchemaChangeBesideWriters,
+            "table-locked-in-one-partition",
+            Self::TableLockedInOnePartition,
         ),
     ];
 

@@ -17,8 +17,6 @@ use crate::txn::messages::{LockMode, Span, WaitPolicy, schema_version_key, table
 use kernel_base::error::Result;
 use kernel_base::transaction::RowLock;
 
-const SYSTEM: u32 = 0;
-
 const EXCLUSIVE: RowLock = RowLock {
     mode: LockMode::Update,
     wait: WaitPolicy::Wait,
@@ -27,14 +25,15 @@ const EXCLUSIVE: RowLock = RowLock {
 impl Explicit {
     /// Locks objects or names of the catalogue.
     pub async fn lock_names(&self, keys: Vec<Bytes>, lock: RowLock, bounds: &Bounds) -> Result<()> {
-        let locked = self.lock(SYSTEM, keys, Vec::new(), lock, bounds);
+        let locked = self.lock(self.system_group(), keys, Vec::new(), lock, bounds);
         locked.await.map(drop)
     }
 
     /// `KeyShare` excludes schema changes, `Share` also writers, and `Update` all other lockers.
     pub async fn lock_tables(&self, tables: &[u32], lock: RowLock, bounds: &Bounds) -> Result<()> {
         let keys: Vec<Bytes> = tables.iter().map(|table| table_lock_key(*table)).collect();
-        if lock.mode == LockMode::Update {
+        let injected = (self.manager.config.planted).is(Mutation::TableLockedInOnePartition);
+        if lock.mode == LockMode::Update && !injected {
             self.lock_everywhere(&keys, &[], lock, bounds).await?;
         } else {
             let shared = RowLock {
@@ -44,8 +43,7 @@ impl Explicit {
             self.lock(1, keys, Vec::new(), shared, bounds).await?;
         }
         self.holds.note(tables, 0);
-        let injected = (self.manager.config.planted).is(Mutation::SchemaChangeBesideWriters);
-        if lock.mode == LockMode::KeyShare || injected {
+        if lock.mode == LockMode::KeyShare {
             return Ok(());
         }
         let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
@@ -57,7 +55,13 @@ impl Explicit {
     /// Waits for this transaction's turn to commit a schema change. Returns the current version row.
     pub async fn lock_version(&self, bounds: &Bounds) -> Result<Option<Bytes>> {
         let key = [schema_version_key()];
-        let row = self.lock(SYSTEM, key.to_vec(), Vec::new(), EXCLUSIVE, bounds);
+        let row = self.lock(
+            self.system_group(),
+            key.to_vec(),
+            Vec::new(),
+            EXCLUSIVE,
+            bounds,
+        );
         let row = row.await?.pop().flatten();
         self.lock_everywhere(&key, &[], EXCLUSIVE, bounds).await?;
         Ok(row)
@@ -65,12 +69,17 @@ impl Explicit {
 
     /// Adds the next version row and the system group's `writes` to the commit.
     pub fn write_schema(&mut self, version_row: &Bytes, writes: Vec<(Bytes, Option<Bytes>)>) {
-        for group in SYSTEM..=self.manager.config.partitions {
+        for group in self.system_group()..=self.manager.config.partitions {
             self.write(group, schema_version_key(), Some(version_row.clone()));
         }
         for (key, value) in writes {
-            self.write(SYSTEM, key, value);
+            self.write(self.system_group(), key, value);
         }
+    }
+
+    /// The first group. In the simulator it is also a partition.
+    fn system_group(&self) -> u32 {
+        *self.manager.config.groups.start()
     }
 
     async fn lock_everywhere(

@@ -181,6 +181,7 @@ pub struct Clients {
     /// As in `Plan`.
     ordered_permille: u64,
     crossing_permille: u64,
+    changes_schema: bool,
     /// They send messages, and wait for them.
     waits: bool,
     counting: usize,
@@ -239,6 +240,7 @@ impl Clients {
             conflicts: 0,
             ordered_permille: plan.ordered_permille(),
             crossing_permille: plan.crossing_permille(),
+            changes_schema: plan.changes_schema(),
             waits: plan.waits,
             counting: plan.counting(),
             rollbacks: plan.rollbacks,

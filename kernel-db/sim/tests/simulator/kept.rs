@@ -130,6 +130,7 @@ fn of_groups() -> Vec<Kept> {
         kept("vote-inside-lease", 1, true, true, 5625, &[2, 3]),
         kept("local-deadlocks-only", 0, true, true, 5000, &[]),
         kept("abandoned-wait-kept", 0, true, true, 10000, &[]),
+        kept("table-locked-in-one-partition", 0, true, true, 2000, &[]),
         kept("applied-unwritten", 0, true, true, 200, &[]),
         kept(
             "locks-not-looked-at",

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::clients::lease_told;
 use super::ranks;
+use super::schema::{self, SchemaJob};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{LeaseAsk, RowLock, Slot, Store, Transaction, TxnEnv};
 use kernel_replication::txn::messages::{LockMode, WaitPolicy};
@@ -130,6 +131,7 @@ pub enum Job {
     },
     /// Locks these rows, which ascend, and changes nothing.
     LockInOrder(Vec<u64>),
+    Schema(SchemaJob),
     /// Replies with the balances of these accounts.
     Audit(Vec<u64>),
     /// These rows of all groups as of one time; asked of the groups' leaders, no transaction.
@@ -213,6 +215,7 @@ impl Job {
             Job::Spoil(_) | Job::Transfer { .. } => true,
             Job::Send { .. } | Job::Receive { .. } => true,
             Job::Mark { .. } | Job::Rank { .. } => true,
+            Job::Schema(job) => matches!(job, SchemaJob::Update(_)),
             Job::Lists(steps) => steps.iter().any(|s| matches!(s, Step::Append(..))),
             Job::Get { .. } | Job::Audit(_) | Job::LockInOrder(_) => false,
             Job::Snapshot { .. } | Job::Rollback { .. } => false,
@@ -272,7 +275,8 @@ impl Job {
                 let ranges = ranges.iter().map(|range| ((RANGE, *range), false));
                 ranges.chain([((RANK, *row), true)]).collect()
             }
-            Job::Rollback { .. } | Job::LockInOrder(_) => Vec::new(),
+            Job::Schema(SchemaJob::Update(row)) => vec![((schema::VERSIONED, *row), true)],
+            Job::Rollback { .. } | Job::LockInOrder(_) | Job::Schema(_) => Vec::new(),
             Job::Audit(accounts) => accounts.iter().map(|a| ((ACCOUNT, *a), false)).collect(),
             Job::Snapshot { rows, .. } => rows.iter().map(|row| (*row, false)).collect(),
         }
@@ -334,7 +338,8 @@ impl Job {
                 Ok(Vec::new())
             }
             Job::Rank { ranges, row } => ranks::add(ranges, *row, store),
-            Job::Snapshot { .. } | Job::Rollback { .. } => {
+            Job::Schema(SchemaJob::Update(row)) => schema::update(*row, store).map(|()| Vec::new()),
+            Job::Snapshot { .. } | Job::Rollback { .. } | Job::Schema(_) => {
                 Err(Error::internal("no transaction of rows"))
             }
         }

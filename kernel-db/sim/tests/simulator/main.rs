@@ -15,6 +15,7 @@
 //! * `clients`: sessions that work and retry, and keep rows under read leases (`recalls`). * `gateway`: the production
 //!   transaction manager of each node. * `load`, `ranks`: their
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.
+//! * `schema`: schema changes beside writers.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
 //! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
@@ -36,6 +37,7 @@ mod ranks;
 mod recalls;
 mod rng;
 mod runs;
+mod schema;
 mod shrink;
 mod stalls;
 mod totals;

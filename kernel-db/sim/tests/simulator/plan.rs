@@ -169,6 +169,11 @@ impl Plan {
         }
     }
 
+    /// A table's schema changes beside its writers.
+    pub fn changes_schema(&self) -> bool {
+        self.disasters % 16 == 8 || self.sought == Some(Mutation::TableLockedInOnePartition)
+    }
+
     /// A leader that leaves its group does not transfer leadership first. Otherwise a leader is
     /// removed only if it was elected during the change, which is rare.
     pub fn leaders_remove_themselves(&self) -> bool {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::check::{self, End, Known};
 use super::load::{Job, all_rows, all_versions, group_of, rows_at};
+use super::schema::SchemaJob;
 use super::world::{Node, Summary, World};
 use kernel_replication::partition::records::{self, Record};
 use kernel_storage::{SessionRecord, StateStore};
@@ -104,6 +105,9 @@ impl World {
             match (&operation.job, &operation.known) {
                 (Job::Rollback { .. }, Known::Done(_)) => self.totals.add("rollbacks", 1),
                 (Job::Rank { .. }, Known::Done(_)) => self.totals.add("ranges counted", 1),
+                (Job::Schema(SchemaJob::Alter), Known::Done(_)) => {
+                    self.totals.add("schema changes", 1);
+                }
                 _ => {}
             }
             if let (Job::Receive { .. }, Known::Done(told)) = (&operation.job, &operation.known) {

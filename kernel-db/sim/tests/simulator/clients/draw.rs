@@ -7,6 +7,7 @@ use crate::load::{
 };
 use crate::ranks;
 use crate::rng::Rng;
+use crate::schema::SchemaJob;
 
 /// Registers and lists of one group in use at a time, and how many operations begin with one before another takes its
 /// place.
@@ -29,6 +30,9 @@ impl Clients {
         }
         if let Some(job) = self.contended(op, rng) {
             return job;
+        }
+        if self.changes_schema && rng.range(0, 3) == 0 {
+            return Job::Schema(SchemaJob::draw(rng));
         }
         if lane < self.counting && rng.range(0, 10) == 0 {
             return self.rank(group as u64, op, rng);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::env::{Effect, SimEnv};
 use crate::load::{BACK, Job, Serial, encode};
+use crate::schema;
 use kernel_base::error::{Error, Result};
 use kernel_replication::gateway::{
     self, Body, Bounds, Env, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
@@ -82,6 +83,11 @@ impl Operation {
         let result = match (&self.task.job, self.mode) {
             (Job::Rollback { to_ts }, _) => self.roll_back(manager, *to_ts).await,
             (Job::LockInOrder(rows), _) => self.lock_in_order(env, manager, rows).await,
+            (Job::Schema(job), _) => {
+                let (bounds, think) = (bounds(env, FOR_EVER), || env.think(ORDERED_US_MAX));
+                let ran = schema::run(*job, manager, self.groups, &bounds, think);
+                ran.await.map(|()| Bytes::new())
+            }
             (_, Mode::Implicit) => self.implicit(env, manager).await,
             (_, Mode::Explicit(isolation)) => self.explicit(env, manager, isolation).await,
         };
