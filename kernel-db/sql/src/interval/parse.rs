@@ -220,6 +220,10 @@ impl Sum {
         }
         let (date, time) = text.split_once('T').unwrap_or((text, ""));
         for (part, is_date) in [(date, true), (time, false)] {
+            if !part.is_empty() && !part.ends_with(|c: char| c.is_ascii_alphabetic()) {
+                self.read_positional(part, is_date)?;
+                continue;
+            }
             for field in runs(part).chunks(2) {
                 let unit = match (field.get(1).copied(), is_date) {
                     (Some("Y"), true) => Unit::Year,
@@ -233,6 +237,22 @@ impl Sum {
                 };
                 self.add(Number::parse(field[0])?, unit);
             }
+        }
+        Ok(())
+    }
+
+    /// Reads the alternative format of ISO 8601: `0001-02-03`, or `04:05:06` after the T.
+    fn read_positional(&mut self, text: &str, is_date: bool) -> Parsed<()> {
+        let (separator, units) = match is_date {
+            true => ('-', [Unit::Year, Unit::Month, Unit::Day]),
+            false => (':', [Unit::Hour, Unit::Minute, Unit::Second]),
+        };
+        let fields: Vec<&str> = text.split(separator).take(4).collect();
+        if !(2..=3).contains(&fields.len()) {
+            return Err(Invalid::Syntax);
+        }
+        for (field, unit) in fields.into_iter().zip(units) {
+            self.add(Number::parse(field)?, unit);
         }
         Ok(())
     }

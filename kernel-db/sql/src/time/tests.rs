@@ -67,6 +67,20 @@ proptest! {
     }
 
     #[test]
+    fn binary_input_is_refused_or_reads_back_as_text(bytes in any::<[u8; 16]>(), zeros in 0..12_usize) {
+        use crate::DataType::{Date, Interval, Json, Jsonb, Time, Timestamp, Timestamptz, Timetz};
+        let mut bytes = bytes;
+        bytes[..zeros].fill(0);
+        for to in [Date, Time, Timetz, Timestamp, Timestamptz, Interval, Json, Jsonb] {
+            let values = (0..=16).filter_map(|end| crate::binary::from_binary(&bytes[..end], to).ok());
+            for value in values {
+                let text = crate::text::to_text(&value).unwrap();
+                prop_assert_eq!(crate::text::from_text(&text, to).unwrap(), value);
+            }
+        }
+    }
+
+    #[test]
     fn days_convert_to_dates_and_back(days in -JULIAN_EPOCH..=LAST_DATE) {
         let date = Civil::from_days(days);
         prop_assert!(date.is_valid_date());

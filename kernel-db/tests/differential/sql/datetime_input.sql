@@ -26,6 +26,7 @@ SELECT * FROM all_forms(ARRAY['2026-03-29 02:30 Europe/Berlin', '2026-10-25 02:3
 SELECT date '2026-01-02', time '03:04', timestamp '2026-01-02 03:04', timestamptz '2026-01-02 03:04', time with time zone '03:04+02', timestamp without time zone '2026-01-02 03:04+09';
 SELECT 'today'::date = current_date, 'tomorrow'::date - 'yesterday'::date, 'now'::timestamp = localtimestamp, 'now'::time = localtime, 'today 10:00'::timestamp - current_date;
 SELECT '2026-02-30'::date;
+SELECT timestamptz '2026-07-01 12:00 EST DST', interval 'P0001-02-03T04:05:06';
 
 -- Casts and precision.
 SELECT t::date, t::time, t::timestamptz, t::date::timestamp, t::date::timestamptz, t::timestamptz::timetz, t::time::interval, t::time::timetz FROM (VALUES (timestamp '1969-12-31 23:59:59.5')) v (t);

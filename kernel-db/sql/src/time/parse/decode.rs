@@ -18,6 +18,7 @@ const MERIDIEM: u16 = 1 << 5;
 const ERA: u16 = 1 << 6;
 const WEEKDAY: u16 = 1 << 7;
 const SPECIAL: u16 = 1 << 8;
+const DAYLIGHT: u16 = 1 << 9;
 
 #[derive(Clone, Copy)]
 pub(super) enum Special {
@@ -186,6 +187,7 @@ impl Decoder {
                 self.prefix = Some(word);
                 Ok(())
             }
+            Word::Daylight => self.set(DAYLIGHT),
             Word::Noise => Ok(()),
         }
     }
@@ -338,6 +340,12 @@ impl Decoder {
                 return Err(Invalid::Field);
             }
             self.out.civil.time += (hour % 12 + 12 * i64::from(afternoon) - hour) * MICROS_PER_HOUR;
+        }
+        if self.has(DAYLIGHT) {
+            self.out.zone = match self.out.zone {
+                Some(Zone::Fixed(offset, _)) if !self.named_zone => Some(Zone::fixed(offset + 3600)),
+                _ => return Err(Invalid::Syntax),
+            };
         }
         self.out.has_date = self.has(DATE);
         let complete = match self.time_only {

@@ -38,6 +38,8 @@ pub(super) enum Word {
     Julian,
     /// The `T` of ISO 8601: the next field is a time.
     TimeFollows,
+    /// `DST`: one hour is added to the zone's offset.
+    Daylight,
     Noise,
 }
 
@@ -58,6 +60,7 @@ impl Word {
             "am" | "pm" => Self::Afternoon(word == "pm"),
             "ad" | "bc" => Self::BeforeChrist(word == "bc"),
             "j" | "jd" | "julian" => Self::Julian,
+            "dst" => Self::Daylight,
             "at" | "on" => Self::Noise,
             "sept" => Self::Month(9),
             "tues" | "weds" | "thur" | "thurs" => Self::Weekday,
