@@ -225,7 +225,7 @@ impl Binder<'_> {
         let known = Value::Reg {
             kind,
             oid: of.oid(),
-            name: of.name().into(),
+            name: crate::introspect::reg::type_name(self.catalog, of).into(),
         };
         args.push(Typed::new(Expr::Const(known), kind));
         self.apply(crate::functions::type_of(), args)

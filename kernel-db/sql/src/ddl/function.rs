@@ -104,6 +104,15 @@ impl Change<'_> {
             *default = text;
             def.meta.depends.extend(named);
         }
+        let columns = def.returns.columns.iter().map(|column| column.1.0);
+        let types = def.args.iter().map(|arg| arg.data_type).chain(columns);
+        for data_type in types.chain([def.returns.data_type]) {
+            if let DataType::Enum(oid) = data_type.scalar() {
+                def.meta.depends.push(oid);
+            }
+        }
+        def.meta.depends.sort_unstable();
+        def.meta.depends.dedup();
         def.options.owner = Some(self.env.user().to_string());
         Ok(def)
     }

@@ -6,6 +6,7 @@
 mod backfill_end;
 mod change;
 mod dependents;
+mod enums;
 mod function;
 mod grammar;
 mod lock_table;
@@ -27,6 +28,7 @@ pub use syntax::{DdlStatement, Parse, Syntax, parse_own};
 /// Parsers that get each statement before `sqlparser` does, in this order.
 #[rustfmt::skip]
 const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
+    enums::try_parse,
     namespace::try_parse,
     lock_table::try_parse,
     grammar::try_parse,

@@ -11,6 +11,7 @@ mod bytes;
 mod casts;
 mod datetime;
 mod encoding;
+mod enums;
 mod format;
 mod hashes;
 mod json;

@@ -12,6 +12,7 @@ static SUBJECTS: &[&[Overload]] = &[
     super::datetime::clocks::FUNCTIONS,
     super::datetime::operators::FUNCTIONS,
     super::encoding::FUNCTIONS,
+    super::enums::FUNCTIONS,
     super::format::FUNCTIONS,
     super::hashes::FUNCTIONS,
     super::json::FUNCTIONS,

@@ -29,6 +29,7 @@ pub type Resolver = fn(&[DataType]) -> Option<SetFunction>;
 
 /// Each subject file lists its functions by name.
 const SUBJECTS: &[&[(&str, Resolver)]] = &[
+    super::json::rows::SETS,
     super::split::SETS,
     super::unnest::SETS,
     crate::introspect::sets::SETS,

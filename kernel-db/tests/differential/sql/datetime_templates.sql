@@ -30,5 +30,4 @@ SELECT n, to_char(n, 'S9999'), to_char(n, '9999S'), to_char(n, '9999MI'), to_cha
 SELECT n, to_char(n, '9999th'), to_char(n, '"Total:" 9999.9%'), to_char(n, 'L9999'), to_char(n, '$9999.99'), to_char(n, '.99') FROM amount;
 SELECT to_char(7, 'FM00'), to_char(7::bigint, '9.99'), to_char(1.005::float8, '9.99'), to_char(2.5::float8, '9'), to_char(1.5::real, '0.000'), to_char(1, '');
 SELECT to_char(1, '9.9.9');
--- differs: scientific notation is not built
 SELECT to_char(1234, '9.9EEEE');

@@ -54,5 +54,7 @@ SELECT b FROM keyed WHERE b = '2.00';
 INSERT INTO keyed VALUES ('[1.0, 1]');
 SELECT count(DISTINCT b) FROM (VALUES ('{"a": 1}'::jsonb), ('{"a": 1.0}'), ('{"a": 2}')) v (b);
 SELECT j = j FROM doc;
+SELECT j FROM doc ORDER BY j;
+SELECT DISTINCT j FROM doc;
 -- differs: SQL/JSON path expressions are not built
 SELECT b @? '$.a' FROM doc;

@@ -2,6 +2,7 @@
 
 pub(super) mod build;
 mod convert;
+pub(super) mod rows;
 
 use std::collections::HashSet;
 

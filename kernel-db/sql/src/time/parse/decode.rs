@@ -343,7 +343,9 @@ impl Decoder {
         }
         if self.has(DAYLIGHT) {
             self.out.zone = match self.out.zone {
-                Some(Zone::Fixed(offset, _)) if !self.named_zone => Some(Zone::fixed(offset + 3600)),
+                Some(Zone::Fixed(offset, _)) if !self.named_zone => {
+                    Some(Zone::fixed(offset + 3600))
+                }
                 _ => return Err(Invalid::Syntax),
             };
         }

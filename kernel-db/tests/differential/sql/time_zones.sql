@@ -1,0 +1,30 @@
+-- The session's zone and styles. Each statement sets them for itself, in a function.
+
+CREATE FUNCTION seen_from(zone text) RETURNS text[] LANGUAGE plpgsql AS $$
+DECLARE t timestamptz := '2026-03-28 23:30+00';
+BEGIN
+    PERFORM set_config('TimeZone', zone, true);
+    RETURN ARRAY[current_setting('TimeZone'), t::text, t::date::text, t::timestamp::text, t::timetz::text,
+        (t + interval '1 day')::text, (t + interval '24 hours')::text, (t - interval '6 months')::text,
+        date_trunc('day', t)::text, extract(hour FROM t)::text, extract(timezone FROM t)::text,
+        to_char(t, 'HH24 TZ OF'), to_json(t)::text, ARRAY[t]::text, 'at ' || t,
+        extract(epoch FROM ('2026-07-01 ' || left(zone, 0))::timestamptz)::text,
+        extract(epoch FROM (t::date + 100)::timestamptz)::text, (t > t::date)::text,
+        to_timestamp('2026', 'YYYY')::text, age(t, t - interval '800 hours')::text];
+END $$;
+SELECT seen_from('utc');
+SELECT seen_from('europe/berlin');
+SELECT seen_from('America/St_Johns');
+SELECT seen_from('GMT-05:30');
+SELECT seen_from('-7');
+SELECT seen_from('5.5');
+SELECT seen_from('Mars/Olympus');
+CREATE FUNCTION styled(setting text, style text, d text, i interval) RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM set_config(setting, style, true);
+    RETURN current_setting(setting) || ' ' || d::date || ' ' || i;
+END $$;
+SELECT styled('DateStyle', 'iso, dmy', '01/02/03', '1 day');
+SELECT styled('DateStyle', 'YMD', '01/02/03', '1 day');
+SELECT styled('DateStyle', 'nonsense', '01/02/03', '1 day');
+SELECT styled('IntervalStyle', 'ISO_8601', '01/02/03', i) FROM (VALUES (interval '0'), ('1 year 2 mons -3 days 04:05:06.5'), ('-0.5 s'), ('1 hour')) v (i);
