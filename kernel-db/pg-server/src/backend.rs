@@ -12,6 +12,7 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -125,7 +126,7 @@ pub struct Running {
 
 /// One client connection, as the backend may see it. Lives on the core's thread.
 pub struct ConnInfo {
-    /// Unique among this node's connections of this process.
+    /// Unique among the open connections of the cluster; see [`Backend::pids`].
     pub pid: i32,
     /// Client address and port.
     pub peer: String,
@@ -150,6 +151,7 @@ pub struct ConnInfo {
     pub hung_up: Arc<AtomicBool>,
     /// Submitted and not answered, oldest first; empty: idle.
     pub running: RefCell<VecDeque<Running>>,
+    pub activity: super::Activity,
     pub(crate) context: RefCell<Arc<Context>>,
     pub(crate) scope: RefCell<Arc<NameScope>>,
 }
@@ -170,6 +172,7 @@ impl ConnInfo {
             submitted: Cell::new(0),
             hung_up: Arc::default(),
             running: RefCell::default(),
+            activity: super::Activity::new(),
             scope: RefCell::new(Arc::new(name_scope(&context))),
             context: RefCell::new(Arc::new(context)),
         }
@@ -273,6 +276,11 @@ pub trait Block {
 
 /// The node behind the protocol. Everything happens on the core's thread, so futures need not be `Send`.
 pub trait Backend {
+    /// The pids for this server's connections. There must be more than `Limits::connections`.
+    fn pids(&self) -> RangeInclusive<i32> {
+        1..=i32::MAX
+    }
+
     /// Finds the database of a new connection. An error refuses the connection.
     fn admit(&self, user: &str, _database: &str) -> LocalBoxFuture<'static, Result<Admission>> {
         Box::pin(std::future::ready(Ok(Admission {

@@ -41,9 +41,46 @@ pub async fn run(
     message_bytes_max: usize,
     stop: CancellationToken,
 ) {
+    let serving = serve(
+        &mut socket,
+        input,
+        reader,
+        &info,
+        queue,
+        message_bytes_max,
+        stop,
+    );
+    let terminated = tokio::select! {
+        biased;
+        () = poll_fn(|cx| info.activity.poll_terminated(cx)) => true,
+        () = serving => false,
+    };
+    // Nobody reads what is still under way.
+    info.hung_up.store(true, Ordering::Relaxed);
+    let mut out = BytesMut::new();
+    if terminated && reply::error(&mut out, &terminated_by_request(), true).is_ok() {
+        // A client that does not read must not delay its own termination.
+        let _ = socket.try_write(&out);
+    }
+}
+
+fn terminated_by_request() -> Error {
+    let message = "terminating connection due to administrator command";
+    Error::new("57P01", message)
+}
+
+async fn serve(
+    socket: &mut TcpStream,
+    input: BytesMut,
+    reader: Reader,
+    info: &Rc<ConnInfo>,
+    queue: Rc<Queue>,
+    message_bytes_max: usize,
+    stop: CancellationToken,
+) {
     let (read_half, write_half) = socket.split();
     let mut reading = Some(Box::pin(read(read_half, input, reader, message_bytes_max)));
-    let mut writing = pin!(write(write_half, Rc::clone(&info), queue.clone()));
+    let mut writing = pin!(write(write_half, Rc::clone(info), queue.clone()));
     let mut stopped = pin!(stop.cancelled());
     poll_fn(|cx| {
         loop {
@@ -75,8 +112,6 @@ pub async fn run(
         }
     })
     .await;
-    // Nobody reads what is still under way.
-    info.hung_up.store(true, Ordering::Relaxed);
 }
 
 async fn read(

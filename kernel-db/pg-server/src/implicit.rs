@@ -13,7 +13,6 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
@@ -288,13 +287,10 @@ impl Reader {
 
     /// Shows in dbos.statements what is running.
     pub(super) fn busy(&self, query: Arc<str>) {
-        let started_us = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .map_or(0, |t| t.as_micros() as i64);
-        self.info
-            .running
-            .borrow_mut()
-            .push_back(Running { started_us, query });
+        let started_us = super::activity::now_us();
+        let running = Running { started_us, query };
+        self.info.activity.last.replace(Some(running.clone()));
+        self.info.running.borrow_mut().push_back(running);
         self.info.submitted.set(self.info.submitted.get() + 1);
     }
 

@@ -6,6 +6,7 @@
 //!
 //! Left out: encryption and passwords (listeners are on loopback), FunctionCall, LISTEN.
 
+mod activity;
 pub mod backend;
 mod block;
 mod block_commands;
@@ -31,6 +32,7 @@ mod startup;
 mod utility;
 mod words;
 
+pub use activity::Activity;
 pub use backend::{
     Admission, Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed, Isolation, Lane,
     Notice, Outcome, Running, Statement,

@@ -338,6 +338,9 @@ impl Queue {
             if waits {
                 conn.running.borrow_mut().pop_front();
             }
+            if let Some(Reply::Ready(status)) = part.replies.last() {
+                conn.activity.ready(*status);
+            }
             let before = out.len();
             self.answer(part, outcome, out)?;
             let like_before = self.answer_bytes.get() / 2;
@@ -492,7 +495,7 @@ impl Queue {
             *rows = Vec::new().into_iter();
             *held = None;
         }
-        match tag.strip_prefix("SELECT ") {
+        match tag.strip_prefix("SELECT ").filter(|_| columns.is_some()) {
             // Counts what this Execute sent, as PostgreSQL does.
             Some(all) if all.parse::<usize>() != Ok(sent) => {
                 reply::complete(out, &format!("SELECT {sent}"))

@@ -308,8 +308,12 @@ impl Drop for Registered<'_> {
 impl Shared {
     /// The next pid that no connection has.
     fn free_pid(&self) -> i32 {
+        let pids = self.backend.pids();
         loop {
-            let pid = self.next_pid.get().checked_add(1).unwrap_or(1);
+            let next = self.next_pid.get().checked_add(1);
+            let pid = next
+                .filter(|pid| pids.contains(pid))
+                .unwrap_or(*pids.start());
             self.next_pid.set(pid);
             if !self.secrets.borrow().contains_key(&pid) {
                 return pid;

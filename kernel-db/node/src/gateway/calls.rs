@@ -79,6 +79,10 @@ impl Gateway {
                 .boxed_local()
             }
             call::Body::SnapshotScan(scan) => self.scan(scan),
+            call::Body::Signal(request) => {
+                let found = vec![u8::from(self.signal_here(&request))];
+                std::future::ready(Ok(answer::Body::Reply(found.into()))).boxed_local()
+            }
             call::Body::Status(ask) => {
                 let status = self.node_status(&ask.tables);
                 async move { Ok(answer::Body::Status(status)) }.boxed_local()

@@ -5,8 +5,10 @@
 //! outcome never is. Reads over several partitions take a timestamp that is fresh in all of them and run beside the
 //! core. DDL is a transaction over the system group and all partitions (`schema`).
 
+mod activity;
 mod calls;
 mod cluster_store;
+mod cluster_view;
 mod contexts;
 mod databases;
 mod leader;
@@ -105,6 +107,7 @@ pub struct Gateway {
     rollback: RefCell<Option<txn::Rollback>>,
     /// Reads of blocking threads for the core to fetch from other nodes.
     fetches: UnboundedSender<cluster_store::Fetch>,
+    view: Arc<cluster_view::ClusterView>,
     this: Weak<Self>,
 }
 
@@ -112,6 +115,7 @@ impl Gateway {
     /// Starts the gateway's own tasks on the current `LocalSet`.
     pub fn start(config: Rc<NodeConfig>, core: Rc<Core>, peers: Rc<Peers>) -> Rc<Self> {
         let (fetches, jobs) = tokio::sync::mpsc::unbounded_channel();
+        let (view, view_jobs) = cluster_view::ClusterView::new();
         let gateway = Rc::new_cyclic(|this: &Weak<Self>| Self {
             placement: core.placement().clone(),
             txns: txn::start(this, &core, &config),
@@ -129,9 +133,11 @@ impl Gateway {
             spare_ids: RefCell::default(),
             rollback: RefCell::default(),
             fetches,
+            view,
             this: Weak::clone(this),
         });
         tokio::task::spawn_local(Rc::clone(&gateway).serve_fetches(jobs));
+        tokio::task::spawn_local(Rc::clone(&gateway).serve_view(view_jobs));
         tokio::task::spawn_local(Rc::clone(&gateway).keep_schema());
         tokio::task::spawn_local(Rc::clone(&gateway).keep_topology());
         tokio::task::spawn_local(Rc::clone(&gateway).sweep_temporary_schemas());
@@ -219,6 +225,10 @@ fn lock_wait(info: &ConnInfo) -> Option<Duration> {
 }
 
 impl Backend for Gateway {
+    fn pids(&self) -> std::ops::RangeInclusive<i32> {
+        activity::pids_of(self.config.node_id)
+    }
+
     fn admit(&self, user: &str, database: &str) -> LocalBoxFuture<'static, Result<pg::Admission>> {
         let admitted = self.own().admit_to(user.to_string(), database.to_string());
         admitted.boxed_local()

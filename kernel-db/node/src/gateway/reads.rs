@@ -27,7 +27,6 @@ use super::cluster_store::ClusterStore;
 use super::leader::gone;
 use super::plans::{Plan, system_tables};
 use super::submit::{Txn, in_order};
-use super::system::SystemRows;
 use crate::clock::wall_us;
 use crate::protocol::{SnapshotAt, SnapshotTs, answer, call};
 use kernel_base::error::{Error, Result};
@@ -70,10 +69,7 @@ impl Gateway {
             Arc::clone(&txn.cancel),
         );
         async move {
-            let system = match system.is_empty() {
-                true => SystemRows::default(),
-                false => gateway.gather(&system).await,
-            };
+            let system = gateway.view_with(&system).await;
             let mut env = gateway.env(Some(context));
             let past = gateway.past_of(&statements, env.wall_us)?;
             let ts = match past {
@@ -108,7 +104,7 @@ impl Gateway {
                 let outcomes = in_order(&statements, &unsent, |prepared, params| {
                     let before = env.budget.used();
                     let outcome =
-                        prepared.execute_at(&mut store, &mut env, &catalog, params, Some(&system));
+                        prepared.execute_at(&mut store, &mut env, &catalog, params, Some(&*system));
                     let is_long = env.budget.used() - before > run_limit;
                     prepared.is_long.store(is_long, Ordering::Relaxed);
                     outcome

@@ -11,6 +11,7 @@ use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
 use tokio::time::Instant;
 
+use super::cluster_view::ClusterView;
 use super::leader::{Attempt, gone, is_routing};
 use super::order::Ticket;
 use super::plans::{Plan, work_of};
@@ -325,12 +326,14 @@ impl Gateway {
     /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
     fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
         let mut env = self.env(Some(txn.context()));
-        match run_nowhere(&txn.work, env.clone(), &self.peers.unsent) {
+        match run_nowhere(&txn.work, env.clone(), &self.peers.unsent, &self.view) {
             Err(error) if is_too_long(&error) => {
                 env.budget = Budget::until(Arc::clone(&txn.cancel))
                     .with_results(self.config.result_bytes_max);
                 let (work, unsent) = (Arc::clone(&txn.work), Arc::clone(&self.peers.unsent));
-                let run = tokio::task::spawn_blocking(move || run_nowhere(&work, env, &unsent));
+                let view = Arc::clone(&self.view);
+                let run =
+                    tokio::task::spawn_blocking(move || run_nowhere(&work, env, &unsent, &view));
                 async move { run.await.unwrap_or_else(|_| Err(gone())) }.boxed_local()
             }
             done => std::future::ready(done).boxed_local(),
@@ -503,13 +506,14 @@ fn run_nowhere(
     work: &SqlTransaction,
     mut env: TxnEnv,
     unsent: &Arc<Unsent>,
+    view: &ClusterView,
 ) -> Result<Vec<Outcome>> {
     let mut store = EmptyStore;
     in_order(&work.statements, unsent, |prepared, params| {
         // The time makes no difference, but it must be one.
         prepared.read_time(params, env.wall_us)?;
         let catalog = work.catalog.as_ref().unwrap_or(prepared.catalog());
-        prepared.execute_at(&mut store, &mut env, catalog, params, None)
+        prepared.execute_at(&mut store, &mut env, catalog, params, Some(view))
     })
 }
 

@@ -15,10 +15,9 @@ use super::schema::stored_version;
 use crate::metrics::resident_bytes;
 use crate::peers::OnLoss;
 use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
-use kernel_base::error::Result;
 use kernel_replication::partition::{ReplicaStatus, Role};
 use kernel_sql::Value;
-use kernel_sql::catalog::SystemTables;
+use kernel_sql::introspect::ACTIVITY;
 
 /// A node that takes longer is shown as not alive.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -29,31 +28,9 @@ const NODE_COLUMNS: usize = 7;
 /// What one node knows of a partition: input of `dbos.partitions`, not a table of its own.
 const LEADERS: &str = "leaders";
 
-/// Gathered rows by table.
-#[derive(Debug, Default)]
-pub(super) struct SystemRows(HashMap<String, Vec<Vec<Value>>>);
-
-impl SystemTables for SystemRows {
-    fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>> {
-        Ok(self.0.get(table).cloned().unwrap_or_default())
-    }
-
-    fn signal(&self, _: i32, _: kernel_sql::introspect::Signal) -> Result<bool> {
-        Err(kernel_base::error::Error::unsupported(
-            "signalling a connection",
-        ))
-    }
-
-    fn snapshot(&self) -> Result<Option<Box<dyn kernel_base::transaction::Store + Send>>> {
-        Err(kernel_base::error::Error::unsupported(
-            "the size of a relation",
-        ))
-    }
-}
-
 impl Gateway {
     /// Asks every node for its part of `tables`.
-    pub(super) async fn gather(&self, tables: &[&str]) -> SystemRows {
+    pub(super) async fn gather(&self, tables: &[&str]) -> HashMap<String, Vec<Vec<Value>>> {
         let deadline = tokio::time::Instant::now() + STATUS_TIMEOUT;
         let tables: Vec<String> = tables.iter().map(|&table| table.into()).collect();
         let others = self.peers.nodes().into_iter().map(|node| {
@@ -110,7 +87,7 @@ impl Gateway {
             replicas.sort_by_key(|r| (number(&r[0]), number(&r[1])));
             set_lags(replicas);
         }
-        SystemRows(rows)
+        rows
     }
 
     /// This node's part of `tables`; of all if none is named, as nodes of an earlier version ask.
@@ -132,6 +109,10 @@ impl Gateway {
             true => self.client_rows(),
             false => Default::default(),
         };
+        let activity = match tables.iter().any(|table| table == ACTIVITY) {
+            true => self.activity_rows(),
+            false => Vec::new(),
+        };
         let table = |name: &str, rows: Vec<Vec<Value>>| TableRows {
             table: name.to_string(),
             rows: rows
@@ -146,6 +127,7 @@ impl Gateway {
                 table(LEADERS, leaders),
                 table("sessions", sessions),
                 table("statements", statements),
+                table(ACTIVITY, activity),
             ],
         }
     }

@@ -11,7 +11,6 @@ use tokio::time::Instant;
 
 use super::super::plans::{Plan, work_of};
 use super::super::submit::{Txn, plan_of};
-use super::super::system::SystemRows;
 use super::super::{Connection, Gateway, lock_wait};
 use super::cancelled_by;
 use super::open::{OpenTxn, Request};
@@ -67,13 +66,6 @@ impl Gateway {
         OpenTxn::new(txn, env, self.config.history_window_s)
     }
 
-    pub(super) async fn system_rows(&self, plan: &Plan) -> Option<Arc<SystemRows>> {
-        match plan.reads_system() {
-            true => Some(Arc::new(self.gather(&plan.system_tables).await)),
-            false => None,
-        }
-    }
-
     /// One statement of a block. On an error it has no effect.
     async fn block_statement(
         &self,
@@ -91,8 +83,8 @@ impl Gateway {
             return within(&bounds, past).await;
         }
         let system = match plan.reads_system() {
-            true => within(&bounds, self.system_rows(&plan).map(Ok)).await?,
-            false => None,
+            true => within(&bounds, self.view_with(&plan.system_tables).map(Ok)).await?,
+            false => Arc::clone(&self.view),
         };
         open.env.seed = rand::random();
         open.env.context = Some(info.context());

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::system::SystemRows;
+use super::super::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_replication::gateway::{Body, Respond};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn::messages::Guard;
 use kernel_sql::Value;
 use kernel_sql::exec::{self, ExecCtx, Outcome};
+use kernel_sql::introspect::SystemTables;
 use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction, schema_version_key};
 
 /// What a transaction does.
@@ -24,7 +25,7 @@ pub(super) enum Program {
 pub(super) struct SqlBody {
     pub program: Program,
     pub env: TxnEnv,
-    pub system: Option<SystemRows>,
+    pub system: Arc<ClusterView>,
     pub unsent: Arc<Unsent>,
 }
 
@@ -57,7 +58,7 @@ impl Body for SqlBody {
         let Some((first, _)) = statements.first() else {
             return Ok(outcomes);
         };
-        let system = self.system.as_ref().map(|s| s as _);
+        let system: Option<&dyn SystemTables> = Some(&*self.system);
         let catalog = work.catalog.as_ref().unwrap_or(first.catalog());
         let mut ctx = ExecCtx::new(store, &mut env, catalog, system);
         for (statement, params) in statements {

@@ -160,7 +160,7 @@ impl Gateway {
             let request = Request {
                 plan: Arc::clone(plan),
                 params: Arc::clone(params),
-                system: self.system_rows(plan).await,
+                system: self.view_with(&plan.system_tables).await,
                 isolation: dynamic.isolation(),
                 read_only: false,
                 bounds: dynamic.bounds.clone(),

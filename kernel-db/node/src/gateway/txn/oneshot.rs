@@ -40,10 +40,7 @@ impl Gateway {
         async move {
             let mut env = gateway.env(Some(txn.context()));
             env.partition = home.saturating_sub(1);
-            let system = match system_tables(&txn.plans) {
-                tables if tables.is_empty() => None,
-                tables => Some(gateway.gather(&tables).await),
-            };
+            let system = gateway.view_with(&system_tables(&txn.plans)).await;
             let statements = txn.work.statements.iter();
             let scope = gateway.scope(statements.map(|(p, params)| (&**p, &params[..])), &env)?;
             let job = Job {
@@ -128,7 +125,7 @@ impl Gateway {
             body: SqlBody {
                 program: Program::Backfill(step),
                 env: self.env(None),
-                system: None,
+                system: Arc::clone(&self.view),
                 unsent: Arc::clone(&self.peers.unsent),
             },
             scope: [group].into(),

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 
 use super::super::Gateway;
+use super::super::cluster_view::ClusterView;
 use super::super::plans::Plan;
-use super::super::system::SystemRows;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::{Budget, RowLock, Store, TxnEnv};
@@ -20,6 +20,7 @@ use kernel_replication::txn::two_phase::Ended;
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::exec::{ExecCtx, Outcome, TxnState};
+use kernel_sql::introspect::SystemTables;
 use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key};
 
 /// Ids that a statement gets at first. One that needs more runs again with eight times as many.
@@ -42,7 +43,7 @@ pub(in super::super) struct OpenTxn {
 pub(super) struct Request {
     pub plan: Arc<Plan>,
     pub params: Arc<[Value]>,
-    pub system: Option<Arc<SystemRows>>,
+    pub system: Arc<ClusterView>,
     pub isolation: Isolation,
     pub read_only: bool,
     pub bounds: Bounds,
@@ -54,7 +55,7 @@ type Report = Arc<Mutex<(SchemaAccess, Dependencies)>>;
 struct Statement {
     plan: Arc<Plan>,
     params: Arc<[Value]>,
-    system: Option<Arc<SystemRows>>,
+    system: Arc<ClusterView>,
     env: TxnEnv,
     state: TxnState,
     /// The committed catalogue.
@@ -75,7 +76,7 @@ impl Body for Statement {
             ..self.env.clone()
         };
         let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
-        let system = self.system.as_deref().map(|rows| rows as _);
+        let system: Option<&dyn SystemTables> = Some(&*self.system);
         let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
         ctx.state = self.state.clone();
         if let Some(schema) = &mut ctx.state.schema {
@@ -343,7 +344,7 @@ impl Gateway {
         let request = Request {
             plan: self.plan(self.catalog().scope(), "SET CONSTRAINTS ALL IMMEDIATE", &[])?,
             params: [].into(),
-            system: None,
+            system: Arc::clone(&self.view),
             isolation: Isolation::ReadCommitted,
             read_only: false,
             bounds: bounds.clone(),

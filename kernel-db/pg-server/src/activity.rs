@@ -1,0 +1,69 @@
+//! What `pg_stat_activity` shows of a connection, and the request to terminate it.
+
+use std::cell::{Cell, RefCell};
+use std::task::{Context, Poll, Waker};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use pgwire::messages::response::TransactionStatus;
+
+use super::backend::Running;
+
+/// Microseconds since the epoch.
+pub(crate) fn now_us() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| since.as_micros() as i64)
+}
+
+/// Times are in microseconds since the epoch.
+pub struct Activity {
+    pub connected_us: i64,
+    /// The statement that was submitted last.
+    pub last: RefCell<Option<Running>>,
+    /// The start of the explicit transaction, if one is open.
+    pub transaction_us: Cell<Option<i64>>,
+    /// That transaction has failed.
+    pub aborted: Cell<bool>,
+    /// When the client was last told that the server is ready.
+    pub ready_us: Cell<i64>,
+    terminated: Cell<bool>,
+    waker: RefCell<Waker>,
+}
+
+impl Activity {
+    pub(crate) fn new() -> Self {
+        let now = now_us();
+        Self {
+            connected_us: now,
+            last: RefCell::default(),
+            transaction_us: Cell::default(),
+            aborted: Cell::default(),
+            ready_us: Cell::new(now),
+            terminated: Cell::default(),
+            waker: RefCell::new(Waker::noop().clone()),
+        }
+    }
+
+    /// Records a ReadyForQuery message.
+    pub(crate) fn ready(&self, status: TransactionStatus) {
+        let now = now_us();
+        self.ready_us.set(now);
+        self.aborted.set(status == TransactionStatus::Error);
+        let started = self.transaction_us.get().unwrap_or(now);
+        let is_open = status != TransactionStatus::Idle;
+        self.transaction_us.set(is_open.then_some(started));
+    }
+
+    /// Ends the connection with 57P01. Its explicit transaction is rolled back.
+    pub fn terminate(&self) {
+        self.terminated.set(true);
+        self.waker.borrow().wake_by_ref();
+    }
+
+    pub(crate) fn poll_terminated(&self, cx: &Context<'_>) -> Poll<()> {
+        if self.terminated.get() {
+            return Poll::Ready(());
+        }
+        self.waker.borrow_mut().clone_from(cx.waker());
+        Poll::Pending
+    }
+}
