@@ -146,9 +146,6 @@ pub static DEFINITIONS: &[Definition] = &[
     }),
     always_off("quote_all_identifiers"),
     free("random_page_cost", "4", "real", positive_real),
-    free("restrict_nonsystem_relation_kind", "", "string", |v| {
-        only(v, &["", "foreign-table"])
-    }),
     free("role", "none", "string", |v| only(v, &["none"])),
     flag("row_security", "on"),
     free("search_path", DEFAULT_PATH, "string", search_path),
