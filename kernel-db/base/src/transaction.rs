@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::locks::{LockMode, WaitPolicy};
+use crate::scratch::ScratchFile;
 
 /// Number of slots that partition keys are spread over; partitions own slots.
 pub const SLOTS: u16 = 1024;
@@ -142,6 +143,10 @@ pub trait Store {
         _wait: WaitPolicy,
     ) -> Result<bool> {
         Ok(true)
+    }
+    /// A temporary file for rows that a statement collects. None: they stay in memory.
+    fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
+        Ok(None)
     }
     /// A mark in the transaction's writes, to return to with `rollback_to`.
     fn savepoint(&mut self) -> usize {

@@ -135,6 +135,26 @@ fn copy_loads_and_dumps_each_format() {
 }
 
 #[test]
+fn copy_takes_every_type_and_skips_generated_columns() {
+    let mut both = Servers::start();
+    both.queries(
+        "CREATE TYPE mood AS ENUM ('sad', 'ok')
+         CREATE TABLE t (id int4 GENERATED ALWAYS AS IDENTITY PRIMARY KEY, twice int4 GENERATED ALWAYS AS (id * 2) STORED, m mood, ms mood[], n numeric(5, 2), j jsonb, at timestamptz, d date, c char(3), up int4 REFERENCES t)
+         SET TIME ZONE 'Europe/Berlin'; COPY t (twice) FROM STDIN
+         COPY t (twice) TO STDOUT",
+    );
+    let row = r#"7,ok,"{sad,ok}",1.005,"{""b"": 1, ""a"": [2]}",2026-07-01 12:00,2026-02-28,x,7"#;
+    both.load("SET TIME ZONE 'Europe/Berlin'; COPY t FROM STDIN CSV", row);
+    both.queries("COPY t TO STDOUT; SELECT twice, m > 'sad', ms[2] > 'sad' FROM t");
+    both.load("COPY t (id, m) FROM STDIN CSV", "8,ok\n9,angry\n");
+    // Each row refers to one that arrives much later.
+    let rows: String = (10..2000).map(|id| format!("{id},1999\n")).collect();
+    both.load("COPY t (id, up) FROM STDIN CSV", rows);
+    both.load("COPY t (id, up) FROM STDIN CSV", "1,2\n");
+    both.queries("SELECT count(*) FROM t");
+}
+
+#[test]
 fn a_failed_copy_names_its_line_and_loads_nothing() {
     let mut both = Servers::start();
     both.queries("CREATE TABLE t (k int4 PRIMARY KEY, a varchar(3) NOT NULL CHECK (a <> 'bad'))");
@@ -178,7 +198,7 @@ fn a_failed_copy_names_its_line_and_loads_nothing() {
         });
         both.same("COPY TO", |client| client.run("COPY t TO STDOUT").sync());
     }
-    for (bad, column) in [("x,ok", "k"), ("2,", "a")] {
+    for (bad, column) in [("x,ok", "k"), ("2,", "a"), ("2,long", "a")] {
         let client = both.clients[0].query("COPY t FROM STDIN CSV");
         let replies = client.message('d', bad.as_bytes()).message('c', b"").ask();
         let context = replies[1].field('W').unwrap();

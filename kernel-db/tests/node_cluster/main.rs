@@ -8,6 +8,7 @@ mod disk;
 mod event_loop;
 mod faults;
 mod large_reads;
+mod large_writes;
 mod life;
 mod locks;
 mod members;

@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use kernel_base::error::{Class, Error, Result};
 use kernel_sql::Value;
+use kernel_sql::cast::{self, CastContext};
 
 use super::load::Load;
 use super::statement::Options;
@@ -62,6 +63,9 @@ impl Reader {
             }
             Frontend::CopyDone => {
                 self.insert_records(load, true).await?;
+                if load.defers_checks {
+                    self.set_self_references("IMMEDIATE").await?;
+                }
                 self.complete(done(&format!("COPY {}", load.rows_inserted), None));
                 Ok(true)
             }
@@ -98,6 +102,11 @@ impl Reader {
             let values = &batch.values[next * width..(next + rows) * width];
             match self.insert_rows(load, rows, values).await {
                 Ok(()) => next += rows,
+                // A row may refer to a later row of the same COPY.
+                Err(error) if error.sqlstate() == "23503" && !load.defers_checks => {
+                    load.defers_checks = true;
+                    self.set_self_references("DEFERRED").await?;
+                }
                 // A failed statement has no effect, so halving the batch finds the bad row.
                 Err(error) if is_about_a_row(&error) && rows > 1 => rows_max = rows / 2,
                 Err(error) if is_about_a_row(&error) => {
@@ -109,6 +118,16 @@ impl Reader {
         }
         load.rows_inserted += next as u64;
         Ok(())
+    }
+
+    /// Sets when foreign keys from a table to itself are checked.
+    async fn set_self_references(&mut self, mode: &str) -> Result<()> {
+        let sql = format!("SET CONSTRAINTS pg_catalog.self_references {mode}");
+        let bound = Bound {
+            statement: Rc::new(self.plan_generated(&sql).await?),
+            params: Vec::new(),
+        };
+        self.in_block_run(bound, sql.into()).await.map(drop)
     }
 
     async fn insert_rows(&mut self, load: &mut Load, rows: usize, values: &[Value]) -> Result<()> {
@@ -126,7 +145,7 @@ impl Reader {
         }
         let names: Vec<String> = load.columns.iter().map(|c| c.name.clone()).collect();
         let (table, columns) = (quote(&load.table, "."), quote(&names, ", "));
-        let mut sql = format!("INSERT INTO {table} ({columns}) VALUES (");
+        let mut sql = format!("INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE VALUES (");
         for n in 0..rows * names.len() {
             let separator = match n {
                 0 => "",
@@ -150,9 +169,19 @@ fn is_about_a_row(error: &Error) -> bool {
 /// Names the line of a row that the table refused, and the column if the error concerns one.
 fn row_context(load: &Load, line: u64, row: &[Value], error: &Error) -> String {
     let named = error.subject().and_then(|subject| subject.column.as_ref());
-    let is_cause = |(column, _): (&Column, &Value)| Some(&column.name) == named;
+    let is_cause = |(column, value): (&Column, &Value)| match named {
+        Some(name) => column.name == *name,
+        None => error.sqlstate().starts_with("22") && !fits(column, value),
+    };
     match load.columns.iter().zip(row).position(is_cause) {
         Some(column) => load.column_context(line, column),
         None => load.context(line),
     }
+}
+
+/// False if the value exceeds the column's length or precision.
+fn fits(column: &Column, value: &Value) -> bool {
+    let typmod = column.origin.map_or(-1, |origin| origin.type_modifier);
+    let modifier = column.data_type.modifier_of(typmod);
+    modifier.is_none_or(|m| cast::fit(value.clone(), m, CastContext::Assignment).is_ok())
 }

@@ -47,6 +47,8 @@ pub struct Load {
     /// Planned INSERT statements, by their number of rows.
     pub(super) inserts: Vec<(usize, Rc<Statement>)>,
     pub(super) rows_inserted: u64,
+    /// The table's foreign keys to itself are checked when the load ends.
+    pub(super) defers_checks: bool,
     /// Memory of an incomplete record.
     pub(super) held: Held,
     /// In a simple query, the statements that follow the COPY.
@@ -76,6 +78,7 @@ impl Load {
             batch: Batch::default(),
             inserts: Vec::new(),
             rows_inserted: 0,
+            defers_checks: false,
             held,
             query: None,
         }

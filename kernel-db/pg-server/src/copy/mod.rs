@@ -17,7 +17,7 @@ mod tests;
 
 pub(crate) use encode::{copy_out, response};
 pub(crate) use load::Load;
-pub(crate) use statement::{Copy, Options, parse};
+pub(crate) use statement::{Copy, Options, parse, select};
 
 /// The first bytes of the binary format.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";

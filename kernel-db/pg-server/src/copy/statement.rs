@@ -75,8 +75,9 @@ impl Options {
 pub struct Copy {
     /// The query whose result is copied out, or whose columns are copied in.
     pub query: String,
-    /// For COPY FROM, the parts of the table's name.
-    pub into: Option<Vec<String>>,
+    /// The parts of the table's name. COPY FROM always has one.
+    pub table: Option<Vec<String>>,
+    pub is_load: bool,
     pub options: Rc<Options>,
 }
 
@@ -93,9 +94,9 @@ pub fn parse(words: &mut Words<'_>) -> Result<Copy> {
         (select(&table, &words.column_list()?)?, Some(table))
     };
     let direction = words.next().ok_or_else(end)?;
-    let into = match direction.to_ascii_uppercase().as_str() {
-        "TO" => None,
-        "FROM" if table.is_some() => table,
+    let is_load = match direction.to_ascii_uppercase().as_str() {
+        "TO" => false,
+        "FROM" if table.is_some() => true,
         _ => return Err(syntax(direction)),
     };
     if !words.eat("STDIN") && !words.eat("STDOUT") {
@@ -114,15 +115,17 @@ pub fn parse(words: &mut Words<'_>) -> Result<Copy> {
     if words.eat("WHERE") {
         return Err(Error::unsupported("COPY with WHERE"));
     }
-    let options = Rc::new(given.options(into.is_some())?);
+    let options = Rc::new(given.options(is_load)?);
     Ok(Copy {
         query,
-        into,
+        table,
+        is_load,
         options,
     })
 }
 
-fn select(table: &[String], columns: &[String]) -> Result<String> {
+/// The query for these columns of a table, or for all.
+pub fn select(table: &[String], columns: &[String]) -> Result<String> {
     let mut seen = std::collections::HashSet::new();
     if let Some(name) = columns.iter().find(|name| !seen.insert(*name)) {
         let message = format!("column \"{name}\" specified more than once");

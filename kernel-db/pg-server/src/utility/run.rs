@@ -7,9 +7,9 @@ use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
 
 use super::Utility;
-use crate::backend::{Bound, Outcome, Statement};
+use crate::backend::{Bound, Column, Outcome, Statement};
 use crate::block::aborted;
-use crate::copy::Copy;
+use crate::copy::{self, Copy};
 use crate::format::Formats;
 use crate::queue::{Columns, Cursor, Reply, Shape, shifted};
 use crate::reader::Reader;
@@ -50,7 +50,18 @@ impl Reader {
     }
 
     async fn plan_copy(&mut self, copy: &Copy) -> Result<Statement> {
-        let query = self.plan_generated(&copy.query).await?;
+        let mut query = self.plan_generated(&copy.query).await?;
+        let is_generated = |column: &&Column| column.origin.is_some_and(|o| o.is_generated);
+        let (generated, stored): (Vec<_>, Vec<_>) =
+            query.columns.iter().flatten().partition(is_generated);
+        if let (Some(table), Some(column)) = (&copy.table, generated.first()) {
+            if copy.query != copy::select(table, &[])? {
+                let message = format!("column \"{}\" is a generated column", column.name);
+                return Err(Error::new("42P10", message));
+            }
+            let names: Vec<String> = stored.iter().map(|column| column.name.clone()).collect();
+            query = self.plan_generated(&copy::select(table, &names)?).await?;
+        }
         let Some(columns) = &query.columns else {
             return Err(Error::new(
                 "0A000",
@@ -124,7 +135,7 @@ impl Reader {
 
     async fn copy(&mut self, copy: &Copy, query: Bound, text: Arc<str>) -> Result<()> {
         let columns = Rc::from(query.statement.columns.as_deref().unwrap_or_default());
-        if let Some(table) = &copy.into {
+        if let Some(table) = copy.table.as_ref().filter(|_| copy.is_load) {
             return self.start_load(table, columns, &copy.options).await;
         }
         let cursor = self.run_query(query, text).await?;

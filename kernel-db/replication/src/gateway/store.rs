@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::buffer::{Buffer, Written};
 use crate::txn::messages::{LockMode, WaitPolicy};
 use kernel_base::error::{Error, Result};
+use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan, Slot, Store, TOO_LONG};
 
@@ -393,6 +394,11 @@ impl Store for TxnStore<'_> {
         Err(Error::unsupported(
             "dropping rows of a table inside a transaction",
         ))
+    }
+
+    fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
+        self.check_may_block()?;
+        (self.buffer.limits().scratch)().map(Some)
     }
 
     fn savepoint(&mut self) -> usize {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::counters::next_counter;
 use super::eval::eval_all;
+use super::spool::Spool;
 use super::truth::truth;
 use super::write::{
     assigned, check_row, conflict_of, duplicate, generate, lock_of, put_row, replace_row,
@@ -49,22 +50,28 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         }
         InsertSource::Query { query, columns } => {
             // The query is read to its end before the first row is written.
-            let mut rows = Vec::new();
-            query::run(query, &frame, ctx, &mut |_, row| {
-                rows.push(row);
-                Ok(true)
+            let mut spool = Spool::default();
+            query::run(query, &frame, ctx, &mut |ctx, row| {
+                spool.push(row, ctx).map(|()| true)
             })?;
-            if together {
-                for row in &mut rows {
-                    *row = eval_all(columns, &frame.with_row(row), ctx)?;
-                }
-                writer.put_all(rows, ctx)?;
-            } else {
-                for row in rows {
+            let mut made = Vec::new();
+            for batch in spool.batches() {
+                for row in batch? {
                     let mut row = eval_all(columns, &frame.with_row(&row), ctx)?;
-                    generate(&insert.rules, &mut row, ctx)?;
-                    writer.put(row, None, ctx)?;
+                    if together {
+                        made.push(row);
+                    } else {
+                        generate(&insert.rules, &mut row, ctx)?;
+                        writer.put(row, None, ctx)?;
+                    }
                 }
+                // Subqueries are evaluated for all rows before the first is written.
+                if !insert.subqueries {
+                    writer.put_all(std::mem::take(&mut made), ctx)?;
+                }
+            }
+            if !made.is_empty() {
+                writer.put_all(made, ctx)?;
             }
         }
     }

@@ -26,6 +26,7 @@ mod row_locks;
 mod rows_call;
 mod scan;
 mod source;
+mod spool;
 mod state;
 mod statement;
 mod steps;

@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use super::entries::{self, Entry};
 use super::eval::{eval, eval_all};
+use super::spool::Spool;
 use super::truth::truth;
 use super::violations::{self, UniqueKey};
 use super::{Done, ExecCtx, Frame, cost, foreign_keys, keys, steps};
@@ -274,8 +275,8 @@ fn targets(
     lock: RowLock,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-) -> Result<Vec<Vec<Value>>> {
-    let mut found: Vec<Vec<Value>> = Vec::new();
+) -> Result<Spool> {
+    let mut found = Spool::default();
     if let Some(filter) = filter
         && truth(filter, frame, ctx)? != Some(true)
     {
@@ -285,26 +286,37 @@ fn targets(
     let mut seen: HashSet<Vec<u8>> = HashSet::new();
     // The tables of FROM are only read.
     let outer = ctx.store.will_lock((!joined).then_some(lock));
-    let run = steps::run(steps, frame, ctx, &mut |_, row| {
+    let run = steps::run(steps, frame, ctx, &mut |ctx, row| {
+        let key = |row: &[Value]| keys::row_key(&rules.table, row);
+        // As in PostgreSQL, a row that another part of the statement has changed is left alone.
+        if ctx.has_earlier_writes() && ctx.was_written(&key(row)) {
+            return Ok(ControlFlow::Continue(()));
+        }
         if !joined {
-            found.push(std::mem::take(row));
-        } else if seen.insert(keys::row_key(&rules.table, row)) {
-            found.push(row.clone());
+            found.push(std::mem::take(row), ctx)?;
+        } else if seen.insert(key(row)) {
+            found.push(row.clone(), ctx)?;
         }
         Ok(ControlFlow::Continue(()))
     });
     ctx.store.will_lock(outer);
-    let _ = run?;
-    if ctx.has_earlier_writes() {
-        // As in PostgreSQL, a row that another part of the statement has changed is left alone.
-        found.retain(|row| !ctx.was_written(&keys::row_key(&rules.table, row)));
-    }
+    run.map(|_| found)
+}
+
+/// Locks the next batch of the rows that `targets` has found.
+fn locked(
+    rules: &RowRules,
+    batch: Result<Vec<Vec<Value>>>,
+    lock: RowLock,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<Vec<Value>>> {
+    let rows = batch?;
     if ctx.store.takes_locks() || lock.mode == LockMode::Update && ctx.store.may_be_locked() {
         let one = |row: &Vec<Value>| lock_of(&rules.table, row);
-        let locks: Vec<_> = found.iter().map(one).collect();
+        let locks: Vec<_> = rows.iter().map(one).collect();
         ctx.store.lock_rows(&locks, lock)?;
     }
-    Ok(found)
+    Ok(rows)
 }
 
 pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
@@ -314,56 +326,32 @@ pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let filter = update.filter.as_ref();
     let lock = update_lock(rules);
     let found = targets(rules, &update.steps, filter, lock, &frame, ctx)?;
-    if update.subqueries {
-        return evaluate_then_write(update, found, &frame, ctx);
+    // A subquery must not see the statement's writes, so these wait: each old row with its new one.
+    let mut postponed = Spool::default();
+    let (mut returned, mut count) = (Vec::new(), 0);
+    for batch in found.batches() {
+        for mut row in locked(rules, batch, lock, ctx)? {
+            let (old, seen) = (&row[..width], frame.with_row(&row));
+            let new = assigned(rules, old, &update.assignments, &seen, ctx)?;
+            match update.subqueries {
+                true => postponed.push([old, &new].concat(), ctx)?,
+                false => replace_row(rules, old, &new, &frame, ctx)?,
+            }
+            count += 1;
+            if let Some(returning) = &update.returning {
+                row.splice(..width, new);
+                returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
+            }
+        }
     }
-    let mut returned = Vec::new();
-    let count = found.len() as u64;
-    for mut row in found {
-        let new = assigned(
-            rules,
-            &row[..width],
-            &update.assignments,
-            &frame.with_row(&row),
-            ctx,
-        )?;
-        replace_row(rules, &row[..width], &new, &frame, ctx)?;
-        if let Some(returning) = &update.returning {
-            row.splice(..width, new);
-            returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
+    if update.subqueries {
+        for batch in postponed.batches() {
+            for both in batch? {
+                replace_row(rules, &both[..width], &both[width..], &frame, ctx)?;
+            }
         }
     }
     Ok(Done::new("UPDATE", count, returned))
-}
-
-fn evaluate_then_write(
-    update: &Update,
-    found: Vec<Vec<Value>>,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<Done> {
-    let width = update.rules.table.columns.len();
-    let mut returned = Vec::new();
-    let mut changes = Vec::with_capacity(found.len());
-    for mut row in found {
-        let seen = frame.with_row(&row);
-        let new = assigned(
-            &update.rules,
-            &row[..width],
-            &update.assignments,
-            &seen,
-            ctx,
-        )?;
-        let old: Vec<Value> = row.splice(..width, new.iter().cloned()).collect();
-        if let Some(returning) = &update.returning {
-            returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
-        }
-        changes.push((old, new));
-    }
-    for (old, new) in &changes {
-        replace_row(&update.rules, old, new, frame, ctx)?;
-    }
-    Ok(Done::new("UPDATE", changes.len() as u64, returned))
 }
 
 pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
@@ -372,22 +360,26 @@ pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let width = rules.table.columns.len();
     let filter = delete.filter.as_ref();
     let found = targets(rules, &delete.steps, filter, WRITE_LOCK, &frame, ctx)?;
-    let mut returned = Vec::new();
-    let count = found.len() as u64;
-    let (before, after) = match delete.subqueries {
-        true => (delete.returning.as_ref(), None),
-        false => (None, delete.returning.as_ref()),
-    };
-    if let Some(returning) = before {
-        for row in &found {
-            returned.push(eval_all(returning, &frame.with_row(row), ctx)?);
+    // A subquery of RETURNING must not see the statement's writes.
+    let postpones = delete.subqueries && delete.returning.is_some();
+    let mut postponed = Spool::default();
+    let (mut returned, mut count) = (Vec::new(), 0);
+    for batch in found.batches() {
+        for row in locked(rules, batch, WRITE_LOCK, ctx)? {
+            match postpones {
+                true => postponed.push(row[..width].to_vec(), ctx)?,
+                false => remove_row(rules, &row[..width], ctx)?,
+            }
+            count += 1;
+            if let Some(returning) = &delete.returning {
+                returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
+            }
         }
     }
-    for row in found {
-        remove_row(rules, &row[..width], ctx)?;
-        if let Some(returning) = after {
-            returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
-        }
+    for batch in postponed.batches() {
+        batch?
+            .iter()
+            .try_for_each(|row| remove_row(rules, row, ctx))?;
     }
     Ok(Done::new("DELETE", count, returned))
 }

@@ -16,6 +16,8 @@ pub struct Origin {
     pub column: i16,
     /// `atttypmod`.
     pub type_modifier: i32,
+    /// The column is computed from others, so COPY leaves it out.
+    pub is_generated: bool,
 }
 
 impl Plan {
@@ -64,6 +66,7 @@ fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> 
             table: 0,
             column: 0,
             type_modifier: to.typmod(*modifier),
+            is_generated: false,
         });
     }
     let mut place = place_of(project.get(index)?)?;
@@ -89,7 +92,8 @@ fn of_table(table: &Table, index: usize, data_type: DataType) -> Option<Origin> 
     let column = column.filter(|column| column.data_type == data_type)?;
     Some(Origin {
         table: i32::try_from(oid::table(table)).ok()?,
-        column: i16::try_from(index + 1).ok()?,
+        column: i16::try_from(table.number_of(index)).ok()?,
         type_modifier: column.type_modifier(),
+        is_generated: column.generated.is_some(),
     })
 }

@@ -131,11 +131,6 @@ impl Buffer {
         self.rows.is_empty() && self.runs.is_empty()
     }
 
-    /// An upper bound on the number of written keys.
-    pub fn len(&self) -> usize {
-        self.rows.len() + self.runs.iter().map(|run| run.count).sum::<usize>()
-    }
-
     /// True if the buffer must spill before the next write.
     pub fn is_full(&self) -> bool {
         self.bytes.max(self.undo_bytes) > self.limits.memory_bytes

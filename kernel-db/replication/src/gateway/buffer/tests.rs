@@ -87,13 +87,15 @@ proptest! {
 #[test]
 fn memory_and_the_number_of_runs_stay_small_up_to_the_limit() {
     let mut buffer = buffer(100, 1 << 20);
+    let mut written = 0;
     let error = (0u32..).find_map(|key| {
+        written += 1;
         let refused = buffer.is_full().then(|| buffer.spill().err()).flatten();
         buffer.write(key.to_le_bytes().to_vec().into(), 1, None, false);
         assert!(buffer.memory() < 128 << 10 && buffer.runs.len() < 3 * MERGED_RUNS);
         refused
     });
     assert_eq!(error.unwrap().sqlstate(), "54000");
-    assert!(buffer.len() > 40_000);
-    assert_eq!(buffer.writes_from(&[]).count(), buffer.len());
+    assert!(written > 40_000);
+    assert_eq!(buffer.writes_from(&[]).count(), written);
 }

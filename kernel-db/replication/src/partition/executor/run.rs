@@ -56,6 +56,7 @@ impl<S: StateStore> Executor<S> {
             };
             let locks = (!self.locks.is_empty()).then_some(&self.locks);
             let mut view = self.tip.begin_under(locks);
+            view.can_move = txn.is_for_client();
             view.set_patient(Patience::of(self.queues.turn(request.id), now).0.is_some());
             if noted || pass.plain.is_some() {
                 view.note_reads();

@@ -9,6 +9,7 @@ use super::{Record, Tip, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::TOO_LONG;
 use kernel_base::transaction::{Scan, Slot as PartitionSlot, Store};
 use kernel_storage::{StateStore, Versioned};
 
@@ -27,6 +28,8 @@ pub struct TxnView<'a, S: StateStore> {
     reads: Option<Vec<Span>>,
     /// SKIP LOCKED and NOWAIT wait for the read locks of implicit transactions.
     patient: bool,
+    /// A write set that is too large moves to the gateway, instead of failing.
+    pub(crate) can_move: bool,
 }
 
 /// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
@@ -55,6 +58,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             unbounded: false,
             reads: None,
             patient: false,
+            can_move: false,
         }
     }
 
@@ -181,7 +185,10 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             self.tip.limits.write_set_bytes_max,
         );
         if !self.unbounded && self.tip.txn_bytes + key.len() + new > max {
-            return Err(write_set_too_large(max));
+            return Err(match self.can_move {
+                true => Error::retry(TOO_LONG, "the writes do not fit into one log entry"),
+                false => write_set_too_large(max),
+            });
         }
         let (writer, deletes) = (self.tip.writer(), value.is_none());
         match self

@@ -299,6 +299,12 @@ impl Change<'_> {
     }
 
     pub(super) fn set_constraints(&mut self, names: Option<&[Name]>, deferred: bool) -> Result<()> {
+        if let Some([name]) = names
+            && (name.schema.as_deref(), name.name.as_str())
+                == (Some("pg_catalog"), "self_references")
+        {
+            return self.with_executor(|ctx| exec::Deferred::set_self_references(deferred, ctx));
+        }
         let mut ids = Vec::new();
         for name in names.unwrap_or_default() {
             for (table, constraint) in self.constraints_named(name)? {

@@ -1,6 +1,6 @@
 //! Deferred checks, and the modes that SET CONSTRAINTS has chosen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rpds::ListSync;
@@ -25,6 +25,8 @@ struct State {
     all: Option<bool>,
     /// The modes that were set by name since then.
     named: BTreeMap<KeyId, bool>,
+    /// COPY is running: every foreign key from a table to itself is deferred.
+    self_references: bool,
     /// Newest first.
     pending: ListSync<Pending>,
 }
@@ -51,6 +53,35 @@ impl Deferred {
     }
 
     pub(super) fn defers(&self, link: &Link) -> bool {
+        let is_copying = self.0.as_ref().is_some_and(|state| state.self_references);
+        is_copying && link.child.table.object_id() == link.parent.table.object_id()
+            || self.is_deferred(link)
+    }
+
+    /// COPY inserts in several statements, but a row may refer to any row of the same COPY. It defers
+    /// these checks with `SET CONSTRAINTS pg_catalog.self_references`.
+    pub fn set_self_references(deferred: bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        ctx.state.deferred.state().self_references = deferred;
+        if deferred {
+            return Ok(());
+        }
+        let modes = &ctx.state.deferred;
+        let pending = modes.0.iter().flat_map(|state| state.pending.iter());
+        let tables: BTreeSet<u32> = pending.map(|pending| pending.id.0).collect();
+        let (catalog, mut due) = (ctx.catalog(), Vec::new());
+        for table in tables.iter().filter_map(|id| catalog.table_by_oid(*id)) {
+            let links = Link::outgoing(catalog, table)?;
+            due.extend(
+                links
+                    .iter()
+                    .filter(|link| !modes.is_deferred(link))
+                    .map(|link| link.id()),
+            );
+        }
+        run(|id| due.contains(&id), ctx)
+    }
+
+    fn is_deferred(&self, link: &Link) -> bool {
         self.chosen(link.id())
             .filter(|_| link.key.deferral != Deferral::NotDeferrable)
             .unwrap_or(link.key.deferral == Deferral::InitiallyDeferred)
