@@ -12,6 +12,7 @@
 mod kernel;
 mod namespace;
 mod outcome;
+mod positions;
 mod postgres;
 mod random;
 mod script;

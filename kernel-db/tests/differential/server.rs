@@ -32,9 +32,9 @@ pub struct Server {
     node: Option<Node>,
 }
 
-struct Node {
+pub struct Node {
     _process: NodeProcesses,
-    client: Client,
+    pub client: Client,
 }
 
 impl Server {
@@ -65,7 +65,7 @@ impl Side for Server {
     }
 }
 
-async fn start(partitions: u32) -> Node {
+pub async fn start(partitions: u32) -> Node {
     let configs = Configs::new(1, partitions, 1).with("durability = 'memory'");
     let mut process = NodeProcesses::new(configs, Program::Test("server::node_process"));
     process.spawn(1);

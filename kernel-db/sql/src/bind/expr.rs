@@ -15,7 +15,7 @@ use kernel_base::error::{Error, Result};
 impl Binder<'_> {
     pub(super) fn expr(&mut self, e: &ast::Expr) -> Result<Typed> {
         let bound = self.nested(|binder| binder.expr_inner(super::rows::unnested(e)));
-        bound.map_err(|error| self.at_quoted(error, e))
+        bound.map_err(|error| self.at_expression(error, e))
     }
 
     fn expr_inner(&mut self, e: &ast::Expr) -> Result<Typed> {

@@ -34,6 +34,13 @@ pub(super) struct Factor {
 }
 
 impl Factor {
+    /// Lets the locking clauses of the query reach the tables of this subquery or view.
+    pub(super) fn make_lockable(&mut self) {
+        if let Source::Query(query) = &mut self.source {
+            query.locked_as = Some(self.alias.clone());
+        }
+    }
+
     pub(super) fn new(source: Source, alias: String, columns: Vec<(String, DataType)>) -> Self {
         Self {
             source,
@@ -103,8 +110,18 @@ impl Binder<'_> {
                 _ => self.nested_join(table_with_joins, alias.as_ref(), kind, from),
             };
         }
-        let factor = self.factor(relation)?;
+        let mut factor = self.factor(relation)?;
+        if !self.names_with_query(relation) {
+            factor.make_lockable();
+        }
         self.add(factor, kind, from)
+    }
+
+    fn names_with_query(&self, relation: &TableFactor) -> bool {
+        let TableFactor::Table { name, .. } = relation else {
+            return false;
+        };
+        matches!(object_name(name), Ok((None, name)) if self.ctes.iter().any(|cte| cte.name == name))
     }
 
     pub(super) fn add(&mut self, factor: Factor, kind: JoinKind, from: &mut From) -> Result<()> {
@@ -271,6 +288,12 @@ impl Binder<'_> {
                 recursive,
             };
             let mut factor = Factor::new(source, name, columns);
+            // MERGE keeps hidden columns behind those of its source.
+            factor.visible -= factor
+                .columns
+                .iter()
+                .filter(|(name, _)| name.starts_with('\0'))
+                .count();
             factor.rename(alias)?;
             return Ok(factor);
         }

@@ -27,6 +27,7 @@ mod insert_syntax;
 mod interval;
 mod join;
 mod long_chains;
+mod merge;
 mod named_windows;
 mod names;
 mod nested_join;
@@ -314,9 +315,11 @@ impl<'a> Binder<'a> {
             Statement::Query(_)
             | Statement::Insert(_)
             | Statement::Update(_)
-            | Statement::Delete(_) => {
+            | Statement::Delete(_)
+            | Statement::Merge(_) => {
                 let bound = match statement {
                     Statement::Query(query) => self.top_query(query),
+                    Statement::Merge(merge) => self.merge(merge, Vec::new()),
                     write => self.write(write),
                 };
                 let (kind, plan, columns) = bound.map_err(|e| self.at_quoted(e, statement))?;

@@ -83,6 +83,7 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
         E::Trim { .. } => strong("btrim"),
         E::Tuple(_) => strong("row"),
         E::Subquery(query) => match query.body.as_ref() {
+            SetExpr::Values(_) => strong("column1"),
             SetExpr::Select(select) => match select.projection.as_slice() {
                 [SelectItem::UnnamedExpr(e)] => named(e),
                 [SelectItem::ExprWithAlias { alias, .. }] => Some((ident(alias), true)),

@@ -43,6 +43,7 @@ impl Binder<'_> {
             let source = subquery(inner, &types, project, &columns);
             let mut factor = Factor::new(source, String::new(), columns);
             factor.rename(alias)?;
+            factor.make_lockable();
             return self.add(factor, kind, from);
         }
         let columns = scope.tables.iter().flat_map(|table| table.columns.clone());
@@ -76,5 +77,7 @@ fn subquery(
     };
     let columns = columns.iter().cloned();
     let columns = columns.map(|(name, data_type)| Column { name, data_type });
-    Source::Query(Box::new(Query::new(body, columns.collect())))
+    let mut query = Query::new(body, columns.collect());
+    query.locked_as = Some(String::new());
+    Source::Query(Box::new(query))
 }

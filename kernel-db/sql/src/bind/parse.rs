@@ -5,7 +5,8 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
 
 use super::dialect::Grammar;
-use super::rewrite::{Parsed, Rewritten, rewrite};
+pub use super::query_syntax::standard_text;
+use super::rewrite::{Parsed, Rewritten, is_word, keyword, rewrite};
 use crate::ddl::{self, Syntax};
 use kernel_base::error::{Error, Result};
 
@@ -110,12 +111,7 @@ fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parse
             tokens: part,
             as_of,
         } = rewrite(part)?;
-        let mut parser = parser_of(part);
-        let statement = parse_one(&mut parser).map_err(|e| syntax_error(text, &e))?;
-        let next = parser.next_token();
-        if next.token != Token::EOF {
-            return Err(near(text, &next.token.to_string(), Some(next.span.start)));
-        }
+        let statement = whole_statement(text, part)?;
         statements.push(Parsed {
             statement,
             text: text[from..to].trim_end().to_string(),
@@ -123,6 +119,32 @@ fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parse
         });
     }
     Ok(statements)
+}
+
+fn whole_statement(text: &str, tokens: Vec<TokenWithSpan>) -> Result<Syntax> {
+    use Keyword::{DELETE, EXPLAIN, GROUP, INSERT, MERGE, ORDER, SELECT, UPDATE, WITH};
+    let is = |token: &TokenWithSpan, words: &[Keyword]| {
+        keyword(token).is_some_and(|word| words.contains(&word))
+    };
+    let first = tokens.iter().find(|token| !is_blank(token));
+    let explains = first.is_some_and(|first| is(first, &[EXPLAIN]));
+    let begins = |token| is(token, &[SELECT, INSERT, UPDATE, DELETE, MERGE, WITH]);
+    let explained = tokens.iter().position(|token| explains && begins(token));
+    let explained = explained.map(|start| tokens[start..].to_vec());
+    let mut parser = parser_of(tokens);
+    let statement = parse_one(&mut parser).map_err(|e| syntax_error(text, &e))?;
+    let mut next = parser.next_token();
+    if next.token == Token::EOF {
+        return Ok(statement);
+    }
+    // The parser hides an error in the statement of EXPLAIN, and stops at its second word.
+    explained
+        .map(|inner| whole_statement(text, inner))
+        .transpose()?;
+    if is(&next, &[ORDER, GROUP]) && !parser.peek_keyword(Keyword::BY) {
+        next = parser.next_token();
+    }
+    Err(near(text, &next.token.to_string(), Some(next.span.start)))
 }
 
 fn parser_of(tokens: Vec<TokenWithSpan>) -> Parser<'static> {
@@ -285,6 +307,27 @@ pub fn locate(error: Error, text: Option<&str>, span: Span) -> Error {
         Some(text) if span.start.line > 0 => error.at(position(text, span.start)),
         _ => error,
     }
+}
+
+/// Points at the unknown type that an error of the DDL statement `text` names.
+pub fn at_unknown_type(text: &str, error: Error) -> Error {
+    use Keyword::{ADD, COLUMN, EXISTS, FUNCTION, TABLE};
+    let name = error.message().strip_prefix("type \"");
+    let name = name.and_then(|rest| rest.strip_suffix("\" does not exist"));
+    let Some((name, Ok(mut tokens))) = name.map(|name| (name, tokens_of(text))) else {
+        return error;
+    };
+    tokens.retain(|token| !is_blank(token));
+    let found = tokens.windows(2).find(|pair| {
+        let names_object = matches!(
+            keyword(&pair[0]),
+            Some(ADD | COLUMN | EXISTS | FUNCTION | TABLE)
+        );
+        let begins_item = matches!(pair[0].token, Token::Comma | Token::LParen);
+        !names_object && !begins_item && is_word(&pair[1], name.trim_end_matches("[]"))
+    });
+    let span = found.map_or(Span::empty(), |pair| pair[1].span);
+    locate(error, Some(text), span)
 }
 
 /// As `error`, which has its position in `part`, with its position in `text`: if that contains `part` just once.

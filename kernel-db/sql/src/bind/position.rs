@@ -6,10 +6,41 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, Spanned, Visit};
 use sqlparser::tokenizer::Span;
 
+use super::rows::unnested;
 use super::{Binder, name_span, object_name, parse};
 use kernel_base::error::Error;
 
 impl Binder<'_> {
+    /// Gives an error that arose in `e` the position of its literal, type or operator.
+    pub(super) fn at_expression(&self, error: Error, e: &ast::Expr) -> Error {
+        use ast::Expr as E;
+        let error = self.at_quoted(error, e);
+        if error.position().is_some() || error.sqlstate() != "42883" {
+            return error;
+        }
+        let (word, negated, right) = match unnested(e) {
+            E::Like {
+                negated, pattern, ..
+            } => ("like".to_string(), *negated, &**pattern),
+            E::ILike {
+                negated, pattern, ..
+            } => ("ilike".to_string(), *negated, &**pattern),
+            E::Between { negated, low, .. } => ("between".to_string(), *negated, &**low),
+            E::InList { negated, list, .. } if !list.is_empty() => {
+                ("in".to_string(), *negated, &list[0])
+            }
+            E::AnyOp {
+                compare_op, right, ..
+            }
+            | E::AllOp {
+                compare_op, right, ..
+            } => (compare_op.to_string(), false, &**right),
+            E::UnaryOp { op, expr } => (op.to_string(), false, &**expr),
+            other => return self.at(error, start_of(other)),
+        };
+        self.at_operator(error, if negated { "not" } else { &word }, right)
+    }
+
     /// Points at the string literal or the type name in `node` that the error's message quotes.
     pub(super) fn at_quoted(&self, error: Error, node: &impl Visit) -> Error {
         let Some(text) = self.text else { return error };
@@ -45,7 +76,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Points at the operator `symbol`, which stands before the operand `right`.
+    /// Points at the operator or lower-case keyword `symbol`, which stands before the operand `right`.
     pub(super) fn at_operator(&self, error: Error, symbol: &str, right: &ast::Expr) -> Error {
         let operand = start_of(right);
         let Some(text) = self.text.filter(|_| operand.start.line > 0) else {
@@ -54,7 +85,7 @@ impl Binder<'_> {
         if error.sqlstate().starts_with("22") {
             return error;
         }
-        let before = &text[..parse::byte_offset(text, operand.start)];
+        let before = text[..parse::byte_offset(text, operand.start)].to_ascii_lowercase();
         let other_spelling = before.rfind("!=").filter(|_| symbol == "<>");
         match before.rfind(symbol).max(other_spelling) {
             Some(at) => error.at(u32::try_from(before[..at].chars().count() + 1).unwrap_or(1)),

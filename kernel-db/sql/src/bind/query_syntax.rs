@@ -5,6 +5,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::rewrite::{is_word, keyword, solid};
+use super::row_locks::{KEY, NO_KEY};
 
 /// `ROWS FROM (...)` becomes a call of a function with this name.
 pub(super) const ROWS_FROM: &str = "\0rows from";
@@ -12,6 +13,8 @@ pub(super) const ROWS_FROM: &str = "\0rows from";
 pub(super) const UNNAMED: &str = "\0unnamed";
 /// The field of `(record).*`.
 pub(super) const ALL_FIELDS: &str = "\0*";
+/// DO NOTHING in MERGE becomes an UPDATE or INSERT of this column.
+pub(super) const DO_NOTHING: &str = "\0nothing";
 /// A frame's EXCLUDE clause becomes a last ORDER BY key, named by this and the next word.
 pub(super) const EXCLUDE: &str = "\0exclude ";
 
@@ -66,6 +69,45 @@ pub(super) fn rewrite(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     out
 }
 
+/// The printed form of a syntax tree, with PostgreSQL's syntax in the place of the marks.
+pub fn standard_text(mut text: String) -> String {
+    for (marked, standard) in [
+        (format!("\"{ROWS_FROM}\""), "ROWS FROM "),
+        (format!("\"{UNNAMED}\" "), ""),
+        (format!("\"{ALL_FIELDS}\""), "*"),
+        (format!("UPDATE OF \"{NO_KEY}\"."), "NO KEY UPDATE OF "),
+        (format!("UPDATE OF \"{NO_KEY}\""), "NO KEY UPDATE"),
+        (format!("SHARE OF \"{KEY}\"."), "KEY SHARE OF "),
+        (format!("SHARE OF \"{KEY}\""), "KEY SHARE"),
+    ] {
+        text = text.replace(&marked, standard);
+    }
+    let mark = format!("\"{EXCLUDE}");
+    let mut pieces = text.split(&mark);
+    let mut out = pieces.next().unwrap_or_default().to_string();
+    for piece in pieces {
+        let (kind, frame) = piece.split_once('"').unwrap_or_default();
+        let before = out
+            .strip_suffix(", ")
+            .or_else(|| out.strip_suffix("ORDER BY "));
+        out.truncate(before.map_or(out.len(), str::len));
+        let mut depth = 0;
+        let closes = |c| {
+            depth += i32::from(c == '(') - i32::from(c == ')');
+            depth < 0
+        };
+        let (frame, rest) = frame.split_at(frame.find(closes).unwrap_or(frame.len()));
+        let kind = match kind {
+            "current" => "CURRENT ROW",
+            "group" => "GROUP",
+            "ties" => "TIES",
+            _ => "NO OTHERS",
+        };
+        out.extend([frame, " EXCLUDE ", kind, rest]);
+    }
+    out
+}
+
 /// A statement's tokens without blanks.
 struct Words<'t>(Vec<&'t TokenWithSpan>);
 
@@ -114,6 +156,7 @@ impl Words<'_> {
                     self.is(at + 1, &Token::LParen) && self.is_name(at + 2) && self.is_name(at + 3);
                 defines.then(|| vec![edit(at + 1, 0, vec![mark(UNNAMED)])])
             }
+            Keyword::THEN => self.merge_action(at + 1),
             Keyword::FETCH => self.fetch(at),
             Keyword::EXCLUDE => self.exclude(at),
             _ => None,
@@ -142,8 +185,8 @@ impl Words<'_> {
         found.then(|| vec![edit(at, 2, vec![mark(ROWS_FROM)])])
     }
 
-    /// The parser takes only a literal as the count of FETCH. `FETCH FIRST (n) ROWS` becomes
-    /// `LIMIT (n) FETCH FIRST ROWS`.
+    /// The parser takes only a literal as the count of FETCH. `FETCH FIRST (n) ROWS ONLY` becomes
+    /// `LIMIT (n)`, and with ties `FETCH FIRST ROWS WITH TIES` follows that.
     fn fetch(&self, at: usize) -> Option<Vec<Edit>> {
         use Keyword::{FIRST, NEXT, ONLY, ROW, ROWS, WITH};
         matches!(self.keyword(at + 1)?, FIRST | NEXT).then_some(())?;
@@ -154,7 +197,48 @@ impl Words<'_> {
         let rows = (at + 2..at + CLAUSE_TOKENS_MAX).find(ends)?;
         let fetch = ["FETCH", "FIRST"].map(Token::make_keyword);
         let limit = vec![Token::make_keyword("LIMIT")];
-        (rows > at + 3).then(|| vec![edit(at, 2, limit), edit(rows, 0, fetch.into())])
+        let end = match self.keyword(rows + 1) {
+            Some(ONLY) => edit(rows, 2, Vec::new()),
+            _ => edit(rows, 0, fetch.into()),
+        };
+        (rows > at + 3).then(|| vec![edit(at, 2, limit), end])
+    }
+
+    /// `DO NOTHING` and `INSERT DEFAULT VALUES` behind THEN.
+    fn merge_action(&self, at: usize) -> Option<Vec<Edit>> {
+        let word = Token::make_keyword;
+        let values = [
+            word("VALUES"),
+            Token::LParen,
+            word("DEFAULT"),
+            Token::RParen,
+        ];
+        if self.is_word(at, "insert") && self.is_word(at + 1, "default") {
+            return Some(vec![edit(at + 1, 2, values.into())]);
+        }
+        (self.is_word(at, "do") && self.is_word(at + 1, "nothing")).then_some(())?;
+        let mut before = (1..at).rev().take(CLAUSE_TOKENS_MAX);
+        let matched = before.find(|i| self.is_word(*i, "matched"))?;
+        let action = match self.is_word(matched - 1, "not") {
+            true => [
+                [
+                    word("INSERT"),
+                    Token::LParen,
+                    mark(DO_NOTHING),
+                    Token::RParen,
+                ],
+                values,
+            ]
+            .concat(),
+            false => vec![
+                word("UPDATE"),
+                word("SET"),
+                mark(DO_NOTHING),
+                Token::Eq,
+                word("NULL"),
+            ],
+        };
+        Some(vec![edit(at, 2, action)])
     }
 
     fn exclude(&self, at: usize) -> Option<Vec<Edit>> {

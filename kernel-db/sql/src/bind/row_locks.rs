@@ -8,13 +8,13 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 use super::{Binder, ident};
-use crate::plan::{Query, QueryBody, Source, Step, TableLock};
+use crate::plan::{Expr, Query, QueryBody, Source, Step, TableLock};
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
 
-const NO_KEY: &str = "\0no key";
-const KEY: &str = "\0key";
+pub(super) const NO_KEY: &str = "\0no key";
+pub(super) const KEY: &str = "\0key";
 
 fn is(token: &TokenWithSpan, keyword: Keyword) -> bool {
     matches!(&token.token, Token::Word(word) if word.keyword == keyword)
@@ -166,10 +166,7 @@ impl Binder<'_> {
                 return refused("DISTINCT clause");
             }
             let QueryBody::Select {
-                steps,
-                grouping,
-                windows,
-                ..
+                grouping, windows, ..
             } = &bound.body
             else {
                 return refused("UNION/INTERSECT/EXCEPT or VALUES");
@@ -186,10 +183,9 @@ impl Binder<'_> {
                 Some(ast::NonBlock::SkipLocked) => WaitPolicy::SkipLocked,
             };
             let lock = RowLock { mode, wait };
-            let before = bound.locks.len();
-            let locked = |step: &Step| table_lock(step, of.as_deref(), lock);
-            bound.locks.extend(steps.iter().filter_map(locked));
-            if let Some(of) = of.filter(|_| bound.locks.len() == before) {
+            if !add_locks(bound, of.as_deref(), lock)
+                && let Some(of) = of
+            {
                 let message =
                     format!("relation \"{of}\" in {what} clause not found in FROM clause");
                 return Err(Error::new("42P01", message));
@@ -216,13 +212,68 @@ fn strength(clause: &ast::LockClause) -> (LockMode, Option<String>) {
     (mode, parts.pop())
 }
 
-fn table_lock(step: &Step, of: Option<&str>, lock: RowLock) -> Option<TableLock> {
-    let Source::Table { table, alias, .. } = &step.source else {
-        return None;
+/// Locks the rows of the relation `of`, or of all relations in the query's FROM. Returns whether
+/// there is such a relation.
+fn add_locks(query: &mut Query, of: Option<&str>, lock: RowLock) -> bool {
+    let QueryBody::Select { steps, .. } = &mut query.body else {
+        return false;
     };
-    of.is_none_or(|of| of == alias).then(|| TableLock {
-        table: table.clone(),
-        offset: step.offset,
-        lock,
-    })
+    let mut found = false;
+    for step in steps {
+        let locks = step_locks(step, of, lock);
+        found |= locks.is_some();
+        query.locks.extend(locks.into_iter().flatten());
+    }
+    found
+}
+
+/// The locks that the step's query takes for it; none if the clause does not mean this step.
+fn step_locks(step: &mut Step, of: Option<&str>, lock: RowLock) -> Option<Vec<TableLock>> {
+    let offset = step.offset;
+    let inner = match &mut step.source {
+        Source::Table { table, alias, .. } if of.is_none_or(|of| of == alias) => {
+            let key = table.primary_key.iter().map(|c| offset + c).collect();
+            let table = table.clone();
+            return Some(vec![TableLock { table, key, lock }]);
+        }
+        Source::Query(inner) => inner,
+        _ => return None,
+    };
+    let of = match inner.locked_as.as_deref()? {
+        "" => of,
+        name if of.is_none_or(|of| of == name) => None,
+        _ => return None,
+    };
+    // The rows of a subquery that groups are not those of its tables.
+    let project = match &inner.body {
+        QueryBody::Select {
+            grouping: None,
+            windows,
+            project,
+            ..
+        } if windows.is_empty() && !inner.distinct && inner.distinct_on.is_empty() => {
+            project[..inner.columns.len()].to_vec()
+        }
+        _ => return Some(Vec::new()),
+    };
+    let before = inner.locks.len();
+    if !add_locks(inner, of, lock) && of.is_some() {
+        return None;
+    }
+    // Where the subquery returns a table's key, only the rows that reach the result are locked.
+    // Otherwise it locks all rows that it returns.
+    let shown = |place: &usize| {
+        let found = project
+            .iter()
+            .position(|e| matches!(e, Expr::Column(c) if c == place));
+        found.map(|column| offset + column)
+    };
+    let mut lifted = Vec::new();
+    for own in inner.locks.split_off(before) {
+        match own.key.iter().map(shown).collect() {
+            Some(key) => lifted.push(TableLock { key, ..own }),
+            None => inner.locks.push(own),
+        }
+    }
+    Some(lifted)
 }

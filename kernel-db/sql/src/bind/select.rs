@@ -70,8 +70,10 @@ impl Binder<'_> {
         self.forbid(Some("WHERE"));
         if let Some(selection) = &select.selection {
             let bound = self.expr(selection)?;
-            from.conditions
-                .extend(self.condition(bound, "WHERE")?.conjuncts());
+            let condition = self.condition(bound, "WHERE");
+            let condition =
+                condition.map_err(|e| self.at(e, super::position::start_of(selection)))?;
+            from.conditions.extend(condition.conjuncts());
         }
         self.forbid(None);
         self.allow_set_calls(Allowed::InList);
@@ -141,7 +143,8 @@ impl Binder<'_> {
                     _,
                 ) => {
                     let (_, table) = object_name(name)?;
-                    selected.append(self.wildcard(Some(&table))?);
+                    let columns = self.wildcard(Some(&table));
+                    selected.append(columns.map_err(|e| self.at(e, super::name_span(name)))?);
                 }
                 SelectItem::UnnamedExpr(e) => {
                     if let Some(record) = expanded_record(e) {

@@ -31,7 +31,14 @@ impl Binder<'_> {
                 self.table_calls(call.clone(), &mut calls)?;
             }
         } else {
-            self.table_calls(plain_call(name, args), &mut calls)?;
+            let bound = self.table_calls(plain_call(name, args), &mut calls);
+            // The parser keeps no position for the word `unnest`.
+            bound.map_err(|error| match args.first() {
+                Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(first))) => {
+                    self.at_operator(error, "unnest", first)
+                }
+                _ => error,
+            })?;
         }
         let definitions = alias.map_or(&[][..], |alias| &alias.columns);
         if definitions.iter().any(|column| column.data_type.is_some()) {

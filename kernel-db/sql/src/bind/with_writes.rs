@@ -28,6 +28,7 @@ impl Binder<'_> {
         let mut parts = Vec::new();
         self.with_clause(query, Some(&mut parts))?;
         let (kind, plan, columns) = match written(query) {
+            Some(Statement::Merge(merge)) => return self.merge(merge, parts),
             Some(statement) => self.write(statement)?,
             None => {
                 let query = self.nested(|binder| binder.query_body(query))?;
@@ -38,11 +39,7 @@ impl Binder<'_> {
         if parts.is_empty() {
             return Ok((kind, plan, columns));
         }
-        parts.push(Part {
-            cte: None,
-            plan,
-            used_later: Vec::new(),
-        });
+        parts.push(Part::new(None, plan));
         Ok((kind, Plan::With(self.in_run_order(parts)), columns))
     }
 
@@ -61,7 +58,7 @@ impl Binder<'_> {
                 let (delete, columns) = self.delete(delete)?;
                 (Kind::Delete, Plan::Delete(delete), columns)
             }
-            _ => return Err(Error::unsupported("MERGE")),
+            _ => return Err(Error::new("0A000", "MERGE not supported in WITH query")),
         })
     }
 
@@ -95,16 +92,12 @@ impl Binder<'_> {
         };
         let cte = Some((name.clone(), id));
         self.ctes.push(Cte { name, of });
-        Ok(Part {
-            cte,
-            plan,
-            used_later: Vec::new(),
-        })
+        Ok(Part::new(cte, plan))
     }
 
     /// PostgreSQL's order: a part runs after those that it reads. The main statement, which is the
     /// last of `parts`, goes first, and the parts that it does not need follow from last to first.
-    fn in_run_order(&self, parts: Vec<Part>) -> With {
+    pub(super) fn in_run_order(&self, parts: Vec<Part>) -> With {
         let found = |part: &Part| {
             let mut found = sites::Found::new(self.catalog);
             found.plan(&part.plan);
@@ -140,6 +133,9 @@ impl Binder<'_> {
             later.dedup();
         }
         ordered.reverse();
-        With { parts: ordered }
+        With {
+            parts: ordered,
+            merge: None,
+        }
     }
 }

@@ -82,6 +82,7 @@ impl DdlPlan {
             change.report_temporary_schema();
             Ok(tag)
         });
+        let tag = tag.map_err(|error| crate::bind::parse::at_unknown_type(&self.text, error));
         let tag = change.use_ids().and(tag);
         let tag = tag.and_then(|tag| change.finish(&before, &read, &tag).map(|()| tag));
         for notice in std::mem::take(&mut change.notices) {

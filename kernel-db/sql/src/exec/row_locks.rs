@@ -10,10 +10,9 @@ use bytes::Bytes;
 use super::kept::Kept;
 use super::query::{Sink, projected, sort_rows};
 use super::truth::truth;
-use super::write::lock_of;
-use super::{ExecCtx, Frame, steps};
-use crate::Value;
+use super::{ExecCtx, Frame, keys, steps};
 use crate::plan::{Query, QueryBody, TableLock};
+use crate::{Value, codec};
 use kernel_base::error::Result;
 use kernel_base::transaction::Slot;
 
@@ -93,9 +92,14 @@ pub(super) fn body(
 }
 
 fn behind(lock: &TableLock, row: &[Value]) -> Option<(Bytes, Option<Slot>)> {
-    let row = &row[lock.offset..];
-    let absent = lock.table.primary_key.iter().any(|c| row[*c].is_null());
-    (!absent).then(|| lock_of(&lock.table, row))
+    let values = lock.key.iter().map(|place| &row[*place]);
+    if values.clone().any(Value::is_null) {
+        return None;
+    }
+    let mut key = keys::start(lock.table.id, 0);
+    values.for_each(|value| codec::key::encode_value(&mut key, value, false));
+    let slot = lock.key.first().map(|place| codec::slot(&row[*place]));
+    Some((key.into(), slot))
 }
 
 /// Which of the rows are locked with everything behind them.

@@ -4,7 +4,7 @@
 //! the earlier value of each key that a part writes, if a later part uses the table. Scans of the
 //! plan read through these values. Constraints and called functions read the current rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Bound;
 use std::rc::Rc;
 
@@ -13,6 +13,7 @@ use bytes::Bytes;
 use super::analyze::run_counted;
 use super::{Done, ExecCtx};
 use crate::Value;
+use crate::compare::GroupKey;
 use crate::plan::With;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot};
@@ -36,23 +37,46 @@ pub(super) fn run(
     params: &[Value],
     rows_max: usize,
 ) -> Result<Done> {
-    let mut main = None;
+    let (mut main, mut count) = (None, 0);
     for part in &with.parts {
         ctx.statement_state()
             .snapshot
             .tables
             .clone_from(&part.used_later);
         match &part.cte {
-            None => main = Some(run_counted(&part.plan, ctx, params, rows_max)?),
+            None => {
+                count += main
+                    .insert(run_counted(&part.plan, ctx, params, rows_max)?)
+                    .count
+            }
             Some((_, id)) => {
                 let done = run_counted(&part.plan, ctx, params, usize::MAX)?;
+                if let Some((_, clause)) = with.merge.filter(|(joined, _)| joined == id) {
+                    check_matched_once(&done.rows, clause)?;
+                }
                 ctx.set_working(*id, Some(Rc::new(done.rows)));
             }
         }
         let snapshot = &mut ctx.statement_state().snapshot;
         snapshot.before.append(&mut snapshot.pending);
     }
+    if with.merge.is_some() {
+        return Ok(Done::new("MERGE", count, Vec::new()));
+    }
     main.ok_or_else(|| Error::internal("WITH without a main statement"))
+}
+
+/// 21000 if MERGE would update or delete one row of its target for two source rows.
+fn check_matched_once(joined: &[Vec<Value>], clause: usize) -> Result<()> {
+    let mut seen = HashSet::new();
+    let mut acted_on = joined.iter().filter(|row| row[clause].as_int() > Some(0));
+    if acted_on.all(|row| seen.insert(GroupKey::new(&row[clause + 1..]))) {
+        return Ok(());
+    }
+    Err(
+        Error::new("21000", "MERGE command cannot affect row a second time")
+            .hint("Ensure that not more than one source row matches any one target row."),
+    )
 }
 
 impl ExecCtx<'_> {

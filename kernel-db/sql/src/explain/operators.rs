@@ -34,6 +34,13 @@ impl Writer<'_> {
         let actual = self.actual(plan, Operator::Write);
         let (verb, rules, steps) = match plan {
             Plan::Query(query) | Plan::Do(query) => return self.query(query, depth),
+            Plan::With(with) if with.merge.is_some() => {
+                self.line(depth, "Merge", actual);
+                return with
+                    .parts
+                    .iter()
+                    .for_each(|part| self.plan(&part.plan, depth + 1));
+            }
             Plan::With(with) => {
                 with.main()
                     .into_iter()
@@ -208,7 +215,7 @@ fn source_name(source: &Source) -> String {
             name, recursive, ..
         } => match recursive {
             true => format!("WorkTable Scan on {name}"),
-            false => format!("CTE Scan on {name}"),
+            false => format!("CTE Scan on {}", name.trim_start_matches('\0')),
         },
         Source::Query(_) => "Subquery Scan".to_string(),
         Source::Functions { calls, .. } => {

@@ -70,14 +70,7 @@ pub fn plan(
     }
     // Rows of a right join without a match come last, whatever the order of the others.
     let order = order.filter(|_| !steps.iter().any(|s| s.kind.keeps_right()));
-    let mut joined = semi_join::of_joins(steps, &planned.known, types);
-    if limited {
-        // A scan may stop early. Lookups wait until the whole other table is read.
-        joined.retain(|c| {
-            c.joined_step()
-                .is_some_and(|i| is_narrow(&steps[i], &planned.known))
-        });
-    }
+    let mut joined = joined_keys(steps, &planned.known, limited, types);
     let (mut prefix, mut driver) = (Before::Empty, None);
     for (i, step) in steps.iter_mut().enumerate() {
         let given = Given {
@@ -317,6 +310,26 @@ fn has_subquery(access: &Access) -> bool {
     let mut found = false;
     access.expressions(&mut |e| found |= e.has_subquery());
     found
+}
+
+/// The keys from later steps that the first step may use.
+fn joined_keys(
+    steps: &[Step],
+    known: &[(usize, Expr)],
+    limited: bool,
+    types: &[DataType],
+) -> Vec<Candidate> {
+    let mut joined = semi_join::of_joins(steps, known, types);
+    joined.retain(|candidate| {
+        let later = candidate.joined_step().map(|index| &steps[index]);
+        let Some(table) = later.filter(|step| matches!(step.source, Source::Table { .. })) else {
+            return true;
+        };
+        // Reading all of the later table first must not replace lookups in it, nor a scan that
+        // stops early.
+        !is_narrow(&steps[0], known) && (!limited || is_narrow(table, known))
+    });
+    joined
 }
 
 /// Whether a step that is not planned yet can be read without scanning a table.

@@ -37,6 +37,9 @@ pub struct Query {
     pub shared: Option<usize>,
     /// Another way to answer EXISTS, which the planner of the outer query may take.
     pub matches: Option<Box<Matches>>,
+    /// Of a subquery, view or join in FROM: its name there, for FOR UPDATE OF. It is empty for a
+    /// join whose tables keep their names. A WITH query has none, and is never locked from outside.
+    pub locked_as: Option<String>,
     /// Of a view, into which the outer query may move its conditions.
     pub unplanned: Option<Arc<super::Unplanned>>,
 }
@@ -45,8 +48,8 @@ pub struct Query {
 #[derive(Clone, Debug)]
 pub struct TableLock {
     pub table: Arc<Table>,
-    /// First place of its columns in the row.
-    pub offset: usize,
+    /// The place in the row of each column of its primary key.
+    pub key: Vec<usize>,
     pub lock: RowLock,
 }
 
@@ -141,6 +144,7 @@ impl Query {
             locks: Vec::new(),
             shared: None,
             matches: None,
+            locked_as: None,
             unplanned: None,
         }
     }

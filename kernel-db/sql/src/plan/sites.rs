@@ -198,6 +198,7 @@ impl<'a> Found<'a> {
 
     fn insert(&mut self, insert: &Insert) {
         let rules = &insert.rules;
+        self.tables.push(rules.table.id);
         // The columns that are the partition keys of the row and of its parents.
         let own = rules
             .table

@@ -76,10 +76,7 @@ impl Query {
                 }
             }
         }
-        for lock in &self.locks {
-            let key = lock.table.primary_key.iter();
-            read.extend(key.map(|column| lock.offset + column));
-        }
+        read.extend(self.locks.iter().flat_map(|lock| &lock.key));
         read
     }
 }

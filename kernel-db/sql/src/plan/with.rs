@@ -6,6 +6,9 @@ use super::Plan;
 #[derive(Debug)]
 pub struct With {
     pub parts: Vec<Part>,
+    /// Of MERGE, which has a main statement for each action: the id of the joined rows, and their
+    /// column with the number of the WHEN MATCHED clause. The target's key follows that column.
+    pub merge: Option<(usize, usize)>,
 }
 
 #[derive(Debug)]
@@ -16,6 +19,17 @@ pub struct Part {
     pub plan: Plan,
     /// Ids of the tables that later parts read or write.
     pub used_later: Vec<u32>,
+}
+
+impl Part {
+    pub fn new(cte: Option<(String, usize)>, plan: Plan) -> Self {
+        let used_later = Vec::new();
+        Self {
+            cte,
+            plan,
+            used_later,
+        }
+    }
 }
 
 impl With {

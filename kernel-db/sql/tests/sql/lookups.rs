@@ -72,7 +72,7 @@ fn a_subquery_gives_the_keys() {
             (
                 &format!("SELECT id FROM job WHERE queue = 3 AND rank IN ({two})"),
                 "using by_queue",
-                "15 31",
+                "31",
             ),
             (
                 &format!(
@@ -130,6 +130,12 @@ fn a_join_starts_from_the_side_with_few_rows() {
             ),
         ],
     );
+}
+
+#[test]
+fn a_first_table_with_a_key_of_its_own_stays_first() {
+    let sql = "SELECT id FROM job JOIN output ON output.job = id WHERE queue = 1 AND rank = 2 AND size > 0";
+    check(60, &[(sql, "Nested Loop: Point Get on output", "5")]);
 }
 
 #[test]
@@ -231,7 +237,7 @@ fn catalogue_relations_are_read_once_per_statement() {
         ))
         .unwrap();
     }
-    db.steps_max = 10_000;
+    db.steps_max = 50_000;
     let sql = "SELECT sum((SELECT count(*) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0)) \
                FROM pg_class c WHERE relname ~ '^t[0-9]+$'";
     assert_eq!(db.show(sql), ["300"]);

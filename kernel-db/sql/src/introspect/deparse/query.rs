@@ -9,12 +9,17 @@ use sqlparser::ast::{
 use super::super::model::Class;
 use super::{Printer, bare, literal};
 use crate::DataType;
+use crate::bind::parse::standard_text;
 use crate::bind::{ident, object_name};
 use crate::catalog::{Catalog, ColumnDef, Relation, View};
 use crate::functions::quoted_identifier;
 
 pub(in super::super) fn view(catalog: &Catalog, view: &View, pretty: bool) -> String {
-    let text = laid_out(catalog, view, pretty).unwrap_or_else(|| stored(view));
+    // The layout does not know the parser's marks, which contain a NUL character.
+    let text = (!view.query.contains('\0')).then(|| laid_out(catalog, view, pretty));
+    let text = text
+        .flatten()
+        .unwrap_or_else(|| standard_text(stored(view)));
     format!(" {text};")
 }
 
