@@ -16,6 +16,7 @@ SELECT substring('foobar' FROM 'o.b'), substring('foobar' FROM 'o(.)b'), substri
 SELECT 'abc' SIMILAR TO 'abc', 'abc' SIMILAR TO 'a', 'abc' SIMILAR TO '%(b|d)%', 'abc' NOT SIMILAR TO '(b|c)%', 'a.c' SIMILAR TO 'a._', 'a%' SIMILAR TO 'a!%' ESCAPE '!', 'a_' SIMILAR TO '[a-c]+[_]', NULL SIMILAR TO 'a';
 -- The longest match wins, or the shortest after a lazy quantifier.
 SELECT substring('abcd' FROM 'a|ab|abc'), regexp_match('abcd', '(a|ab)(c|bcd)?'), substring('XY1234Z', 'Y*?([0-9]{1,3})'), substring('XY1234Z', 'Y*([0-9]{1,3})'), regexp_match('abc01234xyz', '(.*?)(\d+)(.*)'), regexp_replace('<a><b>', '<.*?>', '', 'g');
+SELECT regexp_replace('bcbbbb', '([ab]*?(a)*)*([ab])', '<\&>', 'g'), regexp_match('cbbbaab', '(cb+?a)?'), substring('ccb' FROM '(?:b+?|c*)c*'), substring('aaa' FROM '(?:a+?){2}');
 -- Syntax.
 SELECT 'a b' ~ '\ma\M', 'ab' ~ 'a\y', 'a{' ~ 'a{', 'a]' ~ '[]]', '-' ~ '[a-]', '&' ~ '[a&&b]', '[' ~ '[[]', 'é' ~ '\w', 'É' ~* 'é', 'B' ~* '[a-c]', 'B' ~* '[^a-c]', '5' ~ '[\d]', 'a' ~ '[[:alpha:]]', 'A' ~ '\x41', 'é' ~ '\u00e9';
 SELECT 'A' ~ '(?i)a', 'a.' ~ '***=a.', 'ab' ~ '***=a.', 'ab' ~ '(?x) a b # c', E'a\nb' ~ 'a.b', E'a\nb' ~ '(?n)a.b', E'a\nb' ~ '^b', E'a\nb' ~ '(?n)^b', E'a\n' ~ 'a$', '<' ~ '\<';

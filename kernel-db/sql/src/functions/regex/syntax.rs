@@ -58,8 +58,8 @@ pub fn translate(pattern: &str, options: Options) -> Result<Translated> {
         rest: pattern,
         options,
         out: String::new(),
-        lazy: None,
-        depth: 0,
+        preference: Preference::default(),
+        outer: Vec::new(),
     };
     translator.prefixes()?;
     let mut follows_atom = false;
@@ -68,7 +68,7 @@ pub fn translate(pattern: &str, options: Options) -> Result<Translated> {
     }
     Ok(Translated {
         pattern: translator.out,
-        prefers_shortest: translator.lazy == Some(true),
+        prefers_shortest: translator.preference.is_lazy() == Some(true),
     })
 }
 
@@ -76,9 +76,24 @@ struct Translator<'a> {
     rest: &'a str,
     options: Options,
     out: String,
-    /// Whether the first quantifier is lazy. An alternation before it counts as greedy.
-    lazy: Option<bool>,
-    depth: usize,
+    /// Of the innermost open group, and of the groups around it.
+    preference: Preference,
+    outer: Vec<Preference>,
+}
+
+/// Whether a group is lazy, by the rules in "Regular Expression Matching Rules" of PostgreSQL's
+/// manual: as its first atom that has a preference, but greedy if it has alternatives.
+#[derive(Clone, Copy, Default)]
+struct Preference {
+    earlier_atoms: Option<bool>,
+    /// A quantifier can still change this.
+    last_atom: Option<bool>,
+}
+
+impl Preference {
+    fn is_lazy(self) -> Option<bool> {
+        self.earlier_atoms.or(self.last_atom)
+    }
 }
 
 /// What an escape inside or outside of brackets stands for.
@@ -132,6 +147,12 @@ impl Translator<'_> {
             literal,
             ..
         } = self.options;
+        if !matches!(c, '*' | '+' | '?' | '{') {
+            self.preference = Preference {
+                earlier_atoms: self.preference.is_lazy(),
+                last_atom: None,
+            };
+        }
         let (text, is_atom) = match c {
             _ if literal => return Ok(self.literal(c)),
             '#' if expanded => {
@@ -149,14 +170,18 @@ impl Translator<'_> {
             }
             '(' => (self.group()?, false),
             ')' => {
-                let outer = self.depth.checked_sub(1);
-                self.depth = outer.ok_or_else(|| invalid("parentheses () not balanced"))?;
+                let outer = self
+                    .outer
+                    .pop()
+                    .ok_or_else(|| invalid("parentheses () not balanced"))?;
+                self.preference = Preference {
+                    last_atom: self.preference.is_lazy(),
+                    ..outer
+                };
                 (")", true)
             }
             '|' => {
-                if self.depth == 0 || self.lazy.is_none() {
-                    self.lazy = Some(false);
-                }
+                self.preference.earlier_atoms = Some(false);
                 ("|", false)
             }
             '.' => (if newline_stops { "." } else { "(?s:.)" }, true),
@@ -212,7 +237,7 @@ impl Translator<'_> {
         {
             return Err(Error::unsupported("look-around in a regular expression"));
         }
-        self.depth += 1;
+        self.outer.push(std::mem::take(&mut self.preference));
         Ok(if self.eat("?:") { "(?:" } else { "(" })
     }
 
@@ -240,7 +265,7 @@ impl Translator<'_> {
             self.out.push('?');
         }
         if !is_fixed {
-            self.lazy.get_or_insert(is_lazy);
+            self.preference.last_atom = Some(is_lazy);
         }
         Ok(false)
     }
