@@ -62,6 +62,8 @@ pub struct Statement {
     pub numbered: bool,
     /// It may change a setting, or ask for the id or the modes of its transaction.
     pub uses_session: bool,
+    /// Its client learns the columns only with the result, so they may still change with the schema.
+    pub may_reshape: Cell<bool>,
     /// The backend's own plan.
     pub handle: Arc<dyn Any + Send + Sync>,
 }
@@ -84,6 +86,8 @@ pub struct Outcome {
     /// Memory of a large result, which counts until this is dropped. Unless it is empty it is the reply of the whole transaction, and
     /// what its statements did is in there. In a box: few have it, and the others are no larger than what they are made of.
     pub unsent: Option<Box<Bytes>>,
+    /// The columns, if they differ from the statement's. See [`Statement::may_reshape`].
+    pub columns: Option<Arc<Vec<Column>>>,
 }
 
 /// A transaction that came to nothing, or whose end is not known (class Unknown).

@@ -312,5 +312,6 @@ pub fn done(tag: &str, warning: Option<(&str, &str)>) -> Outcome {
         tag: tag.to_owned(),
         notices: warning.map(notice).into_iter().collect(),
         unsent: None,
+        columns: None,
     }
 }

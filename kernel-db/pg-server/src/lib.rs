@@ -23,6 +23,7 @@ mod portals;
 mod queue;
 mod reader;
 mod reply;
+mod reshape;
 mod server;
 mod session;
 mod settings;

@@ -21,6 +21,7 @@ impl From<exec::Outcome> for Outcome {
             tag: done.tag,
             notices: done.notices,
             unsent: None,
+            columns: None,
         }
     }
 }
@@ -83,9 +84,10 @@ fn whole(mut done: Vec<Outcome>) -> Result<Vec<Outcome>> {
     let Some(reply) = unsent.and_then(|unsent| unsent.take_if(|reply| !reply.is_empty())) else {
         return Ok(done);
     };
+    let columns = done.first_mut().and_then(|first| first.columns.take());
     let mut done = decode(&reply)?;
     if let Some(first) = done.first_mut() {
-        first.unsent = Some(reply);
+        (first.unsent, first.columns) = (Some(reply), columns);
     }
     Ok(done)
 }

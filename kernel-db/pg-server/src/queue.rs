@@ -5,7 +5,7 @@
 //! one write. What holds: at most `Limits::pending` parts and about `PENDING_BYTES` of requests wait; past that the reader
 //! stops reading, so a client that does not read its replies is held back by TCP. Results that wait count for the whole node (`outcome`).
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -48,6 +48,8 @@ pub struct Cursor {
     state: RefCell<CursorState>,
     /// Characters before the statement in the text it was sent in.
     offset: u32,
+    /// As `Outcome::columns`.
+    columns: OnceCell<Arc<Vec<Column>>>,
 }
 
 #[derive(Default)]
@@ -68,8 +70,10 @@ enum CursorState {
 impl Cursor {
     /// Of a statement that has not run.
     pub fn new(offset: u32) -> Rc<Self> {
-        let state = RefCell::default();
-        Rc::new(Self { state, offset })
+        Rc::new(Self {
+            offset,
+            ..Self::default()
+        })
     }
 
     pub fn done(outcome: Outcome) -> Rc<Self> {
@@ -84,7 +88,11 @@ impl Cursor {
             tag,
             notices,
             unsent,
+            columns,
         } = outcome;
+        if let Some(columns) = columns {
+            self.columns.get_or_init(|| columns);
+        }
         *self.state.borrow_mut() = CursorState::Open {
             rows: rows.into_iter(),
             tag,
@@ -92,6 +100,11 @@ impl Cursor {
             held: None,
             unsent,
         };
+    }
+
+    /// The columns of the result, if a schema change has replaced those that were planned.
+    pub(super) fn reshaped(&self) -> Option<&[Column]> {
+        self.columns.get().map(|columns| columns.as_slice())
     }
 
     /// Takes memory for what an Execute of `max_rows` (0: all) leaves behind. An error if there is no room; then all rows go.
@@ -130,6 +143,12 @@ pub enum Reply {
     /// RowDescription, or NoData if there are none.
     Rows {
         columns: Columns,
+        formats: Formats,
+    },
+    /// RowDescription of a portal that was executed right after its Describe.
+    RowsOf {
+        cursor: Rc<Cursor>,
+        columns: Rc<[Column]>,
         formats: Formats,
     },
     /// Rows and completion of an Execute. `describe`: with RowDescription before, as in simple queries.
@@ -404,12 +423,17 @@ impl Queue {
                 context,
             } => {
                 let _style = style::enter(Some(&context));
-                let columns = columns.as_deref();
+                let columns = cursor.reshaped().or(columns.as_deref());
                 if describe && let Some(columns) = columns {
                     reply::row_description(out, columns, &formats)?;
                 }
                 self.result(&cursor, columns, &formats, max_rows, out)
             }
+            Reply::RowsOf {
+                cursor,
+                columns,
+                formats,
+            } => reply::row_description(out, cursor.reshaped().unwrap_or(&columns), &formats),
             Reply::CopyIn { options, columns } => copy::response(out, b'G', &options, columns),
             Reply::CopyOut {
                 cursor,

@@ -452,7 +452,7 @@ impl Reader {
         if let Some(held) = &mut portal.held {
             held.resize(PREPARED_OVERHEAD)?;
         }
-        let cursor = self.run(&prepared, params).await?;
+        let cursor = self.run_portal(&prepared, params, max_rows).await?;
         if let Some(cursor) = &cursor {
             cursor.keep_rest(max_rows, &self.remembered)?;
         }

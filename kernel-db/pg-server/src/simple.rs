@@ -94,6 +94,7 @@ impl Reader {
                 return Err(Error::new("42P02", "there is no parameter $1")
                     .hint("use the extended query protocol"));
             }
+            prepared.allow_reshape(true);
             if let Some(cursor) = self.run(&prepared, Vec::new()).await? {
                 let formats = match &prepared.plan {
                     Plan::Utility(planned) => self.default_formats(planned),

@@ -78,6 +78,21 @@ async fn write(client: Client, is_explicit: bool, load: Arc<Load>) {
     }
 }
 
+/// Reads all columns, whose number and types change: alone, and in an explicit transaction.
+async fn read(client: Client, load: Arc<Load>) {
+    let select = "SELECT * FROM t WHERE k = 0";
+    while !load.stop.load(Ordering::SeqCst) {
+        for sql in [
+            select,
+            "BEGIN ISOLATION LEVEL READ COMMITTED",
+            select,
+            "COMMIT",
+        ] {
+            query(&client, sql).await;
+        }
+    }
+}
+
 /// Moves the table from generation `n` to the next: a rewrite, an index, and a row that says so.
 fn migration(n: u64) -> String {
     let (next, kind) = (n + 1, ["bigint", "int"][n as usize % 2]);
@@ -129,16 +144,18 @@ async fn more_commits(load: &Load) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn read_committed_writers_do_not_fail_beside_alter_table() {
+async fn read_committed_clients_do_not_fail_beside_alter_table() {
     let cluster = Cluster::steady(3, 4, 3, Durability::Memory);
     let load = start_load(&cluster, 1).await;
     let client = cluster.connect(2).await;
+    let reader = tokio::spawn(read(cluster.connect(3).await, Arc::clone(&load)));
     for n in 0..6 {
         more_commits(&load).await;
         query(&client, &migration(n)).await;
     }
     more_commits(&load).await;
     load.stop.store(true, Ordering::SeqCst);
+    reader.await.unwrap();
     assert_eq!(check(&client, &load).await, 6);
     assert_eq!(load.failed.load(Ordering::SeqCst), 0);
 }

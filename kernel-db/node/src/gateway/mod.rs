@@ -16,9 +16,11 @@ mod members;
 mod order;
 mod plans;
 mod reads;
+mod reshape;
 mod schema;
 mod submit;
 mod system;
+mod target;
 mod txn;
 
 use std::cell::{Cell, RefCell};
@@ -357,6 +359,7 @@ fn statement(plan: &Arc<Plan>) -> Result<pg::Statement> {
             .then(|| columns.map(column).collect()),
         effect: effect(plan),
         numbered: plan.numbered(),
+        may_reshape: Cell::default(),
         uses_session: plan.prepared.uses_session(),
         handle: Arc::clone(plan) as Arc<dyn std::any::Any + Send + Sync>,
     })

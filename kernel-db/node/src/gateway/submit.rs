@@ -16,6 +16,8 @@ use super::leader::{Attempt, gone, is_routing};
 use super::order::Ticket;
 use super::plans::{Plan, work_of};
 use super::reads::EmptyStore;
+use super::reshape::{Described, described, show_columns};
+use super::target::{Target, is_plain_read};
 use super::txn::{cancelled, cancelled_by, is_too_long};
 use super::{Gateway, lock_wait};
 use kernel_base::context::Context;
@@ -24,9 +26,8 @@ use kernel_pg_server::{Bound, ConnInfo, Failed, Lane, Outcome};
 use kernel_replication::gateway::Bounds;
 use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
 use kernel_sql::Value;
-use kernel_sql::codec;
 use kernel_sql::exec;
-use kernel_sql::prepare::{Kind, Prepared, Route};
+use kernel_sql::prepare::Prepared;
 use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED, SqlTransaction};
 
 /// After the statement timeout: for whoever runs it, here or on another node, to say that it has ended without effect.
@@ -51,21 +52,8 @@ pub(super) struct Txn {
     pub lock_wait: Option<Duration>,
     /// It runs beside the cores and has not begun to commit: to give it up means that nothing happened.
     pub harmless: Rc<Cell<bool>>,
-}
-
-/// Where a transaction runs.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Target {
-    /// Touches no table: right here.
-    Here,
-    /// In one partition, through its leader.
-    Group(u32),
-    /// Reads several partitions, or tables of the node itself.
-    Read(Vec<u32>),
-    /// Writes in several partitions, or in one that is not known before: beside the cores. With its home partition.
-    Several(u32),
-    /// May run DDL or dynamic SQL. With its home partition.
-    Dynamic(u32),
+    /// Of a transaction of one statement.
+    pub described: Described,
 }
 
 impl Gateway {
@@ -80,8 +68,8 @@ impl Gateway {
         };
         let lane = match txn {
             // Nearly all: no list for it.
-            [one] => self.newest_plan(one).map(|plan| lane(&[plan])),
-            _ => self.plans_of(txn).map(|plans| lane(&plans)),
+            [one] => self.newest_plan(one, &None).map(|plan| lane(&[plan])),
+            _ => self.plans_of(txn, &None).map(|plans| lane(&plans)),
         };
         lane.unwrap_or(Lane::Alone)
     }
@@ -92,7 +80,11 @@ impl Gateway {
         bound: Vec<Bound>,
         session: Option<(u128, u64)>,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
-        let plans = match self.plans_of(&bound) {
+        let described = match &bound[..] {
+            [one] => described(one),
+            _ => None,
+        };
+        let plans = match self.plans_of(&bound, &described) {
             Ok(plans) => plans,
             Err(error) => return async move { Err(error.into()) }.boxed_local(),
         };
@@ -110,6 +102,7 @@ impl Gateway {
             ordered: info.ordered.get(),
             lock_wait: lock_wait(info),
             harmless: Rc::default(),
+            described,
         });
         let ticket = connection.order.enter();
         // Submitted now, unless an older one of this connection is waiting for its second attempt.
@@ -156,7 +149,7 @@ impl Gateway {
                 Err(error) if is_recoverable(&error) => error,
                 result => {
                     ticket.answered();
-                    return result;
+                    return txn.with_columns(result?);
                 }
             };
             if error.is_retry(SCHEMA_CHANGED) || asked.elapsed() > patience {
@@ -246,7 +239,7 @@ impl Gateway {
     fn plan_anew(&self, txn: &mut Txn) -> Result<()> {
         let catalog = self.catalog();
         for plan in &mut txn.plans {
-            *plan = self.current(plan, &catalog)?;
+            *plan = self.current_shape(plan, &catalog, &txn.described)?;
         }
         txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), txn.context());
         Ok(())
@@ -259,6 +252,7 @@ impl Gateway {
             // No partition says that the schema changed since: functions may have.
             Ok(Target::Here) if self.is_planned_before(&txn.plans) => {
                 let mut anew = Txn::clone(txn);
+                anew.described = None;
                 match self.plan_anew(&mut anew) {
                     Ok(()) => return self.attempt(&Rc::new(anew), ticket),
                     Err(error) => std::future::ready(Err(error)).boxed_local(),
@@ -311,15 +305,17 @@ impl Gateway {
     }
 
     /// The plans in this node's catalogue.
-    fn plans_of(&self, txn: &[Bound]) -> Result<Vec<Arc<Plan>>> {
-        txn.iter().map(|bound| self.newest_plan(bound)).collect()
+    fn plans_of(&self, txn: &[Bound], described: &Described) -> Result<Vec<Arc<Plan>>> {
+        txn.iter()
+            .map(|bound| self.newest_plan(bound, described))
+            .collect()
     }
 
-    fn newest_plan(&self, bound: &Bound) -> Result<Arc<Plan>> {
+    fn newest_plan(&self, bound: &Bound, described: &Described) -> Result<Arc<Plan>> {
         let (plan, catalog) = (plan_of(bound)?, self.catalog.borrow());
         match plan.catalog.is_same(&catalog) {
             true => Ok(plan),
-            false => self.current(&plan, &catalog),
+            false => self.current_shape(&plan, &catalog, described),
         }
     }
 
@@ -355,96 +351,16 @@ impl Gateway {
             context,
         }
     }
-
-    /// Works out where the statements run, all of them together.
-    fn target<'p>(
-        &self,
-        plans: &[Arc<Plan>],
-        mut params: impl Iterator<Item = &'p [Value]> + Clone,
-        session: Option<(u128, u64)>,
-    ) -> Result<Target> {
-        if plans.iter().any(|p| p.is_dynamic()) {
-            return Ok(Target::Dynamic(self.home_of(params.next(), session)));
-        }
-        let timed = plans.iter().any(|p| p.prepared.is_timed());
-        if timed && (plans.len() > 1 || plans.iter().any(|p| p.reads_system())) {
-            return Err(Error::unsupported(
-                "AS OF SYSTEM TIME together with other statements or with tables of schema dbos",
-            )
-            .hint("send the SELECT on its own, and read only user tables in it"));
-        }
-        let mut groups = Vec::new();
-        let (mut writes, mut anywhere, mut system) = (false, false, false);
-        for (plan, params) in plans.iter().zip(params.clone()) {
-            let changes = plan.prepared.writes();
-            writes |= changes;
-            system |= plan.reads_system();
-            if plan.prepared.kind == Kind::Explain {
-                continue;
-            }
-            match plan.prepared.route(params)? {
-                Route::Anywhere => anywhere |= changes,
-                // Nearly all: no list for it.
-                Route::Slot(slot)
-                    if plans.len() == 1 && !(timed || system || is_long_read(plans)) =>
-                {
-                    return Ok(Target::Group(self.placement.group_of(slot)));
-                }
-                Route::Slot(slot) => groups.push(self.placement.group_of(slot)),
-                Route::Slots(slots) => {
-                    groups.extend(slots.into_iter().map(|s| self.placement.group_of(s)))
-                }
-                Route::AllRead | Route::AllWrite => {
-                    groups.extend(self.placement.partition_groups())
-                }
-                Route::Ddl | Route::Session => {
-                    return Err(Error::unsupported("a session command in this position"));
-                }
-            }
-        }
-        groups.sort_unstable();
-        groups.dedup();
-        if writes && (groups.len() > 1 || system) {
-            return Ok(Target::Several(self.home_of(params.next(), session)));
-        }
-        Ok(match groups.len() {
-            // The past of one partition is read like that of several: beside its core, from its history.
-            1.. if timed => Target::Read(groups),
-            _ if system => Target::Read(groups),
-            0 if anywhere => Target::Group(self.any_group(session)),
-            0 => Target::Here,
-            1 if !is_long_read(plans) => Target::Group(groups[0]),
-            _ => Target::Read(groups),
-        })
-    }
-
-    /// The partition that remembers a request which runs beside the cores (I11): the same for the same request, so that a
-    /// retry finds it, and if possible one that the request writes in anyway. Procedures are mostly called with a partition
-    /// key as their first argument.
-    fn home_of(&self, params: Option<&[Value]>, session: Option<(u128, u64)>) -> u32 {
-        match params.and_then(|p| p.first()) {
-            Some(value) => self.placement.group_of(codec::slot(value)),
-            None => self.any_group(session),
-        }
-    }
-
-    /// A partition for work that may run in any: the session's own, so that a retry finds the first attempt's reply
-    /// (I11), else one that is led from here.
-    pub(super) fn any_group(&self, session: Option<(u128, u64)>) -> u32 {
-        let partitions = self.placement.partitions();
-        if let Some((session, _)) = session {
-            return (session % u128::from(partitions)) as u32 + 1;
-        }
-        // Always the same one while leaders stay, so that one connection's work keeps its order.
-        let led_here = |g: &u32| self.core.role(*g).is_some_and(|r| r.open);
-        self.placement
-            .partition_groups()
-            .find(led_here)
-            .unwrap_or(1)
-    }
 }
 
 impl Txn {
+    fn with_columns(&self, mut outcomes: Vec<Outcome>) -> Result<Vec<Outcome>> {
+        if let (Some(first), Some(plan)) = (outcomes.first_mut(), self.plans.first()) {
+            show_columns(first, plan, &self.described)?;
+        }
+        Ok(outcomes)
+    }
+
     pub(super) fn bounds(&self) -> Bounds {
         Bounds {
             cancel: Arc::clone(&self.cancel),
@@ -520,17 +436,6 @@ fn run_nowhere(
 /// True if another attempt may do, once a leader or the schema is known.
 fn is_recoverable(error: &Error) -> bool {
     error.is_retry(SCHEMA_CHANGED) || is_routing(error)
-}
-
-/// Needs no locks: it may see a snapshot, as reads of several partitions do.
-fn is_plain_read(plans: &[Arc<Plan>]) -> bool {
-    plans.iter().all(|plan| plan.prepared.is_plain_read)
-}
-
-/// The core would give it up after many steps.
-fn is_long_read(plans: &[Arc<Plan>]) -> bool {
-    let long = |plan: &Arc<Plan>| plan.prepared.is_long.load(Ordering::Relaxed);
-    is_plain_read(plans) && plans.iter().any(long)
 }
 
 /// On the core nobody takes locks one by one, so nobody could stop waiting for one.

@@ -10,6 +10,7 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::super::plans::{Plan, work_of};
+use super::super::reshape::{Described, described, show_columns};
 use super::super::submit::{Txn, plan_of};
 use super::super::{Connection, Gateway, lock_wait};
 use super::cancelled_by;
@@ -71,7 +72,7 @@ impl Gateway {
         &self,
         (open, info): (&mut OpenTxn, &Rc<ConnInfo>),
         mode: BlockMode,
-        plan: Arc<Plan>,
+        (plan, described): (Arc<Plan>, Described),
         params: Vec<Value>,
         bounds: Bounds,
     ) -> Result<Outcome> {
@@ -88,7 +89,7 @@ impl Gateway {
         };
         open.env.seed = rand::random();
         open.env.context = Some(info.context());
-        let request = Request {
+        let mut request = Request {
             plan,
             params: params.into(),
             system,
@@ -100,7 +101,21 @@ impl Gateway {
             read_only: mode.read_only,
             bounds,
         };
-        self.run_in(open, &request).await.map(Outcome::from)
+        let mut outcome = loop {
+            match self.run_in(open, &request).await {
+                Err(error) if error.sqlstate() == "0A000" && described.is_some() => {
+                    let catalog = open.catalog(&self.catalog());
+                    let next = self.current_shape(&request.plan, &catalog, &described)?;
+                    if next.prepared.columns == request.plan.prepared.columns {
+                        return Err(error);
+                    }
+                    request.plan = next;
+                }
+                result => break Outcome::from(result?),
+            }
+        };
+        show_columns(&mut outcome, &request.plan, &described)?;
+        Ok(outcome)
     }
 
     /// The bounds of a statement that begins now.
@@ -140,6 +155,7 @@ impl Gateway {
             ordered: false,
             lock_wait: bounds.lock_wait,
             harmless: Rc::default(),
+            described: None,
         };
         let mut done = self.read(scope.to_vec(), &past).await.map_err(|error| {
             match error.is_retry(SCHEMA_CHANGED) {
@@ -182,7 +198,7 @@ impl Block for GatewayBlock {
         let (cell, mode) = (Rc::clone(&self.state), self.mode.get());
         (self.has_rows).set(self.has_rows.get() || statement.statement.columns.is_some());
         async move {
-            let plan = plan_of(&statement)?;
+            let plan = (plan_of(&statement)?, described(&statement));
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
             let cancel = Arc::clone(&bounds.cancel);

@@ -1,0 +1,125 @@
+//! Routing: where the statements of an implicit transaction run.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::Gateway;
+use super::plans::Plan;
+use kernel_base::error::{Error, Result};
+use kernel_sql::prepare::{Kind, Route};
+use kernel_sql::{Value, codec};
+
+/// Where a transaction runs.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Target {
+    /// Touches no table: right here.
+    Here,
+    /// In one partition, through its leader.
+    Group(u32),
+    /// Reads several partitions, or tables of the node itself.
+    Read(Vec<u32>),
+    /// Writes in several partitions, or in one that is not known before: beside the cores. With its home partition.
+    Several(u32),
+    /// May run DDL or dynamic SQL. With its home partition.
+    Dynamic(u32),
+}
+
+impl Gateway {
+    /// Works out where the statements run, all of them together.
+    pub(super) fn target<'p>(
+        &self,
+        plans: &[Arc<Plan>],
+        mut params: impl Iterator<Item = &'p [Value]> + Clone,
+        session: Option<(u128, u64)>,
+    ) -> Result<Target> {
+        if plans.iter().any(|p| p.is_dynamic()) {
+            return Ok(Target::Dynamic(self.home_of(params.next(), session)));
+        }
+        let timed = plans.iter().any(|p| p.prepared.is_timed());
+        if timed && (plans.len() > 1 || plans.iter().any(|p| p.reads_system())) {
+            return Err(Error::unsupported(
+                "AS OF SYSTEM TIME together with other statements or with tables of schema dbos",
+            )
+            .hint("send the SELECT on its own, and read only user tables in it"));
+        }
+        let mut groups = Vec::new();
+        let (mut writes, mut anywhere, mut system) = (false, false, false);
+        for (plan, params) in plans.iter().zip(params.clone()) {
+            let changes = plan.prepared.writes();
+            writes |= changes;
+            system |= plan.reads_system();
+            if plan.prepared.kind == Kind::Explain {
+                continue;
+            }
+            match plan.prepared.route(params)? {
+                Route::Anywhere => anywhere |= changes,
+                // Nearly all: no list for it.
+                Route::Slot(slot)
+                    if plans.len() == 1 && !(timed || system || is_long_read(plans)) =>
+                {
+                    return Ok(Target::Group(self.placement.group_of(slot)));
+                }
+                Route::Slot(slot) => groups.push(self.placement.group_of(slot)),
+                Route::Slots(slots) => {
+                    groups.extend(slots.into_iter().map(|s| self.placement.group_of(s)))
+                }
+                Route::AllRead | Route::AllWrite => {
+                    groups.extend(self.placement.partition_groups())
+                }
+                Route::Ddl | Route::Session => {
+                    return Err(Error::unsupported("a session command in this position"));
+                }
+            }
+        }
+        groups.sort_unstable();
+        groups.dedup();
+        if writes && (groups.len() > 1 || system) {
+            return Ok(Target::Several(self.home_of(params.next(), session)));
+        }
+        Ok(match groups.len() {
+            // The past of one partition is read like that of several: beside its core, from its history.
+            1.. if timed => Target::Read(groups),
+            _ if system => Target::Read(groups),
+            0 if anywhere => Target::Group(self.any_group(session)),
+            0 => Target::Here,
+            1 if !is_long_read(plans) => Target::Group(groups[0]),
+            _ => Target::Read(groups),
+        })
+    }
+
+    /// The partition that remembers a request which runs beside the cores (I11): the same for the same request, so that a
+    /// retry finds it, and if possible one that the request writes in anyway. Procedures are mostly called with a partition
+    /// key as their first argument.
+    fn home_of(&self, params: Option<&[Value]>, session: Option<(u128, u64)>) -> u32 {
+        match params.and_then(|p| p.first()) {
+            Some(value) => self.placement.group_of(codec::slot(value)),
+            None => self.any_group(session),
+        }
+    }
+
+    /// A partition for work that may run in any: the session's own, so that a retry finds the first attempt's reply
+    /// (I11), else one that is led from here.
+    pub(super) fn any_group(&self, session: Option<(u128, u64)>) -> u32 {
+        let partitions = self.placement.partitions();
+        if let Some((session, _)) = session {
+            return (session % u128::from(partitions)) as u32 + 1;
+        }
+        // Always the same one while leaders stay, so that one connection's work keeps its order.
+        let led_here = |g: &u32| self.core.role(*g).is_some_and(|r| r.open);
+        self.placement
+            .partition_groups()
+            .find(led_here)
+            .unwrap_or(1)
+    }
+}
+
+/// Needs no locks: it may see a snapshot, as reads of several partitions do.
+pub(super) fn is_plain_read(plans: &[Arc<Plan>]) -> bool {
+    plans.iter().all(|plan| plan.prepared.is_plain_read)
+}
+
+/// The core would give it up after many steps.
+fn is_long_read(plans: &[Arc<Plan>]) -> bool {
+    let long = |plan: &Arc<Plan>| plan.prepared.is_long.load(Ordering::Relaxed);
+    is_plain_read(plans) && plans.iter().any(long)
+}
