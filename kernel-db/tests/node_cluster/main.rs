@@ -3,6 +3,7 @@
 mod blocks;
 mod cancel;
 mod cluster;
+mod databases;
 mod ddl;
 mod disk;
 mod event_loop;

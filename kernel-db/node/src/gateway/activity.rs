@@ -28,7 +28,7 @@ pub(super) fn pids_of(node: u64) -> RangeInclusive<i32> {
 }
 
 impl Connection {
-    fn terminate(&self) {
+    pub(super) fn terminate(&self) {
         for flag in self.running.borrow().iter().filter_map(|f| f.upgrade()) {
             flag.store(true, Ordering::Relaxed);
         }

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -13,14 +14,17 @@ use crate::clock::wall_us;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
-use kernel_pg_server::{Admission, Backend, Bound, ConnInfo};
-use kernel_sql::catalog::{Catalog, DEFAULT_DATABASE, Database};
+use kernel_pg_server::Admission;
+use kernel_sql::catalog::{Catalog, DEFAULT_DATABASE, Database, Object};
 use kernel_sql::functions::quoted_identifier;
+use kernel_sql::prepare::prepare;
+use kernel_sql::settings::name_scope;
 
 const DEFAULT_NAME: &str = "dbos";
 /// How long a connection to the default database waits for that database's newest settings.
 const SETTINGS_WAIT: Duration = Duration::from_millis(250);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+const DROP_TIMEOUT: Duration = Duration::from_secs(10);
 /// 1 January 2020. Transaction ids count microseconds from here, and last for 71 years.
 const ID_EPOCH_US: i64 = 1_577_836_800_000_000;
 /// The low bits of a transaction id are those of the node's id.
@@ -90,10 +94,25 @@ impl Gateway {
     pub(super) async fn sweep_temporary_schemas(self: Rc<Self>) {
         loop {
             let _ = tokio::time::timeout(SWEEP_INTERVAL, self.databases.sweep.notified()).await;
+            self.end_connections_to_dropped();
             for (database_id, schema) in self.abandoned_schemas() {
                 if let Err(error) = self.drop_schema(database_id, &schema).await {
                     tracing::debug!(schema, "could not drop a temporary schema: {error}");
                 }
+            }
+        }
+    }
+
+    /// DROP DATABASE misses a connection that begins while it runs, or whose node is cut off.
+    fn end_connections_to_dropped(&self) {
+        let catalog = self.catalog();
+        for connection in self.connections.borrow().values() {
+            let database = catalog.object(connection.info.scope().database);
+            if database
+                .and_then(Object::as_database)
+                .is_none_or(|d| d.dropped)
+            {
+                connection.terminate();
             }
         }
     }
@@ -133,18 +152,18 @@ impl Gateway {
             database_id,
             ..Context::of_user(DEFAULT_USER)
         };
-        let info = Rc::new(ConnInfo::new(String::new(), None, 1, context));
         let sql = format!(
             "DROP SCHEMA IF EXISTS {} CASCADE",
             quoted_identifier(schema)
         );
-        let bound = Bound {
-            statement: Rc::new(self.prepare(&info, &sql, &[]).await?),
-            params: Vec::new(),
-        };
-        let done = self.submit(&info, vec![bound], None).await;
-        self.disconnected(&info);
-        done.map(drop).map_err(|failed| failed.error)
+        let catalog = self.catalog().scoped(&Arc::new(name_scope(&context)));
+        let deadline = Instant::now() + DROP_TIMEOUT;
+        self.run_internal(
+            prepare(&catalog, &sql, &[])?,
+            Some(Arc::new(context)),
+            deadline,
+        )
+        .await
     }
 }
 

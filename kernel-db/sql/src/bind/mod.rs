@@ -58,6 +58,7 @@ mod with_writes;
 mod write;
 
 use std::collections::HashMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -308,6 +309,7 @@ impl<'a> Binder<'a> {
 
     pub(crate) fn statement(mut self, statement: &Statement, own_text: &str) -> Result<Prepared> {
         self.nodes_left += own_text.len() * NODES_PER_BYTE;
+        check_databases(self.catalog, statement)?;
         if let Some(on_relation) = self.through_view(statement)? {
             return self.statement(&on_relation, "");
         }
@@ -369,6 +371,18 @@ impl<'a> Binder<'a> {
             is_long: AtomicBool::new(false),
         }
     }
+}
+
+/// 0A000 if the statement names a relation of another database.
+fn check_databases(catalog: &Catalog, statement: &Statement) -> Result<()> {
+    let found = ast::visit_relations(statement, |name| {
+        let database = name.0.iter().rev().nth(2).and_then(|part| part.as_ident());
+        match database.map(|database| catalog.check_database(&ident(database))) {
+            Some(Err(error)) => ControlFlow::Break(error),
+            _ => ControlFlow::Continue(()),
+        }
+    });
+    found.break_value().map_or(Ok(()), Err)
 }
 
 /// An identifier as PostgreSQL reads it: lower case unless quoted.

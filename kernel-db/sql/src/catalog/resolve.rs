@@ -77,6 +77,16 @@ impl Catalog {
         found.filter(|found| !found.dropped)
     }
 
+    /// 0A000 unless `name`, the first part of `database.schema.object`, reaches this database.
+    pub fn check_database(&self, name: &str) -> Result<()> {
+        let reached = self.database_entry(name).map(|entry| entry.meta.oid);
+        if reached.unwrap_or(super::DEFAULT_DATABASE) == self.scope.database {
+            return Ok(());
+        }
+        let message = format!("cross-database references are not implemented: \"{name}\"");
+        Err(Error::new("0A000", message))
+    }
+
     /// A stored schema of the handle's database.
     pub fn schema(&self, name: &str) -> Option<&Arc<Schema>> {
         let name = match name {

@@ -8,14 +8,16 @@ use kernel_base::context::Context;
 
 /// A clause as the catalogue stores it and `pg_get_functiondef` prints it: `name TO 'a', 'b'`.
 pub fn clause(name: &str, value: &str) -> String {
+    let known = super::definition(name);
     let values = match name {
         "search_path" => super::identifier_list(value, ',').unwrap_or_default(),
-        _ => vec![value.to_string()],
+        _ => vec![known.map_or_else(|| value.to_string(), |known| known.shown(value))],
     };
     let literals = values
         .iter()
         .map(|v| format!("'{}'", v.replace('\'', "''")));
     let literals = literals.collect::<Vec<_>>().join(", ");
+    let name = known.map_or(name, |known| known.name);
     let name: Vec<String> = name.split('.').map(quoted_identifier).collect();
     match literals.is_empty() {
         true => format!("{} TO ''", name.join(".")),

@@ -10,5 +10,6 @@ mod routes;
 mod scripts;
 mod users;
 mod value_formats;
+mod views;
 
 use kernel_sql::testing as database;

@@ -19,6 +19,8 @@ SELECT * FROM constants;
 SELECT * FROM merged;
 SELECT * FROM hiding;
 SELECT * FROM sold;
+CREATE VIEW signs AS SELECT - -id AS n FROM item;
+SELECT * FROM signs;
 SELECT public.cheap.label FROM cheap;
 SELECT x, y FROM cheap AS c (x, y);
 

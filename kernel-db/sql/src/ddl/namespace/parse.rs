@@ -1,8 +1,9 @@
 //! The grammar of this folder's statements.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use sqlparser::ast::DataType;
+use sqlparser::ast::{DataType, Expr, Query, Value, visit_expressions_mut};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
@@ -146,7 +147,8 @@ fn create(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
         return Ok(Some(unsupported(p, "a view with options")));
     }
     expect(p, "as")?;
-    let query = p.parse_query()?;
+    let mut query = p.parse_query()?;
+    separate_signs(&mut query);
     if eat(p, "with") {
         return Ok(Some(unsupported(p, "WITH CHECK OPTION")));
     }
@@ -157,6 +159,19 @@ fn create(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
         columns,
         query,
     })))
+}
+
+/// Turns `- -x` into `-(-x)`, because it would be stored as `--x`, which starts a comment.
+fn separate_signs(query: &mut Query) {
+    let _ = visit_expressions_mut(query, |expr| {
+        if let Expr::UnaryOp { expr: operand, .. } = expr
+            && matches!(**operand, Expr::UnaryOp { .. })
+        {
+            let inner = std::mem::replace(&mut **operand, Expr::value(Value::Null));
+            **operand = Expr::Nested(Box::new(inner));
+        }
+        ControlFlow::<()>::Continue(())
+    });
 }
 
 fn create_database(p: &mut Parser<'_>) -> Parsed<Statement> {

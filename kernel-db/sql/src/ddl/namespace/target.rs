@@ -84,7 +84,11 @@ impl Change<'_> {
         let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
             [] => return Err(Error::new("42601", "column name must be qualified")),
             [name] => (None, name.as_str()),
-            [.., schema, name] => (Some(schema.as_str()), name.as_str()),
+            [schema, name] => (Some(schema.as_str()), name.as_str()),
+            [.., database, schema, name] => {
+                self.catalog.check_database(database)?;
+                (Some(schema.as_str()), name.as_str())
+            }
         };
         if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {
             return Err(no_schema(schema));
