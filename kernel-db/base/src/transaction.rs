@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::locks::{LockMode, WaitPolicy};
 use crate::scratch::ScratchFile;
+use crate::sequence::{Position, SequenceRow, Series};
 
 /// Number of slots that partition keys are spread over; partitions own slots.
 pub const SLOTS: u16 = 1024;
@@ -122,6 +123,26 @@ pub trait Store {
     /// The next number of the counter under this key. It stays taken, whatever becomes of the transaction.
     fn draw(&mut self, _key: &[u8], _slot: Slot) -> Result<u64> {
         Err(read_only())
+    }
+    /// The next value of the sequence under this key. None if it has reached its limit.
+    fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
+        let row = SequenceRow::from_bytes(self.counter_row(key, slot)?.as_ref())?;
+        let run = series.run(row.map_or(series.initial, |row| row.position), 1);
+        if let Some(position) = run.position_after(1) {
+            let after = SequenceRow::after(row, position).to_bytes();
+            self.put_at(Bytes::copy_from_slice(key), after, Some(slot))?;
+        }
+        Ok(run.get(0))
+    }
+    /// Moves the sequence under this key, as `setval` does.
+    fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
+        let row = SequenceRow::from_bytes(self.counter_row(key, slot)?.as_ref())?;
+        let after = SequenceRow::after(row, position).to_bytes();
+        self.put_at(Bytes::copy_from_slice(key), after, Some(slot))
+    }
+    /// The newest row of a counter or sequence, read without a lock.
+    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
+        self.get(key, Some(slot))
     }
     /// From now on only the past of a range is read: waits for whoever has locks or leases in it, as a write of all of it would, and its
     /// rows are the first to go from memory.

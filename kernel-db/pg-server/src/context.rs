@@ -12,6 +12,7 @@ use super::outcome;
 use super::reader::{Reader, wait};
 use kernel_base::context::{Context, SettingChange};
 use kernel_base::error::Result;
+use kernel_base::sequence::Drawn;
 use kernel_sql::settings::{COMMIT_ACTIONS, DISCARD_TEMP, TEMPORARY, WITH_COMMIT_ACTIONS};
 
 impl Reader {
@@ -79,6 +80,11 @@ impl Reader {
             self.save_settings();
         }
         if statement.uses_session {
+            if self.block.is_none() && self.txn.is_empty() {
+                // `currval` needs the outcomes of the transactions before this one.
+                let queue = self.queue.clone();
+                wait(|| queue.is_idle()).await;
+            }
             self.describe_transaction();
         }
         Ok(bound)
@@ -95,6 +101,7 @@ impl Reader {
             context.put("transaction_read_only", Some(read_only.to_owned()));
             context.put("transaction_isolation", Some(self.isolation().to_owned()));
         }
+        self.queue.sequences.borrow().describe(&mut context);
         self.info.set_context(context);
     }
 
@@ -106,7 +113,10 @@ impl Reader {
                     let changed = self.settings.assign(&name, value, local)?;
                     self.took_effect_all(changed.as_slice());
                 }
-                None => outcome.notices.push(notice),
+                None => match Drawn::from_notice(&notice) {
+                    Some(drawn) => self.queue.sequences.borrow_mut().record(drawn),
+                    None => outcome.notices.push(notice),
+                },
             }
         }
         Ok(())

@@ -28,6 +28,7 @@ use super::outcome;
 use super::reply;
 use super::settings::severity_rank;
 use kernel_base::error::{Error, Result};
+use kernel_base::sequence::{Drawn, SessionValues};
 use kernel_base::unsent::{Taken, Unsent};
 use kernel_sql::exec::row_bytes;
 use kernel_sql::time::style;
@@ -257,6 +258,8 @@ pub struct Queue {
     pub forgotten: RefCell<Vec<String>>,
     /// Lowest severity of notices that the client wants.
     pub min_severity: Cell<u8>,
+    /// What the statements answered so far have drawn from sequences.
+    pub sequences: RefCell<SessionValues>,
     /// Nothing is added any more.
     pub ended: Cell<bool>,
 }
@@ -276,6 +279,7 @@ impl Queue {
             answered: Cell::new(0),
             forgotten: RefCell::default(),
             min_severity: Cell::new(severity_rank("notice").unwrap_or(0)),
+            sequences: RefCell::default(),
             ended: Cell::new(false),
         }
     }
@@ -463,6 +467,10 @@ impl Queue {
     }
 
     fn notice(&self, notice: &Notice, out: &mut BytesMut) -> Result<()> {
+        if let Some(drawn) = Drawn::from_notice(notice) {
+            self.sequences.borrow_mut().record(drawn);
+            return Ok(());
+        }
         if severity_rank(&notice.severity).is_some_and(|rank| rank < self.min_severity.get()) {
             return Ok(());
         }

@@ -4,7 +4,7 @@ use futures::future::join_all;
 use kernel_db::node::Durability;
 use tokio_postgres::Client;
 
-use crate::cluster::{Cluster, query};
+use crate::cluster::{Cluster, query, state};
 
 async fn clients(cluster: &Cluster, nodes: &[u64]) -> Vec<Client> {
     let clients = join_all(nodes.iter().map(|node| cluster.connect(*node))).await;
@@ -88,4 +88,25 @@ async fn a_cycle_over_three_nodes_has_one_victim() {
     let failures: Vec<String> = join_all(finish).await.into_iter().flatten().collect();
     assert_eq!(failures, ["40P01"]);
     assert_eq!(query(&clients[0], "SELECT sum(v) FROM t").await, "4");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_draws_dense_values_and_remembers_its_own() {
+    let cluster = Cluster::steady(2, 4, 1, Durability::Memory);
+    let clients = clients(&cluster, &[2, 1]).await;
+    let [one, other] = &clients[..] else { unreachable!() };
+    query(one, "CREATE TABLE t (k int, id serial, PRIMARY KEY (k, id))").await;
+    assert_eq!(state(one, "SELECT lastval()").await, "55000");
+    for k in 1..=5 {
+        let drawn = query(one, &format!("INSERT INTO t VALUES ({k}) RETURNING id")).await;
+        assert_eq!(drawn, k.to_string());
+    }
+    query(one, "BEGIN").await;
+    query(one, "INSERT INTO t VALUES (1), (2), (3)").await;
+    assert_eq!(query(one, "SELECT currval('t_id_seq')").await, "8");
+    query(one, "ROLLBACK").await;
+    assert_eq!(query(one, "SELECT nextval('t_id_seq')").await, "9");
+    assert_eq!(state(other, "SELECT currval('t_id_seq')").await, "55000");
+    assert_eq!(query(other, "SELECT nextval('t_id_seq')").await, "10");
+    assert_eq!(query(one, "SELECT lastval()").await, "9");
 }

@@ -390,6 +390,20 @@ impl Store for TxnStore<'_> {
         self.rows.draw(self.group_of(slot), key)
     }
 
+    fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
+        self.check_writes()?;
+        self.rows.next_value(self.group_of(slot), key, series)
+    }
+
+    fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
+        self.check_writes()?;
+        self.rows.set_position(self.group_of(slot), key, position)
+    }
+
+    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
+        self.rows.counter_row(self.group_of(slot), key)
+    }
+
     fn delete_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {
         Err(Error::unsupported(
             "dropping rows of a table inside a transaction",

@@ -1,6 +1,7 @@
 //! Calls: operators, built-in functions, special forms, functions of the user's.
 
 mod patterns;
+mod sequences;
 
 use std::sync::Arc;
 
@@ -11,13 +12,13 @@ use super::coerce::{cast_expr, compared_as};
 use super::inline::inlined;
 use super::names::column_parts;
 use super::set_function::returns_rows;
-use super::stored::{is_regclass, name_in_text};
+use super::stored::name_in_text;
 use super::table_function::expression_call;
 use super::window::check_has_over;
 use super::{Binder, Typed, name_span, object_name, parse};
 use crate::aggregate::is_aggregate;
 use crate::cast::CastContext;
-use crate::catalog::{Flag, Sequence, no_schema};
+use crate::catalog::{Flag, no_schema};
 use crate::functions::{
     Function, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_operator,
     resolve_unary, unknown_function,
@@ -152,11 +153,10 @@ impl Binder<'_> {
             "coalesce" => return self.without_set_call(|b| b.coalesce(&call)),
             "greatest" | "least" => return self.extreme(&call),
             "nullif" => return self.null_if(&call),
-            "nextval" | "currval" => return self.sequence_call(&call),
-            "setval" | "lastval" => {
-                return Err(Error::unsupported(call.name).hint(
-                    "each partition has its own counter for a sequence; use nextval and currval",
-                ));
+            "nextval" | "currval" | "lastval" => {
+                if let Some(bound) = self.sequence_call(&call.name, &call.args)? {
+                    return Ok(bound);
+                }
             }
             "dbos.partition_of" => return self.partition_of(&call),
             "row" => return self.row(call.args.iter().copied()),
@@ -403,40 +403,6 @@ impl Binder<'_> {
             Expr::NullIf(Box::new(left), Box::new(right)),
             data_type,
         ))
-    }
-
-    fn sequence_call(&mut self, call: &Call<'_>) -> Result<Typed> {
-        let [name] = call.args.as_slice() else {
-            return Err(Error::new(
-                "42883",
-                format!("function {} takes the name of a sequence", call.name),
-            ));
-        };
-        let name = match name {
-            ast::Expr::Cast {
-                expr, data_type, ..
-            } if is_regclass(data_type) => expr,
-            other => *other,
-        };
-        let bound = self.expr(name)?;
-        let Expr::Const(Value::Text(name)) = bound.expr else {
-            return Err(Error::unsupported("a computed sequence name"));
-        };
-        let sequence = self.sequence(&name)?;
-        self.uses.push(sequence.meta.oid);
-        self.writes |= call.name == "nextval";
-        let expr = if call.name == "nextval" {
-            Expr::NextVal(sequence)
-        } else {
-            Expr::CurrVal(sequence)
-        };
-        Ok(Typed::new(expr, DataType::Int8))
-    }
-
-    fn sequence(&self, name: &str) -> Result<Arc<Sequence>> {
-        let (schema, plain) = name_in_text(name)?;
-        let found = self.catalog.sequence_in(schema.as_deref(), &plain).cloned();
-        found.ok_or_else(|| Error::new("42P01", format!("relation \"{name}\" does not exist")))
     }
 
     /// dbos.partition_of('table', key): the partition that holds the key's rows.

@@ -225,6 +225,12 @@ impl Binder<'_> {
                 factor.rename(alias)?;
                 return Ok(factor);
             }
+            Some(Relation::Sequence(sequence)) => {
+                let mut factor = self.derived_by(false, None, |b| b.sequence_query(sequence))?;
+                factor.alias = plain;
+                factor.rename(alias)?;
+                return Ok(factor);
+            }
             _ => return Err(self.no_table(name, schema.as_deref(), &plain)),
         };
         let columns = table

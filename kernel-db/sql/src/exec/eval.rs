@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::kept::Kept;
 use super::truth::truth;
-use super::{ExecCtx, Frame, cost, query};
+use super::{sequences, ExecCtx, Frame, cost, query};
 use crate::bind::parse;
 use crate::cast::{self, CastContext};
-use crate::catalog::{Returned, Sequence};
+use crate::catalog::Returned;
 use crate::compare::{compare, sql_compare};
 use crate::functions::Function;
 use crate::plan::{Expr, Query, RoutineCall, SubqueryKind};
@@ -148,8 +148,8 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
             Returned::One(value) => Ok(value),
             Returned::Set(_) => Err(Error::internal("a set was planned as one value")),
         },
-        Expr::NextVal(sequence) => next_value(sequence, ctx),
-        Expr::CurrVal(sequence) => current_value(sequence, ctx),
+        Expr::NextVal(sequence) => sequences::next_value(sequence, ctx),
+        Expr::CurrVal(sequence) => sequences::current_value(sequence, ctx),
         Expr::PartitionOf(key) => partition_of(key, frame, ctx),
         Expr::Row(fields) => record(fields, frame, ctx),
         Expr::Aggregate(_) => Err(Error::internal("an aggregate outside of its group")),
@@ -420,43 +420,3 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     returned
 }
 
-fn current_value(sequence: &Sequence, ctx: &ExecCtx<'_>) -> Result<Value> {
-    let found = ctx.counts.iter().find(|(id, _)| *id == sequence.id);
-    let (_, count) = found.ok_or_else(|| {
-        Error::unsupported("currval of a nextval in another statement")
-            .hint("use INSERT ... RETURNING, or call nextval in the same statement")
-    })?;
-    value_at(*count, sequence, ctx)
-}
-
-fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
-    let count = super::counters::next_counter(sequence.id, ctx)?;
-    let value = value_at(count, sequence, ctx)?;
-    ctx.counts.retain(|(id, _)| *id != sequence.id);
-    ctx.counts.push((sequence.id, count));
-    Ok(value)
-}
-
-/// The value of this partition's n-th call of `nextval`.
-fn value_at(count: u64, sequence: &Sequence, ctx: &ExecCtx<'_>) -> Result<Value> {
-    let spread = (i128::from(count) - 1) * i128::from(ctx.env.partitions.max(1))
-        + i128::from(ctx.env.partition);
-    let value = i128::from(sequence.start) + i128::from(sequence.increment) * spread;
-    let limit = if sequence.increment > 0 {
-        sequence.max
-    } else {
-        sequence.min
-    };
-    let value = i64::try_from(value)
-        .ok()
-        .filter(|v| (sequence.min..=sequence.max).contains(v));
-    value.map(Value::Int8).ok_or_else(|| {
-        Error::new(
-            "2200H",
-            format!(
-                "nextval: reached the limit of sequence \"{}\" ({limit})",
-                sequence.name
-            ),
-        )
-    })
-}

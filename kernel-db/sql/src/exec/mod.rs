@@ -25,6 +25,7 @@ mod routine;
 mod row_locks;
 mod rows_call;
 mod scan;
+pub mod sequences;
 mod source;
 mod spool;
 mod state;
@@ -47,7 +48,7 @@ use super::functions::FnCtx;
 use super::plan::{Expr, Plan};
 use super::schema::SchemaAccess;
 pub use backfill::{dropped_index, run as backfill};
-pub use counters::{count_of, rollback_to};
+pub use counters::rollback_to;
 pub use foreign_keys::{Deferred, check_deferred};
 pub(super) use foreign_keys::{set_constraints, validate_foreign_key};
 pub use kernel_base::error::Notice;
@@ -95,8 +96,7 @@ pub struct ExecCtx<'a> {
     definer: Option<Arc<FunctionDef>>,
     /// The error that is propagating comes from a RAISE statement, not from the kernel.
     pub(super) raised: bool,
-    /// How far `nextval` has counted in this transaction, by sequence id.
-    counts: Vec<(u32, u64)>,
+    sequences: sequences::Touched,
     /// Results of the statement's subqueries, and its long lists, that are the same for all rows, by their place in memory.
     subqueries: Vec<(usize, Value)>,
     /// Of each CASE whose conditions are being evaluated.
@@ -128,7 +128,7 @@ impl<'a> ExecCtx<'a> {
             depth: 0,
             definer: None,
             raised: false,
-            counts: Vec::new(),
+            sequences: sequences::Touched::default(),
             subqueries: Vec::new(),
             operands: Vec::new(),
             events: Vec::new(),

@@ -80,7 +80,7 @@ pub fn backends_in(ctx: &ExecCtx<'_>, database: u32) -> Result<Vec<i32>> {
 
 macro_rules! lookups {
     ($($variant:ident $name:literal ($($arg:ident),*) -> $ret:expr),* $(,)?) => {
-        /// A built-in function that asks the nodes.
+        /// A built-in function that asks the nodes, or reads or changes a sequence.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Lookup { $($variant),* }
 
@@ -113,6 +113,14 @@ lookups! {
     Cancel "pg_cancel_backend" (Int4) -> Bool,
     Terminate "pg_terminate_backend" (Int4) -> Bool,
     TerminateWithin "pg_terminate_backend" (Int4, Int8) -> Bool,
+    NextVal "nextval" (Regclass) -> Int8,
+    CurrVal "currval" (Regclass) -> Int8,
+    LastVal "lastval" () -> Int8,
+    SetVal "setval" (Regclass, Int8) -> Int8,
+    SetValCalled "setval" (Regclass, Int8, Bool) -> Int8,
+    SequenceLastValue "pg_sequence_last_value" (Regclass) -> Int8,
+    SequenceValue "dbos_sequence_value" (Regclass) -> Int8,
+    SequenceIsCalled "dbos_sequence_is_called" (Regclass) -> Bool,
     Blockers "pg_blocking_pids" (Int4) -> Int4.array_of(),
 }
 
@@ -126,7 +134,7 @@ impl Lookup {
         if args.iter().any(Value::is_null) {
             return Ok(Value::Null);
         }
-        let number = oid_of(&args[0]);
+        let number = args.first().map_or(0, oid_of);
         let catalog = std::sync::Arc::clone(ctx.catalog());
         let (own, indexes) = match self {
             Self::Cancel => return signal(ctx, number as i32, Signal::Cancel),
@@ -151,6 +159,7 @@ impl Lookup {
             Self::RelationSize | Self::TableSize => (true, false),
             Self::IndexesSize => (false, true),
             Self::TotalSize => (true, true),
+            _ => return self.on_sequence(args, ctx),
         };
         let class = Class::by_oid(&catalog, number);
         let size = class.map(|class| sizes::relation(ctx, class.relation, own, indexes));

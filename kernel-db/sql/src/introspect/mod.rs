@@ -17,6 +17,7 @@ pub(crate) mod privileges;
 pub(crate) mod reg;
 mod relations;
 mod rows;
+mod sequences;
 pub(crate) mod sets;
 mod sizes;
 

@@ -395,6 +395,7 @@ impl Expr {
         self.walk(&mut |e| {
             found |= match e {
                 Self::Routine(_) | Self::NextVal(_) | Self::CurrVal(_) => true,
+                Self::Lookup { .. } => true,
                 Self::Function { function, .. } => function.volatility == Volatility::Volatile,
                 _ => false,
             }

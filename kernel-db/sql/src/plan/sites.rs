@@ -300,13 +300,20 @@ impl<'a> Found<'a> {
         match expr {
             Expr::Subquery { query, .. } => self.query(query),
             Expr::Routine(call) => self.routine(call),
-            Expr::NextVal(_) => self.writes = true,
+            Expr::NextVal(_) => self.sequence_site(),
+            Expr::Lookup { lookup, .. } if lookup.changes_sequence() => self.sequence_site(),
             Expr::Function { function, .. } => {
                 self.calls |= function.volatility == Volatility::Volatile;
             }
             _ => {}
         }
         expr.children(&mut |e| self.expr(e));
+    }
+
+    fn sequence_site(&mut self) {
+        self.writes = true;
+        let key = crate::Value::Int8(crate::exec::sequences::SEQUENCE_SLOT.into());
+        self.sites.push(Site::Key(Expr::Const(key)));
     }
 
     fn routine(&mut self, call: &RoutineCall) {

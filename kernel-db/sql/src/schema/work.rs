@@ -161,6 +161,7 @@ fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {
 fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {
     if garbage.index.is_none() {
         store.delete(&keys::counter_key(garbage.table))?;
+        store.delete(&crate::exec::sequences::sequence_key(garbage.table))?;
     }
     // A range tombstone slows down later reads, so an empty range gets none.
     let (from, to) = keys::range_of(garbage.table, garbage.index);

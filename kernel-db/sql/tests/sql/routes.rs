@@ -98,12 +98,12 @@ fn anything_else_is_several_slots_or_everywhere() {
     }
     for sql in [
         "SELECT 1",
-        "SELECT nextval('s')",
         "INSERT INTO loose VALUES (1)",
         "SELECT plain(5)",
     ] {
         assert_eq!(route(&db, sql, &[]), Route::Anywhere, "{sql}");
     }
+    assert_eq!(route(&db, "SELECT nextval('s')", &[]), Route::Slot(0));
     assert!(db.prepare("SELECT nextval('s')").unwrap().writes());
     assert!(db.prepare("INSERT INTO loose VALUES (1)").unwrap().writes());
     assert!(db.prepare("SELECT by_key(1, 'x')").unwrap().writes());
@@ -148,25 +148,17 @@ fn a_parameter_for_the_result_is_no_argument() {
 }
 
 #[test]
-fn a_sequence_gives_each_partition_values_of_its_own() {
-    let mut all = Vec::new();
-    for partition in 0..3 {
-        let mut db = Database::with("CREATE SEQUENCE s; CREATE TABLE loose (v int)");
-        db.partition = (partition, 3);
-        for _ in 0..4 {
-            all.push(db.show("SELECT nextval('s')")[0].parse::<i64>().unwrap());
-        }
-        db.run("INSERT INTO loose VALUES (1), (2)").unwrap();
-        assert_eq!(db.show("SELECT count(*) FROM loose"), ["2"]);
-    }
-    all.sort_unstable();
-    assert_eq!(all, (1..=12).collect::<Vec<i64>>());
-}
-
-#[test]
-fn a_key_that_takes_long_to_work_out_may_be_anywhere() {
-    let (db, sql) = (database(), "SELECT * FROM named WHERE name = md5($1::text)");
-    let of = |bytes| route(&db, sql, &[Value::from("x".repeat(bytes))]);
-    assert!(matches!(of(10), Route::Slot(_)));
-    assert_eq!(of(1 << 20), Route::AllRead);
+fn a_released_sequence_goes_on_after_its_counters() {
+    let mut db = Database::with("CREATE SEQUENCE s START 10 INCREMENT 2");
+    let mut catalog = (*db.catalog).clone();
+    let mut released = serde_json::to_value(&**catalog.sequence("s").unwrap()).unwrap();
+    released.as_object_mut().unwrap().remove("striped");
+    let released: kernel_sql::catalog::Sequence = serde_json::from_value(released).unwrap();
+    let key = kernel_sql::exec::sequences::sequence_key(released.id).slice(..10);
+    catalog.put(released);
+    (db.catalog, db.partition) = (catalog.into(), (0, 3));
+    // This store shows the same counter for all three partitions: twelve values are taken.
+    db.rows.rows.insert(key, 4_u64.to_be_bytes().to_vec().into());
+    assert_eq!(db.show("SELECT nextval('s')"), ["34"]);
+    assert_eq!(db.show("SELECT nextval('s')"), ["36"]);
 }

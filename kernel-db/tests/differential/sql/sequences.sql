@@ -2,8 +2,6 @@
 CREATE SEQUENCE s1 START 5 INCREMENT BY 2 NO CYCLE CACHE 1 MAXVALUE 9 MINVALUE 1;
 SELECT nextval('s1') AS v;
 SELECT nextval('s1') AS v, currval('s1') AS w;
--- differs: currval knows the nextval of its own statement
-SELECT currval('s1') AS w;
 SELECT nextval('s1') AS v;
 SELECT nextval('s1') AS v;
 CREATE SEQUENCE s2 NO MINVALUE MAXVALUE 3 START WITH 3;

@@ -38,7 +38,7 @@ impl SequenceType {
     }
 }
 
-/// A sequence. Partition p of P takes the values `start + increment * (n * P + p)`: distinct, not dense.
+/// A sequence. `exec/sequences.rs` keeps its state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Sequence {
@@ -60,6 +60,15 @@ pub struct Sequence {
     pub cache: Option<i64>,
     /// The first value after the last restart, if that is not `start`.
     pub restart: Option<i64>,
+    /// Release 46ffae7 created it, and may have counted in every partition.
+    #[serde(default = "is_released")]
+    pub striped: bool,
+    /// The increment of that time, if it was changed since.
+    pub striped_increment: Option<i64>,
+}
+
+fn is_released() -> bool {
+    true
 }
 
 impl Sequence {

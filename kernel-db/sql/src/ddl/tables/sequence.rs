@@ -139,6 +139,7 @@ impl Change<'_> {
             ));
         }
         let mut sequence = old.clone();
+        sequence.striped_increment = old.striped_increment.or(old.striped.then_some(old.increment));
         self.apply_options(&mut sequence, options, false)?;
         if options.restart.is_some() {
             self.restart_counter(&mut sequence);
@@ -151,6 +152,7 @@ impl Change<'_> {
     pub(super) fn restart_counter(&mut self, sequence: &mut Sequence) {
         self.drop_rows(sequence.id);
         sequence.id = self.catalog.take_id();
+        sequence.striped = false;
     }
 
     fn apply_options(

@@ -136,7 +136,8 @@ pub(super) fn time_zones(rows: &mut Rows<'_>, now_us: i64) {
 
 pub(super) fn sequences(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let catalog = Arc::clone(ctx.catalog());
-    for sequence in catalog.sequences() {
+    let all: Vec<_> = catalog.sequences().cloned().collect();
+    for (sequence, position) in all.iter().zip(super::super::sequences::positions(&all, ctx)?) {
         row!(rows;
             schemaname = catalog.schema_name(&sequence.meta),
             sequencename = &sequence.name,
@@ -148,6 +149,7 @@ pub(super) fn sequences(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()
             increment_by = sequence.increment,
             cycle = sequence.cycle,
             cache_size = sequence.cache.unwrap_or(1),
+            last_value = position.called.then_some(position.last),
         );
     }
     Ok(())
