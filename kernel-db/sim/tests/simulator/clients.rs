@@ -117,6 +117,8 @@ struct Current {
     /// How a gateway runs it, if one does, and whether that is under way.
     gateway: Option<Mode>,
     running: bool,
+    /// The lane's clock when it began.
+    seen: u64,
     /// How long it has waited for a change.
     waited_us: u64,
     /// The leader can tell when the client is gone, and is told so here.
@@ -181,6 +183,9 @@ pub struct Clients {
     /// As in `Plan`.
     ordered_permille: u64,
     crossing_permille: u64,
+    focus_permille: (u64, u64),
+    /// False: a crossing operation reads both lists, or writes both.
+    mixes_steps: bool,
     changes_schema: bool,
     /// They send messages, and wait for them.
     waits: bool,
@@ -240,6 +245,8 @@ impl Clients {
             conflicts: 0,
             ordered_permille: plan.ordered_permille(),
             crossing_permille: plan.crossing_permille(),
+            focus_permille: plan.focus_permille(),
+            mixes_steps: !plan.slow_readers(),
             changes_schema: plan.changes_schema(),
             waits: plan.waits,
             counting: plan.counting(),
@@ -370,6 +377,7 @@ impl Clients {
             },
             gateway,
             running: false,
+            seen: self.lanes[lane].clock,
             waited_us: 0,
             gone: None,
         });
@@ -409,6 +417,9 @@ impl Clients {
         current.running = false;
         let job = &self.operations[current.operation].job;
         let error = match heard {
+            Heard::Reply(Ok(_), ts) if job.writes() && current.gateway.is_none() && ts <= current.seen => {
+                Error::internal(format!("a commit at {ts}, although its client had seen {}", current.seen))
+            }
             Heard::Reply(Ok(reply), _) => return self.replied(lane, now_us, &reply, rng),
             Heard::Ts(Ok(ts)) => {
                 let snapshot = &mut current.snapshot;

@@ -37,6 +37,10 @@ impl World {
             self.stall_links_to(node);
             return Ok(());
         }
+        let transfers = self.plan.transfer_permille();
+        if transfers > 0 && self.rng.permille(transfers) {
+            return self.transfer_to(node);
+        }
         match self.rng.range(0, 20) {
             0..3 => self.crash(node, false),
             3..5 => self.crash(node, true),
@@ -82,15 +86,17 @@ impl World {
                 self.slow_link(node);
                 Ok(())
             }
-            _ => {
+            _ => self.transfer_to(node),
+        }
+    }
+
+    fn transfer_to(&mut self, node: u64) -> Result<(), Error> {
                 let group = self.rng.range(1, u64::from(self.plan.all_groups()) + 1) as u32;
                 let leader = self.node_ids().find(|n| self.leads(*n, group));
                 let from = leader.unwrap_or(node);
                 self.totals
                     .add("fault: leader transfer", u64::from(from != node));
                 self.input(from, group, Input::TransferLeader(node))
-            }
-        }
     }
 
     fn any_node(&mut self) -> u64 {

@@ -15,6 +15,8 @@ const SEEDS: u64 = 60;
 struct Kept {
     fault: &'static str,
     run: Small,
+    /// Which of the seeds from `run.seed` on finds the bug, from 0.
+    offset: u64,
 }
 
 fn kept(
@@ -32,7 +34,7 @@ fn kept(
         length_us: length_ms * 1000,
         disasters: disasters.to_vec(),
     };
-    Kept { fault, run }
+    Kept { fault, run, offset: 0 }
 }
 
 /// The seed that a fault was found with.
@@ -41,16 +43,8 @@ pub fn seed_of(fault: &str) -> u64 {
     kept.map_or(0, |kept| kept.run.seed)
 }
 
-/// Disasters among which a new leader forgets read leases.
-const LEASES: &[u64] = &[
-    0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 19, 20, 21, 22, 23, 24, 28, 29, 31,
-];
-
-/// Disasters among which an old acknowledgement arrives at its leader after the replica was made anew.
-const ACKS: &[u64] = &[
-    0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 22, 24, 25, 26, 27,
-    28, 29, 31, 33, 34, 35, 38, 40, 42, 46,
-];
+/// All disasters of a short run.
+const FIRST: &[u64] = &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 
 fn all() -> Vec<Kept> {
     let mut all = of_members();
@@ -61,7 +55,7 @@ fn all() -> Vec<Kept> {
 /// Faults of replicas that come and go, or take a checkpoint.
 fn of_members() -> Vec<Kept> {
     vec![
-        kept("late-step-taken", 77, false, false, 60000, &[]),
+        kept("late-step-taken", 77, false, false, 60000, &[]).at(7),
         kept("leader-stays", 13, false, true, 5625, &[]),
         kept(
             "campaign-amid-checkpoint",
@@ -70,12 +64,12 @@ fn of_members() -> Vec<Kept> {
             false,
             15000,
             &[9, 11, 15],
-        ),
-        kept("empty-voter", 133, false, false, 3750, &[0, 3]),
-        kept("late-heartbeat", 1, false, false, 33750, &[17]),
-        kept("late-ack-counts", 34, false, false, 60000, ACKS),
-        kept("turned-back-dropped", 133, false, true, 4506, &[]),
-        kept("back-to-lost-disk", 4, false, false, 9493, &[5, 6]),
+        ).at(2),
+        kept("empty-voter", 133, false, false, 3750, &[0, 3]).at(1),
+        kept("late-heartbeat", 1, false, false, 33750, &[17]).at(8),
+        kept("late-ack-counts", 34, false, true, 40000, &[]),
+        kept("turned-back-dropped", 133, false, true, 4506, &[]).at(1),
+        kept("back-to-lost-disk", 4, false, false, 9493, &[5, 6]).at(4),
     ]
 }
 
@@ -92,54 +86,33 @@ fn of_groups() -> Vec<Kept> {
                 6, 7, 9, 10, 11, 16, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 31, 32, 33, 34,
                 35, 36, 37, 38, 40, 41,
             ],
-        ),
+        ).at(22),
         kept("ack-before-fsync", 0, true, true, 200, &[]),
-        kept("forgotten-session-write", 0, true, false, 1875, &[1]),
-        kept(
-            "forgotten-read-ceiling",
-            2,
-            true,
-            false,
-            33750,
-            &[12, 13, 14, 15, 17, 18, 19],
-        ),
-        kept("overlay-kept", 1, true, true, 5625, &[2, 3]),
+        kept("forgotten-session-write", 0, true, false, 1875, &[1]).at(5),
+        kept("forgotten-read-ceiling", 2, true, true, 10000, FIRST).at(2),
+        kept("overlay-kept", 1, true, true, 5625, &[2, 3]).at(21),
         kept("reply-before-commit", 0, true, true, 9493, &[]),
         kept("truncation-before-flush", 0, true, true, 1055, &[]),
         kept("vote-not-synced", 1, true, true, 200, &[]),
-        kept("early-lock-release", 0, true, false, 1407, &[]),
-        kept("told-before-commit", 724, true, false, 7500, &[0, 1, 2, 3]),
-        kept("settlement-refused", 66, true, false, 30000, &[8, 12, 13]),
-        kept("failure-kept", 0, true, true, 200, &[]),
+        kept("early-lock-release", 0, true, false, 1407, &[]).at(7),
+        kept("told-before-commit", 724, true, false, 7500, &[0, 1, 2, 3]).at(10),
+        kept("settlement-refused", 0, true, true, 4000, &[]).at(6),
+        kept("failure-kept", 0, true, true, 200, &[]).at(5),
         kept("opened-early", 0, true, true, 200, &[]),
-        kept(
-            "prepare-without-read-locks",
-            37,
-            true,
-            false,
-            11250,
-            &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9],
-        ),
-        kept("lease-not-awaited", 0, false, false, 1407, &[]),
-        kept("seen-forgotten", 13, true, false, 16875, &[0, 1, 3, 12]),
+        kept("prepare-without-read-locks", 0, true, true, 6000, &[]).at(8),
+        kept("lease-not-awaited", 0, false, false, 1407, &[]).at(4),
+        kept("seen-forgotten", 0, true, true, 1500, &[]),
         kept("lost-wake-up", 0, false, true, 4219, &[]),
         kept("rollback-before-decided", 0, false, false, 4747, &[]),
-        kept("leases-forgotten", 62, false, false, 45000, LEASES),
-        kept("range-not-locked", 22, false, false, 9493, &[4, 5]),
-        kept("rows-left-early", 0, true, true, 334, &[]),
+        kept("leases-forgotten", 0, false, true, 10000, FIRST).at(2),
+        kept("range-not-locked", 22, false, false, 9493, &[4, 5]).at(32),
+        kept("rows-left-early", 0, true, true, 334, &[]).at(2),
         kept("vote-inside-lease", 1, true, true, 5625, &[2, 3]),
         kept("local-deadlocks-only", 0, true, true, 5000, &[]),
-        kept("abandoned-wait-kept", 0, true, true, 10000, &[]),
+        kept("abandoned-wait-kept", 0, true, true, 2000, &[]),
         kept("table-locked-in-one-partition", 0, true, true, 2000, &[]),
         kept("applied-unwritten", 0, true, true, 200, &[]),
-        kept(
-            "locks-not-looked-at",
-            27,
-            true,
-            true,
-            30000,
-            &[0, 1, 2, 3, 12, 15, 18],
-        ),
+        kept("locks-not-looked-at", 4, true, true, 12000, FIRST).at(1),
     ]
 }
 
@@ -147,6 +120,14 @@ fn of_groups() -> Vec<Kept> {
 const QUICK_US: u64 = 2_000_000;
 
 impl Kept {
+    fn at(self, offset: u64) -> Self {
+        Self { offset, ..self }
+    }
+
+    fn seed(&self) -> u64 {
+        self.run.seed + self.offset
+    }
+
     fn plan(&self, mutation: Option<Mutation>) -> Plan {
         self.run.plan(&Plan {
             mutation,
@@ -159,8 +140,8 @@ impl Kept {
     fn find(&self, seeds: u64) -> Option<Failure> {
         let plan = |_| self.plan(Mutation::named(self.fault));
         // The run's own seed first, so that no other is started in vain.
-        let own = run_all(self.run.seed, 1, plan).err();
-        own.or_else(|| run_all(self.run.seed + 1, seeds - 1, plan).err())
+        let own = run_all(self.seed(), 1, plan).err();
+        own.or_else(|| run_all(self.seed() + 1, seeds - 1, plan).err())
     }
 }
 
@@ -169,7 +150,7 @@ fn check(chosen: impl Fn(&Small) -> bool) {
     let mut lost = Vec::new();
     for kept in all().into_iter().filter(|kept| chosen(&kept.run)) {
         let fault = kept.fault;
-        let right = run_all(kept.run.seed, 1, |_| kept.plan(None));
+        let right = run_all(kept.seed(), 1, |_| kept.plan(None));
         assert!(right.is_ok(), "{fault}: {}", right.unwrap_err().error);
         if kept.find(SEEDS).is_none() {
             lost.push(fault);
@@ -182,17 +163,21 @@ fn check(chosen: impl Fn(&Small) -> bool) {
 }
 
 /// Tells which runs still find their bugs within `RUNS` seeds, after a change of the kernel.
+/// `SEED` tries another plan.
 #[test]
 #[ignore = "run it by name"]
 fn report_kept_runs() {
     let one = mutation();
     let is_chosen = |kept: &Kept| one.is_none() || one == Mutation::named(kept.fault);
-    for kept in all().into_iter().filter(is_chosen) {
+    for mut kept in all().into_iter().filter(is_chosen) {
+        kept.run.seed = number("SEED", kept.run.seed);
         let found = kept.find(number("RUNS", SEEDS).max(1)).map(|failure| {
             let error: String = failure.error.chars().take(120).collect();
-            (failure.seed - kept.run.seed + 1, error)
+            (failure.seed - kept.run.seed, error)
         });
-        println!("{:26} {found:?}", kept.fault);
+        let seed = found.as_ref().map_or(kept.seed(), |(offset, _)| kept.run.seed + offset);
+        let without = run_all(seed, 1, |_| kept.plan(None)).err().map(|f| f.error);
+        println!("{:26} at {found:?}; without the bug: {without:?}", kept.fault);
     }
 }
 

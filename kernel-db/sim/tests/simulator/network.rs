@@ -139,7 +139,8 @@ impl World {
             self.after(50, 400_000, Event::Deliver(group, number, message.clone()));
         }
         let mut high = 2_000;
-        if self.rng.permille(self.plan.late) {
+        let is_ack = message.get_msg_type() == MessageType::MsgAppendResponse;
+        if self.rng.permille(self.plan.late_permille(is_ack)) {
             self.totals.add("fault: message late", 1);
             high = self.plan.late_us();
         }

@@ -115,6 +115,14 @@ impl Plan {
         }
     }
 
+    /// Thousandths of messages that are late. `is_ack`: of responses to appends.
+    pub fn late_permille(&self, is_ack: bool) -> u64 {
+        match self.sought {
+            Some(Mutation::LateAckCounts) if is_ack => 200,
+            _ => self.late,
+        }
+    }
+
     /// How late a message may be, in microseconds.
     pub fn late_us(&self) -> u64 {
         match self.sought {
@@ -142,7 +150,7 @@ impl Plan {
         self.sought == Some(Mutation::CampaignAmidCheckpoint)
     }
 
-    /// Transactions take their time between two read locks, so that leaders change meanwhile.
+    /// The transactions of one node take their time between two read locks, so that leaders change meanwhile.
     pub fn slow_readers(&self) -> bool {
         self.sought == Some(Mutation::LocksNotLookedAt)
     }
@@ -162,6 +170,7 @@ impl Plan {
             Some(
                 Mutation::LocalDeadlocksOnly
                 | Mutation::PrepareWithoutReadLocks
+                | Mutation::SettlementRefused
                 | Mutation::LocksNotLookedAt,
             ) => 800,
             _ if self.disasters % 4 == 2 => 200,
@@ -172,6 +181,31 @@ impl Plan {
     /// A table's schema changes beside its writers.
     pub fn changes_schema(&self) -> bool {
         self.disasters % 16 == 8 || self.sought == Some(Mutation::TableLockedInOnePartition)
+    }
+
+    /// In one run of sixteen, ordinary transactions escalate their locks and commit in stages.
+    pub fn gateway_locks_max(&self) -> usize {
+        match self.disasters % 16 {
+            12 => 8,
+            _ => usize::MAX,
+        }
+    }
+
+    /// Thousandths of disasters that are replaced by a transfer of leadership.
+    pub fn transfer_permille(&self) -> u64 {
+        match self.sought {
+            Some(Mutation::LeasesForgotten | Mutation::ForgottenReadCeiling | Mutation::LocksNotLookedAt) => 900,
+            _ => 0,
+        }
+    }
+
+    /// Thousandths of operations that read or write one register, and that read a snapshot.
+    pub fn focus_permille(&self) -> (u64, u64) {
+        match self.sought {
+            Some(Mutation::LeasesForgotten) => (900, 0),
+            Some(Mutation::ForgottenReadCeiling) => (0, 600),
+            _ => (0, 0),
+        }
     }
 
     /// A leader that leaves its group does not transfer leadership first. Otherwise a leader is
@@ -215,7 +249,10 @@ impl Plan {
             reply_bytes_max: self.sessions_max * 100,
             log_bytes_max: self.log_bytes_max,
             tip_bytes_max: self.tip_bytes_max,
-            queue_max: self.queue_max,
+            queue_max: match self.sought {
+                Some(Mutation::SettlementRefused) => 4,
+                _ => self.queue_max,
+            },
             snapshot_patience_ticks: 60,
             election_ticks: self.election_ticks,
             batch_bytes_max: 4_000,

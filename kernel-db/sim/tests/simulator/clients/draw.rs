@@ -98,10 +98,24 @@ impl Clients {
             let rows = (0..ORDERED_ROWS).filter(|_| rng.permille(600));
             return Some(Job::LockInOrder(rows.collect()));
         }
+        let (registers, snapshots) = self.focus_permille;
+        if registers > 0 && rng.permille(registers) {
+            let register = self.register(0, rng);
+            return Some(match rng.range(0, 3) {
+                0 => Job::Put { register, value: op },
+                _ => Job::Get { register },
+            });
+        }
+        if snapshots > 0 && rng.permille(snapshots) {
+            let rows = self.snapshot_rows(rng);
+            return Some(Job::Snapshot { ahead_us: 0, rows });
+        }
         if self.crossing_permille == 0 || !rng.permille(self.crossing_permille) {
             return None;
         }
         let first = rng.range(0, 2) as usize;
+        let mixed = self.mixes_steps;
+        let reads = !mixed && rng.permille(500);
         let step = |group: usize| {
             let list = use_row(
                 &mut self.lists[group][0],
@@ -109,9 +123,9 @@ impl Clients {
                 self.groups,
                 &mut self.rows,
             );
-            match rng.range(0, 2) {
-                0 => Step::Read(list),
-                _ => Step::Append(list, op * 8 + group as u64),
+            match if mixed { rng.range(0, 2) == 0 } else { reads } {
+                true => Step::Read(list),
+                false => Step::Append(list, op * 8 + group as u64),
             }
         };
         Some(Job::Lists([first, 1 - first].map(step).into()))

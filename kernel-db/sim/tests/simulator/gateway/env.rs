@@ -24,7 +24,7 @@ use kernel_replication::txn::messages::{Answer, LockMode, Work};
 /// Between two attempts to reach a leader, in microseconds.
 const RETRY_PAUSE_US: u64 = 30_000;
 /// After a shared lock, for gateways that are slow, in microseconds.
-const SLOW_US_MAX: u64 = 300_000;
+const SLOW_US_MAX: u64 = 1_500_000;
 
 pub enum Effect {
     /// True if a copy of the question may arrive too.
@@ -78,7 +78,7 @@ impl SimEnv {
             seen: Cell::new(0),
             rng: RefCell::new(Rng::new(seed)),
             leaders: RefCell::new(vec![node; plan.all_groups() as usize]),
-            slow: plan.slow_readers(),
+            slow: plan.slow_readers() && node == 1,
             nodes: RefCell::default(),
             only_voter: RefCell::default(),
             effects: RefCell::default(),

@@ -9,10 +9,12 @@ mod operations;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::executor::LocalPool;
 
-use super::clients::Heard;
+use super::clients::{Heard, What};
+use super::load::{ORDERED, row_of};
 use super::network::Owner;
 use super::world::{Event, World};
 use env::{Effect, SimEnv};
@@ -20,14 +22,15 @@ use kernel_base::error::{Error, Result};
 use kernel_replication::gateway::{Chore, Config, Env, Limits, TxnManager};
 use kernel_replication::partition::Output;
 use kernel_replication::planted::Planted;
+use kernel_replication::txn::messages::Work;
 pub use operations::{Mode, Operation};
 
 pub struct Gateway {
     pool: LocalPool,
     env: Rc<SimEnv>,
     manager: Rc<TxnManager>,
-    /// Where the responses go, by question.
-    pending: BTreeMap<u64, oneshot::Sender<Heard>>,
+    /// Where the responses go, by question, and whether that locks a row of `ORDERED`.
+    pending: BTreeMap<u64, (oneshot::Sender<Heard>, bool)>,
 }
 
 impl World {
@@ -53,7 +56,7 @@ impl World {
                 limits: Limits {
                     rows: u64::MAX,
                     bytes: u64::MAX,
-                    locks: usize::MAX,
+                    locks: self.plan.gateway_locks_max(),
                 },
                 planted: Planted::new(self.plan.mutation),
             };
@@ -83,8 +86,10 @@ impl World {
         for effect in gateway.env.effects.take() {
             match effect {
                 Effect::Ask(ask, repeatable, reply) => {
+                    let ordered = |key: &Bytes| row_of(key).0 == ORDERED;
+                    let is_ordered = matches!(&ask.what, What::Work(Work::Lock(lock)) if lock.keys.iter().any(ordered));
                     let question = self.question(Owner::Gateway(node), *ask, repeatable);
-                    self.gateway(node).pending.insert(question, reply);
+                    self.gateway(node).pending.insert(question, (reply, is_ordered));
                 }
                 Effect::Sleep(until, wake) => {
                     self.at(until.max(self.now), Event::Timer(node, wake))
@@ -122,14 +127,14 @@ impl World {
         if let Heard::Reply(_, ts) = &heard {
             gateway.env.observe(*ts);
         }
-        match gateway
-            .pending
-            .remove(&question)
-            .map(|reply| reply.send(heard))
-        {
-            Some(Ok(())) => self.run_gateway(node),
-            _ => Ok(()),
+        let Some((reply, is_ordered)) = gateway.pending.remove(&question) else {
+            return Ok(());
+        };
+        // All transactions lock these rows in one order, so none of them is ever in a cycle.
+        if is_ordered && matches!(&heard, Heard::Reply(Err(e), _) if e.sqlstate() == "40P01") {
+            return Err(Error::internal("a deadlock without a cycle"));
         }
+        reply.send(heard).map_or(Ok(()), |()| self.run_gateway(node))
     }
 
     /// A leader wants a transaction finished.

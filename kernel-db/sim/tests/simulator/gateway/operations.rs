@@ -160,7 +160,7 @@ impl Operation {
         Ok(reply.into())
     }
 
-    /// All such transactions lock in one order, so none of them is ever in a cycle.
+    /// The transaction goes on after a lock timeout.
     async fn lock_in_order(
         &self,
         env: &SimEnv,
@@ -175,9 +175,6 @@ impl Operation {
             match txn.run(statement, Isolation::ReadCommitted).await {
                 Err(error) if error.sqlstate() == "55P03" => {
                     env.emit(Effect::Count("lock timeouts"))
-                }
-                Err(error) if error.sqlstate() == "40P01" => {
-                    return Err(Error::internal("a deadlock without a cycle"));
                 }
                 result => drop(result?),
             }
