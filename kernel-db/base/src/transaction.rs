@@ -69,6 +69,15 @@ pub trait Store {
     fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.get(key, slot)
     }
+    /// The newest rows of keys that a foreign key refers to, locked FOR KEY SHARE. A change of their
+    /// other columns does not conflict with this transaction.
+    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        let get = |(key, slot): &(Bytes, Option<Slot>)| {
+            self.lock(key, *slot, LockMode::KeyShare, WaitPolicy::Wait)?;
+            self.get(key, *slot)
+        };
+        rows.iter().map(get).collect()
+    }
     /// Says that these keys are about to be asked for by `get_to_write`, so that they can come together.
     fn expect(&mut self, _keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
         Ok(())

@@ -94,8 +94,14 @@ async fn a_cycle_over_three_nodes_has_one_victim() {
 async fn a_connection_draws_dense_values_and_remembers_its_own() {
     let cluster = Cluster::steady(2, 4, 1, Durability::Memory);
     let clients = clients(&cluster, &[2, 1]).await;
-    let [one, other] = &clients[..] else { unreachable!() };
-    query(one, "CREATE TABLE t (k int, id serial, PRIMARY KEY (k, id))").await;
+    let [one, other] = &clients[..] else {
+        unreachable!()
+    };
+    query(
+        one,
+        "CREATE TABLE t (k int, id serial, PRIMARY KEY (k, id))",
+    )
+    .await;
     assert_eq!(state(one, "SELECT lastval()").await, "55000");
     for k in 1..=5 {
         let drawn = query(one, &format!("INSERT INTO t VALUES ({k}) RETURNING id")).await;

@@ -90,7 +90,7 @@ impl Explicit {
                 return Err(error);
             }
             match error.sqlstate() {
-                "40001" if isolation == Isolation::ReadCommitted => {}
+                "40001" if self.snapshot.is_none() => {}
                 "40P01" if self.holds.requester.restartable => {
                     manager.reopen(&mut self.holds);
                     self.work.known.forget_locked();

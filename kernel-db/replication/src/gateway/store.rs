@@ -28,6 +28,8 @@ pub(super) enum Intent {
     Lock(RowLock),
     /// The key is about to be written: what counts is the newest row.
     Write,
+    /// A foreign key is about to refer to the row: what counts is the newest row, FOR KEY SHARE.
+    Reference,
 }
 
 /// Where rows come from.
@@ -261,6 +263,15 @@ impl Store for TxnStore<'_> {
 
     fn delete_at(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
         self.write(Bytes::copy_from_slice(key), slot, None, false)
+    }
+
+    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        let outer = std::mem::replace(&mut self.intent, Intent::Reference);
+        let fetched = self.prefetch(rows, &[]);
+        self.intent = outer;
+        fetched?;
+        let get = |(key, slot): &(Bytes, Option<Slot>)| self.get_as(key, *slot, Intent::Reference);
+        rows.iter().map(get).collect()
     }
 
     fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {

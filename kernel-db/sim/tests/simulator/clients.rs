@@ -417,8 +417,13 @@ impl Clients {
         current.running = false;
         let job = &self.operations[current.operation].job;
         let error = match heard {
-            Heard::Reply(Ok(_), ts) if job.writes() && current.gateway.is_none() && ts <= current.seen => {
-                Error::internal(format!("a commit at {ts}, although its client had seen {}", current.seen))
+            Heard::Reply(Ok(_), ts)
+                if job.writes() && current.gateway.is_none() && ts <= current.seen =>
+            {
+                Error::internal(format!(
+                    "a commit at {ts}, although its client had seen {}",
+                    current.seen
+                ))
             }
             Heard::Reply(Ok(reply), _) => return self.replied(lane, now_us, &reply, rng),
             Heard::Ts(Ok(ts)) => {

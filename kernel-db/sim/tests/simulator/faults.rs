@@ -91,12 +91,12 @@ impl World {
     }
 
     fn transfer_to(&mut self, node: u64) -> Result<(), Error> {
-                let group = self.rng.range(1, u64::from(self.plan.all_groups()) + 1) as u32;
-                let leader = self.node_ids().find(|n| self.leads(*n, group));
-                let from = leader.unwrap_or(node);
-                self.totals
-                    .add("fault: leader transfer", u64::from(from != node));
-                self.input(from, group, Input::TransferLeader(node))
+        let group = self.rng.range(1, u64::from(self.plan.all_groups()) + 1) as u32;
+        let leader = self.node_ids().find(|n| self.leads(*n, group));
+        let from = leader.unwrap_or(node);
+        self.totals
+            .add("fault: leader transfer", u64::from(from != node));
+        self.input(from, group, Input::TransferLeader(node))
     }
 
     fn any_node(&mut self) -> u64 {

@@ -34,7 +34,11 @@ fn kept(
         length_us: length_ms * 1000,
         disasters: disasters.to_vec(),
     };
-    Kept { fault, run, offset: 0 }
+    Kept {
+        fault,
+        run,
+        offset: 0,
+    }
 }
 
 /// The seed that a fault was found with.
@@ -64,7 +68,8 @@ fn of_members() -> Vec<Kept> {
             false,
             15000,
             &[9, 11, 15],
-        ).at(2),
+        )
+        .at(2),
         kept("empty-voter", 133, false, false, 3750, &[0, 3]).at(1),
         kept("late-heartbeat", 1, false, false, 33750, &[17]).at(8),
         kept("late-ack-counts", 34, false, true, 40000, &[]),
@@ -86,7 +91,8 @@ fn of_groups() -> Vec<Kept> {
                 6, 7, 9, 10, 11, 16, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 31, 32, 33, 34,
                 35, 36, 37, 38, 40, 41,
             ],
-        ).at(22),
+        )
+        .at(22),
         kept("ack-before-fsync", 0, true, true, 200, &[]),
         kept("forgotten-session-write", 0, true, false, 1875, &[1]).at(5),
         kept("forgotten-read-ceiling", 2, true, true, 10000, FIRST).at(2),
@@ -175,9 +181,14 @@ fn report_kept_runs() {
             let error: String = failure.error.chars().take(120).collect();
             (failure.seed - kept.run.seed, error)
         });
-        let seed = found.as_ref().map_or(kept.seed(), |(offset, _)| kept.run.seed + offset);
+        let seed = found
+            .as_ref()
+            .map_or(kept.seed(), |(offset, _)| kept.run.seed + offset);
         let without = run_all(seed, 1, |_| kept.plan(None)).err().map(|f| f.error);
-        println!("{:26} at {found:?}; without the bug: {without:?}", kept.fault);
+        println!(
+            "{:26} at {found:?}; without the bug: {without:?}",
+            kept.fault
+        );
     }
 }
 

@@ -194,7 +194,11 @@ impl Plan {
     /// Thousandths of disasters that are replaced by a transfer of leadership.
     pub fn transfer_permille(&self) -> u64 {
         match self.sought {
-            Some(Mutation::LeasesForgotten | Mutation::ForgottenReadCeiling | Mutation::LocksNotLookedAt) => 900,
+            Some(
+                Mutation::LeasesForgotten
+                | Mutation::ForgottenReadCeiling
+                | Mutation::LocksNotLookedAt,
+            ) => 900,
             _ => 0,
         }
     }

@@ -34,7 +34,7 @@ impl Dependent {
 }
 
 impl Change<'_> {
-    /// Makes an object free to be dropped: 2BP01 if something needs it, unless `cascade` drops that.
+    /// Makes an object free to be dropped: drops what needs it under `cascade`, else 2BP01.
     pub(super) fn release(&mut self, oid: u32, what: &str, cascade: bool) -> Result<()> {
         self.drop_views_on(oid, None, cascade)?;
         self.remove_dependents(self.dependents_of(oid), what, cascade)

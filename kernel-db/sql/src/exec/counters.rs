@@ -10,7 +10,10 @@ use kernel_base::transaction::Slot;
 /// The next number (from 1) of a counter of this partition.
 pub fn next_counter(id: u32, ctx: &mut ExecCtx<'_>) -> Result<u64> {
     ctx.step()?;
-    let (key, slot) = (keys::counter_key(id), Slot::try_from(ctx.env.partition).ok());
+    let (key, slot) = (
+        keys::counter_key(id),
+        Slot::try_from(ctx.env.partition).ok(),
+    );
     if let Some(slot) = slot.filter(|_| ctx.store.counts_apart()) {
         return ctx.store.draw(&key, slot);
     }

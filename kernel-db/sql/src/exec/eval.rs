@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::kept::Kept;
 use super::truth::truth;
-use super::{sequences, ExecCtx, Frame, cost, query};
+use super::{ExecCtx, Frame, cost, query, sequences};
 use crate::bind::parse;
 use crate::cast::{self, CastContext};
 use crate::catalog::Returned;
@@ -419,4 +419,3 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     ctx.depth -= 1;
     returned
 }
-

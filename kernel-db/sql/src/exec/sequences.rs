@@ -45,7 +45,10 @@ pub fn sequence_key(id: u32) -> Bytes {
 fn require_reach(all_partitions: bool, ctx: &ExecCtx<'_>) -> Result<()> {
     let elsewhere = ctx.env.partition > 0 || (all_partitions && ctx.env.partitions > 1);
     match ctx.env.wait.is_some() && elsewhere {
-        true => Err(Error::retry(TOO_LONG, "the sequence is in another partition")),
+        true => Err(Error::retry(
+            TOO_LONG,
+            "the sequence is in another partition",
+        )),
         false => Ok(()),
     }
 }
@@ -110,8 +113,9 @@ pub fn set_value(sequence: &Sequence, position: Position, ctx: &mut ExecCtx<'_>)
     let Sequence { name, min, max, .. } = sequence;
     if !(*min..=*max).contains(&position.last) {
         let value = position.last;
-        let message =
-            format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
+        let message = format!(
+            "setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})"
+        );
         return Err(Error::new("22003", message));
     }
     require_reach(false, ctx)?;
@@ -153,7 +157,9 @@ fn note(sequence: &Sequence, key: Bytes, position: Position, ctx: &mut ExecCtx<'
 fn current_of(oid: u32, ctx: &ExecCtx<'_>) -> Option<i64> {
     let own = ctx.sequences.all.iter().rev().filter(|e| e.oid == oid);
     let earlier = || session_value(ctx.env.context.as_deref()?, Some(oid));
-    own.filter_map(|entry| entry.current).next().or_else(earlier)
+    own.filter_map(|entry| entry.current)
+        .next()
+        .or_else(earlier)
 }
 
 pub fn current_value(sequence: &Sequence, ctx: &ExecCtx<'_>) -> Result<Value> {
@@ -188,5 +194,8 @@ fn exhausted(sequence: &Sequence) -> Error {
         false => ("minimum", sequence.min),
     };
     let name = &sequence.name;
-    Error::new("2200H", format!("nextval: reached {bound} value of sequence \"{name}\" ({limit})"))
+    Error::new(
+        "2200H",
+        format!("nextval: reached {bound} value of sequence \"{name}\" ({limit})"),
+    )
 }

@@ -48,10 +48,12 @@ fn named(class: &Value, ctx: &ExecCtx<'_>) -> Result<Arc<Sequence>> {
     if let Some(sequence) = object_by_oid(catalog, oid).and_then(Object::as_sequence) {
         return Ok(Arc::clone(sequence));
     }
-    Err(match Class::by_oid(catalog, oid).map(|class| class.shown_name(catalog)) {
-        Some(name) => Error::new("42809", format!("\"{name}\" is not a sequence")),
-        None => Error::new("42P01", format!("relation with OID {oid} does not exist")),
-    })
+    Err(
+        match Class::by_oid(catalog, oid).map(|class| class.shown_name(catalog)) {
+            Some(name) => Error::new("42809", format!("\"{name}\" is not a sequence")),
+            None => Error::new("42P01", format!("relation with OID {oid} does not exist")),
+        },
+    )
 }
 
 /// One position for each sequence. A statement that only reads has no store for their partition.

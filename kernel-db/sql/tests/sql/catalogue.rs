@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use kernel_base::Error;
 use kernel_sql::catalog::Catalog;
+use kernel_sql::prepare::Route;
 use kernel_sql::schema::end_backfill;
 use kernel_sql::transaction::Backfill;
 
@@ -264,4 +265,143 @@ fn an_error_comes_with_the_notices_before_it() {
     assert_eq!(error.notices()[0].detail.as_deref(), Some("more"));
     let outcome = db.run("SELECT f(1)").unwrap();
     assert_eq!(outcome.notices.len(), 2);
+}
+
+fn route(db: &Database, sql: &str) -> Route {
+    let prepared = db.prepare(sql).unwrap_or_else(|e| panic!("{sql}: {e}"));
+    prepared.route(&[]).unwrap()
+}
+
+#[test]
+fn changes_of_the_definition_alone_touch_no_row() {
+    let mut db = Database::with(
+        "CREATE TABLE t (a int, s varchar(5), n numeric(4, 1));
+         INSERT INTO t SELECT n, 'x', 1 FROM generate_series(1, 50) n",
+    );
+    let table = |db: &Database| db.catalog.table(None, "t").cloned().unwrap();
+    let before = table(&db);
+    db.rows.scanned = 0;
+    for action in [
+        "ADD b int NOT NULL DEFAULT 7",
+        "ADD c timestamptz DEFAULT now()",
+        "ALTER s TYPE varchar(9), ALTER n TYPE numeric(6, 1)",
+        "ALTER s TYPE text USING s::text",
+        "DROP a",
+    ] {
+        db.run(&format!("ALTER TABLE t {action}")).unwrap();
+        assert_eq!((table(&db).id, db.rows.scanned), (before.id, 0), "{action}");
+    }
+    assert_eq!(db.show("SELECT sum(b) + count(c) FROM t"), ["400"]);
+    db.run("ALTER TABLE t ADD id serial PRIMARY KEY").unwrap();
+    assert_ne!(table(&db).id, before.id);
+    assert_eq!(table(&db).meta.oid, before.meta.oid);
+    assert_eq!(table(&db).number_of(4), 6);
+}
+
+#[test]
+fn a_foreign_key_on_the_partition_key_stays_in_one_partition() {
+    let db = Database::with(
+        "CREATE TABLE job (id int PRIMARY KEY, name text);
+         CREATE TABLE step (job int REFERENCES job ON DELETE CASCADE, n int, PRIMARY KEY (job, n));
+         CREATE TABLE host (id int PRIMARY KEY, name text);
+         CREATE TABLE disk (id int PRIMARY KEY, host int REFERENCES host, size int)",
+    );
+    for sql in [
+        "INSERT INTO step VALUES (5, 1)",
+        "DELETE FROM job WHERE id = 5",
+        "UPDATE host SET name = 'x' WHERE id = 5",
+        "UPDATE disk SET size = 1 WHERE id = 5",
+        "DELETE FROM disk WHERE id = 5",
+        "INSERT INTO disk VALUES (5, NULL)",
+    ] {
+        assert_eq!(route(&db, sql), Route::Slot(5), "{sql}");
+    }
+    for sql in [
+        "INSERT INTO disk VALUES (5, 6)",
+        "UPDATE disk SET host = 6 WHERE id = 5",
+    ] {
+        assert_eq!(route(&db, sql), Route::Slots(vec![5, 6]), "{sql}");
+    }
+    assert_eq!(route(&db, "DELETE FROM host WHERE id = 5"), Route::AllWrite);
+}
+
+#[test]
+fn a_long_cascade_reads_each_row_once() {
+    let mut db = Database::with(
+        "CREATE TABLE chain (id int PRIMARY KEY, up int REFERENCES chain ON DELETE CASCADE);
+         INSERT INTO chain SELECT n, nullif(n - 1, 0) FROM generate_series(1, 10000) n",
+    );
+    db.rows.scanned = 0;
+    db.run("DELETE FROM chain WHERE id = 1").unwrap();
+    assert_eq!(db.rows.scanned, 9999);
+    assert_eq!(db.show("SELECT count(*) FROM chain"), ["0"]);
+}
+
+#[test]
+fn a_declared_index_replaces_the_hidden_one() {
+    let mut db = Database::with("CREATE TABLE t (id int PRIMARY KEY, up int REFERENCES t)");
+    let hidden = |db: &Database| db.catalog.table(None, "t").unwrap().key_indexes.len();
+    assert_eq!(hidden(&db), 1);
+    db.run("CREATE INDEX by_parent ON t (up)").unwrap();
+    assert_eq!(hidden(&db), 0);
+    db.run("DROP INDEX by_parent").unwrap();
+    assert_eq!(hidden(&db), 1);
+    db.run("ALTER TABLE t DROP CONSTRAINT t_up_fkey").unwrap();
+    assert_eq!(hidden(&db), 0);
+}
+
+#[test]
+fn the_planner_uses_an_index_whose_predicate_and_expression_match() {
+    let mut db = Database::with(
+        "CREATE TABLE t (id int PRIMARY KEY, name text, state text, n int);
+         CREATE INDEX by_name ON t (lower(name));
+         CREATE INDEX waiting ON t (n) WHERE state IN ('new', 'retry') AND n > 0",
+    );
+    for (condition, index) in [
+        ("lower(name) = 'a'", Some("by_name")),
+        ("lower(name) IN ('a', 'b')", Some("by_name")),
+        ("upper(name) = 'A'", None),
+        ("state = 'new' AND n = 3", Some("waiting")),
+        (
+            "n >= 1 AND (state = 'new' OR state = 'retry')",
+            Some("waiting"),
+        ),
+        ("state = 'new' AND n >= 0", None),
+        ("state IN ('new', 'done') AND n = 3", None),
+    ] {
+        let plan = db.explain(&format!("SELECT id FROM t WHERE {condition}"));
+        let used = plan.lines().find_map(|line| line.split(" using ").nth(1));
+        assert_eq!(used, index, "{condition}");
+    }
+}
+
+#[test]
+fn a_violation_names_its_constraint_and_its_key() {
+    let mut db = Database::with(
+        "CREATE TABLE p (id int PRIMARY KEY);
+         CREATE TABLE c (p int REFERENCES p);
+         INSERT INTO p VALUES (1);
+         INSERT INTO c VALUES (1)",
+    );
+    for (sql, detail) in [
+        (
+            "INSERT INTO c VALUES (2)",
+            "Key (p)=(2) is not present in table \"p\".",
+        ),
+        (
+            "DELETE FROM p",
+            "Key (id)=(1) is still referenced from table \"c\".",
+        ),
+    ] {
+        let error = db.run(sql).unwrap_err();
+        assert_eq!(
+            (error.sqlstate(), error.get_detail()),
+            ("23503", Some(detail))
+        );
+        let subject = error.subject().unwrap();
+        assert_eq!(
+            (&*subject.table, subject.constraint.as_deref()),
+            ("c", Some("c_p_fkey"))
+        );
+    }
 }

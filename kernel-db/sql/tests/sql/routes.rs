@@ -158,7 +158,9 @@ fn a_released_sequence_goes_on_after_its_counters() {
     catalog.put(released);
     (db.catalog, db.partition) = (catalog.into(), (0, 3));
     // This store shows the same counter for all three partitions: twelve values are taken.
-    db.rows.rows.insert(key, 4_u64.to_be_bytes().to_vec().into());
+    db.rows
+        .rows
+        .insert(key, 4_u64.to_be_bytes().to_vec().into());
     assert_eq!(db.show("SELECT nextval('s')"), ["34"]);
     assert_eq!(db.show("SELECT nextval('s')"), ["36"]);
 }

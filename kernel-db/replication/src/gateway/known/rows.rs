@@ -97,6 +97,7 @@ impl Rows for Known {
         self.check()?;
         let lock = match (&self.view, intent) {
             (_, Intent::Write) => self.read_lock(WRITE),
+            (_, Intent::Reference) => self.read_lock(LockMode::KeyShare),
             (View::Newest { .. }, Intent::Lock(lock)) if skips_locked(intent) => self.reading(lock),
             (View::Newest { .. }, Intent::Lock(lock)) => self.read_lock(lock.mode),
             (View::Newest { mode, .. }, Intent::Look) => self.read_lock(*mode),
@@ -112,7 +113,7 @@ impl Rows for Known {
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>> {
         self.check()?;
         let how = match (&self.view, intent) {
-            (_, Intent::Write) => self.range_lock(LockMode::Update),
+            (_, Intent::Write | Intent::Reference) => self.range_lock(LockMode::Update),
             (View::Newest { mode, .. }, Intent::Look) => self.range_lock(*mode),
             // Each row is locked when it is found.
             (View::Newest { .. }, _) if skips_locked(intent) => How::Newest(None),
@@ -139,6 +140,7 @@ impl Rows for Known {
         self.check()?;
         let limit = ranges.first().map_or(0, |(_, scan)| scan.limit);
         let mode = match (&self.view, intent) {
+            (_, Intent::Reference) => LockMode::KeyShare,
             (View::Newest { .. }, Intent::Lock(lock)) => lock.mode,
             (View::Newest { mode, .. }, _) => *mode,
             // The second row that is read brings a snapshot, and the statement starts over.

@@ -102,7 +102,10 @@ impl Clients {
         if registers > 0 && rng.permille(registers) {
             let register = self.register(0, rng);
             return Some(match rng.range(0, 3) {
-                0 => Job::Put { register, value: op },
+                0 => Job::Put {
+                    register,
+                    value: op,
+                },
                 _ => Job::Get { register },
             });
         }

@@ -89,7 +89,9 @@ impl World {
                     let ordered = |key: &Bytes| row_of(key).0 == ORDERED;
                     let is_ordered = matches!(&ask.what, What::Work(Work::Lock(lock)) if lock.keys.iter().any(ordered));
                     let question = self.question(Owner::Gateway(node), *ask, repeatable);
-                    self.gateway(node).pending.insert(question, (reply, is_ordered));
+                    self.gateway(node)
+                        .pending
+                        .insert(question, (reply, is_ordered));
                 }
                 Effect::Sleep(until, wake) => {
                     self.at(until.max(self.now), Event::Timer(node, wake))
@@ -134,7 +136,9 @@ impl World {
         if is_ordered && matches!(&heard, Heard::Reply(Err(e), _) if e.sqlstate() == "40P01") {
             return Err(Error::internal("a deadlock without a cycle"));
         }
-        reply.send(heard).map_or(Ok(()), |()| self.run_gateway(node))
+        reply
+            .send(heard)
+            .map_or(Ok(()), |()| self.run_gateway(node))
     }
 
     /// A leader wants a transaction finished.

@@ -2,9 +2,9 @@
 
 use sqlparser::ast;
 
+use crate::DataType;
 use crate::bind::stored::{is_regclass, name_in_text, parse_query};
 use crate::bind::{Binder, Typed};
-use crate::DataType;
 use crate::catalog::{Flag, Relation, Sequence, oid};
 use crate::plan::{Expr, Query};
 use kernel_base::error::{Error, Result};
@@ -23,7 +23,11 @@ fn literal_name(expr: &ast::Expr) -> Option<String> {
 
 impl Binder<'_> {
     /// `nextval` or `currval` of a sequence that is known now. None if it is looked up at run time.
-    pub(super) fn sequence_call(&mut self, function: &str, args: &[&ast::Expr]) -> Result<Option<Typed>> {
+    pub(super) fn sequence_call(
+        &mut self,
+        function: &str,
+        args: &[&ast::Expr],
+    ) -> Result<Option<Typed>> {
         if matches!(function, "currval" | "lastval") {
             Flag::SESSION.note();
         }
@@ -37,7 +41,12 @@ impl Binder<'_> {
         let sequence = match self.catalog.relation(schema.as_deref(), &name) {
             Some(Relation::Sequence(sequence)) => sequence.clone(),
             Some(_) => return Ok(None),
-            None => return Err(Error::new("42P01", format!("relation \"{text}\" does not exist"))),
+            None => {
+                return Err(Error::new(
+                    "42P01",
+                    format!("relation \"{text}\" does not exist"),
+                ));
+            }
         };
         self.uses.push(sequence.meta.oid);
         self.writes |= function == "nextval";

@@ -139,7 +139,9 @@ impl Change<'_> {
             ));
         }
         let mut sequence = old.clone();
-        sequence.striped_increment = old.striped_increment.or(old.striped.then_some(old.increment));
+        sequence.striped_increment = old
+            .striped_increment
+            .or(old.striped.then_some(old.increment));
         self.apply_options(&mut sequence, options, false)?;
         if options.restart.is_some() {
             self.restart_counter(&mut sequence);

@@ -28,7 +28,7 @@ use crate::catalog::ReferentialAction;
 use crate::plan::{Link, RowRules, Side};
 use crate::{Value, bind, codec};
 pub use deferred::{Deferred, check_deferred, set_constraints};
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 use probe::Wanted;
 
 /// Keys that are looked up together.
@@ -275,9 +275,19 @@ impl Checks {
             }
             for key in orphaned {
                 // The transaction may have changed or deleted the child row since.
-                if probe::first_row(&link.child, key, false, ctx)?.is_some() {
-                    return Err(violations::parent_missing(link, key));
+                if probe::first_row(&link.child, key, false, ctx)?.is_none() {
+                    continue;
                 }
+                let was_there = ctx.store.sees_one_moment()
+                    && !key.iter().any(Value::is_null)
+                    && probe::first_row(&link.parent, key, false, ctx)?.is_some();
+                return Err(match was_there {
+                    true => Error::retry(
+                        "40001",
+                        "could not serialize access due to concurrent update",
+                    ),
+                    false => violations::parent_missing(link, key),
+                });
             }
         }
         Ok(())

@@ -139,37 +139,49 @@ pub(super) fn without_parent<'k>(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<&'k [Value]>> {
     let parent = &link.parent;
-    let complete = |key: &[Value]| !key.iter().any(Value::is_null);
-    if parent.index == 0 && ctx.store.takes_locks() {
-        // One request per partition locks all the rows and fetches them.
-        let ranges = keys.iter().filter(|key| complete(key));
-        let ranges = ranges.filter_map(|key| Range::of(parent, key));
-        let rows: Vec<_> = ranges.map(|r| (Bytes::from(r.from), r.slot)).collect();
-        ctx.store.lock_rows(&rows, KEY_SHARE)?;
-    }
-    // READ COMMITTED also accepts a parent that was committed after the statement's snapshot.
-    let accepts_newer = ctx.store.takes_locks() && !ctx.store.sees_one_moment();
-    let (mut missing, mut rows) = (Vec::new(), Vec::new());
+    let mut rows = Vec::with_capacity(keys.len());
     for key in keys {
-        let mut found = None;
-        if complete(key) {
-            let outer = ctx.store.will_lock(Some(KEY_SHARE));
-            let read = first_row(parent, key, false, ctx);
-            ctx.store.will_lock(outer);
-            found = read?;
-            if found.is_none() && accepts_newer {
-                found = first_row(parent, key, true, ctx)?;
-            }
-        }
-        match found {
-            Some(row) => rows.push(with_slot(parent, row)),
-            None => missing.push(&key[..]),
-        }
+        rows.push(match parent.index {
+            _ if key.iter().any(Value::is_null) => None,
+            0 => Range::of(parent, key).map(|range| (Bytes::from(range.from), range.slot)),
+            _ => first_row(parent, key, false, ctx)?.map(|row| with_slot(parent, row)),
+        });
     }
-    if ctx.store.may_be_locked() {
-        ctx.store.lock_rows(&rows, KEY_SHARE)?;
+    ctx.steps(keys.len() as u64)?;
+    let known: Vec<_> = rows.iter().flatten().cloned().collect();
+    let mut stored = ctx.store.get_referenced(&known)?.into_iter();
+    let mut missing = Vec::new();
+    for (key, row) in keys.iter().zip(rows) {
+        let found = match row.and_then(|_| stored.next().flatten()) {
+            Some(row) => parent.index == 0 || has_key(parent, &row, key)?,
+            None => false,
+        };
+        if !found && !has_newer_parent(parent, key, ctx)? {
+            missing.push(&key[..]);
+        }
     }
     Ok(missing)
+}
+
+/// True if a stored row still has the key of the index entry that led to it.
+fn has_key(side: &Side, stored: &Bytes, key: &[Value]) -> Result<bool> {
+    let row = codec::row::decode(&*side.table.arranged(stored)?, &side.table.types())?;
+    let entries = |key: &[Value]| Range::of(side, key).map(|range| range.from);
+    Ok(entries(&super::key_of(side, &row)) == entries(key))
+}
+
+/// Finds and locks a parent row that was committed after the snapshot or an earlier lookup.
+fn has_newer_parent(parent: &Side, key: &[Value], ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    if !ctx.store.takes_locks() || key.iter().any(Value::is_null) {
+        return Ok(false);
+    }
+    let Some(row) = first_row(parent, key, true, ctx)? else {
+        return Ok(false);
+    };
+    let stored = ctx.store.get_referenced(&[with_slot(parent, row)])?.pop();
+    stored
+        .flatten()
+        .map_or(Ok(false), |row| has_key(parent, &row, key))
 }
 
 /// Which child rows a search is for.

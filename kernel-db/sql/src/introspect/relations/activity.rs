@@ -137,7 +137,10 @@ pub(super) fn time_zones(rows: &mut Rows<'_>, now_us: i64) {
 pub(super) fn sequences(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let catalog = Arc::clone(ctx.catalog());
     let all: Vec<_> = catalog.sequences().cloned().collect();
-    for (sequence, position) in all.iter().zip(super::super::sequences::positions(&all, ctx)?) {
+    for (sequence, position) in all
+        .iter()
+        .zip(super::super::sequences::positions(&all, ctx)?)
+    {
         row!(rows;
             schemaname = catalog.schema_name(&sequence.meta),
             sequencename = &sequence.name,
