@@ -64,21 +64,14 @@ impl Gateway {
         let mut catalog = txn.work.catalog.clone().unwrap_or_else(|| self.catalog());
         // Several attempts fit into the time in which a leader is looked for.
         let patience = Duration::from_millis(gateway.config.leader_wait_ms) / 4;
-        let (deadline, cancel) = (
-            txn.deadline.min(Instant::now() + patience),
-            Arc::clone(&txn.cancel),
-        );
+        let deadline = txn.deadline.min(Instant::now() + patience);
+        let cancel = Arc::clone(&txn.cancel);
         async move {
             let system = gateway.view_with(&system).await;
             let mut env = gateway.env(Some(context));
             let past = gateway.past_of(&statements, env.wall_us)?;
-            let ts = match past {
-                None => gateway.newest_of(&groups, deadline).await?,
-                Some(ts) => {
-                    gateway.check_past(ts, env.wall_us, deadline).await?;
-                    ts
-                }
-            };
+            let ts = gateway.read_ts(past, &groups, env.wall_us, deadline);
+            let ts = ts.await?;
             let sources = gateway.promised(&groups, ts, deadline).await?;
             let (config, run_limit) = (&gateway.config, gateway.config.run_limit_steps);
             let unsent = Arc::clone(&gateway.peers.unsent);
@@ -128,6 +121,20 @@ impl Gateway {
             })
         }
         .boxed_local()
+    }
+
+    /// The timestamp to read at: `past` if it can be read, and without it a fresh one.
+    async fn read_ts(
+        &self,
+        past: Option<u64>,
+        groups: &[u32],
+        wall_us: i64,
+        deadline: Instant,
+    ) -> Result<u64> {
+        match past {
+            None => self.newest_of(groups, deadline).await,
+            Some(ts) => self.check_past(ts, wall_us, deadline).await.map(|()| ts),
+        }
     }
 
     /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns
