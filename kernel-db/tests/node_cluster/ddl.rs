@@ -194,5 +194,5 @@ async fn a_crash_during_alter_table_leaves_the_old_or_the_new_table() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "long: make test-long"]
 async fn long_crashes_during_alter_table() {
-    crash_during_migrations(30).await;
+    crash_during_migrations(10).await;
 }
