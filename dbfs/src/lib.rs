@@ -26,7 +26,10 @@ pub use tree::{Entry, Kind, Stat, Tree};
 
 /// The service's SQL files, in the order in which they are installed.
 pub const FILES: [(&str, &str); 4] = [
-    ("dbfs/sql/schema.sql", include_str!("../sql/schema.sql")),
+    (
+        "dbfs/sql/0001_tables.sql",
+        include_str!("../sql/0001_tables.sql"),
+    ),
     ("dbfs/sql/names.sql", include_str!("../sql/names.sql")),
     (
         "dbfs/sql/localized.sql",
@@ -38,16 +41,23 @@ pub const FILES: [(&str, &str); 4] = [
 /// Block size of a user's new files in bytes, unless said otherwise.
 pub const BLOCK_SIZE_DEFAULT: i32 = 65_536;
 
-/// Creates the tables and procedures; harmless if they are there. 42703 if an existing table `directory` has other columns.
-pub async fn install(client: &Client) -> Result<()> {
-    let installed = client.install_schema(&FILES).await;
-    installed.map_err(|error| match error.sqlstate() {
-        Some("42703") => error.hint(
-            "an existing table `directory` lacks columns that the file system needs: copy its rows \
-             to another table, drop it, and install again",
+/// The service's migrations and procedures.
+pub const SERVICE: dbos_client::Service = dbos_client::Service {
+    name: "files",
+    tables: &["fs_user", "directory", "localized_file", "parallel_file"],
+    migrations: &[
+        FILES[0],
+        (
+            "dbfs/sql/0002_cut_size.sql",
+            include_str!("../sql/0002_cut_size.sql"),
         ),
-        _ => error,
-    })
+    ],
+    procedures: &[FILES[1], FILES[2], FILES[3]],
+};
+
+/// Brings the tables up to date and restores all procedures.
+pub async fn install(client: &Client) -> Result<()> {
+    SERVICE.install(client).await
 }
 
 /// What a new user is given.

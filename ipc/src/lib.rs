@@ -22,7 +22,10 @@ use futures::future::{join_all, try_join_all};
 /// The service's SQL files, in the order in which they are installed.
 pub const FILES: [(&str, &str); 4] = [
     dbos_client::WAIT_FOR_CHANGE,
-    ("ipc/sql/schema.sql", include_str!("../sql/schema.sql")),
+    (
+        "ipc/sql/0001_tables.sql",
+        include_str!("../sql/0001_tables.sql"),
+    ),
     ("ipc/sql/send.sql", include_str!("../sql/send.sql")),
     ("ipc/sql/receive.sql", include_str!("../sql/receive.sql")),
 ];
@@ -33,9 +36,17 @@ pub const BATCH_MAX: usize = 256;
 /// A longer wait for messages is several calls: a statement may wait for as long as its timeout, 30 s by default.
 const WAIT_STEP: Duration = Duration::from_secs(5);
 
-/// Creates the tables and procedures; harmless if they are there.
+/// The service's migrations and procedures.
+pub const SERVICE: dbos_client::Service = dbos_client::Service {
+    name: "messages",
+    tables: &["mailbox", "message"],
+    migrations: &[FILES[1]],
+    procedures: &[FILES[0], FILES[2], FILES[3]],
+};
+
+/// Brings the tables up to date and restores all procedures.
 pub async fn install(client: &Client) -> Result<()> {
-    client.install_schema(&FILES).await
+    SERVICE.install(client).await
 }
 
 /// A message as its receiver gets it.

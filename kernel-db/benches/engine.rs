@@ -22,7 +22,8 @@ use kernel_db::partition::{
 use kernel_db::sql::Value;
 use kernel_db::sql::catalog::Catalog;
 use kernel_db::sql::prepare::{Prepared, prepare};
-use kernel_db::sql::transaction::{CatalogChange, InstallSchema, SqlTransaction, catalog_key};
+use kernel_db::sql::testing::Database;
+use kernel_db::sql::transaction::SqlTransaction;
 use kernel_db::storage::engine::{EngineLog, EngineLogOptions};
 use kernel_db::storage::format::Identity;
 use kernel_db::storage::replaceable::ReplaceableState;
@@ -35,7 +36,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use mimalloc as _;
 
 const SCHEMA: [&str; 2] = [
-    include_str!("../../scheduler/sql/schema.sql"),
+    include_str!("../../scheduler/sql/0001_tables.sql"),
     include_str!("../../scheduler/sql/fifo.sql"),
 ];
 const KEYS: u64 = 64;
@@ -211,18 +212,7 @@ struct Scheduler {
 impl Scheduler {
     fn open(dir: &Path) -> Self {
         let mut engine = Engine::open(dir);
-        let mut version = 0;
-        for text in SCHEMA {
-            let reply = engine.run(CatalogChange::Ddl {
-                statements: vec![text.to_string()],
-                installed: 0,
-                history_s: 0,
-                user: None,
-            });
-            version = CatalogChange::decode(&reply).unwrap().version;
-        }
-        let catalog = catalog(&engine, version);
-        engine.run(InstallSchema::new(&catalog));
+        let catalog = catalog();
         let insert =
             "INSERT INTO worker (p_key, worker_id, capacity, slots) VALUES ($1, $2, $3, $3)";
         let insert = Arc::new(prepare(&catalog, insert, &[]).unwrap());
@@ -274,23 +264,15 @@ impl Scheduler {
     }
 }
 
-/// The catalogue, of `version` at least: the apply thread may be behind a reply by a moment.
-fn catalog(engine: &Engine, version: u64) -> Arc<Catalog> {
-    loop {
-        if let Some(row) = engine.store.get(&catalog_key()).unwrap() {
-            let catalog = Catalog::from_bytes(&row.value).unwrap();
-            if catalog.version >= version {
-                return Arc::new(catalog);
-            }
-        }
-        std::thread::sleep(Duration::from_millis(1));
-    }
+/// The same in every call.
+fn catalog() -> Arc<Catalog> {
+    Database::with(&SCHEMA.join(";")).catalog
 }
 
 /// Rows of table `task` on disk, after a start.
 fn count_tasks(dir: &Path) -> u64 {
     let engine = Engine::open(dir);
-    let table = catalog(&engine, 1).table(None, "task").unwrap().id;
+    let table = catalog().table(None, "task").unwrap().id;
     // The primary key is index 0.
     let mut from = [table.to_be_bytes().as_slice(), &[0, 0]].concat();
     let to = [table.to_be_bytes().as_slice(), &[0, 1]].concat();

@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use mimalloc as _;
 
 const SCHEMA: [&str; 3] = [
-    include_str!("../../ipc/sql/schema.sql"),
+    include_str!("../../ipc/sql/0001_tables.sql"),
     include_str!("../../ipc/sql/send.sql"),
     include_str!("../../ipc/sql/receive.sql"),
 ];

@@ -11,7 +11,8 @@ use kernel_db::partition::{Budget, Store, Tip, TipLimits, Transaction, TxnEnv};
 use kernel_db::sql::catalog::Catalog;
 use kernel_db::sql::codec::{key, row};
 use kernel_db::sql::prepare::prepare;
-use kernel_db::sql::transaction::{CatalogChange, InstallSchema, SqlTransaction, catalog_key};
+use kernel_db::sql::testing::Database;
+use kernel_db::sql::transaction::SqlTransaction;
 use kernel_db::sql::{DataType, Value};
 use kernel_db::storage::StateStore;
 use kernel_db::storage::format::Identity;
@@ -26,7 +27,7 @@ use raft::eraftpb::Entry;
 use mimalloc as _;
 
 const SCHEMA: [&str; 2] = [
-    include_str!("../../scheduler/sql/schema.sql"),
+    include_str!("../../scheduler/sql/0001_tables.sql"),
     include_str!("../../scheduler/sql/fifo.sql"),
 ];
 const KEYS: i32 = 64;
@@ -131,27 +132,12 @@ fn tip(criterion: &mut Criterion) {
 /// A tip with the scheduler's tables, its procedure and workers; and the catalogue.
 fn scheduler() -> (Tip<MemState>, Arc<Catalog>) {
     let mut tip = Tip::new(Arc::new(MemState::new()), TipLimits::default());
+    let catalog = Database::with(&SCHEMA.join(";")).catalog;
     let mut run = |txn: &dyn Transaction| {
         let mut view = tip.begin();
         txn.run(&mut view, &mut env(1)).unwrap();
         view.commit();
     };
-    for text in SCHEMA {
-        run(&CatalogChange::Ddl {
-            statements: vec![text.to_string()],
-            installed: 0,
-            history_s: 0,
-            user: None,
-        });
-    }
-    let stored = tip.begin().get(&catalog_key(), None).unwrap().unwrap();
-    let catalog = Arc::new(Catalog::from_bytes(&stored).unwrap());
-    let mut run = |txn: &dyn Transaction| {
-        let mut view = tip.begin();
-        txn.run(&mut view, &mut env(1)).unwrap();
-        view.commit();
-    };
-    run(&InstallSchema::new(&catalog));
     let insert = "INSERT INTO worker (p_key, worker_id, capacity, slots) VALUES ($1, $2, $3, $3)";
     let insert = Arc::new(prepare(&catalog, insert, &[]).unwrap());
     for n in 0..KEYS * WORKERS_PER_KEY {

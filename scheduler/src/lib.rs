@@ -23,8 +23,8 @@ pub mod worker;
 pub const FILES: [(&str, &str); 7] = [
     WAIT_FOR_CHANGE,
     (
-        "scheduler/sql/schema.sql",
-        include_str!("../sql/schema.sql"),
+        "scheduler/sql/0001_tables.sql",
+        include_str!("../sql/0001_tables.sql"),
     ),
     ("scheduler/sql/fifo.sql", include_str!("../sql/fifo.sql")),
     (
@@ -48,28 +48,22 @@ pub const NOT_THERE: &str = "P0002";
 /// A longer wait for a task is several calls: a statement may wait for as long as its timeout, 30 s by default.
 const WAIT_STEP: Duration = Duration::from_secs(5);
 
-/// Creates the tables and procedures; harmless if they are there.
+/// The service's migrations and procedures.
+pub const SERVICE: dbos_client::Service = dbos_client::Service {
+    name: "scheduler",
+    tables: &["worker", "task"],
+    migrations: &[FILES[1]],
+    procedures: &[FILES[0], FILES[2], FILES[3], FILES[4], FILES[5], FILES[6]],
+};
+
+/// Brings the tables up to date and restores all procedures.
 pub async fn install(client: &Client) -> Result<()> {
-    client.install_schema(&FILES).await
+    SERVICE.install(client).await
 }
 
-/// As [`install`], but leaves out files whose procedures are all there: a policy that somebody has changed stays as it is.
+/// As [`install`], but a policy that the user has replaced stays unless a migration renews it.
 pub async fn install_missing(client: &Client) -> Result<()> {
-    let sql = "SELECT proname::text FROM pg_proc WHERE proname LIKE 'sched%' AND pg_function_is_visible(oid)";
-    let rows = client.read_all(sql, &[]).await?;
-    let loaded: Vec<&str> = rows
-        .iter()
-        .map(|row| field(row, 0))
-        .collect::<Result<_>>()?;
-    let mut files = FILES.to_vec();
-    files.retain(|(_, sql)| {
-        let procedures = sql.split("CREATE OR REPLACE FUNCTION ").skip(1);
-        let mut names = procedures
-            .filter_map(|text| text.split('(').next())
-            .peekable();
-        names.peek().is_none() || names.any(|name| !loaded.contains(&name))
-    });
-    client.install_schema(&files).await
+    SERVICE.migrate(client).await.map(drop)
 }
 
 /// How a worker is chosen for a task.

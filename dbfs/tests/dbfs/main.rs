@@ -3,4 +3,5 @@
 mod at_once;
 mod cached;
 mod files;
+mod migrations;
 mod stopped_client;

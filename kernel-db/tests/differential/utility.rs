@@ -31,7 +31,9 @@ impl Servers {
     fn same(&mut self, what: &str, send: impl Fn(&mut Client) -> &mut Client) -> Vec<String> {
         let [kernel, postgres] = self.clients.each_mut().map(|client| {
             let replies = send(client).ask();
-            replies.iter().map(describe).collect::<Vec<_>>()
+            // PostgreSQL reports a changed setting later, just before ReadyForQuery.
+            let replies = replies.iter().filter(|reply| reply.kind != 'S');
+            replies.map(describe).collect::<Vec<_>>()
         });
         assert_eq!(kernel, postgres, "{what}");
         kernel

@@ -28,6 +28,7 @@ mod lane;
 #[doc(hidden)]
 pub mod launcher;
 pub mod local_postgres;
+mod migrations;
 mod numbers;
 pub mod ports;
 mod recalls;
@@ -45,6 +46,7 @@ pub use cluster::{Node, ServerKind, Topology};
 pub use connection::Params;
 pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
+pub use migrations::{Service, SqlFile};
 pub use rows::{field, first_field, first_row};
 pub use stagger::first_success;
 pub use target::Target;

@@ -149,6 +149,17 @@ pub struct SqlArgs {
     /// name and the others get a suffix: _1, _2 and so on.
     #[arg(long)]
     pub json: bool,
+    /// Print rows as CSV with a header line; NULL is an empty field
+    ///
+    /// Text that a spreadsheet would run as a formula gets a leading apostrophe.
+    #[arg(long, conflicts_with = "json")]
+    pub csv: bool,
+    /// With --csv, print all values unchanged, for programs
+    #[arg(long, requires = "csv")]
+    pub exact: bool,
+    /// Connect to this database of the local cluster instead of dbos
+    #[arg(short = 'd', long, value_name = "NAME", conflicts_with = "target")]
+    pub database: Option<String>,
 }
 
 /// SQL may start with a `--` comment. In `-c --json`, however, the SQL is missing.

@@ -36,7 +36,22 @@ pub fn urls(target: &TargetArgs) -> Result<Vec<String>> {
 
 /// Connects to what a command's `--target` or `--name` stands for.
 pub async fn connect_to(target: &TargetArgs) -> Result<Client> {
-    let connected = connect(&urls(target)?).await;
+    connect_to_database(target, None).await
+}
+
+/// As [`connect_to`], with `database` in place of the one in the URLs.
+pub async fn connect_to_database(target: &TargetArgs, database: Option<&str>) -> Result<Client> {
+    let mut urls = urls(target)?;
+    if let Some(database) = database {
+        let encode = |byte: u8| match byte.is_ascii_alphanumeric() {
+            true => char::from(byte).to_string(),
+            false => format!("%{byte:02X}"),
+        };
+        let name: String = database.bytes().map(encode).collect();
+        urls.iter_mut()
+            .for_each(|url| *url += &format!("?dbname={name}"));
+    }
+    let connected = connect(&urls).await;
     connected.map_err(|failure| unanswered(failure, target))
 }
 

@@ -44,7 +44,7 @@ async fn start_services(spec: &ClusterSpec) -> Result<(Vec<Outcome>, background:
     up::wait_serving(spec).await?;
     let progress = spinner("installing the services");
     let client = service::client(&spec.target()).await?;
-    let services = install::install_missing(&client).await?;
+    let services = install::migrate_services(&client).await?;
     progress.set_message("starting the worker");
     let worker = background::ensure_running(spec, &Scheduler::new(client)).await?;
     progress.finish_and_clear();

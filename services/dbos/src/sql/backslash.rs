@@ -3,25 +3,47 @@
 //! Each `\d` command becomes self-contained queries over `pg_catalog`. They are sent with the
 //! statements around them, so a `\d` does not split a script's transaction.
 
+use std::time::Duration;
+
 use crate::exit::{Failure, Result};
 
-pub const HELP: &str = r"\d              list tables, views and sequences
-\d NAME         describe a table: its columns, indexes and checks
-\dt [PATTERN]   list tables
-\df [PATTERN]   list functions
-\q              quit, or end the script
-\?              show this help
-In a PATTERN, * matches any text and ? one character. `\d dbos.*` lists the system tables.";
+pub const HELP: &str = r"\d                list tables, views and sequences
+\d NAME           describe a table or view: its columns, indexes and constraints
+\dt [PATTERN]     list tables; \dv views, \di indexes, \ds sequences; with + also their sizes
+\df [PATTERN]     list functions
+\dT [PATTERN]     list enum types
+\dn [PATTERN]     list schemas
+\l [PATTERN]      list databases
+\timing [on|off]  show how long each query takes
+\watch [SECONDS] [count=N]   repeat the last statement until Ctrl-C, by default every 2 seconds
+\q                quit, or end the script
+\?                show this help
+In a PATTERN, * matches any text and ? one character. `\d dbos.*` lists the system views.";
 
 const RELATIONS: &str = include_str!("catalog/relations.sql");
 const FUNCTIONS: &str = include_str!("catalog/functions.sql");
 const COLUMNS: &str = include_str!("catalog/columns.sql");
 const INDEXES: &str = include_str!("catalog/indexes.sql");
 const CHECKS: &str = include_str!("catalog/checks.sql");
+const FOREIGN_KEYS: &str = include_str!("catalog/foreign_keys.sql");
+const VIEW: &str = include_str!("catalog/view.sql");
+const SIZES: &str = include_str!("catalog/sizes.sql");
+const SCHEMAS: &str = include_str!("catalog/schemas.sql");
+const DATABASES: &str = include_str!("catalog/databases.sql");
+const ENUMS: &str = include_str!("catalog/enums.sql");
+
+#[derive(Clone, Copy)]
+pub struct Watch {
+    pub interval: Duration,
+    /// How often the statement runs in all.
+    pub count: u64,
+}
 
 pub enum Command {
     Describe(Vec<CatalogQuery>),
     Help,
+    Timing(Option<bool>),
+    Watch(Watch),
     Quit,
 }
 
@@ -36,22 +58,79 @@ pub struct CatalogQuery {
 pub fn parse(line: &str) -> Result<Command> {
     let words = words(line);
     let name = words.first().copied().unwrap_or(line);
-    Ok(match (name, &words[1..]) {
-        (r"\q" | r"\quit", []) => Command::Quit,
-        (r"\?", []) => Command::Help,
-        (r"\d", [table]) if !table.contains(['*', '?']) => describe(table),
-        (r"\d", [] | [_]) => list("Relations", RELATIONS, words.get(1), "[rpvmSf]"),
-        (r"\dt", [] | [_]) => list("Tables", RELATIONS, words.get(1), "[rp]"),
-        (r"\df", [] | [_]) => list("Functions", FUNCTIONS, words.get(1), ""),
-        (r"\q" | r"\quit" | r"\?" | r"\d" | r"\dt" | r"\df", _) => {
-            return Err(Failure::new(format!("too many arguments for {name}"))
-                .hint("a backslash command extends to the end of its line"));
-        }
+    let arguments = &words[1..];
+    let (plain, verbose) = name
+        .strip_suffix('+')
+        .map_or((name, false), |plain| (plain, true));
+    let pattern = arguments.first();
+    let relations = |title, kinds| match verbose {
+        true => list(
+            title,
+            &RELATIONS.replace("\nFROM ", &format!("\n{SIZES}FROM ")),
+            pattern,
+            kinds,
+        ),
+        false => list(title, RELATIONS, pattern, kinds),
+    };
+    let (command, arguments_max) = match plain {
+        r"\q" | r"\quit" => (Command::Quit, 0),
+        r"\?" => (Command::Help, 0),
+        r"\d" => match pattern.filter(|table| !table.contains(['*', '?'])) {
+            Some(table) => (describe(table), 1),
+            None => (relations("Relations", "[rpvmSf]"), 1),
+        },
+        r"\dt" => (relations("Tables", "[rp]"), 1),
+        r"\dv" => (relations("Views", "v"), 1),
+        r"\di" => (relations("Indexes", "i"), 1),
+        r"\ds" => (relations("Sequences", "S"), 1),
+        r"\df" => (list("Functions", FUNCTIONS, pattern, ""), 1),
+        r"\dT" => (list("Enum types", ENUMS, pattern, ""), 1),
+        r"\dn" => (list("Schemas", SCHEMAS, pattern, ""), 1),
+        r"\l" | r"\list" => (list("Databases", DATABASES, pattern, ""), 1),
+        r"\timing" => (timing(pattern.copied())?, 1),
+        r"\watch" => (watch(arguments)?, 2),
         _ => {
-            let hint = r"dbos sql knows \d, \d NAME, \dt, \df, \q and \?; use psql for the others";
+            let hint = r"\? lists the commands of dbos sql; use psql for the others";
             return Err(Failure::new(format!("unknown backslash command {name}")).hint(hint));
         }
-    })
+    };
+    if arguments.len() > arguments_max {
+        return Err(Failure::new(format!("too many arguments for {name}"))
+            .hint("a backslash command extends to the end of its line"));
+    }
+    Ok(command)
+}
+
+fn timing(argument: Option<&str>) -> Result<Command> {
+    Ok(Command::Timing(match argument {
+        None => None,
+        Some(on) if on.eq_ignore_ascii_case("on") => Some(true),
+        Some(off) if off.eq_ignore_ascii_case("off") => Some(false),
+        Some(other) => {
+            return Err(Failure::new(format!(
+                r"\timing takes on or off, not {other}"
+            )));
+        }
+    }))
+}
+
+fn watch(arguments: &[&str]) -> Result<Command> {
+    let (mut interval, mut count) = (Duration::from_secs(2), u64::MAX);
+    for argument in arguments {
+        let invalid = || {
+            Failure::new(format!(r"invalid argument of \watch: {argument}"))
+                .hint(r"for example, \watch 0.5 count=10")
+        };
+        match argument.split_once('=').unwrap_or(("i", argument)) {
+            ("c" | "count", n) => count = n.parse().ok().filter(|n| *n > 0).ok_or_else(invalid)?,
+            ("i" | "interval", seconds) => {
+                let seconds = seconds.parse().map_err(|_| invalid())?;
+                interval = Duration::try_from_secs_f64(seconds).map_err(|_| invalid())?;
+            }
+            _ => return Err(invalid()),
+        }
+    }
+    Ok(Command::Watch(Watch { interval, count }))
 }
 
 /// Splits at white space outside double quotes. Drops a final semicolon and a final comment.
@@ -78,6 +157,8 @@ fn describe(table: &str) -> Command {
         query("Columns", COLUMNS, false),
         query("Indexes", INDEXES, true),
         query("Checks", CHECKS, true),
+        query("Foreign keys", FOREIGN_KEYS, true),
+        query("Definition", VIEW, true),
     ])
 }
 

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use kernel_db::sql::prepare::{check_syntax, is_ddl, parse_many};
+use kernel_db::sql::prepare::check_syntax;
 use tokio_postgres::Error;
 use tokio_postgres::error::{ErrorPosition, SqlState};
 
@@ -61,15 +61,12 @@ impl<'a> Batch<'a> {
         let Some(&(_, step)) = self.statements.get(results).or(self.statements.last()) else {
             return failure;
         };
-        let kind = self.kind_of_failed(step);
-        transaction.started(step, kind);
+        let kind = self.script.steps[step].kind();
         let (script, source) = (self.script, self.script.source);
         let several =
             script.steps.first().map(|s| &s.range) != script.steps.last().map(|s| &s.range);
         let place = self.place(error, step, transaction);
-        // Schema changes are committed before their indexes are built.
-        let known = failure.code != UNKNOWN
-            && !(kind == Kind::Schema && error.code() == Some(&SqlState::UNIQUE_VIOLATION));
+        let known = failure.code != UNKNOWN;
         failure = match place {
             Place::Position(at) => source.point_at(at, failure),
             // A lone statement on line 1 needs no pointer.
@@ -89,19 +86,6 @@ impl<'a> Batch<'a> {
         }
         transaction.failed(kind);
         failure
-    }
-
-    /// DBOS rejects a schema change that it does not support before it commits anything for it.
-    fn kind_of_failed(&self, step: usize) -> Kind {
-        let step = &self.script.steps[step];
-        let supported = || {
-            let parsed = parse_many(self.script.sql(step).unwrap_or_default());
-            parsed.is_ok_and(|parsed| parsed.iter().all(|(statement, _)| is_ddl(statement)))
-        };
-        match step.kind() {
-            Kind::Schema if !supported() => Kind::Data,
-            kind => kind,
-        }
     }
 
     /// `step` is the first step without a result.
@@ -127,27 +111,17 @@ impl<'a> Batch<'a> {
         // transaction without the results of the statements that had succeeded.
         let rest = self.rest_of_transaction(step, transaction);
         let of_transaction = ["08", "40", "53", "54", "55P03", "57"];
-        let uncertain = of_transaction.iter().any(|class| code.starts_with(class))
-            || self.script.steps[step].kind() == Kind::Schema
-                && transaction.schema_changes_commit
-                && (code == "23505" || rest.iter().any(|&s| self.is_session_statement(s)));
+        let uncertain = of_transaction.iter().any(|class| code.starts_with(class));
         match rest.last() {
             Some(&last) if uncertain && step == transaction.first => Place::Steps(step, last),
             _ => Place::Step(step),
         }
     }
 
-    fn is_session_statement(&self, step: usize) -> bool {
-        self.script.steps[step].kind() == Kind::Session
-    }
-
     /// The steps after `step` that run in the same implicit transaction.
     fn rest_of_transaction(&self, step: usize, transaction: &Transaction) -> Vec<usize> {
         let belongs = |step: &usize| {
-            let kind = self.script.steps[*step].kind();
-            matches!(kind, Kind::Data | Kind::Schema | Kind::Session)
-                && transaction.state == State::Idle
-                && !transaction.commits_before(kind)
+            self.script.steps[*step].kind() == Kind::Other && transaction.state == State::Idle
         };
         let steps = self.statements.iter().map(|&(_, step)| step);
         steps.filter(|&s| s > step).take_while(belongs).collect()

@@ -6,7 +6,9 @@
 
 mod backslash;
 mod batch;
+mod complete;
 mod decode;
+mod print;
 mod query;
 mod script;
 mod session;

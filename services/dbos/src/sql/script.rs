@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use kernel_db::wire::pg::split;
 
-use super::backslash::{self, CatalogQuery, Command};
+use super::backslash::{self, CatalogQuery, Command, Watch};
 use super::source::{BYTE_ORDER_MARK, Source};
 use super::transaction::Kind;
 use crate::exit::Result;
@@ -16,6 +16,8 @@ pub struct Script<'a> {
     pub source: &'a Source,
     pub steps: Vec<Step>,
     pub end: End,
+    /// The script ends with `\watch`, which repeats its last statement.
+    pub watch: Option<Watch>,
 }
 
 pub struct Step {
@@ -28,6 +30,8 @@ pub enum Action {
     Sql(Kind),
     Catalog(CatalogQuery),
     Help,
+    /// Turns timing on or off; `None` toggles it.
+    Timing(Option<bool>),
 }
 
 /// How the text of a script ends.
@@ -52,29 +56,30 @@ impl<'a> Script<'a> {
             source,
             steps: Vec::new(),
             end: End::Complete,
+            watch: None,
         };
         let mut statement: Option<Range<usize>> = None;
         let mut at = 0;
         while at < text.len() && script.end == End::Complete {
             let rest = &text[at..];
             if let Some(end) = split::blank(text, at) {
-                // A comment that is not closed also takes in a character appended to it.
-                if end == text.len()
-                    && rest.starts_with("/*")
-                    && split::blank(&format!("{rest} "), 0) != Some(rest.len())
-                {
-                    script.end = End::InComment(at);
-                }
                 at = end;
+            } else if rest.starts_with("/*") {
+                script.end = End::InComment(at);
             } else if statement.is_none() && rest.starts_with(BYTE_ORDER_MARK) {
                 // Concatenated files each bring their own.
                 at += BYTE_ORDER_MARK.len_utf8();
+            } else if script.watch.is_some() {
+                return Err(source.error(at, r"\watch must be the last command"));
             } else if rest.starts_with(';') {
-                script.push_sql(statement.take());
+                script.push_sql(statement.take())?;
                 at += 1;
             } else if rest.starts_with('\\') {
                 let end = at + rest.find(['\n', '\r']).unwrap_or(rest.len());
                 script.push_backslash(at..end, statement.is_some())?;
+                if script.watch.is_some() {
+                    script.push_sql(statement.take())?;
+                }
                 at = end;
             } else {
                 let start = statement.map_or(at, |range| range.start);
@@ -85,7 +90,7 @@ impl<'a> Script<'a> {
         if statement.is_some() && script.end == End::Complete {
             script.end = End::InStatement;
         }
-        script.push_sql(statement);
+        script.push_sql(statement)?;
         Ok(script)
     }
 
@@ -94,7 +99,7 @@ impl<'a> Script<'a> {
         match &step.action {
             Action::Sql(_) => Some(&self.source.text[step.range.clone()]),
             Action::Catalog(query) => Some(&query.sql),
-            Action::Help => None,
+            Action::Help | Action::Timing(_) => None,
         }
     }
 
@@ -103,11 +108,25 @@ impl<'a> Script<'a> {
         self.source.line(self.steps[index].range.start)
     }
 
-    fn push_sql(&mut self, range: Option<Range<usize>>) {
-        if let Some(range) = range {
-            let action = Action::Sql(Kind::of(&self.source.text[range.clone()]));
-            self.steps.push(Step { range, action });
+    /// The index of the last step that is an SQL statement.
+    pub fn last_statement(&self) -> Option<usize> {
+        let is_sql = |step: &Step| matches!(step.action, Action::Sql(_));
+        self.steps.iter().rposition(is_sql)
+    }
+
+    fn push_sql(&mut self, range: Option<Range<usize>>) -> Result<()> {
+        let Some(range) = range else {
+            return Ok(());
+        };
+        let sql = &self.source.text[range.clone()];
+        // The driver cannot exchange the data of COPY in a simple query.
+        if sql[..split::token(sql, 0)].eq_ignore_ascii_case("COPY") {
+            let failure = self.source.error(range.start, "dbos sql does not run COPY");
+            return Err(failure.hint(r"use psql, which also has \copy, or export with --csv"));
         }
+        let action = Action::Sql(Kind::of(sql));
+        self.steps.push(Step { range, action });
+        Ok(())
     }
 
     fn push_backslash(&mut self, range: Range<usize>, in_statement: bool) -> Result<()> {
@@ -118,6 +137,11 @@ impl<'a> Script<'a> {
                 self.end = End::Quit { in_statement };
                 return Ok(());
             }
+            Command::Watch(watch) => {
+                self.watch = Some(watch);
+                return Ok(());
+            }
+            Command::Timing(on) => vec![Action::Timing(on)],
             Command::Help => vec![Action::Help],
             Command::Describe(queries) => queries.into_iter().map(Action::Catalog).collect(),
         };
@@ -138,8 +162,7 @@ impl Step {
     pub fn kind(&self) -> Kind {
         match self.action {
             Action::Sql(kind) => kind,
-            Action::Catalog(_) => Kind::Data,
-            Action::Help => Kind::Session,
+            Action::Catalog(_) | Action::Help | Action::Timing(_) => Kind::Other,
         }
     }
 }

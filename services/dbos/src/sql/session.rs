@@ -2,28 +2,30 @@
 
 use std::ops::Range;
 use std::pin::pin;
+use std::time::Instant;
 
 use indicatif::ProgressBar;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls};
 
-use super::backslash;
 use super::batch::Batch;
-use super::query::{Answer, query};
+use super::print::Format;
+use super::query::query;
 use super::script::{Action, Script};
 use super::transaction::{Kind, State, Transaction};
+use super::{backslash, complete};
 use crate::args::SqlArgs;
+use crate::db;
 use crate::exit::{Failure, Result, tell};
 use crate::output::late_spinner;
-use crate::{db, escape};
 
 pub struct Session {
     client: Client,
-    json: bool,
+    format: Format,
     autocommit: bool,
-    /// The server was given by URL and has not yet been asked what it is.
-    may_be_postgresql: bool,
+    /// Print the duration of each query.
+    timing: bool,
     pub transaction: Transaction,
 }
 
@@ -38,16 +40,19 @@ struct Run<'a> {
 
 impl Session {
     pub async fn connect(args: &SqlArgs) -> Result<Self> {
-        let client = db::connect_to(&args.target).await?;
-        let mut transaction = Transaction::default();
-        transaction.schema_changes_commit = true;
         Ok(Self {
-            client,
-            json: args.json,
+            client: db::connect_to_database(&args.target, args.database.as_deref()).await?,
+            format: Format::of(args),
             autocommit: args.autocommit,
-            may_be_postgresql: args.target.target.is_some(),
-            transaction,
+            timing: false,
+            transaction: Transaction::default(),
         })
+    }
+
+    /// The names that the shell completes. None if the server does not return them.
+    pub async fn names(&self) -> Option<Vec<String>> {
+        let rows = db::rows(&self.client, complete::NAMES).await.ok()?;
+        Some(rows.rows.into_iter().flatten().flatten().collect())
     }
 
     pub fn is_closed(&self) -> bool {
@@ -56,11 +61,8 @@ impl Session {
 
     /// Runs a script up to its first error.
     pub async fn run(&mut self, script: &Script<'_>) -> Result<()> {
-        let changes_schema = script.steps.iter().any(|step| step.kind() == Kind::Schema);
-        let idle = self.transaction.state == State::Idle;
-        if self.may_be_postgresql && changes_schema && script.steps.len() > 1 && idle {
-            self.transaction.schema_changes_commit = is_dbos(&self.client).await;
-            self.may_be_postgresql = false;
+        if script.watch.is_some() && script.last_statement().is_none() {
+            return Err(Failure::new(r"\watch needs a statement before it"));
         }
         let mut run = Run {
             script,
@@ -70,8 +72,11 @@ impl Session {
         };
         self.transaction.query_ended(0);
         self.transaction.first = 0;
-        let ended = self.run_steps(&mut run).await;
+        let mut ended = self.run_steps(&mut run).await;
         run.progress.finish_and_clear();
+        if ended.is_ok() {
+            ended = self.watch(&mut run).await;
+        }
         // Statements that had a result may have been committed, so a retry is not safe.
         ended.map_err(|failure| match run.results {
             0 => failure,
@@ -92,29 +97,66 @@ impl Session {
         Ok(())
     }
 
+    /// Repeats the last statement if the script ends with `\watch`. Ctrl-C ends the wait.
+    async fn watch(&mut self, run: &mut Run<'_>) -> Result<()> {
+        let (Some(watch), Some(step)) = (run.script.watch, run.script.last_statement()) else {
+            return Ok(());
+        };
+        for _ in 1..watch.count {
+            tokio::select! {
+                () = tokio::time::sleep(watch.interval) => {}
+                _ = run.ctrl_c.recv() => break,
+            }
+            self.run_batch(run, step..step + 1).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies each `\timing` among `steps`. Returns true if timing is on for one of the queries.
+    fn apply_timing(&mut self, script: &Script<'_>, steps: Range<usize>) -> bool {
+        let mut is_timed = false;
+        for step in &script.steps[steps] {
+            match step.action {
+                Action::Timing(on) => {
+                    self.timing = on.unwrap_or(!self.timing);
+                    let state = if self.timing { "on" } else { "off" };
+                    self.format.remark(&format!("Timing is {state}."));
+                }
+                _ => is_timed |= self.timing,
+            }
+        }
+        is_timed
+    }
+
     /// Sends steps as one query. Ctrl-C cancels it at the server. A second Ctrl-C stops waiting.
     async fn run_batch(&mut self, run: &mut Run<'_>, steps: Range<usize>) -> Result<()> {
-        let (script, json) = (run.script, self.json);
+        let (script, format) = (run.script, self.format);
+        let (is_timed, started) = (self.apply_timing(script, steps.clone()), Instant::now());
         let batch = Batch::new(script, steps.clone());
         if batch.sql.is_empty() && !steps.is_empty() {
-            run.progress.suspend(|| print_help(script, steps, json));
+            run.progress.suspend(|| print_help(script, steps, format));
             return Ok(());
         }
         let (mut results, mut next, mut cancelled) = (0, steps.start, false);
         let ended = {
-            let mut query = pin!(query(&self.client, &batch.sql, json, |answer| {
-                let step = batch.step(results);
-                results += 1;
-                run.progress.suspend(|| {
-                    let Some(step) = step else {
-                        return print(&answer, None, json);
-                    };
-                    print_help(script, next..step, json);
-                    next = step + 1;
-                    print(&answer, Some(&script.steps[step].action), json);
-                    record(&mut self.transaction, step, script.steps[step].kind());
-                });
-            }));
+            let mut query = pin!(query(
+                &self.client,
+                &batch.sql,
+                format == Format::Json,
+                |answer| {
+                    let step = batch.step(results);
+                    results += 1;
+                    run.progress.suspend(|| {
+                        let Some(step) = step else {
+                            return format.print(&answer, None);
+                        };
+                        print_help(script, next..step, format);
+                        next = step + 1;
+                        format.print(&answer, Some(&script.steps[step].action));
+                        record(&mut self.transaction, step, script.steps[step].kind());
+                    });
+                }
+            ));
             tokio::select! {
                 ended = &mut query => ended,
                 _ = run.ctrl_c.recv() => {
@@ -130,6 +172,10 @@ impl Session {
             }
         };
         run.results += results;
+        if is_timed {
+            let time = format!("Time: {:.3} ms", started.elapsed().as_secs_f64() * 1e3);
+            run.progress.suspend(|| format.remark(&time));
+        }
         if let Err(error) = ended {
             let failure = batch.failure(&error, results, &mut self.transaction);
             let too_large = error.code() == Some(&SqlState::PROGRAM_LIMIT_EXCEEDED);
@@ -138,7 +184,7 @@ impl Session {
                 false => failure,
             });
         }
-        print_help(script, next..steps.end, json);
+        print_help(script, next..steps.end, format);
         self.transaction.query_ended(steps.end);
         if cancelled && steps.end < script.steps.len() {
             let line = script.line(steps.end);
@@ -150,15 +196,6 @@ impl Session {
     }
 }
 
-async fn is_dbos(client: &Client) -> bool {
-    let mut found = false;
-    let asked = query(client, "SELECT version()", false, |answer| {
-        let mut cells = answer.rows.rows.iter().flatten().flatten();
-        found = cells.any(|version| version.contains("DBOS"));
-    });
-    asked.await.is_ok() && found
-}
-
 fn record(transaction: &mut Transaction, step: usize, kind: Kind) {
     if transaction.state == State::Aborted && matches!(kind, Kind::Commit { .. }) {
         tell("WARNING:  the transaction was rolled back, because one of its statements failed");
@@ -166,42 +203,11 @@ fn record(transaction: &mut Transaction, step: usize, kind: Kind) {
     transaction.succeeded(step, kind);
 }
 
-/// Prints the help for each `\?` among `steps`. It must not mix with JSON on standard output.
-fn print_help(script: &Script<'_>, steps: Range<usize>, json: bool) {
+/// Prints the help for each `\?` among `steps`.
+fn print_help(script: &Script<'_>, steps: Range<usize>, format: Format) {
     for step in &script.steps[steps] {
-        match step.action {
-            Action::Help if json => tell(backslash::HELP),
-            Action::Help => println!("{}", backslash::HELP),
-            _ => {}
+        if matches!(step.action, Action::Help) {
+            format.remark(backslash::HELP);
         }
-    }
-}
-
-fn print(answer: &Answer, action: Option<&Action>, json: bool) {
-    let rows = &answer.rows;
-    if json {
-        if !rows.rows.is_empty() && rows.json_keys() != rows.columns {
-            tell(format!(
-                "WARNING:  columns share a name, so their JSON keys are {}; name them with AS",
-                rows.json_keys().join(", ")
-            ));
-        }
-        rows.json().iter().for_each(|row| println!("{row}"));
-        return;
-    }
-    if rows.columns.is_empty() {
-        println!("ok, {} rows", answer.count.unwrap_or(0));
-        return;
-    }
-    if let Some(Action::Catalog(query)) = action {
-        if query.optional && rows.rows.is_empty() {
-            return;
-        }
-        println!("{}", escape::line(&query.title));
-    }
-    println!("{}", rows.table());
-    match rows.rows.len() {
-        1 => println!("(1 row)"),
-        count => println!("({count} rows)"),
     }
 }

@@ -1,8 +1,10 @@
 //! The interactive shell. Each completed input runs as a script of its own.
 
-use rustyline::DefaultEditor;
 use rustyline::error::ReadlineError;
+use rustyline::history::DefaultHistory;
+use rustyline::{CompletionType, Config, Editor};
 
+use super::complete::Completion;
 use super::script::{End, Script};
 use super::session::Session;
 use super::source::Source;
@@ -14,9 +16,23 @@ pub async fn run(mut session: Session, args: &SqlArgs) -> Result<()> {
     println!(
         r"dbos sql: end statements with a semicolon. \d lists tables, \? shows help, \q quits."
     );
-    let mut editor = DefaultEditor::new().map_err(Failure::new)?;
+    let config = Config::builder()
+        .completion_type(CompletionType::List)
+        .build();
+    let mut editor =
+        Editor::<Completion, DefaultHistory>::with_config(config).map_err(Failure::new)?;
     let mut input = String::new();
+    let mut history = History {
+        last_statement: String::new(),
+        names_are_stale: true,
+    };
     loop {
+        // Inside a transaction the query would fix the snapshot, or fail.
+        if history.names_are_stale && session.transaction.state == State::Idle {
+            let names = session.names().await.unwrap_or_default();
+            editor.set_helper(Some(Completion { names }));
+            history.names_are_stale = false;
+        }
         let prompt = if input.is_empty() {
             "dbos=> "
         } else {
@@ -36,7 +52,7 @@ pub async fn run(mut session: Session, args: &SqlArgs) -> Result<()> {
             Err(ReadlineError::Eof) => break,
             Err(error) => return Err(Failure::new(error)),
         }
-        let source = Source::new(input.clone(), None);
+        let source = Source::new(history.expand(&input), None);
         let script = Script::parse(&source);
         if let Ok(End::InStatement | End::InComment(_)) = script.as_ref().map(|s| s.end) {
             continue;
@@ -53,7 +69,8 @@ pub async fn run(mut session: Session, args: &SqlArgs) -> Result<()> {
             // A half-typed DELETE must not run because the user quits.
             script.steps.pop();
         }
-        if !script.steps.is_empty() {
+        history.record(&script);
+        if !script.steps.is_empty() || script.watch.is_some() {
             execute(&mut session, &script, args).await?;
         }
         if let End::Quit { .. } = script.end {
@@ -64,6 +81,35 @@ pub async fn run(mut session: Session, args: &SqlArgs) -> Result<()> {
         tell("WARNING:  the open transaction was rolled back");
     }
     Ok(())
+}
+
+/// What the shell remembers of earlier inputs.
+struct History {
+    last_statement: String,
+    /// A statement may have changed the names that are completed.
+    names_are_stale: bool,
+}
+
+impl History {
+    /// Puts the last statement before a lone `\watch`.
+    fn expand(&self, input: &str) -> String {
+        match input.trim_start().starts_with(r"\watch") {
+            true => format!("{} {input}", self.last_statement),
+            false => input.to_owned(),
+        }
+    }
+
+    fn record(&mut self, script: &Script<'_>) {
+        if let Some(sql) = script
+            .last_statement()
+            .and_then(|n| script.sql(&script.steps[n]))
+        {
+            sql.clone_into(&mut self.last_statement);
+        }
+        let text = script.source.text.to_ascii_lowercase();
+        let changes = ["create", "alter", "drop", "search_path"];
+        self.names_are_stale |= changes.iter().any(|word| text.contains(word));
+    }
 }
 
 /// Fails only if a lost connection cannot be replaced.

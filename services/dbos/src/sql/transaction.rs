@@ -18,10 +18,8 @@ pub enum Kind {
         chain: bool,
     },
     RollbackToSavepoint,
-    Schema,
-    /// Concerns only the connection, like SET.
-    Session,
-    Data,
+    /// Neither starts nor ends a transaction.
+    Other,
 }
 
 impl Kind {
@@ -35,11 +33,7 @@ impl Kind {
             "commit" | "end" => Self::Commit { chain },
             "rollback" | "abort" => Self::Rollback { chain },
             "prepare" if has("transaction") => Self::Commit { chain: false },
-            "create" | "alter" | "drop" | "truncate" => Self::Schema,
-            "set" | "reset" | "show" | "discard" | "deallocate" | "savepoint" | "release" => {
-                Self::Session
-            }
-            _ => Self::Data,
+            _ => Self::Other,
         }
     }
 }
@@ -73,40 +67,17 @@ pub struct Transaction {
     pub state: State,
     /// The first statement that is not yet committed or rolled back.
     pub first: usize,
-    /// DBOS commits before and after each run of schema changes. PostgreSQL does not.
-    pub schema_changes_commit: bool,
-    /// What the current implicit transaction holds: `Schema` or `Data`.
-    holds: Option<Kind>,
 }
 
 impl Transaction {
-    /// True if the server commits the implicit transaction before it runs a statement of `kind`.
-    pub fn commits_before(&self, kind: Kind) -> bool {
-        let boundary = matches!(
-            (self.holds, kind),
-            (Some(Kind::Schema), Kind::Data | Kind::Begin) | (Some(Kind::Data), Kind::Schema)
-        );
-        boundary && self.schema_changes_commit && self.state == State::Idle
-    }
-
     pub fn succeeded(&mut self, index: usize, kind: Kind) {
-        self.started(index, kind);
         match kind {
             Kind::Begin | Kind::RollbackToSavepoint => self.state = State::Open,
             Kind::Commit { chain } | Kind::Rollback { chain } => {
                 self.state = if chain { State::Open } else { State::Idle };
-                (self.first, self.holds) = (index + 1, None);
+                self.first = index + 1;
             }
-            Kind::Schema | Kind::Session | Kind::Data => {}
-        }
-    }
-
-    pub fn started(&mut self, index: usize, kind: Kind) {
-        if self.commits_before(kind) {
-            self.first = index;
-        }
-        if matches!(kind, Kind::Schema | Kind::Data | Kind::Begin) {
-            self.holds = Some(kind);
+            Kind::Other => {}
         }
     }
 
@@ -119,7 +90,6 @@ impl Transaction {
 
     /// A query has ended, and its implicit transaction with it. `next` is the next statement.
     pub fn query_ended(&mut self, next: usize) {
-        self.holds = None;
         if self.state == State::Idle {
             self.first = next;
         }
@@ -130,11 +100,8 @@ impl Transaction {
 mod tests {
     use super::*;
 
-    fn after(script: &str, schema_changes_commit: bool) -> (State, usize) {
-        let mut transaction = Transaction {
-            schema_changes_commit,
-            ..Transaction::default()
-        };
+    fn after(script: &str) -> (State, usize) {
+        let mut transaction = Transaction::default();
         for (index, sql) in script.split(';').enumerate() {
             transaction.succeeded(index, Kind::of(sql));
         }
@@ -150,19 +117,7 @@ mod tests {
             ("begin; commit work and no chain", (State::Idle, 2)),
             ("begin; savepoint a; rollback to a", (State::Open, 0)),
         ] {
-            assert_eq!(after(script, true), expected, "{script}");
-        }
-    }
-
-    #[test]
-    fn schema_changes_commit_on_dbos_only() {
-        for (script, first) in [
-            ("insert; create; set x; drop", 1),
-            ("create; insert; insert", 1),
-            ("create; begin; insert", 1),
-        ] {
-            assert_eq!(after(script, true).1, first, "{script}");
-            assert_eq!(after(script, false).1, 0, "{script}");
+            assert_eq!(after(script), expected, "{script}");
         }
     }
 }

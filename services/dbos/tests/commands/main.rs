@@ -2,6 +2,7 @@
 
 mod cli;
 mod cluster;
+mod cookbook;
 mod demo;
 mod environment;
 mod files;

@@ -85,6 +85,10 @@ fn check_all(database: &Database) {
     json_keeps_columns_that_share_a_name(database);
     backslash_commands_describe_the_schema(database);
     the_shell_runs_statements_and_backslash_commands(database);
+    schema_changes_are_rolled_back_with_the_script(database);
+    csv_keeps_nulls_and_text(database);
+    watch_repeats_and_timing_measures(database);
+    backslash_commands_list_each_kind_of_object(database);
 }
 
 #[test]
@@ -92,7 +96,18 @@ fn scripts_run_on_a_cluster() {
     let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "2"]).unwrap();
     let database = Database::new(cluster.url(1));
     check_all(&database);
-    schema_changes_commit_separately(&database);
+    cluster
+        .dbos(&["sql", "-c", r#"CREATE DATABASE "a b""#])
+        .unwrap();
+    let current = [
+        "sql",
+        "-d",
+        "a b",
+        "--csv",
+        "-c",
+        "SELECT current_database() AS d",
+    ];
+    assert_eq!(cluster.dbos(&current).unwrap().trim(), "d\na b");
 }
 
 #[test]
@@ -100,11 +115,6 @@ fn scripts_run_on_postgresql() {
     let server = testkit::postgres(&[]);
     let database = Database::new(server.url());
     check_all(&database);
-    let script = "INSERT INTO t VALUES (1);\nCREATE TABLE u (k int4);\nSELECT 1 / 0;";
-    database
-        .file(&[], script)
-        .expect(1, &["s.sql:3:", NO_EFFECT]);
-    assert_eq!(database.take_ids(), NOTHING);
 }
 
 fn an_error_names_its_line_and_rolls_the_script_back(database: &Database) {
@@ -165,45 +175,76 @@ fn an_error_tells_which_transactions_are_kept(database: &Database) {
     assert_eq!(database.take_ids(), [1]);
 }
 
-fn schema_changes_commit_separately(database: &Database) {
+fn schema_changes_are_rolled_back_with_the_script(database: &Database) {
     let start = "INSERT INTO t VALUES (1), (2);\nCREATE TABLE a (k int4 PRIMARY KEY);\n";
-    for (failing, place, outcome, table_exists) in [
-        (
-            "CREATE TABLE t (k int4)",
-            "s.sql:3: ",
-            "statement 2 (line 2)",
-            false,
-        ),
-        (
-            "CREATE VIEW v AS SELECT 1",
-            "s.sql:3: ",
-            "statement 3 (line 3)",
-            true,
-        ),
-        (
-            "INSERT INTO t VALUES (3), (1)",
-            "s.sql:3: ",
-            "statement 3 (line 3)",
-            true,
-        ),
-        (
-            "SET nonsense = 1",
-            "from line 2 to line 3",
-            "statement 2 (line 2)",
-            false,
-        ),
-        (
-            "CREATE UNIQUE INDEX n ON t (note)",
-            "from line 2 to line 3",
-            "",
-            true,
-        ),
+    for failing in [
+        "CREATE TABLE t (k int4)",
+        "INSERT INTO t VALUES (3), (1)",
+        "SET nonsense = 1",
+        "CREATE UNIQUE INDEX n ON t (note)",
     ] {
         let ended = database.file(&[], format!("{start}{failing};"));
-        ended.expect(1, &[place, outcome]);
-        assert_eq!(database.take_ids(), [1, 2], "{failing}");
-        let dropped = database.run(&["-c", "DROP TABLE a"], "");
-        assert_eq!(dropped.code == 0, table_exists, "{failing}");
+        ended.expect(1, &["s.sql:3: ", NO_EFFECT]);
+        assert_eq!(database.take_ids(), NOTHING, "{failing}");
+        database.run(&["-c", "TABLE a"], "").expect(1, &["42P01"]);
+    }
+}
+
+fn csv_keeps_nulls_and_text(database: &Database) {
+    let sql = r#"SELECT NULL AS "a,b", '' AS e, 'x"y' AS q, E'1\n2' AS l, -1.5 AS n, '=1+1' AS f"#;
+    let line = "\"a,b\",e,q,l,n,f\n,\"\",\"x\"\"y\",\"1\n2\",-1.5,";
+    let ended = database.run(&["--csv", "-c", sql], "");
+    assert_eq!(ended.expect(0, &[]).stdout, format!("{line}'=1+1\n"));
+    let ended = database.run(&["--csv", "--exact", "-c", sql], "");
+    assert_eq!(ended.expect(0, &[]).stdout, format!("{line}=1+1\n"));
+}
+
+fn watch_repeats_and_timing_measures(database: &Database) {
+    let next = "INSERT INTO t SELECT coalesce(max(id), 0) + 1 FROM t";
+    let ended = database.file(
+        &["--csv"],
+        format!("\\timing\n{next} \\watch 0.01 count=3\n"),
+    );
+    assert_eq!(ended.expect(0, &[]).stderr.matches("Time: ").count(), 3);
+    assert_eq!(database.take_ids(), [1, 2, 3]);
+    for (script, cause) in [
+        ("\\watch", "needs a statement"),
+        ("SELECT 1 \\watch -1", "invalid argument"),
+        ("SELECT 1 \\watch\nSELECT 2", "must be the last"),
+        ("COPY t FROM STDIN", "does not run COPY"),
+    ] {
+        assert_eq!(database.file(&[], script).expect(1, &[cause]).stdout, "");
+    }
+}
+
+fn backslash_commands_list_each_kind_of_object(database: &Database) {
+    let script = "CREATE SCHEMA app; CREATE TYPE app.mood AS ENUM ('sad', 'ok');
+                  CREATE TABLE app.p (k int4 PRIMARY KEY); CREATE TABLE app.c (k int4 REFERENCES app.p);
+                  CREATE VIEW app.v AS SELECT k FROM app.p; COMMENT ON TABLE app.p IS 'parents';";
+    database.file(&[], script).expect(0, &[]);
+    for (command, expected) in [
+        (r"\dn", "\napp,"),
+        (r"\dv app.*", "\napp,v,view,"),
+        (r"\di app.*", "\napp,p_pkey,index,"),
+        (r"\dt+ app.p", ",parents\n"),
+        (r"\dT app.*", "\napp,mood,\"sad, ok\"\n"),
+        (
+            r"\d app.p",
+            "\napp.c,c_k_fkey,FOREIGN KEY (k) REFERENCES app.p(k)\n",
+        ),
+        (r"\d app.v", "FROM app.p"),
+        (r"\l", "Name,Owner\n"),
+    ] {
+        let ended = database.run(&["--csv", "-c", command], "");
+        assert!(
+            ended.expect(0, &[]).stdout.contains(expected),
+            "{command}: {ended:#?}"
+        );
+    }
+    let names = include_str!("../../src/sql/catalog/names.sql");
+    let ended = database.run(&["--csv", "-c", names], "");
+    for name in ["\napp.v\n", "\nnote\n", "\ntwice\n", "\nt\n"] {
+        assert!(ended.expect(0, &[]).stdout.contains(name), "{ended:#?}");
     }
 }
 

@@ -2,7 +2,7 @@
 SELECT n.nspname AS "Schema",
        c.relname AS "Name",
        CASE c.relkind WHEN 'S' THEN 'sequence' WHEN 'v' THEN 'view' WHEN 'm' THEN 'materialized view'
-                      ELSE 'table' END AS "Type",
+                      WHEN 'i' THEN 'index' ELSE 'table' END AS "Type",
        pg_catalog.pg_get_userbyid(c.relowner) AS "Owner"
 FROM pg_catalog.pg_class c
 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace

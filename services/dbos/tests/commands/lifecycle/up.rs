@@ -98,9 +98,9 @@ fn a_users_table_with_a_services_name_stops_the_installation() {
     run(&home, &format!("cluster {UP}"));
     sql(&home, "CREATE TABLE message (id int4 PRIMARY KEY)");
     let error = refused(&home, "up");
-    assert!(error.contains("table name \"message\""), "{error}");
-    assert!(refused(&home, "task list").contains("42P01"));
-    sql(&home, "DROP TABLE message");
+    assert!(error.contains("table names mailbox, message"), "{error}");
+    assert!(refused(&home, "msg receive 1").contains("not installed"));
+    sql(&home, "ALTER TABLE message RENAME TO mine");
     run(&home, "up");
 }
 

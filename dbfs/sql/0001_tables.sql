@@ -51,5 +51,8 @@ CREATE TABLE IF NOT EXISTS parallel_file (
     PRIMARY KEY (block_key, file_id, block_no)
 );
 
--- Stops the installation over a table of an older version (42703), whose procedures then stay as they are.
-SELECT cut_size FROM directory LIMIT 0;
+-- These fail if an unrelated table has one of the names.
+SELECT fs_user.user_name, fs_user.home FROM fs_user LIMIT 0;
+SELECT directory.home, directory.user_name, directory.file_id FROM directory LIMIT 0;
+SELECT localized_file.home, localized_file.block_no FROM localized_file LIMIT 0;
+SELECT parallel_file.block_key, parallel_file.block_no FROM parallel_file LIMIT 0;

@@ -19,3 +19,7 @@ CREATE TABLE IF NOT EXISTS message (
     data        bytea       NOT NULL,
     PRIMARY KEY (receiver_id, message_id)
 );
+
+-- These fail if an unrelated table has one of the names.
+SELECT mailbox.receiver_id, mailbox.last_id, mailbox.message_limit FROM mailbox LIMIT 0;
+SELECT message.receiver_id, message.message_id, message.data FROM message LIMIT 0;

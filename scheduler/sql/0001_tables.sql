@@ -35,3 +35,7 @@ CREATE TABLE IF NOT EXISTS task (
 
 -- Serves every queue: a worker's pending tasks, the unassigned ones (-1), and a dead worker's unfinished ones.
 CREATE INDEX IF NOT EXISTS task_by_worker ON task (p_key, worker_id, state, task_id);
+
+-- These fail if an unrelated table has one of the names.
+SELECT worker.p_key, worker.worker_id, worker.capacity FROM worker LIMIT 0;
+SELECT task.p_key, task.task_id, task.submitted_at FROM task LIMIT 0;

@@ -1,0 +1,170 @@
+//! Versioned migrations of a service's tables and procedures.
+//!
+//! A migration is a numbered SQL file. It commits in one transaction with its row in the table
+//! `service_migration`, so it is applied once, also by concurrent or interrupted installers. The
+//! procedures are loaded in the transaction of the last migration. A release that changes a
+//! procedure must therefore add a migration, even one that holds only a comment.
+//!
+//! Version 1 is the schema that a cluster may have without any record. It creates only what is
+//! missing, and so keeps a procedure that the user has replaced.
+
+use crate::client::{Client, WAIT_FOR_CHANGE};
+use crate::cluster::ServerKind;
+use crate::error::{Error, Result};
+use crate::rows::{field, first_field};
+
+/// The name and the text of an SQL file.
+pub type SqlFile = (&'static str, &'static str);
+
+const CREATE_RECORD: &str = include_str!("../sql/migration.sql");
+const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
+const UNDEFINED_COLUMN: &str = "42703";
+/// Failed attempts in a row that may be due to another installer.
+const CONFLICTS_MAX: u32 = 5;
+
+/// The SQL of one service.
+#[derive(Clone, Copy, Debug)]
+pub struct Service {
+    pub name: &'static str,
+    /// The tables that the migrations create. If the user has dropped one, all migrations run
+    /// again, so each must accept a schema that already has its changes.
+    pub tables: &'static [&'static str],
+    /// The migrations from version 1 on.
+    pub migrations: &'static [SqlFile],
+    /// Files in which each procedure starts a line with `CREATE OR REPLACE FUNCTION`.
+    pub procedures: &'static [SqlFile],
+}
+
+/// What an installer finds.
+struct Installed {
+    /// The newest recorded migration, or 0.
+    version: usize,
+    lacks_a_table: bool,
+    /// The definitions of the procedures that do not exist.
+    missing: String,
+}
+
+impl Service {
+    /// Applies the pending migrations and creates missing procedures. Returns false if the service
+    /// was up to date. Fails with 55000 if a newer program has migrated the service.
+    pub async fn migrate(&self, client: &Client) -> Result<bool> {
+        let (mut changed, mut conflicts) = (false, 0);
+        loop {
+            let Some((file, sql)) = self.next_step(&self.inspect(client).await?)? else {
+                return Ok(changed);
+            };
+            match client.script(&sql).await {
+                Ok(()) => (changed, conflicts) = (true, 0),
+                Err(error) if is_conflict(&error) && conflicts < CONFLICTS_MAX => conflicts += 1,
+                Err(error) if error.sqlstate() == Some(UNDEFINED_COLUMN) => {
+                    return Err(error.in_file(file).hint(format!(
+                        "the {} service needs the table names {}; if one of your tables has such \
+                         a name, rename it with ALTER TABLE ... RENAME TO",
+                        self.name,
+                        self.tables.join(", ")
+                    )));
+                }
+                Err(error) => return Err(error.in_file(file)),
+            }
+        }
+    }
+
+    /// As [`Service::migrate`], and also restores procedures that the user has replaced.
+    pub async fn install(&self, client: &Client) -> Result<()> {
+        self.migrate(client).await?;
+        client.install_schema(self.procedures).await
+    }
+
+    async fn inspect(&self, client: &Client) -> Result<Installed> {
+        let tables = "SELECT relname::text FROM pg_class \
+                      WHERE relname::text = ANY ($1) AND pg_table_is_visible(oid)";
+        let wanted = [self.tables, &["service_migration"]].concat();
+        let tables = existing(client, tables, &wanted).await?;
+        let has_table = |name: &str| tables.iter().any(|table| table == name);
+        let mut version = 0;
+        if has_table("service_migration") {
+            let sql = "SELECT coalesce(max(version), 0) FROM service_migration WHERE service = $1";
+            version = first_field::<i32>(&client.read_all(sql, &[&self.name]).await?)?;
+        }
+        let is_kernel = client.kind() == ServerKind::KernelDb;
+        let files = self.procedures.iter();
+        // The kernel has this function built in.
+        let files = files.filter(|file| !is_kernel || file.0 != WAIT_FOR_CHANGE.0);
+        let mut procedures: Vec<_> = files.flat_map(|(_, sql)| definitions(sql)).collect();
+        let names: Vec<&str> = procedures.iter().map(|(name, _)| *name).collect();
+        let present = "SELECT proname::text FROM pg_proc \
+                       WHERE proname::text = ANY ($1) AND pg_function_is_visible(oid)";
+        let present = existing(client, present, &names).await?;
+        procedures.retain(|(name, _)| !present.iter().any(|found| found == name));
+        Ok(Installed {
+            version: usize::try_from(version).unwrap_or(0),
+            lacks_a_table: !self.tables.iter().all(|table| has_table(table)),
+            missing: procedures
+                .iter()
+                .map(|(_, sql)| format!("{sql}\n"))
+                .collect(),
+        })
+    }
+
+    /// The next transaction and the name of its file, or `None` if the service is up to date.
+    fn next_step(&self, found: &Installed) -> Result<Option<(&'static str, String)>> {
+        let (name, newest) = (self.name, self.migrations.len());
+        if found.version > newest {
+            let message = format!(
+                "the {name} service has schema version {}, but this program knows only {newest}",
+                found.version
+            );
+            let error = Error::request(message).sqlstate_is("55000");
+            return Err(error.hint("use a newer version of this program"));
+        }
+        let start_over = found.version == newest && found.lacks_a_table;
+        let applied = if start_over { 0 } else { found.version };
+        let Some((file, migration)) = self.migrations.get(applied) else {
+            let procedures = (name, found.missing.clone());
+            return Ok(Some(procedures).filter(|(_, sql)| !sql.is_empty()));
+        };
+        let mut sql = CREATE_RECORD.to_owned();
+        if start_over {
+            sql += &format!("DELETE FROM service_migration WHERE service = '{name}';\n");
+        }
+        // The primary key makes a concurrent installer wait here, and then fail.
+        let version = applied + 1;
+        sql += &format!(
+            "INSERT INTO service_migration (service, version, file) \
+             VALUES ('{name}', {version}, '{file}');\n{migration}\n"
+        );
+        if version == newest && version == 1 {
+            sql += &found.missing;
+        } else if version == newest {
+            sql.extend(self.procedures.iter().map(|(_, text)| format!("{text}\n")));
+        }
+        Ok(Some((file, sql)))
+    }
+}
+
+/// Those of `names` that `query` finds.
+async fn existing(client: &Client, query: &str, names: &[&str]) -> Result<Vec<String>> {
+    let rows = client.read_all(query, &[&names]).await?;
+    rows.iter().map(|row| field(row, 0)).collect()
+}
+
+/// The name and the text of each procedure in a file.
+fn definitions(sql: &str) -> Vec<(&str, &str)> {
+    let starts = sql.match_indices(DEFINITION).map(|(start, _)| start);
+    let starts = starts.filter(|start| *start == 0 || sql[..*start].ends_with('\n'));
+    let bounds: Vec<usize> = starts.chain([sql.len()]).collect();
+    let definition = |at: &[usize]| {
+        let text = &sql[at[0]..at[1]];
+        let name = text[DEFINITION.len()..].split('(').next();
+        (name.unwrap_or_default(), text)
+    };
+    bounds.windows(2).map(definition).collect()
+}
+
+/// True if the error can mean that another installer did the same step first.
+fn is_conflict(error: &Error) -> bool {
+    let conflicts = ["23505", "40001", "40P01", "42P07", "42710", "42723"];
+    error
+        .sqlstate()
+        .is_some_and(|code| conflicts.contains(&code))
+}
