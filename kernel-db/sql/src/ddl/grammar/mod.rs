@@ -40,11 +40,16 @@ impl From<Error> for Failure {
 type Read<T> = Result<T, Failure>;
 
 pub(super) fn try_parse(parser: &mut Parser<'_>) -> Parse {
-    let statement = match (Reader { parser }).statement() {
+    let databases = Vec::new();
+    let mut reader = Reader { parser, databases };
+    let statement = match reader.statement() {
+        Ok(Some(inner)) if !reader.databases.is_empty() => {
+            Some(Statement::InDatabases(reader.databases, Box::new(inner)))
+        }
         Ok(statement) => statement,
         Err(Failure::Syntax(error)) => return Err(error),
         Err(Failure::Refused(error)) => {
-            while parser.next_token().token != Token::EOF {}
+            while reader.parser.next_token().token != Token::EOF {}
             Some(Statement::Refused(error))
         }
     };
@@ -61,6 +66,8 @@ fn invalid<T>(message: impl Into<String>) -> Read<T> {
 
 struct Reader<'p, 'a> {
     parser: &'p mut Parser<'a>,
+    /// The databases that qualify the names read so far.
+    databases: Vec<String>,
 }
 
 impl Reader<'_, '_> {
@@ -188,7 +195,15 @@ impl Reader<'_, '_> {
     }
 
     fn name(&mut self) -> Read<Name> {
-        let (schema, name) = object_name(&self.parser.parse_object_name(false)?)?;
+        let written = self.parser.parse_object_name(false)?;
+        let database = written
+            .0
+            .iter()
+            .rev()
+            .nth(2)
+            .and_then(|part| part.as_ident());
+        self.databases.extend(database.map(ident));
+        let (schema, name) = object_name(&written)?;
         Ok(Name { schema, name })
     }
 

@@ -18,6 +18,8 @@ pub enum Statement {
         names: Option<Vec<Name>>,
         deferred: bool,
     },
+    /// A statement whose names are qualified by these databases.
+    InDatabases(Vec<String>, Box<Statement>),
     /// A statement that fails with this error when it runs.
     Refused(Error),
 }

@@ -61,6 +61,12 @@ impl DdlStatement for Statement {
                 change.set_constraints(names.as_deref(), *deferred)?;
                 "SET CONSTRAINTS".to_string()
             }
+            Self::InDatabases(names, inner) => {
+                for name in names {
+                    change.catalog.check_database(name)?;
+                }
+                inner.apply(change)?
+            }
             Self::Refused(error) => return Err(error.clone()),
         })
     }
@@ -68,6 +74,7 @@ impl DdlStatement for Statement {
     fn query(&self) -> Option<&Query> {
         match self {
             Self::CreateTable(create) => create.query.as_ref().map(|source| &*source.query),
+            Self::InDatabases(_, inner) => inner.query(),
             _ => None,
         }
     }
