@@ -6,7 +6,7 @@ use super::Parser;
 use kernel_base::error::Result;
 
 /// First words of SQL statements.
-const STARTS: [&str; 6] = ["select", "insert", "update", "delete", "with", "values"];
+const STARTS: [&str; 7] = ["select", "insert", "update", "delete", "merge", "with", "values"];
 
 impl Parser<'_> {
     /// A statement up to `;`. Its INTO clause is blanked out of the text, so that positions stay.
@@ -22,11 +22,11 @@ impl Parser<'_> {
             if self.symbol_at(0, ";") {
                 break;
             }
-            let after_insert =
-                matches!(&self.tokens[self.next - 1].kind, Kind::Word(w) if w == "insert");
+            let names_table =
+                matches!(&self.tokens[self.next - 1].kind, Kind::Word(w) if w == "insert" || w == "merge");
             let start = self.peek().clone();
             self.advance();
-            if after_insert {
+            if names_table {
                 continue;
             }
             if into.is_some() {
