@@ -14,7 +14,7 @@ use kernel_base::error::{Error, Result};
 pub const TEXT_BYTES_MAX: usize = 16 << 20;
 
 /// How deep the parser recurses. An operator in parentheses or a subquery takes two levels.
-const NESTING_MAX: usize = 256;
+const NESTING_MAX: usize = 128;
 
 /// The language of statements, functions and expressions.
 pub const DIALECT: Grammar = Grammar;

@@ -142,6 +142,26 @@ fn deep_nesting_is_an_error_and_no_crash() {
     }
 }
 
+/// A WITH query is cloned, which needs the most stack.
+#[test]
+fn the_deepest_nesting_that_is_accepted_runs() {
+    let mut db = Database::new();
+    for (open, close, depth) in [
+        ("(SELECT ", ")", 24),
+        ("(SELECT * FROM (SELECT ", ") s)", 12),
+        ("(1 * ", ")", 60),
+        ("abs(", ")", 120),
+        ("CASE WHEN true THEN ", " END", 120),
+    ] {
+        let nested = |n| {
+            let (open, close) = (open.repeat(n), close.repeat(n));
+            format!("WITH w AS (SELECT {open}1{close}) SELECT * FROM w")
+        };
+        assert_eq!(db.show(&nested(depth)), ["1"], "{open}");
+        assert_eq!(db.fails(&nested(depth + 10)), "54001", "{open}");
+    }
+}
+
 /// Otherwise this takes hours.
 #[test]
 fn calls_within_calls_are_read_once() {

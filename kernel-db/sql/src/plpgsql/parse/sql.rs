@@ -6,7 +6,9 @@ use super::Parser;
 use kernel_base::error::Result;
 
 /// First words of SQL statements.
-const STARTS: [&str; 7] = ["select", "insert", "update", "delete", "merge", "with", "values"];
+const STARTS: [&str; 7] = [
+    "select", "insert", "update", "delete", "merge", "with", "values",
+];
 
 impl Parser<'_> {
     /// A statement up to `;`. Its INTO clause is blanked out of the text, so that positions stay.
@@ -22,8 +24,7 @@ impl Parser<'_> {
             if self.symbol_at(0, ";") {
                 break;
             }
-            let names_table =
-                matches!(&self.tokens[self.next - 1].kind, Kind::Word(w) if w == "insert" || w == "merge");
+            let names_table = matches!(&self.tokens[self.next - 1].kind, Kind::Word(w) if w == "insert" || w == "merge");
             let start = self.peek().clone();
             self.advance();
             if names_table {
