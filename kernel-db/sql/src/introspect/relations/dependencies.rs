@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::super::deparse;
+use super::super::{definitions, deparse};
 use super::super::model::{
     Class, Constraint, ConstraintKind, constraints, enum_of, lists_kernel_schema, namespace,
     schema_comment, schema_names, sequence_owner,
@@ -67,6 +67,9 @@ pub(super) fn dependencies(rows: &mut Rows<'_>, catalog: &Catalog) {
                 }
             }
             Object::Function(def) => {
+                if let Some(table) = definitions::returned_table(catalog, def) {
+                    graph.add(from, column(table, 0), NORMAL);
+                }
                 let types = def.args.iter().map(|arg| arg.data_type);
                 for data_type in types.chain([def.returns.data_type]) {
                     graph.uses_type(from, data_type);

@@ -1,8 +1,10 @@
 //! The views of `information_schema`.
 
+use std::sync::Arc;
+
 use super::super::model::{
     Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
-    enum_of, namespace, schema_names, schema_owner, sequence_owner,
+    enum_of, namespace, qualified, schema_names, schema_owner, sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
@@ -14,7 +16,7 @@ use crate::catalog::{
     ArgMode, Catalog, ColumnDef, Deferral, FunctionDef, Identity, PG_CATALOG, Relation, Sequence,
     Table,
 };
-use crate::functions::Volatility;
+use crate::functions::{Volatility, quoted_identifier};
 use kernel_base::transaction::DEFAULT_USER;
 
 /// What PostgreSQL reports as the byte length of a string without a declared length.
@@ -56,8 +58,17 @@ fn listed(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
         .filter(move |class| !class.is_temporary() || own == Some(class.schema))
 }
 
-fn is_user_table(class: Class<'_>) -> bool {
-    matches!(class.relation, Relation::Table(table) if !table.is_system)
+/// Whether a relation, or this column of it, can be written. The binder decides for a view.
+fn is_writable(catalog: &Catalog, class: Class<'_>, column: Option<&str>) -> bool {
+    if let Relation::Table(table) = class.relation {
+        return !table.is_system;
+    }
+    let name = qualified(class.schema, class.name);
+    let statement = match column.map(quoted_identifier) {
+        Some(column) => format!("UPDATE {name} SET {column} = DEFAULT"),
+        None => format!("DELETE FROM {name}"),
+    };
+    crate::prepare::prepare(&Arc::new(catalog.clone()), &statement, &[]).is_ok()
 }
 
 fn schemata(rows: &mut Rows<'_>, catalog: &Catalog) {
@@ -78,7 +89,7 @@ fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
                 "r" => "BASE TABLE",
                 _ => "VIEW",
             },
-            is_insertable_into = is_user_table(class),
+            is_insertable_into = is_writable(catalog, class, None),
             is_typed = false,
         );
         name(rows, catalog, "table", class.schema, class.name);
@@ -87,10 +98,11 @@ fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
 
 fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in listed(catalog).filter(|class| class.kind() == "v") {
+        let is_writable = is_writable(catalog, class, None);
         row!(rows;
             check_option = "NONE",
-            is_updatable = false,
-            is_insertable_into = false,
+            is_updatable = is_writable,
+            is_insertable_into = is_writable,
             is_trigger_updatable = false,
             is_trigger_deletable = false,
             is_trigger_insertable_into = false,
@@ -161,7 +173,7 @@ fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
                 is_identity = column.identity.is_some(),
                 identity_cycle = false,
                 is_generated = column.generated.as_ref().map_or("NEVER", |_| "ALWAYS"),
-                is_updatable = is_user_table(class),
+                is_updatable = is_writable(catalog, class, Some(&column.name)),
             );
             name(rows, catalog, "table", class.schema, class.name);
             type_names(rows, catalog, "udt", column.data_type);
