@@ -71,8 +71,24 @@ fn column_name(e: &Expr) -> Option<String> {
     }
 }
 
+/// Joins associate to the left, so parentheses around the leading ones mean nothing.
+fn flatten(item: &mut ast::TableWithJoins) {
+    while let TableFactor::NestedJoin {
+        table_with_joins,
+        alias: None,
+    } = &item.relation
+    {
+        let mut inner = ast::TableWithJoins::clone(table_with_joins);
+        inner.joins.append(&mut item.joins);
+        *item = inner;
+    }
+}
+
 fn laid_out(catalog: &Catalog, view: &View, pretty: bool) -> Option<String> {
-    let query = parse(view)?;
+    let mut query = parse(view)?;
+    if let SetExpr::Select(select) = &mut *query.body {
+        select.from.iter_mut().for_each(flatten);
+    }
     let SetExpr::Select(select) = &*query.body else {
         return None;
     };

@@ -4,10 +4,15 @@ use super::super::model::{lists_kernel_schema, schema_names, schema_owner};
 use super::super::oid;
 use super::super::reg::roles_of;
 use super::super::rows::{Rows, row};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, PUBLIC};
 
 /// PostgreSQL's number of the encoding UTF8.
 const UTF8: i32 = 6;
+/// The initial privileges on `public`. pg_dump writes GRANT or REVOKE for any other list.
+const PUBLIC_ACL: [&str; 2] = [
+    "pg_database_owner=UC/pg_database_owner",
+    "=U/pg_database_owner",
+];
 const HIDDEN_PASSWORD: &str = "********";
 
 pub(super) fn databases(rows: &mut Rows<'_>, catalog: &Catalog) {
@@ -47,7 +52,12 @@ pub(super) fn comments(rows: &mut Rows<'_>, catalog: &Catalog) {
 
 pub(super) fn schemas(rows: &mut Rows<'_>, catalog: &Catalog) {
     for name in schema_names(catalog) {
-        row!(rows; oid = oid::schema(catalog, name), nspname = name, nspowner = schema_owner(name));
+        row!(rows;
+            oid = oid::schema(catalog, name),
+            nspname = name,
+            nspowner = schema_owner(name),
+            nspacl = (name == PUBLIC).then(|| PUBLIC_ACL.to_vec()),
+        );
     }
 }
 

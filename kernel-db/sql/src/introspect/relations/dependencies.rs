@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use super::super::{definitions, deparse};
 use super::super::model::{
     Class, Constraint, ConstraintKind, constraints, enum_of, lists_kernel_schema, namespace,
     schema_comment, schema_names, sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
+use super::super::{definitions, deparse};
 use crate::DataType;
 use crate::catalog::{Catalog, Index, KERNEL_SCHEMA, Meta, Object, Relation, Table, system};
 
