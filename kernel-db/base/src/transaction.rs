@@ -329,6 +329,7 @@ pub struct TxnEnv {
     pub wait: Option<Wait>,
     /// None where nothing can be leased, as with `wait`.
     pub lease: Option<Lease>,
+    pub clock: crate::clock::Clock,
     /// None for work that no connection has requested.
     pub context: Option<Arc<Context>>,
 }

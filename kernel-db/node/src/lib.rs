@@ -36,6 +36,7 @@ mod server;
 #[cfg(test)]
 mod shell_tests;
 pub mod threads;
+mod timer;
 mod upkeep;
 
 pub use config::{Durability, NodeAddress, NodeConfig};

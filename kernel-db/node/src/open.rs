@@ -207,6 +207,7 @@ fn replica_config(
         },
         log_tail_lost,
         seed: rand::random(),
+        clock: crate::timer::statement_clock(),
         ..ReplicaConfig::new(config.node_id, group, voters)
     }
 }

@@ -2,6 +2,7 @@
 
 mod blocks;
 mod cancel;
+mod clocks;
 mod cluster;
 mod databases;
 mod ddl;

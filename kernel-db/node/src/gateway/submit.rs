@@ -348,6 +348,7 @@ impl Gateway {
                 .with_results(self.config.result_bytes_max),
             wait: None,
             lease: None,
+            clock: crate::timer::statement_clock(),
             context,
         }
     }

@@ -56,6 +56,7 @@ pub fn stamp(expr: &Expr, params: &[Value], wall_us: i64) -> Result<u64> {
         budget: Budget::new(1_000),
         wait: None,
         lease: None,
+        clock: Default::default(),
         context: None,
     };
     let catalog = std::sync::Arc::new(Catalog::default());

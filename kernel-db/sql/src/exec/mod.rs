@@ -166,6 +166,8 @@ impl<'a> ExecCtx<'a> {
             seed: &mut self.env.seed,
             wait: self.env.wait.as_mut(),
             lease: self.env.lease.as_mut(),
+            clock: &mut self.env.clock,
+            budget: &mut self.env.budget,
             context: &mut self.env.context,
             definer: owner.map(|owner| owner.unwrap_or(DEFAULT_USER)),
         }
@@ -386,6 +388,7 @@ pub(crate) fn detached_env() -> TxnEnv {
         budget: kernel_base::transaction::Budget::new(1_000),
         wait: None,
         lease: None,
+        clock: Default::default(),
         context: None,
     }
 }
@@ -414,6 +417,7 @@ mod tests {
             budget,
             wait: None,
             lease: None,
+            clock: Default::default(),
             context: None,
         };
         let (mut store, catalog) = (keys::NoStore, Arc::new(Catalog::default()));

@@ -81,12 +81,14 @@ pub struct FnCtx<'a> {
     pub catalog: &'a Catalog,
     /// The result type of the call. A polymorphic function cannot tell it from NULL arguments.
     pub ret: DataType,
-    /// now() in microseconds since the epoch. All clocks show it: a transaction must be deterministic.
+    /// now() in microseconds since the epoch.
     pub wall_us: i64,
     /// Waiting for a change, where that is possible.
     pub wait: Option<&'a mut Wait>,
     /// Read leases, where there are any.
     pub lease: Option<&'a mut Lease>,
+    pub clock: &'a mut kernel_base::clock::Clock,
+    pub budget: &'a mut kernel_base::transaction::Budget,
     /// State of the random numbers; any value to start with.
     pub seed: &'a mut u64,
     /// `set_config` replaces it.

@@ -16,6 +16,8 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
         seed,
         wait: None,
         lease: None,
+        clock: Box::leak(Box::default()),
+        budget: Box::leak(Box::new(kernel_base::transaction::Budget::new(1000))),
         context: Box::leak(Box::default()),
         definer: Some("me"),
     }

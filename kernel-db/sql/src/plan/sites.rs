@@ -303,7 +303,10 @@ impl<'a> Found<'a> {
             Expr::NextVal(_) => self.sequence_site(),
             Expr::Lookup { lookup, .. } if lookup.changes_sequence() => self.sequence_site(),
             Expr::Function { function, .. } => {
-                self.calls |= function.volatility == Volatility::Volatile;
+                // A read that sleeps must use a snapshot, or it would hold locks meanwhile.
+                let is_clock =
+                    function.name.starts_with("pg_sleep") || function.name == "clock_timestamp";
+                self.calls |= function.volatility == Volatility::Volatile && !is_clock;
             }
             _ => {}
         }

@@ -58,6 +58,7 @@ impl Database {
             budget: Budget::new(self.steps_max),
             wait: None,
             lease: None,
+            clock: Default::default(),
             context: None,
         }
     }

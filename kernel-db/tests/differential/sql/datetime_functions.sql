@@ -63,3 +63,13 @@ SELECT (date '2001-02-16', date '2001-12-21') OVERLAPS (date '2001-10-30', date 
 SELECT a, b, c, d, (a, b) OVERLAPS (c, d) FROM (VALUES (time '01:00'), ('02:00'), (NULL)) p (a), (VALUES (time '01:00'), ('03:00'), (NULL)) q (b), (VALUES (time '01:00'), ('02:00'), (NULL)) r (c), (VALUES (time '03:00'), (NULL)) s (d);
 SELECT * FROM generate_series(timestamp '2026-01-31', timestamp '2026-04-30', interval '1 month');
 SELECT d::date FROM generate_series(date '2026-01-03', date '2026-01-01', interval '-1 day') d;
+
+-- Clocks.
+SELECT pg_sleep(0), pg_sleep(-1), pg_sleep(NULL), pg_sleep_for('1 ms'), pg_sleep_until('2000-01-01');
+CREATE FUNCTION timed() RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE start timestamptz := clock_timestamp();
+BEGIN
+    PERFORM pg_sleep(0.02);
+    RETURN clock_timestamp() - start >= interval '20 ms' AND statement_timestamp() <= start AND now() <= start;
+END $$;
+SELECT timed();

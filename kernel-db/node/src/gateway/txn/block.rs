@@ -88,6 +88,8 @@ impl Gateway {
             false => Arc::clone(&self.view),
         };
         open.env.seed = rand::random();
+        open.env.clock = crate::timer::statement_clock().for_retries();
+        open.env.clock.statement_us = Some(crate::clock::wall_us().max(open.env.wall_us));
         open.env.context = Some(info.context());
         let mut request = Request {
             plan,

@@ -40,6 +40,7 @@ impl Gateway {
         async move {
             let mut env = gateway.env(Some(txn.context()));
             env.partition = home.saturating_sub(1);
+            env.clock = env.clock.for_retries();
             let system = gateway.view_with(&system_tables(&txn.plans)).await;
             let statements = txn.work.statements.iter();
             let scope = gateway.scope(statements.map(|(p, params)| (&**p, &params[..])), &env)?;

@@ -52,6 +52,7 @@ impl<S: StateStore> Executor<S> {
                     until_us: None,
                 }),
                 lease: Some(pass.lease()),
+                clock: config.clock.clone(),
                 context: None,
             };
             let locks = (!self.locks.is_empty()).then_some(&self.locks);

@@ -91,6 +91,8 @@ pub struct ReplicaConfig {
     pub snapshot_patience_ticks: u64,
     /// Seed of election timeouts and of `TxnEnv::seed`.
     pub seed: u64,
+    /// Becomes `TxnEnv::clock`. Only a transaction reads it.
+    pub clock: kernel_base::clock::Clock,
     /// A fault planted by a test.
     pub planted: Planted,
 }
@@ -129,6 +131,7 @@ impl ReplicaConfig {
             log_tail_lost: false,
             snapshot_patience_ticks: 200,
             seed: 0,
+            clock: Default::default(),
             planted: Planted::default(),
         }
     }

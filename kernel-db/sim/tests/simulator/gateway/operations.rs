@@ -57,6 +57,7 @@ impl Body for Statement {
             budget,
             wait: None,
             lease: None,
+            clock: Default::default(),
             context: None,
         };
         match self.counts {
