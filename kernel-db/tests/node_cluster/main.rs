@@ -1,5 +1,6 @@
 //! Clusters of real node processes.
 
+mod activity;
 mod blocks;
 mod cancel;
 mod clocks;
