@@ -32,7 +32,7 @@ async fn a_sleep_blocks_nobody_and_ends_by_cancel_or_timeout() {
     for sleep in [
         "SELECT pg_sleep(3600)",
         "SELECT pg_sleep(3600) FROM t WHERE k = 1",
-        "INSERT INTO t VALUES (2, length(pg_sleep(3600)::text))",
+        "INSERT INTO t SELECT 2, 0 WHERE pg_sleep(3600) IS NOT NULL",
     ] {
         let cancel = async {
             until_runs(&other, sleep).await;
