@@ -44,6 +44,7 @@ use kernel_base::error::{Error, Result};
 use kernel_pg_server::{
     self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Effect, Failed, Lane, Outcome,
 };
+use kernel_replication::gateway::Overtime;
 use kernel_replication::gateway::TxnManager;
 use kernel_sql::catalog::{Catalog, NameScope};
 use kernel_sql::functions::is_missing_built_in;
@@ -215,6 +216,14 @@ impl Gateway {
             wanted => wanted.min(own),
         };
         Duration::from_millis(ms)
+    }
+}
+
+/// A timeout that the client has set is exact. The node's own grows for a statement that writes much.
+fn overtime(info: &ConnInfo) -> Overtime {
+    match info.statement_timeout_ms.get() {
+        0 => Overtime::allowed(),
+        _ => Overtime::default(),
     }
 }
 

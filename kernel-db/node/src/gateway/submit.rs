@@ -45,6 +45,7 @@ pub(super) struct Txn {
     pub cancel: Arc<AtomicBool>,
     pub began: Instant,
     pub deadline: Instant,
+    pub overtime: kernel_replication::gateway::Overtime,
     pub info: Rc<ConnInfo>,
     /// As `ConnInfo::ordered` when it was sent.
     pub ordered: bool,
@@ -98,6 +99,7 @@ impl Gateway {
             cancel: connection.flag(),
             began,
             deadline: began + self.timeout(info),
+            overtime: super::overtime(info),
             info: Rc::clone(info),
             ordered: info.ordered.get(),
             lock_wait: lock_wait(info),
@@ -366,6 +368,7 @@ impl Txn {
         Bounds {
             cancel: Arc::clone(&self.cancel),
             deadline: self.deadline.into_std(),
+            overtime: self.overtime.clone(),
             lock_wait: self.lock_wait,
         }
     }
@@ -387,8 +390,15 @@ impl Txn {
         attempt: impl Future<Output = Result<Vec<Outcome>>>,
     ) -> Result<Vec<Outcome>> {
         let mut attempt = pin!(attempt);
-        if let Ok(result) = tokio::time::timeout_at(self.deadline, attempt.as_mut()).await {
-            return result;
+        let mut end = self.deadline;
+        loop {
+            if let Ok(result) = tokio::time::timeout_at(end, attempt.as_mut()).await {
+                return result;
+            }
+            end = self.deadline + self.overtime.earned();
+            if Instant::now() >= end {
+                break;
+            }
         }
         self.cancel.store(true, Ordering::Relaxed);
         let writes = |plan: &Arc<Plan>| plan.prepared.writes();

@@ -14,7 +14,7 @@ use super::holds::Holds;
 use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
-use super::{TxnManager, cancelled, gone};
+use super::{Overtime, TxnManager, cancelled, gone};
 use crate::txn::messages::Write;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::transaction::{Budget, Store, TOO_LONG};
@@ -41,9 +41,18 @@ pub trait Body: Send + Sync + 'static {
 pub struct Bounds {
     /// Set to cancel the statement.
     pub cancel: Arc<AtomicBool>,
+    /// See also [`Bounds::end`].
     pub deadline: Instant,
+    pub overtime: Overtime,
     /// For each lock request.
     pub lock_wait: Option<Duration>,
+}
+
+impl Bounds {
+    /// The deadline with the overtime that the statement has earned so far.
+    pub fn end(&self) -> Instant {
+        self.deadline + self.overtime.earned()
+    }
 }
 
 /// A body and its surroundings: the same in every run.
@@ -135,6 +144,7 @@ impl TxnManager {
     ) -> Result<B::Output, Failure> {
         let mark = work.buffer.mark();
         work.known.begin(view, Arc::clone(&job.bounds.cancel));
+        work.buffer.overtime = job.bounds.overtime.clone();
         if job.body.writes() {
             work.known.lift_read_limits();
         }

@@ -87,7 +87,7 @@ impl TxnManager {
 
     /// True if the statement was cancelled or its time is up.
     pub(super) fn is_over(&self, bounds: &Bounds) -> bool {
-        bounds.cancel.load(Ordering::Relaxed) || self.now() >= bounds.deadline
+        bounds.cancel.load(Ordering::Relaxed) || self.now() >= bounds.end()
     }
 
     /// The result of `work`, or 57014 if the statement is over first.
@@ -98,7 +98,7 @@ impl TxnManager {
     ) -> Result<T> {
         let over = async {
             while !self.is_over(bounds) {
-                let next = bounds.deadline.min(self.now() + CANCEL_CHECK);
+                let next = bounds.end().min(self.now() + CANCEL_CHECK);
                 self.env.sleep_until(next).await;
             }
         };

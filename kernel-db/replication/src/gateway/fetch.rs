@@ -163,7 +163,7 @@ impl TxnManager {
             Need::Table { table, mode } => {
                 (self.lock_whole_table(holds, (*table, *mode), view, bounds)).await?
             }
-            Need::Snapshot => Got::Snapshot(self.snapshot(scope, bounds.deadline).await?),
+            Need::Snapshot => Got::Snapshot(self.snapshot(scope, bounds.end()).await?),
             Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
         })
     }
@@ -343,7 +343,7 @@ impl TxnManager {
                 holds.ask(group);
             }
             match self.env.call(group, work.clone()).await {
-                Err(error) if is_routing(&error) && self.now() < bounds.deadline => {
+                Err(error) if is_routing(&error) && self.now() < bounds.end() => {
                     if had {
                         return Err(holds.lose());
                     }

@@ -195,7 +195,7 @@ impl TxnManager {
         );
         // Not before its rows are locked: an earlier attempt is over by now, or will be refused.
         if let Some(request) = txn.request.filter(|_| txn.may_have_moved) {
-            let stored = self.stored_anywhere(request, job.bounds.deadline).await;
+            let stored = self.stored_anywhere(request, job.bounds.end()).await;
             if let Some(stored) = stored.map_err(Failed::Final)? {
                 return Ok(Finished::Repeated(stored));
             }
@@ -237,7 +237,7 @@ impl TxnManager {
     ) -> Result<B::Output, Failure> {
         let groups: Vec<u32> = (1..=self.config.partitions).collect();
         loop {
-            let fresh = self.within(&job.bounds, self.snapshot(&groups, job.bounds.deadline));
+            let fresh = self.within(&job.bounds, self.snapshot(&groups, job.bounds.end()));
             let snapshot = Snapshot {
                 validated: true,
                 ..fresh.await.map_err(Failure::Fetch)?
@@ -274,7 +274,7 @@ impl TxnManager {
         let Some(request) = txn.request.filter(|_| error.class() == Class::Request) else {
             return Err(error);
         };
-        let (home, deadline) = (txn.home, txn.job.bounds.deadline);
+        let (home, deadline) = (txn.home, txn.job.bounds.end());
         if let Some(stored) = self.look_up(home, request, deadline).await? {
             return Ok(Finished::Repeated(stored));
         }

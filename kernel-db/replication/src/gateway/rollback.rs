@@ -111,6 +111,7 @@ impl TxnManager {
     ) -> Result<()> {
         let bounds = Bounds {
             cancel: Arc::default(),
+            overtime: super::Overtime::default(),
             deadline: self.now() + LEADER_WITHIN,
             lock_wait: Some(LOCK_WITHIN),
         };

@@ -423,7 +423,7 @@ impl Store for TxnStore<'_> {
 
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         self.check_may_block()?;
-        (self.buffer.limits().scratch)().map(Some)
+        self.buffer.scratch_file().map(Some)
     }
 
     fn savepoint(&mut self) -> usize {

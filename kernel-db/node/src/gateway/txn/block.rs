@@ -125,6 +125,7 @@ impl Gateway {
         Bounds {
             cancel: connection.flag(),
             deadline: (Instant::now() + self.timeout(&connection.info)).into_std(),
+            overtime: super::super::overtime(&connection.info),
             lock_wait: lock_wait(&connection.info),
         }
     }
@@ -153,6 +154,7 @@ impl Gateway {
             cancel: Arc::clone(&bounds.cancel),
             began: Instant::now(),
             deadline: bounds.deadline.into(),
+            overtime: bounds.overtime.clone(),
             info: Rc::clone(info),
             ordered: false,
             lock_wait: bounds.lock_wait,
@@ -282,9 +284,14 @@ impl Block for GatewayBlock {
 
 /// The result of `work`, or 57014 if the statement is cancelled or times out first.
 async fn within<T>(bounds: &Bounds, work: impl Future<Output = Result<T>>) -> Result<T> {
+    let over = async {
+        while !bounds.cancel.load(Ordering::Relaxed) && Instant::now().into_std() < bounds.end() {
+            cancelled_by(&bounds.cancel, bounds.end().into()).await;
+        }
+    };
     tokio::select! {
         result = work => result,
-        () = cancelled_by(&bounds.cancel, bounds.deadline.into()) => Err(cancelled()),
+        () = over => Err(cancelled()),
     }
 }
 

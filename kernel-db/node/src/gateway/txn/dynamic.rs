@@ -91,6 +91,7 @@ impl Gateway {
             may_repeat: false,
             bounds: Bounds {
                 cancel: Arc::default(),
+                overtime: Default::default(),
                 deadline: deadline.into_std(),
                 lock_wait: None,
             },
@@ -101,7 +102,7 @@ impl Gateway {
     }
 
     async fn attempts(&self, dynamic: &Dynamic) -> Result<Vec<Outcome>> {
-        let deadline = dynamic.bounds.deadline;
+        let deadline = dynamic.bounds.end();
         dynamic.harmless.set(true);
         if let Some(request) = dynamic.request.filter(|_| dynamic.may_repeat)
             && let Some(stored) = self.txns.stored_anywhere(request, deadline).await?
@@ -147,7 +148,7 @@ impl Gateway {
             return self.repeated(&stored);
         }
         for (table, index) in indexes {
-            let built = self.build_index(table, index, dynamic.bounds.deadline.into());
+            let built = self.build_index(table, index, dynamic.bounds.end().into());
             built.await.map_err(not_built)?;
         }
         Ok(done)

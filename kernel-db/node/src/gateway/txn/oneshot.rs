@@ -133,6 +133,7 @@ impl Gateway {
             read_only: false,
             bounds: Bounds {
                 cancel: Arc::default(),
+                overtime: Default::default(),
                 deadline: (Instant::now() + FILL_TIMEOUT).into_std(),
                 lock_wait: None,
             },

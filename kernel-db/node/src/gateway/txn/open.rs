@@ -235,7 +235,7 @@ impl Gateway {
 
     /// Returns none if the run must be undone and repeated.
     async fn run_once(&self, open: &mut OpenTxn, request: &Request) -> Result<Option<Outcome>> {
-        let deadline = request.bounds.deadline.into();
+        let deadline = request.bounds.end().into();
         let is_dynamic = request.plan.is_dynamic();
         if is_dynamic {
             Box::pin(self.provide_ids(open, request)).await?;
@@ -308,7 +308,7 @@ impl Gateway {
             false => return Ok(()),
         };
         let count = count.saturating_mul(8).clamp(STATEMENT_IDS, 1 << 20);
-        access.reserve(self.take_ids(count, request.bounds.deadline.into()).await?);
+        access.reserve(self.take_ids(count, request.bounds.end().into()).await?);
         open.txn.owned_mut().created.clone_from(&access.own_ids);
         Ok(())
     }
@@ -327,7 +327,7 @@ impl Gateway {
         if locks {
             exclusive = open.take_wanted(&request.bounds).await?;
         }
-        self.refresh_catalog(request.bounds.deadline.into()).await?;
+        self.refresh_catalog(request.bounds.end().into()).await?;
         let catalog = self.catalog();
         for id in exclusive {
             let table = catalog.table_by_id(id);

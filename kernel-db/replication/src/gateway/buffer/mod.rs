@@ -16,9 +16,10 @@ use std::ops::{Bound, Range};
 
 use bytes::Bytes;
 use kernel_base::error::Result;
-use kernel_base::scratch::{Scratch, too_large};
+use kernel_base::scratch::{Scratch, ScratchFile, too_large};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Overtime;
 use crate::txn::messages::user_table_of;
 use run::{Merge, Run, Version, Versions};
 
@@ -86,6 +87,8 @@ pub struct Buffer {
     /// Write numbers in the runs that were rolled back, in ascending order.
     undone: Vec<Range<usize>>,
     limits: BufferLimits,
+    /// Of the running statement.
+    pub overtime: Overtime,
 }
 
 impl Buffer {
@@ -102,7 +105,12 @@ impl Buffer {
             spilled_to: 0,
             undone: Vec::new(),
             limits,
+            overtime: Overtime::default(),
         }
+    }
+
+    pub fn scratch_file(&self) -> Result<Box<dyn ScratchFile>> {
+        Ok(self.overtime.meter((self.limits.scratch)()?))
     }
 
     pub fn limits(&self) -> &BufferLimits {
@@ -241,7 +249,7 @@ impl Buffer {
             Box::new(older.into_iter().map(Ok)),
         ];
         let versions = Merge::new(sources.into_iter(), false);
-        let run = Run::write((self.limits.scratch)()?, versions, count, 0)?;
+        let run = Run::write(self.scratch_file()?, versions, count, 0)?;
         self.runs.push(run);
         (self.rows, self.undo) = (BTreeMap::new(), Vec::new());
         (self.bytes, self.undo_bytes, self.spilled_to) = (0, 0, self.next);
@@ -259,7 +267,7 @@ impl Buffer {
                 .filter_map(|run| run.range(&[], KEYS_END, false));
             let versions = Merge::new(sources, false).filter(|version| self.is_live(version));
             let (count, level) = (runs.iter().map(|run| run.count).sum(), runs[0].level + 1);
-            let merged = Run::write((self.limits.scratch)()?, versions, count, level)?;
+            let merged = Run::write(self.scratch_file()?, versions, count, level)?;
             self.runs.splice(first.., once(merged));
         }
         Ok(())

@@ -200,6 +200,7 @@ impl Operation {
 fn bounds(env: &SimEnv, timeout: Duration) -> Bounds {
     Bounds {
         cancel: Arc::default(),
+        overtime: Default::default(),
         deadline: env.now() + timeout,
         lock_wait: None,
     }
