@@ -48,6 +48,7 @@ fn env(seed: u64) -> TxnEnv {
         wait: None,
         lease: None,
         context: None,
+        clock: Default::default(),
     }
 }
 

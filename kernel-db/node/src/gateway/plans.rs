@@ -124,9 +124,12 @@ pub fn system_tables(plans: &[Arc<Plan>]) -> Vec<&'static str> {
     all.copied().collect()
 }
 
+/// The text, the parameter types and the names in scope.
+type PlanKey = (Arc<str>, Vec<u32>, Arc<NameScope>);
+
 /// Bounded: the plan that was unused for longest goes first.
 pub struct PlanCache {
-    plans: LruCache<(Arc<str>, Vec<u32>, Arc<NameScope>), Arc<Plan>>,
+    plans: LruCache<PlanKey, Arc<Plan>>,
 }
 
 impl PlanCache {

@@ -29,7 +29,7 @@ fn pretty(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let Value::Numeric(number) = &size else {
         return shown(UNITS[UNITS.len() - 1]);
     };
-    if number.abs() < BigDecimal::from(SHOWN_LIMIT) {
+    if number.abs() < SHOWN_LIMIT {
         return shown(UNITS[0]);
     }
     // Counted in halves of the unit, so that the last bit rounds.

@@ -166,7 +166,7 @@ impl<'a> Class<'a> {
         tables
             .chain(catalog.views().map(Relation::View))
             .chain(catalog.sequences().map(Relation::Sequence))
-            .chain(listed.map(|table| Relation::Table(table)))
+            .chain(listed.map(Relation::Table))
             .map(|relation| Self::of(catalog, relation))
     }
 

@@ -54,6 +54,10 @@ pub struct TableLock {
 }
 
 #[derive(Clone, Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "the largest variant is the usual one"
+)]
 pub enum QueryBody {
     Select {
         steps: Vec<Step>,

@@ -112,6 +112,10 @@ pub struct HashKeys {
 }
 
 #[derive(Clone, Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "the largest variant is the usual one"
+)]
 pub enum Source {
     Table {
         table: Arc<Table>,

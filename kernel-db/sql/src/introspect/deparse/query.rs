@@ -116,15 +116,14 @@ fn laid_out(catalog: &Catalog, view: &View, pretty: bool) -> Option<String> {
         let items: Vec<String> = select.from.iter().map(ToString::to_string).collect();
         printer.from = format!("FROM {}", items.join(", "));
     }
-    let output = |item| match item {
-        &SelectItem::UnnamedExpr(ref expr) => Some((expr, column_name(expr))),
-        SelectItem::ExprWithAlias { expr, alias } => Some((expr, Some(ident(alias)))),
-        _ => None,
-    };
     let outputs: Vec<_> = select
         .projection
         .iter()
-        .map(output)
+        .map(|item| match item {
+            SelectItem::UnnamedExpr(expr) => Some((expr, column_name(expr))),
+            SelectItem::ExprWithAlias { expr, alias } => Some((expr, Some(ident(alias)))),
+            _ => None,
+        })
         .collect::<Option<_>>()?;
     let select = Select {
         printer,

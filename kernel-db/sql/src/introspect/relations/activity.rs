@@ -51,11 +51,11 @@ pub(super) fn connections(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> 
         }
         if waiting.contains(&oid_of(pid)) {
             set!(rows; wait_event_type = "Lock", wait_event = "transactionid");
-        } else if !rest
+        } else if rest
             .iter()
             .rev()
             .nth(1)
-            .is_some_and(|s| s.as_str() == Some("active"))
+            .is_none_or(|s| s.as_str() != Some("active"))
         {
             set!(rows; wait_event_type = "Client", wait_event = "ClientRead");
         }
