@@ -325,9 +325,9 @@ pub struct TxnEnv {
     pub partition: u32,
     pub partitions: u32,
     pub budget: Budget,
-    /// None where nobody can wait: beside the cores, and in blocks.
+    /// None where nobody can wait: in explicit transactions, and in snapshot reads.
     pub wait: Option<Wait>,
-    /// None where nothing can be leased, as with `wait`.
+    /// None where nothing can be leased: everywhere but at a partition's leader.
     pub lease: Option<Lease>,
     pub clock: crate::clock::Clock,
     /// None for work that no connection has requested.

@@ -73,7 +73,7 @@ async fn where_nobody_can_wait_the_answer_says_so() {
     query(&client, TAKE).await;
     // Over both partitions, in none, and in a block.
     query(&client, "INSERT INTO t VALUES (2, 2), (3, 3)").await;
-    let over_both = "UPDATE t SET v = 0 WHERE wait_for_change(1)";
+    let over_both = "SELECT count(*) FROM t WHERE wait_for_change(1)";
     assert_eq!(state(&client, over_both).await, "0A000");
     assert_eq!(state(&client, "SELECT wait_for_change(1)").await, "0A000");
     query(&client, "BEGIN").await;
@@ -196,4 +196,31 @@ async fn those_who_wait_cost_the_log_nothing() {
     assert!(entries <= 3, "{entries} log entries while a request waited");
     query(&here, "INSERT INTO t VALUES (1, 7)").await;
     assert_eq!(waiting.await.unwrap(), "7");
+}
+
+/// The sequence lives in another partition than the key, so the function runs at the gateway.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_function_that_calls_nextval_can_wait() {
+    let cluster = Cluster::steady(1, 2, 1, Durability::Memory);
+    let (client, other) = (cluster.connect(1).await, cluster.connect(1).await);
+    cluster.ready(&client).await;
+    let schema = "CREATE TABLE inbox (k int4 PRIMARY KEY);
+        CREATE TABLE log (k int4, id serial, PRIMARY KEY (k, id));
+        CREATE FUNCTION logged(key int4, seconds float8) RETURNS bool LANGUAGE plpgsql AS $$
+        BEGIN
+            INSERT INTO log VALUES (key);
+            LOOP
+                DELETE FROM inbox WHERE k = key;
+                IF FOUND THEN RETURN true; END IF;
+                IF NOT wait_for_change(seconds) THEN RETURN false; END IF;
+            END LOOP;
+        END $$";
+    client.batch_execute(schema).await.unwrap();
+    assert_eq!(query(&client, "SELECT logged(1, 0.2)").await, "f");
+    let (found, _) = tokio::join!(query(&client, "SELECT logged(1, 20)"), async {
+        until_runs(&other, "SELECT logged").await;
+        query(&other, "INSERT INTO inbox VALUES (1)").await
+    });
+    assert_eq!(found, "t");
+    assert_eq!(query(&client, "SELECT count(*) FROM log").await, "2");
 }

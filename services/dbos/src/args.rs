@@ -47,10 +47,10 @@ pub enum Command {
     /// Run SQL from -c, from a file or from standard input, or open a SQL shell
     ///
     /// A script stops at its first error and names the line. It runs as one transaction, unless it
-    /// has its own BEGIN and COMMIT. Schema changes (CREATE, ALTER, DROP, TRUNCATE) are the
-    /// exception: they commit the statements before them and are committed separately.
+    /// has its own BEGIN and COMMIT.
     ///
-    /// Scripts and the shell understand psql's \d, \d NAME, \dt, \df, \q and \?.
+    /// Scripts and the shell understand psql's common \d commands, \timing and \watch; \? lists
+    /// them. The shell completes keywords and names with Tab.
     Sql(SqlArgs),
     /// Submit tasks, and list tasks and workers
     Task {

@@ -50,9 +50,9 @@ pub(super) fn wait_for_change(args: &[Value], context: &mut FnCtx<'_>) -> Result
         Some(wait) => Ok(Value::Bool(wait.until(until_us)?)),
         None if until_us == 0 => Ok(Value::Bool(false)),
         None => Err(Error::unsupported(
-            "wait_for_change in a transaction block, across partitions, or after run_limit_steps",
+            "wait_for_change in a transaction block, or in a read that one partition cannot run alone",
         )
-        .hint("send the statement on its own, keep it to one partition key, and do large changes separately")),
+        .hint("send the statement on its own, and keep a read short and to one partition key")),
     }
 }
 

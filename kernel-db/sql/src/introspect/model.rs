@@ -156,6 +156,10 @@ impl<'a> Class<'a> {
     }
 
     /// The relations of the current database, then the system's.
+    #[allow(
+        clippy::redundant_closure,
+        reason = "the closure shortens a static lifetime"
+    )]
     pub fn all(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
         let tables = catalog.tables().flat_map(|table| {
             let indexes = indexes(table).map(move |index| Relation::Index(table, index));
@@ -166,7 +170,7 @@ impl<'a> Class<'a> {
         tables
             .chain(catalog.views().map(Relation::View))
             .chain(catalog.sequences().map(Relation::Sequence))
-            .chain(listed.map(Relation::Table))
+            .chain(listed.map(|table| Relation::Table(table)))
             .map(|relation| Self::of(catalog, relation))
     }
 
@@ -271,6 +275,10 @@ pub(super) fn constraints(table: &Table) -> impl Iterator<Item = Constraint<'_>>
 }
 
 impl<'a> Constraint<'a> {
+    #[allow(
+        clippy::redundant_closure,
+        reason = "the closure shortens a static lifetime"
+    )]
     pub fn all(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
         catalog.tables().flat_map(|table| constraints(table))
     }

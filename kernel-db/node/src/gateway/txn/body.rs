@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::super::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::WAITS;
 use kernel_replication::gateway::{Body, Respond};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn::messages::Guard;
@@ -42,10 +43,21 @@ impl Body for SqlBody {
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<Outcome>> {
         let mut env = self.env.clone();
         env.budget = budget;
+        let result = self.run_program(store, &mut env);
+        // A request to wait ends the run, whatever an exception handler has made of it.
+        match env.wait.is_some_and(|wait| wait.until_us.is_some()) {
+            true => Err(Error::retry(WAITS, "the transaction waits for a change")),
+            false => result,
+        }
+    }
+}
+
+impl SqlBody {
+    fn run_program(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Vec<Outcome>> {
         let work = match &self.program {
             Program::Statements(work) => work,
             Program::Backfill(step) => {
-                let next = exec::backfill(step, store, &mut env)?;
+                let next = exec::backfill(step, store, env)?;
                 let rows = next.into_iter().map(|next| vec![Value::Bytea(next)]);
                 return Ok(vec![Outcome {
                     rows: rows.collect(),
@@ -60,7 +72,7 @@ impl Body for SqlBody {
         };
         let system: Option<&dyn SystemTables> = Some(&*self.system);
         let catalog = work.catalog.as_ref().unwrap_or(first.catalog());
-        let mut ctx = ExecCtx::new(store, &mut env, catalog, system);
+        let mut ctx = ExecCtx::new(store, env, catalog, system);
         for (statement, params) in statements {
             let outcome = statement.run_alone(&mut ctx, params);
             outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);

@@ -15,6 +15,7 @@ use super::super::plans::{Plan, system_tables};
 use super::super::submit::Txn;
 use super::body::{Program, SqlBody, schema_guard};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{WAITS, Wait};
 use kernel_pg_server::Outcome;
 use kernel_replication::gateway::{Bounds, Finished, Implicit, Job, SchemaCheck};
 use kernel_replication::partition::{Place, decode_outcome};
@@ -24,6 +25,8 @@ use kernel_sql::transaction::{Backfill, schema_changed};
 
 /// For one step of filling an index.
 const FILL_TIMEOUT: Duration = Duration::from_secs(10);
+/// No leader parks a gateway transaction, so its `wait_for_change` polls.
+const POLL_EVERY: Duration = Duration::from_millis(50);
 /// No client tries a request again after so long.
 const REPEATED_WITHIN: Duration = Duration::from_secs(60);
 
@@ -41,6 +44,10 @@ impl Gateway {
             let mut env = gateway.env(Some(txn.context()));
             env.partition = home.saturating_sub(1);
             env.clock = env.clock.for_retries();
+            env.wait = Some(Wait {
+                waited_us: txn.waited_us(),
+                until_us: None,
+            });
             let system = gateway.view_with(&system_tables(&txn.plans)).await;
             let statements = txn.work.statements.iter();
             let scope = gateway.scope(statements.map(|(p, params)| (&**p, &params[..])), &env)?;
@@ -64,9 +71,12 @@ impl Gateway {
                 guards: Vec::new(),
                 harmless: Rc::clone(&txn.harmless),
             };
-            gateway
-                .run_implicit(&implicit, gateway.schema_check(txn.plans.clone(), scope))
-                .await
+            let check = gateway.schema_check(txn.plans.clone(), scope);
+            let result = gateway.run_implicit(&implicit, check).await;
+            if result.as_ref().is_err_and(|error| error.is_retry(WAITS)) {
+                tokio::time::sleep(POLL_EVERY).await;
+            }
+            result
         }
         .boxed_local()
     }

@@ -186,7 +186,7 @@ impl Gateway {
                 false => Err(Error::unsupported(
                     "a rollback to before the last change of the schema",
                 )
-                .hint("go back to a time after the last CREATE, DROP or TRUNCATE")),
+                .hint("go back to a time after the last CREATE, ALTER, DROP or TRUNCATE")),
             }
         };
         let checked = tokio::task::spawn_blocking(check).await;
