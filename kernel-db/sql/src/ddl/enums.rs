@@ -278,7 +278,11 @@ fn check_unmentioned(object: &Object, label: &str) -> Result<()> {
     let stored = String::from_utf8_lossy(&object.to_bytes()?).into_owned();
     let mut escaped = String::new();
     crate::json::write_string(&mut escaped, label);
-    if object.as_function().is_some() || !stored.contains(&escaped[1..escaped.len() - 1]) {
+    let in_array =
+        |text: &mut String| text.contains("'{") && text.contains(label.trim_matches('\''));
+    let is_mentioned = stored.contains(&escaped[1..escaped.len() - 1])
+        || object.clone().texts_mut().into_iter().any(in_array);
+    if object.as_function().is_some() || !is_mentioned {
         return Ok(());
     }
     let (kind, name) = (object.kind(), object.name());

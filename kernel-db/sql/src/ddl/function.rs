@@ -62,7 +62,12 @@ impl Change<'_> {
                 def.options.owner.clone_from(&existing.options.owner);
             }
         }
+        let is_new = self.catalog.object(def.meta.oid).is_none();
+        let before = (is_new && !overloads.is_empty()).then(|| self.shared());
         self.catalog.put(def.clone());
+        if let Some(before) = before {
+            super::overloads::check_calls_stay(&before, &self.shared(), &overloads)?;
+        }
         let checks = settings::shown(self.env.context.as_deref(), "check_function_bodies");
         if checks.as_deref() != Some("off") {
             self.check_body(&def, text)?;

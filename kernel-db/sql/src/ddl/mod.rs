@@ -12,6 +12,7 @@ mod grammar;
 mod lock_table;
 mod namespace;
 mod options;
+mod overloads;
 mod syntax;
 mod tables;
 

@@ -145,6 +145,8 @@ pub fn choose_own(name: &str, own: &[Vec<DataType>], args: &[DataType]) -> Resul
     // A user's function may have the name of a polymorphic one. It then comes first.
     let (_, mut built_in) = candidates(name, args.len());
     built_in.retain(|types| !types.iter().any(|t| matches!(t, DataType::Any(_))));
+    // So does one that was created before a built-in function with its signature existed.
+    built_in.retain(|types| !own.contains(types));
     let signatures = [own, &built_in].concat();
     match choose(&signatures, args)[..] {
         [] => Ok(None),

@@ -36,6 +36,13 @@ pub struct Resolved {
     merged: HashSet<String>,
 }
 
+/// The functions and sequences that a stored query uses, in the order of its text.
+pub fn objects_used(catalog: &Arc<Catalog>, text: &str) -> Result<Vec<u32>> {
+    let mut binder = Binder::new(catalog, Vec::new(), &NO_VARIABLES, Vec::new());
+    binder.query(&*parse_query(text)?)?;
+    Ok(binder.uses)
+}
+
 /// `names` renames the first columns.
 pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> Result<Definition> {
     let text = query.to_string();

@@ -14,7 +14,7 @@ use crate::plan::Query;
 use crate::prepare::Name;
 pub use columns::{ColumnUse, column_use, rename_column};
 pub(super) use freeze::Resolved;
-pub use freeze::define;
+pub use freeze::{define, objects_used};
 use kernel_base::error::{Error, Result};
 
 static NO_VARIABLES: LazyLock<HashMap<String, Name>> = LazyLock::new(HashMap::new);
