@@ -68,16 +68,7 @@ impl Reader {
             Command::DiscardTemp => self.discard_temporary().await?,
             Command::Show { name } => rows.push(vec![self.show(name)?]),
             Command::ShowAll => rows = self.show_all(),
-            Command::DiscardAll => {
-                if self.block.is_some() {
-                    let message = "DISCARD ALL cannot run inside a transaction block";
-                    return Err(Error::new("25001", message));
-                }
-                self.discard_temporary().await?;
-                self.reset_all();
-                self.cursors.close(None);
-                self.deallocate(None)?;
-            }
+            Command::DiscardAll => self.discard_all().await?,
             Command::Deallocate { name } => self.deallocate(name.as_deref())?,
             Command::Characteristics(modes) => self.characteristics(*modes)?,
             Command::DiscardNothing { .. } | Command::Block(_) => {}
@@ -86,6 +77,17 @@ impl Reader {
             rows,
             ..done(command.tag(), warning)
         })
+    }
+
+    async fn discard_all(&mut self) -> Result<()> {
+        if self.block.is_some() {
+            let message = "DISCARD ALL cannot run inside a transaction block";
+            return Err(Error::new("25001", message));
+        }
+        self.discard_temporary().await?;
+        self.reset_all();
+        self.cursors.close(None);
+        self.deallocate(None)
     }
 
     fn set(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {

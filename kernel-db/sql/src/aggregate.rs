@@ -87,26 +87,9 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         }
         [one] if kind != AggregateKind::StringAgg => *one,
         [text, separator] if kind == AggregateKind::StringAgg => {
-            let bytes = *text == Bytea;
-            let arg = if bytes { Bytea } else { Text };
-            let fits = |given: &DataType| {
-                *given == Unknown
-                    || if bytes {
-                        *given == Bytea
-                    } else {
-                        crate::cast::can_cast(*given, Text, crate::cast::CastContext::Implicit)
-                    }
-            };
-            if !fits(text) || !fits(separator) {
-                return Err(missing());
-            }
-            return Ok(Some(Aggregate {
-                kind,
-                args: vec![arg, arg],
-                ret: arg,
-                body: None,
-            }));
+            return string_agg(*text, *separator).map(Some).ok_or_else(missing);
         }
+
         _ => return Err(missing()),
     };
     let (arg, ret) = match (kind, one) {
@@ -142,6 +125,23 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         ret,
         body: None,
     }))
+}
+
+/// `string_agg` over text or bytea, if the arguments fit one of the two.
+fn string_agg(text: DataType, separator: DataType) -> Option<Aggregate> {
+    use DataType::{Bytea, Text, Unknown};
+    let arg = if text == Bytea { Bytea } else { Text };
+    let fits = |given: DataType| match (given, arg) {
+        (Unknown, _) => true,
+        (_, Bytea) => given == Bytea,
+        _ => crate::cast::can_cast(given, Text, crate::cast::CastContext::Implicit),
+    };
+    (fits(text) && fits(separator)).then(|| Aggregate {
+        kind: AggregateKind::StringAgg,
+        args: vec![arg, arg],
+        ret: arg,
+        body: None,
+    })
 }
 
 impl PartialEq for Aggregate {

@@ -95,14 +95,12 @@ async fn waiting_for_a_change_of_the_schema_ends_with_the_statements_time() {
     query(&holder, "BEGIN").await;
     query(&holder, "UPDATE t SET v = 1 WHERE k = 1").await;
     query(&waiter, "SET statement_timeout = '1s'").await;
-    // The catalogue has it; the partition gets it only when nobody has rows of `t` locked.
-    assert_eq!(state(&waiter, "DROP TABLE t").await, "08007");
-    let insert = "INSERT INTO other VALUES (1)";
-    let ended = tokio::time::timeout(Duration::from_secs(20), state(&waiter, insert)).await;
-    assert_eq!(ended.expect("it waits for ever"), "57014");
-    query(&holder, "ROLLBACK").await;
+    // The DROP waits for the writer of `t`. It has no effect, and other tables stay usable.
+    assert_eq!(state(&waiter, "DROP TABLE t").await, "57014");
     query(&waiter, "RESET statement_timeout").await;
-    query(&waiter, insert).await;
+    query(&waiter, "INSERT INTO other VALUES (1)").await;
+    query(&holder, "COMMIT").await;
+    assert_eq!(query(&waiter, "SELECT v FROM t WHERE k = 1").await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -107,14 +107,19 @@ async fn a_database_is_the_same_on_every_node_from_creation_to_drop() {
     assert!(shop.batch_execute("SELECT 1").await.is_err());
     assert_eq!(sqlstate(connect(&cluster, 2, "shop").await), "3D000");
 
+    a_new_database_of_the_same_name_is_empty(&cluster).await;
+}
+
+async fn a_new_database_of_the_same_name_is_empty(cluster: &Cluster) {
+    let admin = cluster.connect(1).await;
     for sql in [
         "CREATE DATABASE shop",
         "ALTER DATABASE shop RENAME TO store",
     ] {
         admin.batch_execute(sql).await.unwrap();
     }
-    assert_eq!(sqlstate(connect(&cluster, 3, "shop").await), "3D000");
-    let store = connect(&cluster, 2, "store").await.unwrap();
+    assert_eq!(sqlstate(connect(cluster, 3, "shop").await), "3D000");
+    let store = connect(cluster, 2, "store").await.unwrap();
     assert_eq!(sqlstate(store.batch_execute("TABLE ann.t").await), "42P01");
 }
 

@@ -103,14 +103,10 @@ async fn what_never_ends_is_ended_and_the_leader_stays() {
             "{call}"
         );
     }
-    query(client, "RESET statement_timeout").await;
-    // The insert exceeds a bound on its write set or its memory, or times out on a slow machine.
+    // The rows that the insert has staged by the timeout are discarded.
     let endless = "INSERT INTO t SELECT g FROM generate_series(1, 10000000) g";
-    let endless = state(client, endless).await;
-    assert!(
-        ["54000", "57014", "53200"].contains(&&*endless),
-        "{endless}"
-    );
+    assert_eq!(state(client, endless).await, "57014");
+    query(client, "RESET statement_timeout").await;
     assert_eq!(query(client, "SELECT count(*) FROM t").await, "0");
     watched.assert_leaders_stayed().await;
 }

@@ -253,10 +253,8 @@ impl World {
             }
             What::Page(far, request) => {
                 let page = self.page(far, &request);
-                self.answer(
-                    question,
-                    page.map_or_else(|e| Heard::Reply(Err(e), 0), Heard::Page),
-                );
+                let heard = page.map_or_else(|e| Heard::Reply(Err(e), 0), Heard::Page);
+                self.answer(question, heard);
                 return Ok(());
             }
             What::SnapshotAt { ts, rows } => {

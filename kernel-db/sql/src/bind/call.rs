@@ -178,6 +178,11 @@ impl Binder<'_> {
             };
         }
         let args = arguments::positional(&call, args)?;
+        self.built_in_call(&call, args)
+    }
+
+    /// A call that no stored function answers: a built-in function or a cast.
+    fn built_in_call(&mut self, call: &Call<'_>, args: Vec<Typed>) -> Result<Typed> {
         if returns_rows(&call.name) {
             let rows = self.built_in_rows(&call.name, args)?;
             return self.set_call(rows);

@@ -14,22 +14,6 @@ pub fn column_name(e: &ast::Expr) -> String {
 fn named(e: &ast::Expr) -> Option<(String, bool)> {
     use ast::Expr as E;
     let strong = |name: &str| Some((name.to_string(), true));
-    let type_name = |t: &ast::DataType| {
-        if matches!(t, ast::DataType::Interval { .. }) {
-            return Some(("interval".to_string(), false));
-        }
-        let element = match t {
-            ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(element, _)) => element,
-            scalar => scalar,
-        };
-        if let (ast::DataType::Custom(name, _), Err(_)) = (element, DataType::from_sql(t)) {
-            return Some((super::object_name(name).ok()?.1, false));
-        }
-        // An array's name is that of its elements, behind an underscore.
-        DataType::from_sql(t)
-            .ok()
-            .map(|(t, _)| (t.internal_name().trim_start_matches('_').to_string(), false))
-    };
     match e {
         E::Identifier(id) => Some((ident(id), true)),
         E::CompoundIdentifier(parts) => parts.last().map(|id| (ident(id), true)),
@@ -93,6 +77,24 @@ fn named(e: &ast::Expr) -> Option<(String, bool)> {
         },
         _ => None,
     }
+}
+
+/// The weak column name that a cast to `t` gives.
+fn type_name(t: &ast::DataType) -> Option<(String, bool)> {
+    if matches!(t, ast::DataType::Interval { .. }) {
+        return Some(("interval".to_string(), false));
+    }
+    let element = match t {
+        ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(element, _)) => element,
+        scalar => scalar,
+    };
+    if let (ast::DataType::Custom(name, _), Err(_)) = (element, DataType::from_sql(t)) {
+        return Some((super::object_name(name).ok()?.1, false));
+    }
+    // An array's name is that of its elements, behind an underscore.
+    DataType::from_sql(t)
+        .ok()
+        .map(|(t, _)| (t.internal_name().trim_start_matches('_').to_string(), false))
 }
 
 /// `table.user`: behind a table's name too the parser takes words such as `user` for functions without parentheses.

@@ -32,10 +32,8 @@ impl Binder<'_> {
         let level = self.aggregates.last_mut().map(std::mem::take);
         let mut level = level.ok_or_else(|| Error::internal("no query level"))?;
         let types = self.ordered_joins(&mut bound, &mut level)?;
-        let grouped = !bound.group_by.is_empty()
-            || !level.calls.is_empty()
-            || !level.groupings.is_empty()
-            || bound.having.is_some();
+        let has_calls = !level.calls.is_empty() || !level.groupings.is_empty();
+        let grouped = has_calls || !bound.group_by.is_empty() || bound.having.is_some();
         let plain = !grouped && level.windows.is_empty();
         let expands_late = expands_late(&bound, &level.set_calls);
         let From { steps, conditions } = &bound.from;
@@ -43,15 +41,8 @@ impl Binder<'_> {
             .then(|| Matches::of(steps, conditions, &types))
             .flatten();
         let is_view = self.in_view && self.scopes.len() == 1;
-        let unplanned = (is_view && plain && level.set_calls.is_empty() && bound.sort.is_empty())
-            .then(|| {
-                let (steps, conditions, types) = (steps.clone(), conditions.clone(), types.clone());
-                std::sync::Arc::new(Unplanned {
-                    steps,
-                    conditions,
-                    types,
-                })
-            });
+        let mergeable = is_view && plain && level.set_calls.is_empty() && bound.sort.is_empty();
+        let unplanned = mergeable.then(|| unplanned(&bound.from, &types));
         let ends = (grouped && bound.group_by.is_empty())
             .then(|| min_max::plan(steps, conditions, &level.calls, &types))
             .flatten();
@@ -83,13 +74,8 @@ impl Binder<'_> {
             false => (bound.sort, Vec::new()),
         };
         let late_from = expands_late.then_some(width);
-        let late = late_places(
-            &project,
-            &sort,
-            bound.distinct,
-            &bound.distinct_on,
-            late_from,
-        );
+        let (distinct, distinct_on) = (bound.distinct, bound.distinct_on);
+        let late = late_places(&project, &sort, distinct, &distinct_on, late_from);
         let body = QueryBody::Select {
             steps,
             filter: planned.filter,
@@ -99,8 +85,8 @@ impl Binder<'_> {
             known: planned.known,
         };
         Ok(Query {
-            distinct: bound.distinct,
-            distinct_on: bound.distinct_on,
+            distinct,
+            distinct_on,
             sort,
             presorted,
             late,
@@ -308,4 +294,13 @@ fn wanted_order(sort: &[SortKey], project: &[Expr]) -> Option<Order> {
         _ => None,
     };
     sort.iter().map(place).collect()
+}
+
+/// A view's FROM and WHERE before planning, which a query that uses the view can merge with its own.
+fn unplanned(from: &From, types: &[DataType]) -> std::sync::Arc<Unplanned> {
+    std::sync::Arc::new(Unplanned {
+        steps: from.steps.clone(),
+        conditions: from.conditions.clone(),
+        types: types.to_vec(),
+    })
 }

@@ -36,8 +36,8 @@ fn call(function: &Function, args: &[(&str, DataType)]) -> Result<Option<String>
         values.push(cast(&value, *to, CastContext::Explicit)?);
     }
     let result = function.call(&values, &mut context(&mut seed))?;
-    let right_type =
-        result.data_type() == function.ret || function.ret == Varchar && result.data_type() == Text;
+    let right_type = result.data_type() == function.ret
+        || matches!(function.ret, Varchar | Name) && result.data_type() == Text;
     assert!(
         result.is_null() || right_type,
         "{} gives {result:?}",

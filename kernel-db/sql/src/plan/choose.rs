@@ -95,20 +95,22 @@ pub fn plan(
             };
             planned.sorted = sorted && order.is_some_and(|o| o.iter().all(settled));
         }
-        let wide = match &step.source {
-            Source::Table { access, .. } => {
-                let one_row = matches!(access, Access::Point { .. }) && step.each.is_none();
-                !one_row && step.site.is_none()
-            }
-            _ => false,
-        };
-        prefix = if wide || prefix == Before::Wide {
+        prefix = if is_wide(step) || prefix == Before::Wide {
             Before::Wide
         } else {
             Before::Narrow
         };
     }
     planned
+}
+
+/// Whether a step may read many rows of several partitions.
+fn is_wide(step: &Step) -> bool {
+    let Source::Table { access, .. } = &step.source else {
+        return false;
+    };
+    let one_row = matches!(access, Access::Point { .. }) && step.each.is_none();
+    !one_row && step.site.is_none()
 }
 
 /// Puts a condition where everything it reads is there, and behind every join that makes those columns null.

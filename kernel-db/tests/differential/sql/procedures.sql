@@ -346,7 +346,6 @@ CREATE OR REPLACE FUNCTION cheap(n int4) RETURNS int4 LANGUAGE sql IMMUTABLE COS
 SELECT cheap(1);
 -- differs: not built: procedures
 CREATE PROCEDURE proc() LANGUAGE sql AS $$ SELECT 1 $$;
--- differs: not built: changing the schema in a function
 CREATE FUNCTION drops() RETURNS void LANGUAGE plpgsql AS $$ BEGIN DROP TABLE acc; END $$;
 CREATE FUNCTION no_place() RETURNS int4 LANGUAGE plpgsql AS $$ BEGIN SELECT 1; RETURN 2; END $$;
 SELECT no_place();

@@ -38,7 +38,6 @@ SELECT pairs() FROM a;
 CREATE FUNCTION age(n int, m int, o int) RETURNS int LANGUAGE sql AS 'SELECT n + m + o';
 SELECT age(1, 2, 3);
 -- Functions that take the name of a relation.
--- differs: not built: sizes
 SELECT pg_total_relation_size('a') > 0;
 SELECT pg_total_relation_size('no_such');
 SELECT pg_relation_is_publishable('pg_class');

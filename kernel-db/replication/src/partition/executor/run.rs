@@ -41,20 +41,7 @@ impl<S: StateStore> Executor<S> {
         let (waited_us, mut noted) = (request.waited.us, txn.may_wait());
         let mut pass = Pass::default();
         loop {
-            let mut env = TxnEnv {
-                wall_us: now.wall_us,
-                seed,
-                partition: config.partition,
-                partitions: config.partitions,
-                budget: Budget::new(config.run_limit_steps).with_results(config.result_bytes_max),
-                wait: Some(Wait {
-                    waited_us,
-                    until_us: None,
-                }),
-                lease: Some(pass.lease()),
-                clock: config.clock.clone(),
-                context: None,
-            };
+            let mut env = environment(config, now, seed, waited_us, &pass);
             let locks = (!self.locks.is_empty()).then_some(&self.locks);
             let mut view = self.tip.begin_under(locks);
             view.can_move = txn.is_for_client();
@@ -246,4 +233,22 @@ fn reads_too_much() -> Error {
         format!("the transaction reads more than {WATCHED_MAX} keys and ranges, and then waits for a change"),
     )
     .hint("read less before wait_for_change")
+}
+
+/// The environment of one run of a single-partition transaction.
+fn environment(config: &ReplicaConfig, now: Now, seed: u64, waited_us: u64, pass: &Pass) -> TxnEnv {
+    TxnEnv {
+        wall_us: now.wall_us,
+        seed,
+        partition: config.partition,
+        partitions: config.partitions,
+        budget: Budget::new(config.run_limit_steps).with_results(config.result_bytes_max),
+        wait: Some(Wait {
+            waited_us,
+            until_us: None,
+        }),
+        lease: Some(pass.lease()),
+        clock: config.clock.clone(),
+        context: None,
+    }
 }

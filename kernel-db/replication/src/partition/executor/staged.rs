@@ -224,14 +224,11 @@ impl<S: StateStore> Executor<S> {
         let Some(prepared) = self.doubt.prepared(txn) else {
             return Ok(Step::Settled(Answer::Done(Nothing {})));
         };
+        let (prepared_ts, mut place) = (prepared.ts, prepared.settled_to.clone());
         if let Some(ts) = settle.commit_ts {
-            if prepared.ts.is_none_or(|prepared| prepared >= ts) {
-                return Err(Error::internal("a commit at or before its own prepare"));
-            }
-            // Whatever commits here later, the entries of the settlement too, is above the commit timestamp.
-            self.clock.observe(ts, now.wall_us)?;
+            self.observe_commit(now, prepared_ts, ts)?;
         }
-        let mut place = prepared.settled_to.clone();
+
         let (mut rows, mut gone) = (Vec::new(), Vec::new());
         let (mut read, mut bytes, mut last) = (0, 0, false);
         while !last && rows.len() + gone.len() < STEP_ROWS && bytes < STEP_BYTES {
@@ -291,6 +288,15 @@ impl<S: StateStore> Executor<S> {
             self.doubt.settle_up_to(txn, place);
         }
         Ok(Step::Settled(Answer::More(Nothing {})))
+    }
+
+    /// Moves the clock past a commit timestamp, so that every later commit here is above it.
+    fn observe_commit(&mut self, now: Now, prepared_ts: Option<u64>, ts: u64) -> Result<()> {
+        if prepared_ts.is_none_or(|prepared| prepared >= ts) {
+            return Err(Error::internal("a commit at or before its own prepare"));
+        }
+        self.clock.observe(ts, now.wall_us)?;
+        Ok(())
     }
 }
 

@@ -75,22 +75,31 @@ impl Binder<'_> {
                 shorthand,
                 ..
             } => {
-                let mut args = vec![self.expr(expr)?];
-                args.push(match substring_from {
-                    Some(from) => self.expr(from)?,
-                    None => Typed::new(Expr::Const(Value::Int4(1)), DataType::Int4),
-                });
-                args.extend(
-                    substring_for
-                        .as_ref()
-                        .map(|length| self.expr(length))
-                        .transpose()?,
-                );
+                let args = self.substring_arguments(
+                    expr,
+                    substring_from.as_deref(),
+                    substring_for.as_deref(),
+                )?;
                 self.builtin(if *shorthand { "substr" } else { "substring" }, args)?
             }
             _ => return Ok(None),
         };
         Ok(Some(bound))
+    }
+
+    fn substring_arguments(
+        &mut self,
+        text: &ast::Expr,
+        from: Option<&ast::Expr>,
+        length: Option<&ast::Expr>,
+    ) -> Result<Vec<Typed>> {
+        let mut args = vec![self.expr(text)?];
+        args.push(match from {
+            Some(from) => self.expr(from)?,
+            None => Typed::new(Expr::Const(Value::Int4(1)), DataType::Int4),
+        });
+        args.extend(length.map(|length| self.expr(length)).transpose()?);
+        Ok(args)
     }
 
     /// `text op ANY (patterns)` or, with `all`, `text op ALL (patterns)`.
