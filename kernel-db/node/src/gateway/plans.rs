@@ -2,6 +2,7 @@
 //!
 //! A plan outlives every schema change that leaves its dependencies alone.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -130,6 +131,9 @@ type PlanKey = (Arc<str>, Vec<u32>, Arc<NameScope>);
 /// Bounded: the plan that was unused for longest goes first.
 pub struct PlanCache {
     plans: LruCache<PlanKey, Arc<Plan>>,
+    /// Hashes of texts that were planned once. Most texts with literal values never come again, and
+    /// their plans would push the others out.
+    seen_once: LruCache<u64, ()>,
 }
 
 impl PlanCache {
@@ -137,6 +141,7 @@ impl PlanCache {
         let max = NonZeroUsize::new(plans_max as usize).unwrap_or(NonZeroUsize::MIN);
         Self {
             plans: LruCache::new(max),
+            seen_once: LruCache::new(max),
         }
     }
 
@@ -165,10 +170,16 @@ impl PlanCache {
         let prepared = prepare(&catalog.scoped(scope), text, &param_types(param_oids)?)?;
         let plan = Arc::new(Plan::new(text, param_oids, prepared));
         // DDL is run once; keeping it would only push others out.
-        if !plan.is_ddl() && text.len() <= KEPT_BYTES_MAX {
+        if !plan.is_ddl() && text.len() <= KEPT_BYTES_MAX && self.may_recur(&plan) {
             self.plans.put(key, Arc::clone(&plan));
         }
         Ok(plan)
+    }
+
+    /// True for a statement with parameters, and for one whose text was planned before.
+    fn may_recur(&mut self, plan: &Plan) -> bool {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&plan.text);
+        !plan.prepared.params.is_empty() || self.seen_once.put(hash, ()).is_some()
     }
 
     /// The plan of the same statement in another catalogue. As in PostgreSQL its parameters keep

@@ -285,12 +285,19 @@ impl Buffer {
 
     /// The newest write of a key. Its `fresh` is not meaningful.
     pub fn get(&self, key: &[u8]) -> Result<Option<Written>> {
-        let found = self.rows.get(key);
+        // A load in key order asks only for keys above all that it has written.
+        let is_above = (self.rows.last_key_value()).is_none_or(|(last, _)| last[..] < *key);
+        let found = if is_above { None } else { self.rows.get(key) };
         if found.is_some() || self.runs.is_empty() {
             return Ok(found.cloned());
         }
         let hash = xxh3_64(key);
-        for run in self.runs.iter().rev().filter(|run| run.may_contain(hash)) {
+        for run in self
+            .runs
+            .iter()
+            .rev()
+            .filter(|run| run.may_contain(key, hash))
+        {
             let end = [key, &[0]].concat();
             let versions = run.range(key, &end, false).into_iter().flatten();
             if let Some(version) = newest(versions.filter(|v| self.is_live(v))).next() {

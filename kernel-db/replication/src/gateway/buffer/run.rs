@@ -83,8 +83,11 @@ impl Run {
         (word as usize, bits)
     }
 
-    /// False if the run certainly lacks the key with this `xxh3_64` hash.
-    pub fn may_contain(&self, hash: u64) -> bool {
+    /// False if the run certainly lacks the key, whose `xxh3_64` hash is `hash`.
+    pub fn may_contain(&self, key: &[u8], hash: u64) -> bool {
+        if self.last_key[..] < *key {
+            return false;
+        }
         let (word, bits) = self.filter_bits(hash);
         self.filter[word] & bits == bits
     }

@@ -260,10 +260,8 @@ impl<S: StateStore> Executor<S> {
             }
         }
         if last {
-            let prepared = self
-                .doubt
-                .prepared(txn)
-                .filter(|_| settle.commit_ts.is_some());
+            let commits = settle.commit_ts.is_some();
+            let prepared = self.doubt.prepared(txn).filter(|_| commits);
             let writes = prepared.iter().flat_map(|p| &p.record.writes).map(own);
             rows.extend(writes.map(|write| (write.key, write.value, false)));
             gone.push(prepared_key(txn));

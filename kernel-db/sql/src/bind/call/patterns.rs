@@ -75,11 +75,8 @@ impl Binder<'_> {
                 shorthand,
                 ..
             } => {
-                let args = self.substring_arguments(
-                    expr,
-                    substring_from.as_deref(),
-                    substring_for.as_deref(),
-                )?;
+                let (from, length) = (substring_from.as_deref(), substring_for.as_deref());
+                let args = self.substring_arguments(expr, from, length)?;
                 self.builtin(if *shorthand { "substr" } else { "substring" }, args)?
             }
             _ => return Ok(None),
