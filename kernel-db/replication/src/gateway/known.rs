@@ -12,11 +12,12 @@ mod read_set;
 mod rows;
 mod sequences;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use foldhash::HashMap;
 
 use super::store::Row;
 use super::{Far, Limits, Source, cancelled};
@@ -137,15 +138,15 @@ impl Known {
     pub fn new(limits: Limits) -> Self {
         Self {
             view: View::Latest,
-            held: HashMap::new(),
+            held: HashMap::default(),
             calls: 0,
             skipped: HashSet::new(),
             refused: Vec::new(),
-            drawn: HashMap::new(),
+            drawn: HashMap::default(),
             sequences: Sequences::default(),
             avoids_waits: false,
-            points: HashMap::new(),
-            ranges: HashMap::new(),
+            points: HashMap::default(),
+            ranges: HashMap::default(),
             unlocked: 0,
             outdated: false,
             needs: Vec::new(),

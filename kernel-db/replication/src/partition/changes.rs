@@ -56,7 +56,7 @@ pub struct Open<'a> {
     pub records: &'a [Record],
     pub ranges: &'a [(Bytes, Bytes)],
     /// Keys whose change has a timestamp of its own.
-    pub stamped: &'a std::collections::HashMap<Bytes, u64>,
+    pub stamped: &'a foldhash::HashMap<Bytes, u64>,
 }
 
 impl Changes {
@@ -218,7 +218,7 @@ impl Group {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::HashMap;
+    use foldhash::HashMap;
 
     use super::*;
     use crate::partition::tip::table::Base;
@@ -239,7 +239,7 @@ mod tests {
         let open = Open {
             records: &[],
             ranges: &[],
-            stamped: &HashMap::new(),
+            stamped: &HashMap::default(),
         };
         changes.after(span, since, &open)
     }
@@ -311,7 +311,7 @@ mod tests {
             value: None,
         };
         let records = [record("a"), record("t")];
-        let stamped = HashMap::from([(Bytes::from_static(b"t"), 7)]);
+        let stamped = HashMap::from_iter([(Bytes::from_static(b"t"), 7)]);
         let mut changes = Changes::new(0, 100);
         for (count, span, since, expected) in [
             (1, key("a"), 9, Changed::Yes),

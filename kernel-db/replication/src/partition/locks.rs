@@ -12,7 +12,7 @@
 //! Adjacent ranges are merged because every key access checks the range locks. With one lock per
 //! page, the cost of a large statement would grow quadratically.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
@@ -63,7 +63,11 @@ struct Owner {
 }
 
 impl Owner {
-    fn of<'a>(owners: &'a mut HashMap<TxnId, Self>, stays: &mut u64, txn: TxnId) -> &'a mut Self {
+    fn of<'a>(
+        owners: &'a mut foldhash::HashMap<TxnId, Self>,
+        stays: &mut u64,
+        txn: TxnId,
+    ) -> &'a mut Self {
         owners.entry(txn).or_insert_with(|| {
             *stays += 1;
             let stay = *stays;
@@ -80,7 +84,7 @@ impl Owner {
 pub struct Locks {
     keys: BTreeMap<Bytes, Vec<Holder>>,
     ranges: Vec<(Span, Holder)>,
-    owners: HashMap<TxnId, Owner>,
+    owners: foldhash::HashMap<TxnId, Owner>,
     /// Spans held by all owners together.
     count: usize,
     /// Stays of owners so far.

@@ -135,7 +135,7 @@ pub struct Tip<S> {
     pub(crate) reload: Option<u32>,
     batch_bytes: usize,
     /// Keys of the open batch whose change has a commit timestamp of its own: those of settled transactions.
-    pub(crate) stamped: HashMap<Bytes, u64>,
+    pub(crate) stamped: foldhash::HashMap<Bytes, u64>,
     /// Keys that the batch closed last has written and left as they were, with timestamps of their own.
     pub(crate) rewritten: Vec<(Bytes, Option<u64>)>,
     /// Values of the open batch that the log holds already.
@@ -165,7 +165,7 @@ impl<S: StateStore> Tip<S> {
             written: Vec::new(),
             reload: None,
             batch_bytes: 0,
-            stamped: HashMap::new(),
+            stamped: HashMap::default(),
             rewritten: Vec::new(),
             named: HashMap::new(),
             inflight: VecDeque::new(),
@@ -548,7 +548,8 @@ fn slot_in<'c>(cut: &'c Cut, key: &Bytes) -> Option<&'c Slot> {
 
 /// Joins the records of each key: what it held before the first, what it holds after the last.
 fn one_per_key(records: Vec<Record>) -> Vec<Record> {
-    let mut places: HashMap<Bytes, usize> = HashMap::with_capacity(records.len());
+    let mut places: foldhash::HashMap<Bytes, usize> =
+        HashMap::with_capacity_and_hasher(records.len(), Default::default());
     let mut joined: Vec<Record> = Vec::with_capacity(records.len());
     for record in records {
         let place = *places.entry(record.key.clone()).or_insert(joined.len());
