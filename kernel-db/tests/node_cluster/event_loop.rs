@@ -161,9 +161,13 @@ async fn remove_half_a_million_rows(statement: &str) -> Watched {
         query(client, "SELECT count(*) FROM many").await,
         MANY.to_string()
     );
-    // The update needs more locks than a transaction may hold, or times out on a slow machine.
-    let refused = state(client, "UPDATE many SET k = -1 - k WHERE p = 0").await;
-    assert!(["54000", "57014"].contains(&&*refused), "{refused}");
+    // The update is a large transaction. A slow machine must not turn it into a timeout.
+    query(client, "SET statement_timeout = '10min'").await;
+    query(client, "UPDATE many SET k = -1 - k WHERE p = 0").await;
+    assert_eq!(
+        query(client, "SELECT count(*) FROM many WHERE k < 0").await,
+        (MANY / 2).to_string()
+    );
 
     let (stop, done) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
     let mut writers = Vec::new();
