@@ -13,58 +13,18 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{Duration, Instant, SystemTime};
 
-use dbos_client::{
-    Client, Error, FromSql, Params, Result, Row, WAIT_FOR_CHANGE, field, first_field,
-};
+use dbos_client::{Client, Error, FromSql, Params, Result, Row, field, first_field};
 
+mod schema;
 pub mod worker;
 
-/// The service's SQL files, in the order in which they are installed.
-pub const FILES: [(&str, &str); 7] = [
-    WAIT_FOR_CHANGE,
-    (
-        "scheduler/sql/0001_tables.sql",
-        include_str!("../sql/0001_tables.sql"),
-    ),
-    ("scheduler/sql/fifo.sql", include_str!("../sql/fifo.sql")),
-    (
-        "scheduler/sql/least_loaded.sql",
-        include_str!("../sql/least_loaded.sql"),
-    ),
-    (
-        "scheduler/sql/locality.sql",
-        include_str!("../sql/locality.sql"),
-    ),
-    (
-        "scheduler/sql/workers.sql",
-        include_str!("../sql/workers.sql"),
-    ),
-    ("scheduler/sql/tasks.sql", include_str!("../sql/tasks.sql")),
-];
+pub use schema::{FILES, SERVICE, install, install_missing};
 
 /// A worker or task that is not there: a worker that was reaped, say.
 pub const NOT_THERE: &str = "P0002";
 
 /// A longer wait for a task is several calls: a statement may wait for as long as its timeout, 30 s by default.
 const WAIT_STEP: Duration = Duration::from_secs(5);
-
-/// The service's migrations and procedures.
-pub const SERVICE: dbos_client::Service = dbos_client::Service {
-    name: "scheduler",
-    tables: &["worker", "task"],
-    migrations: &[FILES[1]],
-    procedures: &[FILES[0], FILES[2], FILES[3], FILES[4], FILES[5], FILES[6]],
-};
-
-/// Brings the tables up to date and restores all procedures.
-pub async fn install(client: &Client) -> Result<()> {
-    SERVICE.install(client).await
-}
-
-/// As [`install`], but a policy that the user has replaced stays unless a migration renews it.
-pub async fn install_missing(client: &Client) -> Result<()> {
-    SERVICE.migrate(client).await.map(drop)
-}
 
 /// How a worker is chosen for a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,6 +18,15 @@ pub type SqlFile = (&'static str, &'static str);
 
 const CREATE_RECORD: &str = include_str!("../sql/migration.sql");
 const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
+/// Those of the names in `$1` that exist. A name may have a schema.
+const TABLES: &str = "SELECT relname::text FROM pg_class \
+    WHERE relname::text = ANY ($1) AND pg_table_is_visible(oid) \
+    UNION ALL SELECT nspname || '.' || relname FROM pg_class c, pg_namespace n \
+    WHERE n.oid = relnamespace AND nspname || '.' || relname = ANY ($1)";
+const PROCEDURES: &str = "SELECT proname::text FROM pg_proc \
+    WHERE proname::text = ANY ($1) AND pg_function_is_visible(oid) \
+    UNION ALL SELECT nspname || '.' || proname FROM pg_proc p, pg_namespace n \
+    WHERE n.oid = pronamespace AND nspname || '.' || proname = ANY ($1)";
 const UNDEFINED_COLUMN: &str = "42703";
 /// Failed attempts in a row that may be due to another installer.
 const CONFLICTS_MAX: u32 = 5;
@@ -76,10 +85,8 @@ impl Service {
     }
 
     async fn inspect(&self, client: &Client) -> Result<Installed> {
-        let tables = "SELECT relname::text FROM pg_class \
-                      WHERE relname::text = ANY ($1) AND pg_table_is_visible(oid)";
         let wanted = [self.tables, &["service_migration"]].concat();
-        let tables = existing(client, tables, &wanted).await?;
+        let tables = existing(client, TABLES, &wanted).await?;
         let has_table = |name: &str| tables.iter().any(|table| table == name);
         let mut version = 0;
         if has_table("service_migration") {
@@ -92,9 +99,7 @@ impl Service {
         let files = files.filter(|file| !is_kernel || file.0 != WAIT_FOR_CHANGE.0);
         let mut procedures: Vec<_> = files.flat_map(|(_, sql)| definitions(sql)).collect();
         let names: Vec<&str> = procedures.iter().map(|(name, _)| *name).collect();
-        let present = "SELECT proname::text FROM pg_proc \
-                       WHERE proname::text = ANY ($1) AND pg_function_is_visible(oid)";
-        let present = existing(client, present, &names).await?;
+        let present = existing(client, PROCEDURES, &names).await?;
         procedures.retain(|(name, _)| !present.iter().any(|found| found == name));
         Ok(Installed {
             version: usize::try_from(version).unwrap_or(0),

@@ -1,0 +1,184 @@
+-- Schedules. A due time fires once, because its job and the schedule's next time commit together.
+
+-- The sorted values of one field of a cron line. in_names spells the values from in_low on.
+CREATE OR REPLACE FUNCTION sched.cron_values(
+    in_field text, in_what text, in_low int4, in_high int4, in_names text[])
+RETURNS int4[] LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    item   text;
+    part   text[];
+    low    int4;
+    high   int4;
+    stride int4;
+    result int4[] := '{}';
+BEGIN
+    FOREACH item IN ARRAY string_to_array(lower(in_field), ',') LOOP
+        FOR i IN 1 .. coalesce(cardinality(in_names), 0) LOOP
+            item := regexp_replace(item, '\m' || in_names[i] || '\M', (in_low + i - 1)::text, 'g');
+        END LOOP;
+        part := regexp_match(item, '^(?:(\*)|([0-9]{1,4})(?:-([0-9]{1,4}))?)(?:/([0-9]{1,4}))?$');
+        low := coalesce(part[2]::int4, in_low);
+        high := coalesce(part[3]::int4,
+                         CASE WHEN part[1] IS NULL AND part[4] IS NULL THEN low ELSE in_high END);
+        -- Sunday is 0 and 7, as in fri-sun.
+        high := CASE WHEN in_high = 7 AND high = 0 AND low > 0 THEN 7 ELSE high END;
+        stride := coalesce(part[4]::int4, 1);
+        PERFORM sched.require(
+            part IS NOT NULL AND in_low <= low AND low <= high AND high <= in_high
+                AND stride BETWEEN 1 AND in_high + 1,
+            format('"%s" is not a valid %s (%s to %s); an example of a schedule is ''*/15 9-17 * * mon-fri''',
+                   in_field, in_what, in_low, in_high));
+        result := result || ARRAY(SELECT generate_series(low, high, stride));
+    END LOOP;
+    RETURN ARRAY(SELECT DISTINCT v FROM unnest(result) v ORDER BY v);
+END
+$$;
+
+-- The six fields of a cron line, seconds first.
+CREATE OR REPLACE FUNCTION sched.cron_fields(in_schedule text)
+RETURNS text[] LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    line   text := lower(btrim(in_schedule, E' \t\r\n'));
+    fields text[];
+BEGIN
+    fields := regexp_split_to_array(CASE line
+        WHEN '@hourly' THEN '0 * * * *' WHEN '@daily' THEN '0 0 * * *'
+        WHEN '@midnight' THEN '0 0 * * *' WHEN '@weekly' THEN '0 0 * * 0'
+        WHEN '@monthly' THEN '0 0 1 * *' WHEN '@yearly' THEN '0 0 1 1 *'
+        WHEN '@annually' THEN '0 0 1 1 *' ELSE line END, '\s+');
+    PERFORM sched.require(cardinality(fields) IN (5, 6) AND length(line) <= 1000,
+        'a schedule has five fields (minute, hour, day, month, weekday), such as ''30 2 * * *''');
+    RETURN CASE cardinality(fields) WHEN 5 THEN ARRAY['0'] || fields ELSE fields END;
+END
+$$;
+
+-- The first due time after in_after.
+--
+-- A schedule with fixed hours follows the wall clock: a time that a change of offset skips or
+-- repeats fires once. A schedule for every hour follows real time, and keeps its rhythm.
+CREATE OR REPLACE FUNCTION sched.cron_next(in_schedule text, in_time_zone text, in_after timestamptz)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+    f        text[] := sched.cron_fields(in_schedule);
+    seconds  int4[] := sched.cron_values(f[1], 'second', 0, 59, NULL);
+    minutes  int4[] := sched.cron_values(f[2], 'minute', 0, 59, NULL);
+    hours    int4[] := sched.cron_values(f[3], 'hour', 0, 23, NULL);
+    days     int4[] := sched.cron_values(f[4], 'day', 1, 31, NULL);
+    months   int4[] := sched.cron_values(f[5], 'month', 1, 12,
+                           '{jan,feb,mar,apr,may,jun,jul,aug,sep,oct,nov,dec}');
+    weekdays int4[] := sched.cron_values(f[6], 'weekday', 0, 7, '{sun,mon,tue,wed,thu,fri,sat}');
+    -- As in Vixie cron, if both the day and the weekday are restricted, either may match.
+    either   bool := left(f[4], 1) <> '*' AND left(f[6], 1) <> '*';
+    first    date := (in_after AT TIME ZONE in_time_zone)::date;
+    on_day   date;
+    minute   timestamptz;
+BEGIN
+    -- Eight years reach the next 29 February.
+    FOR on_day IN SELECT d FROM (SELECT first + i AS d FROM generate_series(0, 366 * 8) i) x
+        WHERE date_part('month', d)::int4 = ANY (months)
+          AND (date_part('day', d)::int4 = ANY (days))::int4
+              + (ARRAY[date_part('dow', d), date_part('isodow', d)]::int4[] && weekdays)::int4
+              >= CASE WHEN either THEN 1 ELSE 2 END
+        ORDER BY d LIMIT 2
+    LOOP
+        SELECT min(m) INTO minute FROM (
+            SELECT (on_day + make_time(h, n, 0)) AT TIME ZONE in_time_zone AS m
+            FROM unnest(hours) h, unnest(minutes) n WHERE cardinality(hours) < 24
+            UNION ALL
+            SELECT t FROM generate_series(0, 70) i, LATERAL (SELECT date_trunc('minute',
+                greatest(in_after, on_day::timestamp AT TIME ZONE in_time_zone), 'UTC')
+                + i * interval '1 minute' AS t) x
+            WHERE cardinality(hours) = 24 AND (t AT TIME ZONE in_time_zone)::date = on_day
+              AND date_part('minute', t AT TIME ZONE in_time_zone)::int4 = ANY (minutes)
+        ) c WHERE m + make_interval(secs => seconds[cardinality(seconds)]) > in_after;
+        IF minute IS NOT NULL THEN
+            RETURN (SELECT min(minute + make_interval(secs => s)) FROM unnest(seconds) s
+                    WHERE minute + make_interval(secs => s) > in_after);
+        END IF;
+    END LOOP;
+    RAISE EXCEPTION 'the schedule ''%'' is not due in the next eight years', in_schedule
+        USING ERRCODE = '22023';
+END
+$$;
+
+-- Adds a schedule, and returns its first due time.
+CREATE OR REPLACE FUNCTION sched.add_schedule(
+    in_pool int4, in_name text, in_schedule text, in_time_zone text, in_spec jsonb)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    job     jsonb := jsonb_build_object('name', in_name, 'user', current_user) || in_spec;
+    due     timestamptz;
+BEGIN
+    PERFORM sched.check_name(in_name);
+    -- PostgreSQL reads UTC+2 as two hours west of Greenwich, which few users expect.
+    PERFORM sched.require(in_time_zone ~ '^[A-Za-z]+(/[A-Za-z0-9_+/-]+)?$',
+        format('"%s" is not the name of a time zone, such as Europe/Berlin or UTC', in_time_zone));
+    due := sched.cron_next(in_schedule, in_time_zone, at_time);
+    PERFORM sched.check_job(in_pool, at_time, job, false);
+    INSERT INTO sched.cron (pool, name, schedule, time_zone, spec, next_at)
+    VALUES (in_pool, in_name, in_schedule, in_time_zone, job, due) ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'the schedule % exists', in_name USING ERRCODE = '42710';
+    END IF;
+    RETURN due;
+END
+$$;
+
+-- Pauses or resumes a schedule, and returns its next due time. Times during a pause do not fire.
+CREATE OR REPLACE FUNCTION sched.pause_schedule(in_pool int4, in_name text, in_paused bool)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    due     timestamptz;
+BEGIN
+    UPDATE sched.cron c SET error = NULL, next_at = CASE WHEN NOT in_paused THEN
+        coalesce(c.next_at, sched.cron_next(c.schedule, c.time_zone, at_time)) END
+    WHERE c.pool = in_pool AND c.name = in_name RETURNING c.next_at INTO due;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'there is no schedule %', in_name USING ERRCODE = 'P0002';
+    END IF;
+    RETURN due;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.remove_schedule(in_pool int4, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.lock_pool(in_pool);
+    DELETE FROM sched.cron c WHERE c.pool = in_pool AND c.name = in_name;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'there is no schedule %', in_name USING ERRCODE = 'P0002';
+    END IF;
+END
+$$;
+
+-- Submits a job for each due time, at most 20 per call. After an outage the first missed time
+-- fires, and then those of the last hour. The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.fire_schedules(in_pool int4, in_now timestamptz)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    c  record;
+    id int8;
+BEGIN
+    FOR i IN 1 .. 20 LOOP
+        SELECT * INTO c FROM sched.cron x WHERE x.pool = in_pool AND x.next_at <= in_now
+        ORDER BY x.next_at LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        BEGIN
+            id := sched.add_job(in_pool, in_now, c.spec || jsonb_build_object('env',
+                coalesce(c.spec -> 'env', '{}') || jsonb_build_object('DBOS_CRON_TIME',
+                    to_char(c.next_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'))), false);
+            UPDATE sched.job j SET cron = c.name, due_at = c.next_at
+            WHERE j.pool = in_pool AND j.job_id = id;
+            UPDATE sched.cron x SET last_job_id = id, next_at = sched.cron_next(
+                c.schedule, c.time_zone, greatest(c.next_at, in_now - interval '1 hour'))
+            WHERE x.pool = in_pool AND x.name = c.name;
+        EXCEPTION WHEN data_exception THEN
+            -- A row that was edited by hand must not keep the workers from renewing their leases.
+            UPDATE sched.cron x SET next_at = NULL, error = SQLERRM
+            WHERE x.pool = in_pool AND x.name = c.name;
+        END;
+    END LOOP;
+END
+$$;

@@ -1,0 +1,324 @@
+-- The states of tasks and jobs.
+--
+--   waiting -> pending -> running -> succeeded, failed or cancelled
+--      |          ^----------+       (a retry, or the loss of the worker)
+--      +-> aborted                   (a dependency did not succeed)
+
+-- Makes one row of sched.task pending, and queues it for in_at or later. For a gang, task 0 stands
+-- for all members.
+CREATE OR REPLACE FUNCTION sched.enqueue(
+    in_pool int4, in_now timestamptz, in_job_id int8, in_task_index int8, in_at timestamptz)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    t     record;
+    j     record;
+    s     record;
+    needs jsonb;
+BEGIN
+    UPDATE sched.task x SET state = 'pending'
+    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index
+    RETURNING x.step, x.losses, (x.task_index - x.first_index) / x.stride + 1 AS tasks INTO t;
+    SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    SELECT x.name, x.cpus, x.memory, x.resources, x.labels, x.time_limit_s INTO s FROM sched.step x
+    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.step = t.step;
+    needs := s.resources;
+    -- Each worker has one unit of "quarantine". It separates a task that kills its workers from the
+    -- tasks that were lost beside it, so that only the culprit reaches losses_max.
+    IF t.losses >= 2 AND j.kind NOT IN ('gang', 'service') THEN
+        needs := coalesce(needs, '{}') || '{"quarantine": 1}';
+    END IF;
+    INSERT INTO sched.queue (pool, job_id, task_index, hold, lane, priority, user_name, request,
+        tasks, members, cpus, memory, resources, labels, shard, time_limit_s, queued_at)
+    VALUES (in_pool, in_job_id, in_task_index,
+        CASE WHEN in_at > in_now THEN 'time' ELSE '' END,
+        -- The lanes of entries without cpus sort below '1'.
+        ceil(ln(s.cpus + 1::float8) / ln(2::float8))::int4 || '/' || md5(format('%s/%s/%s/%s/%s/%s',
+            ceil(ln(s.memory + 1::float8)), needs, s.labels, j.shard,
+            CASE WHEN j.throttle IS NOT NULL THEN j.job_id END, j.user_name)),
+        j.priority, j.user_name,
+        format('%s/%s/%s', s.cpus, s.time_limit_s, coalesce(s.name, j.name)),
+        CASE j.kind WHEN 'gang' THEN j.tasks ELSE t.tasks END,
+        CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END,
+        s.cpus, s.memory, needs, s.labels, j.shard, s.time_limit_s, greatest(in_at, in_now));
+    UPDATE sched.pool p SET reserved_job_id = NULL
+    WHERE p.pool = in_pool AND p.reserved_job_id IS NOT NULL AND p.reserved_priority < j.priority;
+END
+$$;
+
+-- Queues the waiting tasks of a job whose dependencies have succeeded, or aborts the job if one of
+-- them has ended otherwise.
+CREATE OR REPLACE FUNCTION sched.release_job(in_pool int4, in_now timestamptz, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    j      record;
+    doomed bool;
+    ready  int8;
+BEGIN
+    SELECT x.kind, x.not_before INTO j FROM sched.job x
+    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.finished_at IS NULL;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    SELECT bool_or(NOT EXISTS (SELECT 1 FROM sched.job b WHERE b.pool = in_pool
+                               AND b.job_id = d.after_job_id AND b.finished_at IS NULL))
+    INTO doomed FROM sched.dependency d WHERE d.pool = in_pool AND d.job_id = in_job_id;
+    IF doomed THEN
+        PERFORM sched.abort_jobs(in_pool, in_now, ARRAY[in_job_id]);
+    ELSIF doomed IS NOT NULL THEN
+        RETURN;
+    ELSIF j.kind = 'gang' THEN
+        UPDATE sched.task t SET state = 'pending' WHERE t.pool = in_pool AND t.job_id = in_job_id;
+        PERFORM sched.enqueue(in_pool, in_now, in_job_id, 0, j.not_before);
+    ELSE
+        FOR ready IN SELECT t.task_index FROM sched.task t WHERE t.pool = in_pool
+                     AND t.job_id = in_job_id AND t.state = 'waiting' AND t.blockers = 0
+        LOOP
+            PERFORM sched.enqueue(in_pool, in_now, in_job_id, ready, j.not_before);
+        END LOOP;
+    END IF;
+END
+$$;
+
+-- Aborts jobs that have not begun, and all jobs that follow them.
+CREATE OR REPLACE FUNCTION sched.abort_jobs(in_pool int4, in_now timestamptz, in_job_ids int8[])
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    ids int8[] := in_job_ids;
+BEGIN
+    WHILE ids IS NOT NULL LOOP
+        WITH hit AS (
+            UPDATE sched.job j SET state = 'aborted', aborted = j.tasks, finished_at = in_now
+            WHERE j.pool = in_pool AND j.job_id = ANY (ids) AND j.finished_at IS NULL
+            RETURNING j.job_id)
+        SELECT array_agg(h.job_id) INTO ids FROM hit h;
+        EXIT WHEN ids IS NULL;
+        UPDATE sched.task t SET state = 'aborted' WHERE t.pool = in_pool AND t.job_id = ANY (ids);
+        SELECT array_agg(DISTINCT d.job_id) INTO ids FROM sched.dependency d
+        WHERE d.pool = in_pool AND d.after_job_id = ANY (ids);
+    END LOOP;
+END
+$$;
+
+-- Derives a job's state from its counters. A job that ends releases or aborts those that follow.
+CREATE OR REPLACE FUNCTION sched.update_job(in_pool int4, in_now timestamptz, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    outcome  text;
+    follower int8;
+BEGIN
+    UPDATE sched.job j SET
+        state = CASE
+            WHEN j.running > 0 THEN 'running'
+            WHEN j.succeeded + j.failed + j.cancelled + j.aborted < j.tasks THEN 'pending'
+            WHEN j.succeeded = j.tasks THEN 'succeeded'
+            WHEN j.cancelled > 0 THEN 'cancelled'
+            WHEN j.failed > 0 THEN 'failed'
+            ELSE 'aborted' END,
+        finished_at = CASE WHEN j.succeeded + j.failed + j.cancelled + j.aborted = j.tasks
+                           THEN in_now END
+    WHERE j.pool = in_pool AND j.job_id = in_job_id RETURNING j.state INTO outcome;
+    IF outcome = 'succeeded' THEN
+        FOR follower IN DELETE FROM sched.dependency d
+                        WHERE d.pool = in_pool AND d.after_job_id = in_job_id RETURNING d.job_id
+        LOOP
+            PERFORM sched.release_job(in_pool, in_now, follower);
+        END LOOP;
+    ELSIF outcome NOT IN ('pending', 'running') THEN
+        PERFORM sched.abort_jobs(in_pool, in_now, (
+            SELECT array_agg(d.job_id) FROM sched.dependency d
+            WHERE d.pool = in_pool AND d.after_job_id = in_job_id));
+    END IF;
+END
+$$;
+
+-- Passes the outcome of a graph's task on to the tasks that follow it.
+CREATE OR REPLACE FUNCTION sched.advance_graph(
+    in_pool int4, in_now timestamptz, in_job_id int8, in_task_index int8, in_state text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    frontier int8[] := ARRAY[in_task_index];
+    next     record;
+BEGIN
+    IF in_state = 'succeeded' THEN
+        FOR next IN UPDATE sched.task t SET blockers = t.blockers - 1
+                    WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.task_index IN (
+                        SELECT e.next_index FROM sched.edge e WHERE e.pool = in_pool
+                        AND e.job_id = in_job_id AND e.task_index = in_task_index)
+                    RETURNING t.task_index, t.blockers, t.state
+        LOOP
+            IF next.blockers = 0 AND next.state = 'waiting' THEN
+                PERFORM sched.enqueue(in_pool, in_now, in_job_id, next.task_index, NULL);
+            END IF;
+        END LOOP;
+    END IF;
+    WHILE in_state = 'failed' LOOP
+        WITH hit AS (
+            UPDATE sched.task t SET state = 'aborted'
+            WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.state = 'waiting'
+              AND t.task_index IN (
+                  SELECT e.next_index FROM sched.edge e WHERE e.pool = in_pool
+                  AND e.job_id = in_job_id AND e.task_index = ANY (frontier))
+            RETURNING t.task_index)
+        SELECT array_agg(h.task_index) INTO frontier FROM hit h;
+        EXIT WHEN frontier IS NULL;
+        UPDATE sched.job j SET aborted = j.aborted + cardinality(frontier)
+        WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    END LOOP;
+END
+$$;
+
+-- A gang member that does not succeed stops the others. When the last has ended, the gang starts
+-- again as a whole, unless a member has failed for good or the job is cancelled.
+CREATE OR REPLACE FUNCTION sched.advance_gang(
+    in_pool int4, in_now timestamptz, in_job_id int8, in_stop_others bool)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    j    record;
+    rest int8;
+BEGIN
+    IF in_stop_others THEN
+        PERFORM sched.stop_attempts(in_pool, in_job_id, 'gang');
+    END IF;
+    SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    rest := j.tasks - j.succeeded - j.failed - j.cancelled;
+    IF j.running > 0 OR rest = 0 THEN
+        RETURN;
+    ELSIF j.failed = 0 AND j.cancelled_at IS NULL THEN
+        UPDATE sched.job x SET succeeded = 0 WHERE x.pool = in_pool AND x.job_id = in_job_id;
+        PERFORM sched.release_job(in_pool, in_now, in_job_id);
+    ELSE
+        UPDATE sched.task t SET state = 'aborted'
+        WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.state = 'pending';
+        UPDATE sched.job x SET aborted = rest WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    END IF;
+END
+$$;
+
+-- Orders the workers to stop a job's running attempts. They stay running until a worker reports.
+CREATE OR REPLACE FUNCTION sched.stop_attempts(in_pool int4, in_job_id int8, in_cause text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    r      record;
+    number int8;
+BEGIN
+    FOR r IN SELECT x.task_index, x.worker_id FROM sched.running x
+             WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.stop IS NULL
+    LOOP
+        UPDATE sched.worker w SET serial = w.serial + 1
+        WHERE w.pool = in_pool AND w.worker_id = r.worker_id RETURNING w.serial INTO number;
+        UPDATE sched.running x SET stop = in_cause, serial = number
+        WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = r.task_index;
+    END LOOP;
+END
+$$;
+
+-- Cancels a job. False: it had ended. The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.cancel_job(in_pool int4, in_now timestamptz, in_job_id int8)
+RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    unstarted int8;
+    queued    int8[];
+    dropped   int8;
+BEGIN
+    UPDATE sched.job j SET cancelled_at = coalesce(j.cancelled_at, in_now),
+                           cancelled = j.tasks - j.running - j.succeeded - j.failed - j.aborted
+    WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL
+    RETURNING j.cancelled INTO unstarted;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    WITH gone AS (DELETE FROM sched.queue q WHERE q.pool = in_pool AND q.job_id = in_job_id
+                  RETURNING q.task_index, q.tasks / q.members AS tasks)
+    SELECT array_agg(g.task_index), coalesce(sum(g.tasks), 0) INTO queued, dropped FROM gone g;
+    UPDATE sched.task t SET state = 'cancelled'
+    WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = ANY (queued);
+    -- The queue accounts for all unstarted tasks of an array that has begun, so its rows, which may
+    -- be millions, are not scanned.
+    IF dropped < unstarted AND NOT EXISTS (
+        SELECT 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id
+        AND j.kind = 'array' AND j.started_at IS NOT NULL)
+    THEN
+        UPDATE sched.task t SET state = 'cancelled'
+        WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.state IN ('waiting', 'pending');
+    END IF;
+    UPDATE sched.pool p SET reserved_job_id = NULL
+    WHERE p.pool = in_pool AND p.reserved_job_id = in_job_id;
+    PERFORM sched.stop_attempts(in_pool, in_job_id, 'cancelled');
+    PERFORM sched.update_job(in_pool, in_now, in_job_id);
+    RETURN true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.cancel(in_pool int4, in_job_id int8)
+RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    active  bool;
+BEGIN
+    PERFORM sched.require_job(in_pool, in_job_id);
+    active := sched.cancel_job(in_pool, at_time, in_job_id);
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN active;
+END
+$$;
+
+-- Runs the tasks of an ended job again that did not succeed; of a gang, all. Returns their number.
+CREATE OR REPLACE FUNCTION sched.retry(in_pool int4, in_job_id int8)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    j       record;
+    blocker int8;
+    changed int8;
+BEGIN
+    PERFORM sched.require_job(in_pool, in_job_id);
+    SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    PERFORM sched.require(j.kind <> 'service', 'a service restarts its replicas by itself');
+    IF j.finished_at IS NULL OR j.state = 'succeeded' THEN
+        RAISE EXCEPTION 'job % is %: only a failed, cancelled or aborted job can be retried',
+            in_job_id, j.state USING ERRCODE = '55000';
+    END IF;
+    SELECT min(d.after_job_id) INTO blocker FROM sched.dependency d
+    WHERE d.pool = in_pool AND d.job_id = in_job_id AND NOT EXISTS (
+        SELECT 1 FROM sched.job b
+        WHERE b.pool = in_pool AND b.job_id = d.after_job_id AND b.finished_at IS NULL);
+    IF blocker IS NOT NULL THEN
+        RAISE EXCEPTION 'job % runs after job %, which did not succeed', in_job_id, blocker
+            USING ERRCODE = '55000', HINT = format('retry job %s first', blocker);
+    END IF;
+    -- The pool's workers cannot renew their leases while this transaction runs.
+    PERFORM sched.require(j.failed <= 5000 AND j.succeeded <= 200000,
+        'a job with more than 5000 failed or 200000 finished tasks cannot be retried; '
+        || 'submit its remaining indexes as a new array');
+    UPDATE sched.task t SET state = 'waiting', failures = 0, losses = 0
+    WHERE t.pool = in_pool AND t.job_id = in_job_id AND (t.state <> 'succeeded' OR j.kind = 'gang');
+    UPDATE sched.job x SET state = 'pending', failed = 0, cancelled = 0, aborted = 0,
+        succeeded = CASE j.kind WHEN 'gang' THEN 0 ELSE j.succeeded END,
+        cancelled_at = NULL, finished_at = NULL
+    WHERE x.pool = in_pool AND x.job_id = in_job_id RETURNING x.tasks - x.succeeded INTO changed;
+    PERFORM sched.release_job(in_pool, at_time, in_job_id);
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN changed;
+END
+$$;
+
+-- Waits up to in_wait_s seconds for a job to end, and returns its state.
+CREATE OR REPLACE FUNCTION sched.wait(in_pool int4, in_job_id int8, in_wait_s float8)
+RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+    current text;
+BEGIN
+    LOOP
+        SELECT j.state INTO current FROM sched.job j
+        WHERE j.pool = in_pool AND j.job_id = in_job_id AND NOT j.expired;
+        IF NOT FOUND THEN
+            RAISE EXCEPTION 'there is no job %', in_job_id USING ERRCODE = 'P0002';
+        END IF;
+        IF current NOT IN ('pending', 'running') THEN
+            RETURN current;
+        ELSIF wait_for_change(in_wait_s) IS NOT TRUE THEN
+            RETURN current;
+        END IF;
+    END LOOP;
+END
+$$;

@@ -1,0 +1,239 @@
+-- Services. sched.service is the desired state, and sched.reconcile makes it true.
+--
+-- A replica is a job of one task that is queued again whenever it ends. An update replaces the
+-- replica's job. The new job starts only after the old one has ended, so two processes never share
+-- an instance name.
+
+-- Locks the pool, and checks that the service exists.
+CREATE OR REPLACE FUNCTION sched.lock_service(in_pool int4, in_name text)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+BEGIN
+    PERFORM 1 FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name AND NOT s.removed;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'there is no service %', in_name USING ERRCODE = 'P0002';
+    END IF;
+    RETURN at_time;
+END
+$$;
+
+-- A service's replicas whose jobs have not ended. A replica that is being stopped is not healthy.
+CREATE OR REPLACE FUNCTION sched.replicas(in_pool int4, in_name text)
+RETURNS TABLE (number int4, version int4, job_id int8, is_extra bool, stopping bool, healthy bool,
+               unhealthy_since timestamptz)
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY
+    SELECT p.number, p.version, p.job_id, p.is_extra, j.cancelled_at IS NOT NULL,
+           (r.healthy AND r.stop IS NULL) IS TRUE,
+           CASE WHEN NOT r.healthy THEN coalesce(r.health_at, r.started_at) END
+    FROM sched.replica p
+    JOIN sched.job j ON j.pool = in_pool AND j.job_id = p.job_id
+    LEFT JOIN sched.running r ON r.pool = in_pool AND r.job_id = p.job_id AND r.task_index = 0
+    WHERE p.pool = in_pool AND p.name = in_name AND j.finished_at IS NULL ORDER BY p.number;
+END
+$$;
+
+-- Moves one service towards its desired state. The caller holds the pool's lock.
+--
+-- An update keeps `replicas - max_unavailable` replicas healthy. If max_unavailable is 0, one extra
+-- replica of the new version runs meanwhile. A version that never becomes healthy therefore
+-- replaces no healthy replica.
+CREATE OR REPLACE FUNCTION sched.reconcile(in_pool int4, in_now timestamptz, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    s       record;
+    n       record;
+    extra   record;
+    r       record;
+    wanted  int4;
+    spare   int8;
+    missing int4;
+    job     jsonb;
+BEGIN
+    SELECT * INTO s FROM sched.service x WHERE x.pool = in_pool AND x.name = in_name;
+    UPDATE sched.replica p SET is_extra = false
+    WHERE p.pool = in_pool AND p.name = in_name AND p.is_extra AND p.number < s.replicas;
+    SELECT count(*) FILTER (WHERE x.version <> s.version) AS old,
+           count(*) FILTER (WHERE x.version <> s.version AND x.healthy) AS old_healthy,
+           count(*) FILTER (WHERE x.version = s.version AND x.healthy) AS new_healthy
+    INTO n FROM sched.replicas(in_pool, in_name) x WHERE x.number < s.replicas;
+    SELECT count(*) AS present, count(*) FILTER (WHERE x.healthy) AS healthy
+    INTO extra FROM sched.replicas(in_pool, in_name) x
+    WHERE x.number = s.replicas AND x.is_extra AND x.version = s.version;
+    wanted := s.replicas + (s.max_unavailable = 0
+        AND (n.old > 0 OR extra.present > 0 AND n.new_healthy < s.replicas))::int4;
+    spare := n.old_healthy + n.new_healthy - (s.replicas - s.max_unavailable)
+        + CASE WHEN wanted > s.replicas THEN extra.healthy ELSE 0 END;
+    IF n.new_healthy = s.replicas AND s.replicas > 0 THEN
+        UPDATE sched.service_version v SET rolled_out = true
+        WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version AND NOT v.rolled_out;
+    END IF;
+    n.new_healthy := n.new_healthy + extra.healthy;
+    FOR r IN SELECT * FROM sched.replicas(in_pool, in_name) x WHERE NOT x.stopping LOOP
+        IF r.number >= wanted OR r.version <> s.version AND (
+            r.number = s.replicas OR r.healthy AND spare > 0
+            -- An old replica that is only restarting waits for proof that the new version works.
+            OR NOT r.healthy AND (n.new_healthy > 0 OR n.old_healthy = 0 OR r.version > s.version
+                OR NOT EXISTS (SELECT 1 FROM sched.service_version v WHERE v.pool = in_pool
+                               AND v.name = in_name AND v.version = r.version AND v.rolled_out)))
+        THEN
+            PERFORM sched.cancel_job(in_pool, in_now, r.job_id);
+            spare := spare - (r.healthy AND r.number < s.replicas)::int4;
+        ELSIF date_part('epoch', in_now - r.unhealthy_since) > s.health_grace_s THEN
+            PERFORM sched.stop_attempts(in_pool, r.job_id, 'unhealthy');
+        END IF;
+    END LOOP;
+    DELETE FROM sched.replica p WHERE p.pool = in_pool AND p.name = in_name AND NOT EXISTS (
+        SELECT 1 FROM sched.job j
+        WHERE j.pool = in_pool AND j.job_id = p.job_id AND j.finished_at IS NULL);
+    FOR missing IN SELECT i FROM generate_series(0, wanted - 1) i WHERE NOT EXISTS (
+                       SELECT 1 FROM sched.replica p
+                       WHERE p.pool = in_pool AND p.name = in_name AND p.number = i)
+                   ORDER BY i LIMIT 50
+    LOOP
+        SELECT v.spec || jsonb_build_object('name', in_name || '-' || missing) INTO job
+        FROM sched.service_version v
+        WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version;
+        EXIT WHEN NOT FOUND;
+        INSERT INTO sched.replica (pool, name, number, version, job_id, is_extra)
+        VALUES (in_pool, in_name, missing, s.version, sched.add_job(in_pool, in_now, job, true),
+                missing = s.replicas);
+    END LOOP;
+    IF s.removed AND NOT EXISTS (SELECT 1 FROM sched.replica p
+                                 WHERE p.pool = in_pool AND p.name = in_name) THEN
+        DELETE FROM sched.service_version v WHERE v.pool = in_pool AND v.name = in_name;
+        DELETE FROM sched.service x WHERE x.pool = in_pool AND x.name = in_name;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.check_name(in_name text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.require(in_name ~ '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$',
+        'a name has 1 to 63 letters, digits, dots, dashes and underscores, such as web-api');
+END
+$$;
+
+-- Merges in_spec into the current version's specification, and rolls the result out as a new
+-- version, which it returns. The keys of "env" and "resources" are merged one by one.
+CREATE OR REPLACE FUNCTION sched.update_service(in_pool int4, in_name text, in_spec jsonb)
+RETURNS int4 LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_service(in_pool, in_name);
+    job     jsonb;
+    number  int4;
+BEGIN
+    SELECT v.spec INTO job FROM sched.service s, sched.service_version v
+    WHERE s.pool = in_pool AND s.name = in_name
+      AND v.pool = in_pool AND v.name = in_name AND v.version = s.version;
+    job := jsonb_strip_nulls(coalesce(job, jsonb_build_object('user', current_user))
+        || (in_spec - 'max_unavailable' - 'health_grace_s')
+        || jsonb_build_object(
+            'env', coalesce(job -> 'env', '{}') || coalesce(in_spec -> 'env', '{}'),
+            'resources',
+            coalesce(job -> 'resources', '{}') || coalesce(in_spec -> 'resources', '{}')));
+    PERFORM sched.check_job(in_pool, at_time, job, true);
+    SELECT coalesce(max(v.version), 0) + 1 INTO number FROM sched.service_version v
+    WHERE v.pool = in_pool AND v.name = in_name;
+    INSERT INTO sched.service_version (pool, name, version, spec)
+    VALUES (in_pool, in_name, number, job);
+    UPDATE sched.service s SET version = number,
+        max_unavailable = coalesce((in_spec ->> 'max_unavailable')::int4, s.max_unavailable),
+        health_grace_s = coalesce((in_spec ->> 'health_grace_s')::float8, s.health_grace_s)
+    WHERE s.pool = in_pool AND s.name = in_name;
+    DELETE FROM sched.service_version v
+    WHERE v.pool = in_pool AND v.name = in_name AND v.version <= number - 100;
+    PERFORM sched.reconcile(in_pool, at_time, in_name);
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN number;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.create_service(
+    in_pool int4, in_name text, in_replicas int4, in_spec jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.lock_pool(in_pool);
+    PERFORM sched.check_name(in_name);
+    PERFORM sched.require(in_replicas BETWEEN 0 AND 1000, 'a service has from 0 to 1000 replicas');
+    INSERT INTO sched.service (pool, name, replicas) VALUES (in_pool, in_name, in_replicas)
+    ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'the service % exists, or is still being removed', in_name
+            USING ERRCODE = '42710';
+    END IF;
+    PERFORM sched.update_service(in_pool, in_name, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.scale_service(in_pool int4, in_name text, in_replicas int4)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_service(in_pool, in_name);
+BEGIN
+    PERFORM sched.require(in_replicas BETWEEN 0 AND 1000, 'a service has from 0 to 1000 replicas');
+    UPDATE sched.service s SET replicas = in_replicas WHERE s.pool = in_pool AND s.name = in_name;
+    PERFORM sched.reconcile(in_pool, at_time, in_name);
+    PERFORM sched.dispatch(in_pool, at_time);
+END
+$$;
+
+-- Rolls out in_version again, and returns it. NULL means the newest earlier version that was fully
+-- healthy, or else the previous one.
+CREATE OR REPLACE FUNCTION sched.roll_back_service(in_pool int4, in_name text, in_version int4)
+RETURNS int4 LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_service(in_pool, in_name);
+    number  int4;
+BEGIN
+    SELECT v.version INTO number FROM sched.service s, sched.service_version v
+    WHERE s.pool = in_pool AND s.name = in_name AND v.pool = in_pool AND v.name = in_name
+      AND coalesce(v.version = in_version, v.version < s.version)
+    ORDER BY v.rolled_out DESC, v.version DESC LIMIT 1;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'the service % has no %', in_name,
+            coalesce('version ' || in_version, 'earlier version') USING ERRCODE = 'P0002';
+    END IF;
+    UPDATE sched.service s SET version = number WHERE s.pool = in_pool AND s.name = in_name;
+    PERFORM sched.reconcile(in_pool, at_time, in_name);
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN number;
+END
+$$;
+
+-- Stops the replicas. The service's rows go when the last replica has ended.
+CREATE OR REPLACE FUNCTION sched.remove_service(in_pool int4, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_service(in_pool, in_name);
+BEGIN
+    UPDATE sched.service s SET replicas = 0, removed = true
+    WHERE s.pool = in_pool AND s.name = in_name;
+    PERFORM sched.reconcile(in_pool, at_time, in_name);
+END
+$$;
+
+-- One row per service, without its environment.
+CREATE OR REPLACE FUNCTION sched.services(in_pool int4)
+RETURNS TABLE (name text, state text, replicas int4, healthy int8, updated int8, version int4,
+               command jsonb)
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY
+    SELECT s.name,
+           CASE WHEN s.removed THEN 'removing' WHEN n.present > n.updated THEN 'updating'
+                WHEN n.present > s.replicas THEN 'scaling'
+                WHEN n.healthy < s.replicas THEN 'degraded' ELSE 'healthy' END,
+           s.replicas, n.healthy, n.updated, s.version, v.spec -> 'command'
+    FROM sched.service s
+    LEFT JOIN sched.service_version v ON v.pool = in_pool AND v.name = s.name
+        AND v.version = s.version
+    CROSS JOIN LATERAL (
+        SELECT count(*) AS present, count(*) FILTER (WHERE x.healthy) AS healthy,
+               count(*) FILTER (WHERE x.version = s.version) AS updated
+        FROM sched.replicas(in_pool, s.name) x) n
+    WHERE s.pool = in_pool ORDER BY s.name;
+END
+$$;

@@ -1,0 +1,214 @@
+-- Submission: a JSON specification becomes a job, its steps and its tasks.
+
+-- Checks and stores what the tasks of one step run and need.
+CREATE OR REPLACE FUNCTION sched.add_step(
+    in_pool int4, in_job_id int8, in_step int4, in_name text, in_spec jsonb, in_is_service bool)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    s record;
+BEGIN
+    PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
+        'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
+        'health']);
+    PERFORM sched.require(jsonb_typeof(in_spec -> 'command') = 'array',
+        'command must be a list of words, such as ["echo", "hello"]');
+    SELECT x.command, x.script, x.cwd, x.env, x.stdout, x.stderr, x.resources, x.constraints,
+           x.time_limit_s, x.health, coalesce(x.memory, 0) AS memory,
+           coalesce(x.cpus, CASE WHEN in_is_service THEN 0 ELSE 1 END) AS cpus,
+           coalesce(x.retries, 0) AS retries, coalesce(x.requeue, true) AS requeue
+    INTO s FROM jsonb_to_record(in_spec) AS x (
+        command text[], script text, cwd text, env jsonb, stdout text, stderr text, cpus int4,
+        memory int8, resources jsonb, constraints text[], time_limit_s float8, retries int4,
+        requeue bool, health jsonb);
+    PERFORM sched.require(false, c.message) FROM (VALUES
+        (array_ndims(s.command) = 1 AND s.command[1] <> ''
+            AND NOT in_spec -> 'command' @> '[null]', 'the command is empty'),
+        (s.cpus BETWEEN 1 AND 1000000 OR s.cpus = 0 AND in_is_service,
+            'cpus must be from 1 to 1000000'),
+        (s.memory BETWEEN 0 AND 1000000000000000000, 'memory must be a number of bytes'),
+        (s.retries BETWEEN 0 AND 1000, 'retries must be from 0 to 1000'),
+        (s.time_limit_s IS NULL OR s.time_limit_s BETWEEN 0.001 AND 1e9,
+            'the time limit must be from 1 ms to 30 years'),
+        (s.env IS NULL OR jsonb_typeof(s.env) = 'object', 'env must be an object of strings'),
+        (s.health IS NULL OR in_is_service, 'only a service has a health check')
+    ) AS c (holds, message) WHERE c.holds IS NOT TRUE;
+    INSERT INTO sched.step (pool, job_id, step, name, command, cwd, cpus, memory, resources, labels,
+                            time_limit_s, retries, requeue)
+    VALUES (in_pool, in_job_id, in_step, in_name, s.command, s.cwd, s.cpus, s.memory,
+            sched.check_resources(s.resources), nullif(s.constraints, '{}'), s.time_limit_s,
+            s.retries, s.requeue);
+    INSERT INTO sched.launch (pool, job_id, step, spec)
+    VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
+        'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
+        'stderr', s.stderr, 'health', s.health, 'task_name', in_name))::text);
+END
+$$;
+
+-- Adds the tasks of an array: a list of [first, last, stride] in ascending order. Returns their
+-- number.
+CREATE OR REPLACE FUNCTION sched.add_array(in_pool int4, in_job_id int8, in_ranges jsonb)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    r        record;
+    previous int8 := -1;
+    tasks    int8 := 0;
+BEGIN
+    PERFORM sched.require(jsonb_array_length(in_ranges) BETWEEN 1 AND 1000,
+        'an array has from 1 to 1000 ranges');
+    FOR r IN SELECT (e ->> 0)::int8 AS low, (e ->> 1)::int8 AS high,
+                    coalesce((e ->> 2)::int8, 1) AS stride
+             FROM jsonb_array_elements(in_ranges) e
+    LOOP
+        PERFORM sched.require(
+            r.low > previous AND r.high BETWEEN r.low AND 1000000000000000 AND r.stride >= 1,
+            'the ranges of an array must ascend and not overlap, as in 1-10,15,20-30:2');
+        previous := r.high - (r.high - r.low) % r.stride;
+        INSERT INTO sched.task (pool, job_id, task_index, first_index, stride)
+        VALUES (in_pool, in_job_id, previous, r.low, r.stride);
+        tasks := tasks + (previous - r.low) / r.stride + 1;
+    END LOOP;
+    PERFORM sched.require(tasks <= 10000000, 'an array has at most 10000000 tasks');
+    RETURN tasks;
+END
+$$;
+
+-- Adds the tasks of a graph, and returns their number. A task may name only earlier tasks in
+-- "after", which rules out cycles. in_defaults holds the options that a task does not set.
+CREATE OR REPLACE FUNCTION sched.add_graph(
+    in_pool int4, in_job_id int8, in_tasks jsonb, in_defaults jsonb)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    t     record;
+    wrong text;
+    tasks int8 := jsonb_array_length(in_tasks);
+BEGIN
+    PERFORM sched.require(tasks BETWEEN 1 AND 2000, 'a graph has from 1 to 2000 tasks');
+    PERFORM sched.require(coalesce(sum(jsonb_array_length(e -> 'after')), 0) <= 10000,
+        'a graph has at most 10000 dependencies'),
+        sched.require(count(DISTINCT nullif(e ->> 'name', '')) = tasks,
+        'each task of a graph needs a name of its own')
+    FROM jsonb_array_elements(in_tasks) e;
+    FOR t IN SELECT e.spec, (e.n - 1)::int4 AS step
+             FROM jsonb_array_elements(in_tasks) WITH ORDINALITY AS e (spec, n)
+    LOOP
+        PERFORM sched.add_step(in_pool, in_job_id, t.step, t.spec ->> 'name',
+            in_defaults || (t.spec - 'name' - 'after') || jsonb_build_object('env',
+                coalesce(in_defaults -> 'env', '{}') || coalesce(t.spec -> 'env', '{}')),
+            false);
+        INSERT INTO sched.task (pool, job_id, task_index, first_index, step, blockers)
+        VALUES (in_pool, in_job_id, t.step, t.step, t.step,
+                (SELECT count(DISTINCT a) FROM jsonb_array_elements_text(t.spec -> 'after') a));
+    END LOOP;
+    WITH node AS (
+        SELECT e.spec ->> 'name' AS name, e.spec -> 'after' AS after, e.n - 1 AS task_index
+        FROM jsonb_array_elements(in_tasks) WITH ORDINALITY AS e (spec, n)
+    ), link AS (
+        SELECT DISTINCT n.name, n.task_index, a AS after, p.task_index AS before
+        FROM node n CROSS JOIN LATERAL jsonb_array_elements_text(n.after) a
+        LEFT JOIN node p ON p.name = a
+    ), added AS (
+        INSERT INTO sched.edge (pool, job_id, task_index, next_index)
+        SELECT in_pool, in_job_id, l.before, l.task_index FROM link l WHERE l.before IS NOT NULL
+    )
+    SELECT min(format('task "%s" runs after "%s", which is not an earlier task of the graph',
+                      l.name, l.after))
+    INTO wrong FROM link l WHERE l.before IS NULL OR l.before >= l.task_index;
+    PERFORM sched.require(wrong IS NULL, wrong);
+    RETURN tasks;
+END
+$$;
+
+-- Creates a job at the time in_now, and returns its id. The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.add_job(
+    in_pool int4, in_now timestamptz, in_spec jsonb, in_is_service bool)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    j         record;
+    id        int8;
+    total     int8 := 1;
+    step_spec jsonb;
+BEGIN
+    PERFORM sched.require(jsonb_typeof(in_spec) = 'object', 'a job is a JSON object');
+    PERFORM sched.require(octet_length(in_spec::text) <= 4194304,
+        'a job has at most 4 MiB of commands, scripts and environment');
+    SELECT * INTO j FROM jsonb_to_record(in_spec) AS x (
+        name text, "user" text, priority int4, throttle int4, shard int4, at timestamptz,
+        after int8[], environment jsonb, "array" jsonb, gang int4, tasks jsonb);
+    step_spec := jsonb_strip_nulls(in_spec - ARRAY['name', 'user', 'priority', 'throttle', 'shard',
+        'at', 'after', 'environment', 'array', 'gang', 'tasks']);
+    PERFORM sched.require(false, c.message) FROM (VALUES
+        (num_nonnulls(j."array", j.gang, j.tasks, nullif(in_is_service, false)) <= 1,
+            'a job is only one of an array, a gang, a graph and a service'),
+        (j.gang BETWEEN 1 AND 256, 'a gang has from 1 to 256 members'),
+        (j.throttle IS NULL OR j.throttle >= 1 AND j.gang IS NULL,
+            'the throttle must be at least 1, and a gang has none'),
+        (isfinite(j.at), 'the start time must be finite'),
+        (length(j.name) <= 255, 'a name has at most 255 characters'),
+        (length(j."user") <= 255, 'a user name has at most 255 characters'),
+        (cardinality(j.after) <= 1000, 'a job runs after at most 1000 others'),
+        (jsonb_typeof(j.environment) = 'object', 'environment must be an object of strings')
+    ) AS c (holds, message) WHERE NOT c.holds;
+    UPDATE sched.pool p SET last_job_id = p.last_job_id + 1 WHERE p.pool = in_pool
+    RETURNING p.last_job_id INTO id;
+    IF j.tasks IS NOT NULL THEN
+        total := sched.add_graph(in_pool, id, j.tasks, step_spec);
+    ELSE
+        PERFORM sched.add_step(in_pool, id, 0, NULL, step_spec, in_is_service);
+        IF j."array" IS NOT NULL THEN
+            total := sched.add_array(in_pool, id, j."array");
+        ELSE
+            total := coalesce(j.gang, 1);
+            INSERT INTO sched.task (pool, job_id, task_index, first_index)
+            SELECT in_pool, id, i, i FROM generate_series(0, total - 1) i;
+        END IF;
+    END IF;
+    PERFORM sched.require_job(in_pool, a) FROM unnest(j.after) a;
+    INSERT INTO sched.job (pool, job_id, name, user_name, kind, priority, throttle, shard,
+                           not_before, tasks, submitted_at)
+    VALUES (in_pool, id,
+            coalesce(j.name, left(split_part(step_spec -> 'command' ->> 0, '/', -1), 255), 'graph'),
+            coalesce(j."user", current_user),
+            CASE WHEN in_is_service THEN 'service' WHEN j.tasks IS NOT NULL THEN 'graph'
+                 WHEN j.gang IS NOT NULL THEN 'gang' WHEN j."array" IS NOT NULL THEN 'array'
+                 ELSE 'single' END,
+            coalesce(j.priority, 0), j.throttle, j.shard, j.at, total, in_now);
+    INSERT INTO sched.account (pool, user_name, updated_at)
+    VALUES (in_pool, coalesce(j."user", current_user), in_now) ON CONFLICT DO NOTHING;
+    IF j.environment IS NOT NULL THEN
+        INSERT INTO sched.environment (pool, job_id, variables)
+        VALUES (in_pool, id, j.environment::text);
+    END IF;
+    IF j.after IS NOT NULL THEN
+        INSERT INTO sched.dependency (pool, job_id, after_job_id)
+        SELECT in_pool, id, b.job_id FROM sched.job b
+        WHERE b.pool = in_pool AND b.job_id = ANY (j.after) AND b.state <> 'succeeded';
+    END IF;
+    PERFORM sched.release_job(in_pool, in_now, id);
+    RETURN id;
+END
+$$;
+
+-- Checks a specification that will be submitted later, by submitting it and undoing that.
+CREATE OR REPLACE FUNCTION sched.check_job(
+    in_pool int4, in_now timestamptz, in_spec jsonb, in_is_service bool)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.require(NOT in_spec ?| ARRAY['at', 'after'],
+        'a service or a schedule has no start time and no dependency');
+    PERFORM sched.add_job(in_pool, in_now, in_spec, in_is_service);
+    RAISE EXCEPTION 'valid' USING ERRCODE = 'SC000';
+EXCEPTION WHEN SQLSTATE 'SC000' THEN
+    RETURN;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.submit(in_pool int4, in_spec jsonb)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    id      int8 := sched.add_job(in_pool, at_time, in_spec, false);
+BEGIN
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN id;
+END
+$$;

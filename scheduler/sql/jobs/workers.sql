@@ -1,0 +1,217 @@
+-- The protocol of a worker: join, then sync at least once a second, and leave.
+--
+-- Each sync renews the worker's lease. A worker kills its tasks before the lease can run out, and
+-- the pool requeues them only after it has (S2). A worker that was lost joins under a new id.
+
+CREATE OR REPLACE FUNCTION sched.join(in_pool int4, in_spec jsonb)
+RETURNS int4 LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    w       record;
+    p       record;
+    named   jsonb;
+BEGIN
+    PERFORM sched.check_keys(in_spec,
+        ARRAY['name', 'host', 'cpus', 'memory', 'resources', 'labels', 'shards', 'limits']);
+    SELECT * INTO w FROM jsonb_to_record(in_spec) AS x (name text, host text, cpus int4,
+        memory int8, resources jsonb, labels text[], shards int4[], limits text);
+    PERFORM sched.require(w.cpus >= 1 AND w.memory >= 0, 'a worker needs cpus and memory');
+    named := coalesce(sched.check_resources(w.resources), '{}') || '{"quarantine": 1}';
+    UPDATE sched.pool x SET last_worker_id = x.last_worker_id + 1 WHERE x.pool = in_pool
+    RETURNING x.last_worker_id AS id, x.lease_s INTO p;
+    INSERT INTO sched.worker (pool, worker_id, name, host, cpus, memory, resources, labels, shards,
+        limits, free_cpus, free_memory, free_resources, last_seen, lease_until)
+    VALUES (in_pool, p.id, coalesce(w.name, 'worker-' || p.id), coalesce(w.host, '127.0.0.1'),
+        w.cpus, w.memory, named, coalesce(w.labels, '{}'), coalesce(w.shards, '{}'), w.limits,
+        w.cpus, w.memory, named, at_time, at_time + make_interval(secs => p.lease_s));
+    UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND q.hold = 'unfit';
+    RETURN p.id;
+END
+$$;
+
+-- Takes a worker out of the pool as 'stopped' or 'lost', and ends its attempts.
+CREATE OR REPLACE FUNCTION sched.remove_worker(
+    in_pool int4, in_now timestamptz, in_worker_id int4, in_state text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    r record;
+BEGIN
+    UPDATE sched.worker w SET state = in_state
+    WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
+    FOR r IN SELECT x.job_id, x.task_index, x.attempt FROM sched.running x
+             WHERE x.pool = in_pool AND x.worker_id = in_worker_id
+    LOOP
+        PERFORM sched.end_attempt(in_pool, in_now, in_worker_id, r.job_id, r.task_index, r.attempt,
+                                  'worker_' || in_state);
+    END LOOP;
+END
+$$;
+
+-- The worker must have ended all its processes.
+CREATE OR REPLACE FUNCTION sched.leave(in_pool int4, in_worker_id int4)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+BEGIN
+    PERFORM sched.remove_worker(in_pool, at_time, in_worker_id, 'stopped');
+    PERFORM sched.dispatch(in_pool, at_time);
+END
+$$;
+
+-- Takes entries that no worker could run out of the lanes, where they would hide those behind
+-- them. A worker that joins brings them back.
+CREATE OR REPLACE FUNCTION sched.hold_unfit(in_pool int4, in_now timestamptz)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    c     record;
+    held  int4 := 0;
+    known int4;
+BEGIN
+    IF sched.most_free_cpus(in_pool, in_now) IS NULL THEN
+        RETURN;
+    END IF;
+    LOOP
+        known := held;
+        FOR c IN SELECT x.job_id, x.task_index FROM sched.candidates(in_pool) x LOOP
+            UPDATE sched.queue q SET hold = 'unfit'
+            WHERE q.pool = in_pool AND q.job_id = c.job_id AND q.task_index = c.task_index
+              AND sched.misfit(in_pool, in_now, q.members, q.cpus, q.memory, q.resources, q.labels)
+                  IS NOT NULL;
+            held := held + FOUND::int4;
+        END LOOP;
+        EXIT WHEN held = known OR held >= 500;
+    END LOOP;
+END
+$$;
+
+-- The work that time causes. The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.maintain(in_pool int4, in_now timestamptz)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    dead    int4;
+    service text;
+BEGIN
+    -- The second condition covers a clock that was set back.
+    UPDATE sched.pool p SET next_tick = in_now + interval '400 milliseconds'
+    WHERE p.pool = in_pool AND (p.next_tick <= in_now OR p.next_tick > in_now + interval '1 second');
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    FOR dead IN SELECT w.worker_id FROM sched.worker w WHERE w.pool = in_pool
+                AND w.state IN ('ready', 'draining') AND w.lease_until < in_now
+    LOOP
+        PERFORM sched.remove_worker(in_pool, in_now, dead, 'lost');
+    END LOOP;
+    DELETE FROM sched.worker w WHERE w.pool = in_pool AND w.state IN ('stopped', 'lost')
+        AND w.last_seen < in_now - interval '1 day';
+    UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND (q.job_id, q.task_index) IN (
+        SELECT x.job_id, x.task_index FROM sched.queue x
+        WHERE x.pool = in_pool AND x.hold = 'time' AND x.queued_at <= in_now
+        ORDER BY x.queued_at LIMIT 1000);
+    PERFORM sched.fire_schedules(in_pool, in_now);
+    FOR service IN SELECT s.name FROM sched.service s WHERE s.pool = in_pool LOOP
+        PERFORM sched.reconcile(in_pool, in_now, service);
+    END LOOP;
+    PERFORM sched.hold_unfit(in_pool, in_now);
+END
+$$;
+
+-- Does that work and starts what fits. Every sync does the same, so this is needed only while no
+-- worker runs.
+CREATE OR REPLACE FUNCTION sched.tick(in_pool int4) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+BEGIN
+    PERFORM sched.maintain(in_pool, at_time);
+    PERFORM sched.dispatch(in_pool, at_time);
+END
+$$;
+
+-- Applies a worker's events. One with a cause is the end of an attempt; any other is its health.
+CREATE OR REPLACE FUNCTION sched.apply_events(
+    in_pool int4, in_now timestamptz, in_worker_id int4, in_events jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    e record;
+BEGIN
+    FOR e IN SELECT * FROM jsonb_to_recordset(in_events) AS x (job_id int8, task_index int8,
+                 attempt int4, cause text, exit_code int4, signal int4, cpu_s float8,
+                 peak_memory int8, detail text, healthy bool)
+    LOOP
+        IF e.cause IS NOT NULL THEN
+            PERFORM sched.end_attempt(in_pool, in_now, in_worker_id, e.job_id, e.task_index,
+                e.attempt, e.cause, e.exit_code, e.signal, e.cpu_s, e.peak_memory, e.detail);
+        ELSE
+            UPDATE sched.running r SET healthy = e.healthy, health_at = in_now
+            WHERE r.pool = in_pool AND r.job_id = e.job_id AND r.task_index = e.task_index
+              AND r.attempt = e.attempt AND r.healthy <> e.healthy;
+            UPDATE sched.pool p SET next_tick = '-infinity' WHERE p.pool = in_pool;
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- Reports events, renews the lease, schedules, and returns the orders after the serial in_seen. The
+-- first row has only lease_s. Repeating a call is harmless. P0002: the worker was declared lost.
+CREATE OR REPLACE FUNCTION sched.sync(
+    in_pool int4, in_worker_id int4, in_seen int8, in_events jsonb, in_draining bool)
+RETURNS TABLE (lease_s float8, serial int8, job_id int8, task_index int8, attempt int4, stop bool,
+               kind text, job_name text, cpus int4, memory int8, gpus int8, time_limit_s float8,
+               port int4, peers text, spec text, environment text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+BEGIN
+    SELECT p.lease_s INTO lease_s FROM sched.pool p WHERE p.pool = in_pool;
+    UPDATE sched.worker w SET last_seen = at_time,
+        lease_until = greatest(w.lease_until, at_time + make_interval(secs => sync.lease_s)),
+        state = CASE WHEN in_draining THEN 'draining' ELSE w.state END
+    WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'worker % is not in the pool', in_worker_id
+            USING ERRCODE = 'P0002', HINT = 'end its tasks, then call sched.join again';
+    END IF;
+    RETURN NEXT;
+    PERFORM sched.apply_events(in_pool, at_time, in_worker_id, in_events);
+    PERFORM sched.maintain(in_pool, at_time);
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN QUERY
+    SELECT NULL::float8, r.serial, r.job_id, r.task_index, r.attempt, r.stop IS NOT NULL, j.kind,
+           j.name, r.cpus, r.memory, (r.resources ->> 'gpu')::int8, r.time_limit_s, r.port,
+           r.peers, l.spec,
+           (SELECT v.variables FROM sched.environment v
+            WHERE v.pool = in_pool AND v.job_id = r.job_id)
+    FROM sched.running r
+    JOIN sched.job j ON j.pool = in_pool AND j.job_id = r.job_id
+    JOIN sched.launch l ON l.pool = in_pool AND l.job_id = r.job_id AND l.step = r.step
+    WHERE r.pool = in_pool AND r.worker_id = in_worker_id AND r.serial > in_seen
+    ORDER BY r.serial LIMIT 32;
+END
+$$;
+
+-- Waits up to in_wait_s seconds for an order after the serial in_seen. False: there is none.
+CREATE OR REPLACE FUNCTION sched.await_orders(
+    in_pool int4, in_worker_id int4, in_seen int8, in_wait_s float8)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    LOOP
+        IF EXISTS (SELECT 1 FROM sched.running r
+                   WHERE r.pool = in_pool AND r.worker_id = in_worker_id AND r.serial > in_seen)
+        THEN
+            RETURN true;
+        ELSIF wait_for_change(in_wait_s) IS NOT TRUE THEN
+            RETURN false;
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- Records the shards of data that are near a worker, for the locality policy.
+CREATE OR REPLACE FUNCTION sched.set_shards(in_pool int4, in_worker_id int4, in_shards int4[])
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.lock_pool(in_pool);
+    UPDATE sched.worker w SET shards = in_shards
+    WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.shards <> in_shards;
+END
+$$;
