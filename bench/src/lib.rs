@@ -14,6 +14,7 @@ mod report;
 mod run;
 pub mod sched;
 mod target;
+pub mod trace;
 mod transfers;
 
 pub use processors::{Processors, Thread, Ticks};

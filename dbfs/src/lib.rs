@@ -53,6 +53,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         ),
     ],
     procedures: &[FILES[1], FILES[2], FILES[3]],
+    replaceable: &[],
 };
 
 /// Brings the tables up to date and restores all procedures.

@@ -42,6 +42,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
     tables: &["mailbox", "message"],
     migrations: &[FILES[1]],
     procedures: &[FILES[0], FILES[2], FILES[3]],
+    replaceable: &[],
 };
 
 /// Brings the tables up to date and restores all procedures.

@@ -207,7 +207,9 @@ impl Cluster {
 
     /// A `dbos worker` process.
     pub fn worker(&self, key: i32, id: i32, slots: i32) -> anyhow::Result<Worker> {
-        let mut command = self.launcher.command(&["worker", "--name", &self.name]);
+        let mut command = self
+            .launcher
+            .command(&["worker", "--no-jobs", "--name", &self.name]);
         for (flag, value) in [("--key", key), ("--id", id), ("--capacity", slots)] {
             command.arg(flag).arg(value.to_string());
         }

@@ -15,7 +15,6 @@ CREATE TABLE IF NOT EXISTS worker (
     PRIMARY KEY (p_key, worker_id)
 );
 
--- capacity is in no index on purpose: it changes with every task, and a key has tens of workers.
 CREATE INDEX IF NOT EXISTS worker_by_shard ON worker (p_key, data_shard, worker_id);
 
 -- state: 1 pending, 2 running, 3 complete. worker_id is -1 as long as no worker was chosen.

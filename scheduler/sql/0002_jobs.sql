@@ -265,7 +265,7 @@ CREATE TABLE IF NOT EXISTS sched.model (
     samples    int8     NOT NULL DEFAULT 0,
     rate       float8   NOT NULL DEFAULT 0.01 CHECK (rate BETWEEN 0 AND 1),
     quantile   float8   NOT NULL DEFAULT 0.5 CHECK (quantile BETWEEN 0 AND 1),
-    patience_s float8   NOT NULL DEFAULT 86400 CHECK (patience_s >= 0)
+    patience_s float8   NOT NULL DEFAULT 259200 CHECK (patience_s >= 0)
 );
 
 CREATE TABLE IF NOT EXISTS sched.output (
@@ -333,6 +333,11 @@ CREATE TABLE IF NOT EXISTS sched.cron (
     PRIMARY KEY (pool, name)
 );
 CREATE INDEX IF NOT EXISTS cron_by_time ON sched.cron (pool, next_at);
+
+-- For sched_least_loaded. capacity changes with every task, so the index leaves out the low ids:
+-- a key with few workers pays nothing for it.
+CREATE INDEX IF NOT EXISTS worker_by_capacity ON worker (p_key, capacity DESC, worker_id)
+    WHERE worker_id >= 64;
 
 -- The rows of the table worker that belong to a `dbos worker` process, and so get heartbeats.
 CREATE TABLE IF NOT EXISTS sched.task_worker (

@@ -7,6 +7,10 @@ RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
     chosen int4;
 BEGIN
+    -- A worker process that has gone silent gets no task until it checks in again.
+    UPDATE worker w SET capacity = 0
+    WHERE w.p_key = in_key AND w.capacity > 0 AND w.last_seen < now() - interval '5 seconds'
+      AND w.worker_id = ANY (ARRAY(SELECT t.worker_id FROM sched.task_worker t WHERE t.p_key = in_key));
     IF in_policy = 'fifo' THEN
         chosen := sched_fifo(in_key, in_task_id);
     ELSIF in_policy = 'least-loaded' THEN
@@ -137,10 +141,40 @@ BEGIN
     IF NOT FOUND THEN
         PERFORM task_id FROM task
             WHERE p_key = in_key AND task_id = in_task_id AND worker_id = in_worker_id AND state = 3;
-        RETURN FOUND;
+        IF FOUND THEN
+            RETURN true;
+        END IF;
+        PERFORM sched_recount(in_key, in_worker_id);
+        RETURN false;
     END IF;
     -- A worker that takes no more (sched_drain) has no slots.
     UPDATE worker SET capacity = least(capacity + 1, slots) WHERE p_key = in_key AND worker_id = in_worker_id;
+    RETURN true;
+END
+$$;
+
+-- Ends a task with the exit code 143, as SIGTERM would. Its worker stops it at its next check-in.
+-- False: the task had ended. P0002: there is no such task.
+CREATE OR REPLACE FUNCTION sched_cancel(in_key int4, in_task_id int8) RETURNS bool
+LANGUAGE plpgsql AS $$
+DECLARE
+    t record;
+BEGIN
+    -- The worker is locked first, so the loop repeats if the task has moved meanwhile.
+    LOOP
+        SELECT worker_id, state INTO t FROM task WHERE p_key = in_key AND task_id = in_task_id;
+        IF NOT FOUND THEN
+            RAISE EXCEPTION 'there is no task % of key %', in_task_id, in_key
+                USING ERRCODE = 'P0002';
+        ELSIF t.state = 3 THEN
+            RETURN false;
+        END IF;
+        PERFORM 1 FROM worker WHERE p_key = in_key AND worker_id = t.worker_id FOR UPDATE;
+        UPDATE task SET state = 3, exit_code = 143, finished_at = now()
+        WHERE p_key = in_key AND task_id = in_task_id AND worker_id = t.worker_id AND state <> 3;
+        EXIT WHEN FOUND;
+    END LOOP;
+    PERFORM sched_recount(in_key, t.worker_id);
     RETURN true;
 END
 $$;

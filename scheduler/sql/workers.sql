@@ -9,7 +9,49 @@ BEGIN
     UPDATE task SET worker_id = -1, state = 1, started_at = NULL
         WHERE p_key = in_key AND worker_id = in_worker_id AND state IN (1, 2);
     GET DIAGNOSTICS released = ROW_COUNT;
+    DELETE FROM sched.task_worker t WHERE t.p_key = in_key AND t.worker_id = in_worker_id;
     RETURN released;
+END
+$$;
+
+-- As sched_release, for a worker that has died. A task in its fifth attempt may be the cause, and
+-- ends with the exit code 125.
+CREATE OR REPLACE FUNCTION sched_release_dead(in_key int4, in_worker_id int4) RETURNS int4
+LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE task SET state = 3, exit_code = 125, finished_at = now()
+    WHERE p_key = in_key AND worker_id = in_worker_id AND state = 2 AND attempts >= 5;
+    RETURN sched_release(in_key, in_worker_id);
+END
+$$;
+
+-- Derives a worker's free slots from its unfinished tasks. The caller holds the worker's lock.
+CREATE OR REPLACE FUNCTION sched_recount(in_key int4, in_worker_id int4) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    used int8;
+BEGIN
+    SELECT count(*) INTO used FROM task
+    WHERE p_key = in_key AND worker_id = in_worker_id AND state IN (1, 2);
+    UPDATE worker SET capacity = greatest(slots - used, 0)
+    WHERE p_key = in_key AND worker_id = in_worker_id AND capacity <> greatest(slots - used, 0);
+END
+$$;
+
+-- Returns those of a worker's tasks that were cancelled or deleted, and frees their slots. From its
+-- first call on, a worker counts as lost after five seconds without a heartbeat.
+CREATE OR REPLACE FUNCTION sched_check_in(in_key int4, in_worker_id int4, in_tasks int8[])
+RETURNS int8[] LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM 1 FROM worker WHERE p_key = in_key AND worker_id = in_worker_id FOR UPDATE;
+    IF FOUND THEN
+        INSERT INTO sched.task_worker (p_key, worker_id) VALUES (in_key, in_worker_id)
+        ON CONFLICT DO NOTHING;
+        PERFORM sched_recount(in_key, in_worker_id);
+    END IF;
+    RETURN ARRAY(SELECT id FROM unnest(in_tasks) id WHERE NOT EXISTS (
+        SELECT 1 FROM task
+        WHERE p_key = in_key AND task_id = id AND worker_id = in_worker_id AND state = 2));
 END
 $$;
 
@@ -23,7 +65,7 @@ BEGIN
         ON CONFLICT (p_key, worker_id) DO UPDATE
         SET capacity = EXCLUDED.capacity, slots = EXCLUDED.slots, data_shard = EXCLUDED.data_shard,
             url = EXCLUDED.url, last_seen = now();
-    RETURN sched_release(in_key, in_worker_id);
+    RETURN sched_release_dead(in_key, in_worker_id);
 END
 $$;
 
@@ -46,7 +88,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN false;
     END IF;
-    PERFORM sched_release(in_key, in_worker_id);
+    PERFORM sched_release_dead(in_key, in_worker_id);
     RETURN true;
 END
 $$;
@@ -62,7 +104,7 @@ BEGIN
                 WHERE p_key = in_key AND last_seen < now() - in_timeout_s * interval '1 second'
                 ORDER BY worker_id FOR UPDATE SKIP LOCKED  -- one that is showing life at this moment has its row locked
     LOOP
-        released := released + sched_release(in_key, dead.worker_id);
+        released := released + sched_release_dead(in_key, dead.worker_id);
         DELETE FROM worker WHERE p_key = in_key AND worker_id = dead.worker_id;
     END LOOP;
     RETURN released;

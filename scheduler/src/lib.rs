@@ -1,13 +1,11 @@
 //! The cluster scheduler: SQL in `sql/`, and this thin client.
 //!
-//! All state is in the tables `worker` and `task`; the policy is one procedure's ORDER BY and WHERE. Every call is one
-//! transaction on the partition of its key. What holds, on every engine: a worker never has more unfinished tasks than
-//! slots.
-//!
-//! * [`Scheduler`]: one method per procedure.
-//! * [`worker::run`]: a worker process: registers, takes tasks, runs them, finishes them, shows that it lives.
-//!
-//! Left out: a choice between keys. Callers spread their tasks over keys, and walk on when a key has no free worker.
+//! * [`jobs`]: jobs, graphs, services and schedules, in the schema `sched`.
+//! * [`Scheduler`]: the paper's task scheduler, in the tables `worker` and `task`, with one method
+//!   per procedure. Each call is one transaction on the partition of its key. A worker never has
+//!   more unfinished tasks than slots. Callers spread their tasks over keys themselves.
+//! * [`worker`]: takes the tasks of one key and runs them.
+//! * [`runner`]: the processes that supervise tasks for a worker.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,6 +13,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use dbos_client::{Client, Error, FromSql, Params, Result, Row, field, first_field};
 
+pub mod jobs;
+pub mod runner;
 mod schema;
 pub mod worker;
 
@@ -213,6 +213,20 @@ impl Scheduler {
                 return Ok(exit_code);
             }
         }
+    }
+
+    /// Ends a task with the exit code 143. Its worker stops it after the next heartbeat. Returns
+    /// false if the task had ended. [`NOT_THERE`]: there is no such task.
+    pub async fn cancel(&self, key: i32, task_id: i64) -> Result<bool> {
+        let sql = "SELECT sched_cancel($1, $2)";
+        first_field(&self.client.call(key, sql, &[&key, &task_id]).await?)
+    }
+
+    /// Returns those of a worker's `tasks` that were cancelled or deleted, and frees their slots.
+    pub async fn check_in(&self, key: i32, worker_id: i32, tasks: &[i64]) -> Result<Vec<i64>> {
+        let sql = "SELECT sched_check_in($1, $2, $3)";
+        let params: Params<'_> = &[&key, &worker_id, &tasks];
+        first_field(&self.client.call(key, sql, params).await?)
     }
 
     /// When a worker last showed that it lives; `None`: it is not registered.

@@ -44,11 +44,17 @@ pub const SERVICE: Service = Service {
         sql!("jobs/output.sql"),
         sql!("jobs/expiry.sql"),
         sql!("jobs/why.sql"),
+        sql!("jobs/reports.sql"),
         sql!("jobs/services.sql"),
         sql!("jobs/cron.sql"),
         sql!("policies/builtin.sql"),
         sql!("policies/learned.sql"),
         sql!("policies/switch.sql"),
+    ],
+    replaceable: &[
+        ("sched_fifo", "8396a7c2fb61484ceb314423d17f8326"),
+        ("sched_least_loaded", "2ad38c53e7defb74e0485121c14a8847"),
+        ("sched_locality", "8e5c08ccee19dacd7cc2a99a61d17dff"),
     ],
 };
 
@@ -57,7 +63,7 @@ pub async fn install(client: &Client) -> Result<()> {
     SERVICE.install(client).await
 }
 
-/// As [`install`], but a policy that the user has replaced stays unless a migration renews it.
+/// As [`install`], but a policy that the user has replaced stays.
 pub async fn install_missing(client: &Client) -> Result<()> {
     SERVICE.migrate(client).await.map(drop)
 }

@@ -12,25 +12,33 @@
 //! scheduled again. While the database cannot be reached nobody is seen, and nobody is reaped for it: what runs goes on, and is
 //! reported when it can be.
 
+mod execute;
+
 use std::future::Future;
 use std::pin::pin;
-use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use dbos_client::{Class, Error, Result};
-use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::process::Command;
+use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 
+use crate::jobs::is_not_installed;
+use crate::runner::{Deadline, Runners};
 use crate::{NOT_THERE, Registration, Scheduler, Task};
+use execute::{Supervision, execute};
 
 /// Exit code of a task that could not be started.
 pub const EXIT_NOT_STARTED: i32 = 127;
-/// Exit code of a task whose process was ended by a signal.
+/// A task that signal N ended has this exit code plus N.
 pub const EXIT_SIGNALLED: i32 = 128;
+/// The SQLSTATE with which a worker ends if a live process has its id.
+pub const ID_TAKEN: &str = "42710";
+
+/// How often a worker shows its runners that it is neither dead nor suspended.
+const RENEW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// After a pull that came back early without a task. Rows that somebody keeps locked would be asked for again and again.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -85,9 +93,44 @@ pub async fn run(
     options: &Options,
     shutdown: impl Future<Output = ()>,
 ) -> Result<Report> {
+    work(scheduler, options, None, shutdown).await
+}
+
+/// As [`run`], with each task under a runner. If this process is killed or suspended, its tasks end
+/// before another worker can reap it.
+pub async fn run_supervised(
+    scheduler: &Scheduler,
+    options: &Options,
+    runners: Runners,
+    shutdown: impl Future<Output = ()>,
+) -> Result<Report> {
+    // The last heartbeat may be one interval older than the last renewal.
+    let duration = options.dead_after.saturating_sub(options.heartbeat * 3 / 2);
+    let (lease, receiver) = watch::channel(Deadline::now().plus(duration));
+    let renew = async {
+        loop {
+            tokio::time::sleep(RENEW_INTERVAL).await;
+            lease.send_replace(Deadline::now().plus(duration));
+        }
+    };
+    tokio::select! {
+        biased;
+        never = renew => never,
+        report = work(scheduler, options, Some((runners, receiver)), shutdown) => report,
+    }
+}
+
+async fn work(
+    scheduler: &Scheduler,
+    options: &Options,
+    supervision: Option<Supervision>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<Report> {
     let mut shutdown = pin!(shutdown);
     join(scheduler, options).await?;
-    let mut worker = Worker::new(scheduler, options);
+    let mut worker = Worker::new(scheduler, options, supervision);
+    let checked = worker.check_in().await;
+    checked.or_else(|error| worker.waited_out(error))?;
     let mut heartbeat = tokio::time::interval(options.heartbeat);
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     heartbeat.reset();
@@ -127,13 +170,23 @@ async fn join(scheduler: &Scheduler, options: &Options) -> Result<()> {
         return Ok(());
     }
     let message = format!("worker {worker_id} of key {key} is another process, which lives");
-    Err(Error::request(message).hint("give this one an id of its own"))
+    Err(Error::request(message)
+        .sqlstate_is(ID_TAKEN)
+        .hint("give this one an id of its own"))
 }
 
 /// The tasks that a pull brought.
 type Pulled = Result<Result<Vec<Task>>, tokio::task::JoinError>;
-/// Whether the task was still ours when it was reported.
-type Finished = Result<Result<bool>, tokio::task::JoinError>;
+/// Whether the task was still ours when it was reported. `None`: its runner has killed it.
+type Finished = Result<Result<Option<bool>>, tokio::task::JoinError>;
+
+/// A task that runs or is being reported.
+struct InHand {
+    id: i64,
+    handle: AbortHandle,
+    /// Dropping it stops the task's processes.
+    cancel: Option<oneshot::Sender<()>>,
+}
 
 /// What a worker is to the database, as far as it knows.
 enum Standing {
@@ -147,9 +200,10 @@ enum Standing {
 struct Worker<'a> {
     scheduler: &'a Scheduler,
     options: &'a Options,
-    running: JoinSet<Result<bool>>,
+    supervision: Option<Supervision>,
+    running: JoinSet<Result<Option<bool>>>,
     /// Ids of what runs or is being reported, and of some that are done.
-    in_hand: Vec<(i64, AbortHandle)>,
+    in_hand: Vec<InHand>,
     /// At most one pull, a task of its own: what it holds of the client must not wait for what this worker does meanwhile.
     pulling: JoinSet<Result<Vec<Task>>>,
     standing: Standing,
@@ -166,11 +220,16 @@ struct Worker<'a> {
 }
 
 impl<'a> Worker<'a> {
-    fn new(scheduler: &'a Scheduler, options: &'a Options) -> Self {
+    fn new(
+        scheduler: &'a Scheduler,
+        options: &'a Options,
+        supervision: Option<Supervision>,
+    ) -> Self {
         let now = Instant::now();
         Self {
             scheduler,
             options,
+            supervision,
             running: JoinSet::new(),
             in_hand: Vec::new(),
             pulling: JoinSet::new(),
@@ -223,23 +282,28 @@ impl<'a> Worker<'a> {
             Ok(Err(error)) if !error.is_unknown() => return Err(error),
             _ => return self.give_back_unheard().await,
         };
-        self.in_hand.retain(|(_, task)| !task.is_finished());
+        self.in_hand.retain(|task| !task.handle.is_finished());
         for task in tasks {
             let (id, scheduler) = (task.task_id, self.scheduler.clone());
             let stopping = self.stopping.clone();
-            let task = self.running.spawn(async move {
-                let exit_code = execute(task).await;
+            let (cancel, cancelled) = oneshot::channel();
+            let execution = execute(task, self.supervision.clone(), cancelled);
+            let handle = self.running.spawn(async move {
+                let Some(exit_code) = execution.await else {
+                    return Ok(None);
+                };
                 // Until it is heard: it would run once more. A worker that ends does not wait for a database that is gone.
                 loop {
                     match scheduler.finish(key, worker_id, id, exit_code).await {
                         Err(error) if may_pass(&error) && !stopping.load(Ordering::Relaxed) => {
                             tokio::time::sleep(REPORT_AGAIN).await;
                         }
-                        told => return told,
+                        told => return told.map(Some),
                     }
                 }
             });
-            self.in_hand.push((id, task));
+            let cancel = Some(cancel);
+            self.in_hand.push(InHand { id, handle, cancel });
         }
         Ok(())
     }
@@ -258,8 +322,12 @@ impl<'a> Worker<'a> {
 
     async fn finished(&mut self, finished: Finished) -> Result<()> {
         match finished {
-            Ok(Ok(true)) => self.report.finished += 1,
-            Ok(Ok(false)) => self.report.lost += 1,
+            Ok(Ok(Some(true))) => self.report.finished += 1,
+            Ok(Ok(Some(false))) => self.report.lost += 1,
+            Ok(Ok(None)) => {
+                self.report.lost += 1;
+                self.give_back_unheard().await?;
+            }
             // This worker ends: if the task is not finished, leaving gives it back.
             Ok(Err(error)) => {
                 self.report.lost += 1;
@@ -296,9 +364,32 @@ impl<'a> Worker<'a> {
         if released > 0 {
             tracing::info!(released, "tasks of dead workers wait again");
         }
+        if !self.running.is_empty() || now - self.heard_at > dead_after / 2 {
+            self.check_in().await?;
+        }
         self.heard_at = now;
         self.silence_told = false;
         Ok(())
+    }
+
+    /// Stops the tasks that were cancelled or deleted.
+    async fn check_in(&mut self) -> Result<()> {
+        let Registration { key, worker_id, .. } = self.options.registration;
+        let tasks = self.tasks_in_hand();
+        let gone = match self.scheduler.check_in(key, worker_id, &tasks).await {
+            // The service has not been migrated yet.
+            Err(error) if is_not_installed(&error) => return Ok(()),
+            gone => gone?,
+        };
+        for task in &mut self.in_hand {
+            task.cancel = task.cancel.take().filter(|_| !gone.contains(&task.id));
+        }
+        Ok(())
+    }
+
+    fn tasks_in_hand(&mut self) -> Vec<i64> {
+        self.in_hand.retain(|task| !task.handle.is_finished());
+        self.in_hand.iter().map(|task| task.id).collect()
     }
 
     /// What the database has this worker run waits again, but for what it has in hand.
@@ -315,8 +406,7 @@ impl<'a> Worker<'a> {
         while self.pulling.join_next().await.is_some() {}
         tokio::time::sleep(PULLS_END).await;
         let slots = if self.is_stopping() { 0 } else { slots };
-        self.in_hand.retain(|(_, task)| !task.is_finished());
-        let tasks: Vec<i64> = self.in_hand.iter().map(|(id, _)| *id).collect();
+        let tasks = self.tasks_in_hand();
         let resumed = self.scheduler.resume(key, worker_id, slots, &tasks);
         if resumed.await?.is_none() {
             return self.register_again().await;
@@ -338,7 +428,7 @@ impl<'a> Worker<'a> {
         self.scheduler.register(&self.options.registration).await?;
         self.standing = Standing::Registered;
         self.report.registered_again += 1;
-        Ok(())
+        self.check_in().await
     }
 
     /// What a new attempt may cure is told; anything else ends the worker.
@@ -354,74 +444,6 @@ impl<'a> Worker<'a> {
 }
 
 /// A new attempt may cure it.
-fn may_pass(error: &Error) -> bool {
+pub(crate) fn may_pass(error: &Error) -> bool {
     matches!(error.class(), Class::Retry | Class::Unknown)
-}
-
-/// Runs a task to its end; returns its exit code.
-async fn execute(task: Task) -> i32 {
-    let command = task.command.trim();
-    match spin_of(command) {
-        _ if command.is_empty() => 0,
-        Some(duration) => spin(duration).await,
-        None => run_process(command, task.task_id).await,
-    }
-}
-
-/// `spin D`: D milliseconds.
-fn spin_of(command: &str) -> Option<Duration> {
-    let milliseconds = command.strip_prefix("spin ")?.trim().parse().ok()?;
-    Some(Duration::from_millis(milliseconds))
-}
-
-async fn spin(duration: Duration) -> i32 {
-    // Gone with this future: then nobody waits for the end.
-    let wanted = Arc::new(());
-    let still = Arc::downgrade(&wanted);
-    let busy = tokio::task::spawn_blocking(move || {
-        let until = Instant::now() + duration;
-        while Instant::now() < until && still.strong_count() > 0 {
-            std::hint::spin_loop();
-        }
-    });
-    if busy.await.is_ok() {
-        0
-    } else {
-        EXIT_NOT_STARTED
-    }
-}
-
-/// The processes of a task that is not waited for any more end.
-struct Group(Option<Pid>);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        if let Some(group) = self.0 {
-            let _ = kill_process_group(group, Signal::KILL);
-        }
-    }
-}
-
-async fn run_process(command: &str, task_id: i64) -> i32 {
-    match status(command).await {
-        Ok(status) => status.code().unwrap_or(EXIT_SIGNALLED),
-        Err(error) => {
-            tracing::warn!(task_id, %error, "cannot start a task's process");
-            EXIT_NOT_STARTED
-        }
-    }
-}
-
-async fn status(command: &str) -> std::io::Result<ExitStatus> {
-    let mut child = Command::new("sh")
-        .arg("-c")
-        .arg(command)
-        .stdin(Stdio::null())
-        // Ctrl-C is for the worker alone.
-        .process_group(0)
-        .spawn()?;
-    let mut group = Group(child.id().and_then(|id| Pid::from_raw(id as i32)));
-    let status = child.wait().await;
-    group.0 = None;
-    status
 }

@@ -27,6 +27,7 @@ const SECOND: Service = Service {
             "ALTER TABLE t ADD v int4; INSERT INTO t VALUES (1, 2);",
         ),
     ],
+    replaceable: &[],
     procedures: &[(
         "f.sql",
         "CREATE OR REPLACE FUNCTION f() RETURNS int4 LANGUAGE sql AS 'SELECT v FROM t';",

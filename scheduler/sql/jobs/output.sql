@@ -42,10 +42,11 @@ BEGIN
 END
 $$;
 
--- Up to 64 chunks after in_position. Waits up to in_wait_s seconds for the first. A gap in the
--- positions means that chunks were dropped.
+-- Up to 64 chunks after in_position, of one task or of all. Waits up to in_wait_s seconds for the
+-- first.
 CREATE OR REPLACE FUNCTION sched.read_output(
-    in_job_id int8, in_pool int4, in_position int8, in_wait_s float8)
+    in_job_id int8, in_pool int4, in_position int8, in_wait_s float8,
+    in_task_index int8 DEFAULT NULL)
 RETURNS TABLE ("position" int8, task_index int8, attempt int4, stream text, data bytea)
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -53,6 +54,7 @@ BEGIN
         RETURN QUERY
         SELECT o.position, o.task_index, o.attempt, o.stream, o.data FROM sched.output o
         WHERE o.job_id = in_job_id AND o.pool = in_pool AND o.position > in_position
+          AND (in_task_index IS NULL OR o.task_index = in_task_index)
         ORDER BY o.position LIMIT 64;
         EXIT WHEN FOUND;
         EXIT WHEN wait_for_change(in_wait_s) IS NOT TRUE;

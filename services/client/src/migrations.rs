@@ -42,6 +42,9 @@ pub struct Service {
     pub migrations: &'static [SqlFile],
     /// Files in which each procedure starts a line with `CREATE OR REPLACE FUNCTION`.
     pub procedures: &'static [SqlFile],
+    /// Procedures that users are invited to replace, each with the MD5 of a body that an earlier
+    /// release installed. A migration renews such a procedure only if it has one of those bodies.
+    pub replaceable: &'static [(&'static str, &'static str)],
 }
 
 /// What an installer finds.
@@ -51,6 +54,8 @@ struct Installed {
     lacks_a_table: bool,
     /// The definitions of the procedures that do not exist.
     missing: String,
+    /// The replaceable procedures that have no body of an earlier release.
+    replaced: Vec<String>,
 }
 
 impl Service {
@@ -108,7 +113,16 @@ impl Service {
                 .iter()
                 .map(|(_, sql)| format!("{sql}\n"))
                 .collect(),
+            replaced: self.replaced(client).await?,
         })
+    }
+
+    async fn replaced(&self, client: &Client) -> Result<Vec<String>> {
+        let (names, bodies): (Vec<&str>, Vec<&str>) = self.replaceable.iter().copied().unzip();
+        let sql = "SELECT proname::text FROM pg_proc WHERE proname::text = ANY ($1) \
+                   AND pg_function_is_visible(oid) AND md5(prosrc) <> ALL ($2)";
+        let rows = client.read_all(sql, &[&names, &bodies]).await?;
+        rows.iter().map(|row| field(row, 0)).collect()
     }
 
     /// The next transaction and the name of its file, or `None` if the service is up to date.
@@ -141,7 +155,9 @@ impl Service {
         if version == newest && version == 1 {
             sql += &found.missing;
         } else if version == newest {
-            sql.extend(self.procedures.iter().map(|(_, text)| format!("{text}\n")));
+            let all = self.procedures.iter().flat_map(|(_, sql)| definitions(sql));
+            let renewed = all.filter(|(name, _)| !found.replaced.iter().any(|kept| kept == name));
+            sql.extend(renewed.map(|(_, text)| format!("{text}\n")));
         }
         Ok(Some((file, sql)))
     }

@@ -9,6 +9,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::cluster::{ClusterCommand, DownArgs, UpArgs};
 use crate::exit;
+use crate::jobs::args::{CronCommand, JobCommand, PoolArgs, RunArgs, ServiceCommand};
+use crate::jobs::replay::TraceArgs;
+use crate::worker::WorkerArgs;
 
 /// A cluster operating system that keeps all its state in one replicated SQL database
 #[derive(Parser)]
@@ -20,12 +23,12 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Start a local cluster with the scheduler, the file system, messaging and a worker
+    /// Start a local cluster with the scheduler, the file system, messaging and workers
     ///
     /// Creates the cluster or resumes it on its data, installs the services that are missing, and
-    /// starts one worker in the background. It is safe to run again at any time.
+    /// starts one worker per node in the background. It is safe to run again at any time.
     Up(UpArgs),
-    /// Stop what `dbos up` started: the worker, then the nodes. The data is kept
+    /// Stop what `dbos up` started: the workers, then the nodes. The data is kept
     Down(DownArgs),
     /// Start, inspect and stop clusters on this machine
     Cluster {
@@ -52,18 +55,46 @@ pub enum Command {
     /// Scripts and the shell understand psql's common \d commands, \timing and \watch; \? lists
     /// them. The shell completes keywords and names with Tab.
     Sql(SqlArgs),
-    /// Submit tasks, and list tasks and workers
+    /// Run a command as a job, print its output, and exit with its code; Ctrl-C cancels it
+    ///
+    /// The job runs in the current directory and environment. Its standard input is empty.
+    Run(Box<RunArgs>),
+    /// Submit, inspect and cancel jobs
+    Job {
+        #[command(subcommand)]
+        command: JobCommand,
+        #[command(flatten)]
+        pool: PoolArgs,
+    },
+    /// Keep replicas of a command running, and update them without downtime
+    Service {
+        #[command(subcommand)]
+        command: ServiceCommand,
+        #[command(flatten)]
+        pool: PoolArgs,
+    },
+    /// Submit jobs on a schedule
+    Cron {
+        #[command(subcommand)]
+        command: CronCommand,
+        #[command(flatten)]
+        pool: PoolArgs,
+    },
+    /// Use the paper's minimal task scheduler; for real work, use `dbos run` and `dbos job`
     Task {
         #[command(subcommand)]
         command: TaskCommand,
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Run a worker in the foreground: it takes tasks and runs them until Ctrl-C
+    /// Run a worker in the foreground: it runs jobs and tasks until Ctrl-C
     ///
     /// After Ctrl-C the worker takes no new tasks and waits for the running ones. A second Ctrl-C
     /// kills them, and another worker runs them again.
     Worker(WorkerArgs),
+    /// Supervise tasks for a worker, which uses this internally
+    #[command(hide = true)]
+    Runner,
     /// Store and read files and directories
     Fs {
         #[command(subcommand)]
@@ -102,7 +133,7 @@ pub enum Command {
 }
 
 /// Which database a command talks to.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub struct TargetArgs {
     /// Name of the local cluster [default: default]
     #[arg(long, global = true)]
@@ -202,6 +233,31 @@ pub enum TaskCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Wait for a task to end; the exit code is 0 only if it succeeded
+    Wait {
+        /// The task's id
+        id: i64,
+        /// The task's partition key
+        #[arg(long, default_value_t = 0)]
+        key: i32,
+        /// Give up after this long, with exit code 6
+        #[arg(long, default_value = "24h", value_parser = crate::bench::duration)]
+        timeout: std::time::Duration,
+        /// Print one line of JSON: task_id, key and exit_code
+        #[arg(long)]
+        json: bool,
+    },
+    /// Cancel a task; it ends with exit code 143
+    Cancel {
+        /// The task's id
+        id: i64,
+        /// The task's partition key
+        #[arg(long, default_value_t = 0)]
+        key: i32,
+        /// Print one line of JSON: task_id, key and cancelled
+        #[arg(long)]
+        json: bool,
+    },
     /// List tasks and their states, by partition key and then newest first
     List {
         /// Show at most this many tasks; 0 shows all
@@ -228,27 +284,6 @@ pub enum Placement {
     LeastLoaded,
     /// The first worker with a free slot that holds the shard (sched_locality)
     Locality,
-}
-
-#[derive(Args, Clone, Debug)]
-pub struct WorkerArgs {
-    /// Worker id, unique within its partition key; a second worker with the same id is refused
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
-    pub id: i32,
-    /// Partition key whose tasks this worker takes; tasks wait until their key has a worker
-    #[arg(long, default_value_t = 0)]
-    pub key: i32,
-    /// Number of tasks that may run at the same time
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(i32).range(1..))]
-    pub capacity: i32,
-    /// The data shard that this worker holds, for `task submit --policy locality`
-    #[arg(long, default_value_t = 0)]
-    pub shard: i32,
-    /// End with one line of JSON: the numbers of tasks finished and lost to another worker
-    #[arg(long)]
-    pub json: bool,
-    #[command(flatten)]
-    pub target: TargetArgs,
 }
 
 /// The path of what may be a directory: with or without a slash at its end.
@@ -513,6 +548,8 @@ pub struct BenchArgs {
     /// How long to measure, such as 10s, 500ms or 2m
     #[arg(long, default_value = "10s", value_parser = crate::bench::duration)]
     pub duration: std::time::Duration,
+    #[command(flatten)]
+    pub replay: TraceArgs,
     /// Print one line of JSON
     #[arg(long)]
     pub json: bool,

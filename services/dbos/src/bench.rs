@@ -22,6 +22,9 @@ const ACCOUNTS: u32 = 100_000;
 const CONNECTIONS: u32 = 4;
 
 pub async fn run(args: BenchArgs) -> Result<()> {
+    if let Some(trace) = &args.replay.trace {
+        return crate::jobs::replay::run(&args, trace).await;
+    }
     let kind = kind(&args)?;
     bench::shorten_slices();
     // Before a private server is started: it must not be left behind.
@@ -262,12 +265,12 @@ fn ipc(args: &BenchArgs, shape: messages::Shape) -> Result<Kind> {
 }
 
 /// Whether a target speaks SQL; others are peers that are no database.
-fn is_database(target: &str) -> bool {
+pub fn is_database(target: &str) -> bool {
     let urls = ["postgres://", "postgresql://"];
     target == "local-postgres" || urls.iter().any(|scheme| target.starts_with(scheme))
 }
 
-fn target(args: &BenchArgs) -> Result<Target> {
+pub fn target(args: &BenchArgs) -> Result<Target> {
     let failed = |e: anyhow::Error| {
         match e.downcast_ref::<NotInstalled>() {
         Some(missing) => Failure::new(missing)

@@ -11,6 +11,8 @@ mod fs;
 mod help;
 mod install;
 mod interrupts;
+mod jobs;
+mod machine;
 mod msg;
 mod node;
 mod output;
@@ -63,7 +65,12 @@ fn run(command: Command) -> Result<()> {
         Command::Cluster { command } => block_on(cluster::run(command)),
         Command::Sql(args) => block_on(sql::run(args)),
         Command::Task { command, target } => block_on(task::run(command, &target)),
-        Command::Worker(args) => block_on(worker::run(args)),
+        Command::Run(args) => block_on(jobs::run::run(*args)),
+        Command::Job { command, pool } => block_on(jobs::job::run(command, &pool)),
+        Command::Service { command, pool } => block_on(jobs::service::run(command, &pool)),
+        Command::Cron { command, pool } => block_on(jobs::cron::run(command, &pool)),
+        Command::Worker(args) => block_on(worker::run(args, worker::Role::Foreground)),
+        Command::Runner => Ok(scheduler::runner::serve()?),
         Command::Fs {
             command,
             target,

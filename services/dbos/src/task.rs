@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use dbos_client::first_field;
 use scheduler::{Policy, Scheduler};
 use serde_json::json;
 use tokio_postgres::error::SqlState;
@@ -12,12 +13,35 @@ use crate::exit::{Failure, Result, TRY_AGAIN, tell};
 use crate::output::{Rows, late_spinner, spinner};
 use crate::service::{NOT_INSTALLED, client, failure};
 
-const LIST: &str = "SELECT p_key, task_id, worker_id, \
-    CASE state WHEN 1 THEN 'pending' WHEN 2 THEN 'running' WHEN 3 THEN 'done' ELSE 'unknown' END AS state, \
-    attempts, exit_code, command FROM task ORDER BY p_key DESC, task_id DESC";
 const COUNT: &str = "SELECT count(*) FROM task";
-const WORKERS: &str = "SELECT p_key, worker_id, capacity AS free, slots, data_shard, url, last_seen FROM worker \
-    ORDER BY p_key, worker_id";
+/// The workers that have checked in once and have since gone silent.
+const LOST: &str = "SELECT p_key, worker_id FROM worker JOIN sched.task_worker USING (p_key, worker_id) \
+    WHERE last_seen < now() - interval '5 seconds'";
+
+fn list_query(is_lost: &str) -> String {
+    format!(
+        "SELECT p_key, task_id, worker_id, CASE WHEN state = 2 AND {is_lost} THEN 'lost' \
+         WHEN state = 1 THEN 'pending' WHEN state = 2 THEN 'running' WHEN state = 3 THEN 'done' \
+         ELSE 'unknown' END AS state, attempts, exit_code, command \
+         FROM task ORDER BY p_key DESC, task_id DESC"
+    )
+}
+
+fn workers_query(is_lost: &str) -> String {
+    format!(
+        "SELECT p_key, worker_id, CASE WHEN {is_lost} THEN 'lost' WHEN slots = 0 THEN 'draining' \
+         ELSE 'ready' END AS state, CASE WHEN {is_lost} THEN 0 ELSE capacity END AS free, slots, \
+         data_shard, url, last_seen FROM worker ORDER BY p_key, worker_id"
+    )
+}
+
+/// An SQL condition on `p_key` and `worker_id`. A service that is not migrated knows no lost worker.
+async fn is_lost(connection: &tokio_postgres::Client) -> String {
+    match db::rows(connection, LOST).await {
+        Ok(lost) if !lost.rows.is_empty() => format!("(p_key, worker_id) IN ({LOST})"),
+        _ => "false".into(),
+    }
+}
 
 pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
     match command {
@@ -27,7 +51,9 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
                 .await
                 .map_err(failure)?;
             progress.finish_and_clear();
-            println!("scheduler installed: tables worker and task, procedures sched_*");
+            println!(
+                "scheduler installed: tables worker and task, procedures sched_*, schema sched"
+            );
             Ok(())
         }
         TaskCommand::Submit {
@@ -52,17 +78,100 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
             submit(target, key, policy, &command, wait, json).await
         }
         TaskCommand::List { limit, json } => list(target, limit, json).await,
-        TaskCommand::Workers { json } => print(target, WORKERS, json).await,
+        TaskCommand::Workers { json } => {
+            let connection = db::connect_to(target).await?;
+            let sql = workers_query(&is_lost(&connection).await);
+            rows(&connection, &sql).await?.print(json)
+        }
+        TaskCommand::Wait {
+            id,
+            key,
+            timeout,
+            json,
+        } => wait(target, key, id, timeout, json).await,
+        TaskCommand::Cancel { id, key, json } => cancel(target, key, id, json).await,
+    }
+}
+
+async fn wait(target: &TargetArgs, key: i32, id: i64, limit: Duration, json: bool) -> Result<()> {
+    let scheduler = Scheduler::new(client(target).await?);
+    let progress = late_spinner(format!("waiting for task {id}"));
+    let ended = scheduler.wait(key, id, limit).await;
+    progress.finish_and_clear();
+    let exit_code = ended.map_err(failure)?;
+    if json {
+        println!(
+            "{}",
+            json!({"task_id": id, "key": key, "exit_code": exit_code})
+        );
+    }
+    match exit_code {
+        Some(0) => Ok(()),
+        Some(code) => Err(Failure::new(format!(
+            "task {id} ended with exit code {code}"
+        ))),
+        None => Err(Failure {
+            code: TRY_AGAIN,
+            ..not_ended(&scheduler, target, key, id, limit).await
+        }),
+    }
+}
+
+/// Says whether the task is running or queued.
+async fn not_ended(
+    scheduler: &Scheduler,
+    target: &TargetArgs,
+    key: i32,
+    id: i64,
+    waited: Duration,
+) -> Failure {
+    let sql = "SELECT worker_id FROM task WHERE p_key = $1 AND task_id = $2 AND state = 2";
+    let rows = scheduler.client().read(key, sql, &[&key, &id]).await;
+    let (flags, message) = (
+        target.flags(),
+        format!("task {id} has not ended in {waited:?}"),
+    );
+    match rows.and_then(|rows| first_field::<i32>(&rows)) {
+        Ok(worker) => Failure::new(format!("{message}: it is running on worker {worker}")).hint(
+            format!("`dbos task wait {id} --key {key}{flags}` waits longer"),
+        ),
+        Err(_) => Failure::new(format!("{message}: it is queued")).hint(format!(
+            "`dbos worker --key {key}{flags}` starts a worker for it"
+        )),
+    }
+}
+
+async fn cancel(target: &TargetArgs, key: i32, id: i64, json: bool) -> Result<()> {
+    let scheduler = Scheduler::new(client(target).await?);
+    let cancelled = scheduler.cancel(key, id).await.map_err(failure)?;
+    match (json, cancelled) {
+        (true, _) => println!(
+            "{}",
+            json!({"task_id": id, "key": key, "cancelled": cancelled})
+        ),
+        (false, true) => println!("task {id} is cancelled"),
+        (false, false) => println!("task {id} had already ended"),
+    }
+    Ok(())
+}
+
+/// Warns if no worker of the key has shown life recently.
+async fn warn_without_worker(scheduler: &Scheduler, key: i32) {
+    let sql = "SELECT 1 FROM worker WHERE p_key = $1 AND last_seen > now() - interval '5 seconds' LIMIT 1";
+    let rows = scheduler.client().read(key, sql, &[&key]).await;
+    if rows.is_ok_and(|rows| rows.is_empty()) {
+        tell(format!("warning: no worker of key {key} is running"));
     }
 }
 
 /// The first `limit` tasks, all if it is 0; standard error tells how many more there are.
 async fn list(target: &TargetArgs, limit: u32, json: bool) -> Result<()> {
     let connection = db::connect_to(target).await?;
+    let sql = list_query(&is_lost(&connection).await);
     if limit == 0 {
-        return rows(&connection, LIST).await?.print(json);
+        return rows(&connection, &sql).await?.print(json);
     }
-    let shown = rows(&connection, &format!("{LIST} LIMIT {limit}")).await?;
+    let shown = rows(&connection, &format!("{sql} LIMIT {limit}")).await?;
     shown.print(json)?;
     if shown.rows.len() < limit as usize {
         return Ok(());
@@ -100,10 +209,19 @@ async fn submit(
                 task_id = fresh_id();
                 report["task_id"] = task_id.into();
             }
+            warn_without_worker(&scheduler, key).await;
             format!("task {task_id} submitted under key {key}")
         }
         Some(policy) => {
-            let placed = scheduler.place(policy, key, task_id, &command).await;
+            let mut placed = scheduler.place(policy, key, task_id, &command).await;
+            while placed
+                .as_ref()
+                .is_err_and(|e| e.sqlstate() == Some("23505"))
+            {
+                task_id = fresh_id();
+                report["task_id"] = task_id.into();
+                placed = scheduler.place(policy, key, task_id, &command).await;
+            }
             let Some(worker) = placed.map_err(failure)? else {
                 let message = format!("no worker of key {key} has a free slot for the task");
                 return Err(Failure::with_code(TRY_AGAIN, message)
@@ -144,21 +262,14 @@ async fn submit(
         Ok(Some(code)) => Err(Failure::new(format!(
             "task {task_id} ended with exit code {code}"
         ))),
-        Ok(None) => Err(
-            Failure::new(format!("task {task_id} has not ended in {wait:?}")).hint(format!(
-                "the task is still queued or running: `dbos task list{flags}` shows which, and `dbos worker --key {key}{flags}` starts a worker for it"
-            )),
-        ),
+        Ok(None) => Err(not_ended(&scheduler, target, key, task_id, wait).await),
     }
 }
 
-/// Workers take the lowest id first, so it begins with the time, in µs. Chance tells tasks of the same moment apart.
+/// The time in µs: workers take the lowest id first, and a double holds it exactly.
 fn fresh_id() -> i64 {
-    const CHANCE_BITS: u32 = 11;
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let time = now.map_or(0, |now| now.as_micros() as i64);
-    let chance = uuid::Uuid::new_v4().as_u128() as i64;
-    (time << CHANCE_BITS) | (chance & ((1 << CHANCE_BITS) - 1))
+    now.map_or(0, |now| now.as_micros() as i64)
 }
 
 /// What the worker's shell is given: one argument is a shell line as it is, several are words that stay whole.
@@ -214,9 +325,9 @@ mod tests {
     #[test]
     fn later_tasks_have_higher_ids() {
         let first = fresh_id();
-        // Of two in one µs either may be the higher.
         std::thread::sleep(std::time::Duration::from_micros(10));
         assert!(0 < first && first < fresh_id());
+        assert!(fresh_id() < 1 << 53);
     }
 
     #[test]

@@ -1,109 +1,267 @@
-//! `dbos worker`: takes tasks, runs them, finishes them.
+//! `dbos worker`: runs the jobs of one pool and the tasks of one key.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::Args;
+use dbos_client::{Client, first_field};
+use scheduler::jobs::Jobs;
+use scheduler::jobs::agent::{self, Mode, Offer};
+use scheduler::runner::{Delegation, Runners};
 use scheduler::{Registration, Scheduler, worker};
 use serde_json::json;
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::args::{TargetArgs, WorkerArgs};
-use crate::exit::{Failure, INTERRUPTED, Result, tell};
+use crate::args::TargetArgs;
+use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
+use crate::jobs::units;
+use crate::machine;
 use crate::service::{client, failure};
 
-/// For a worker that leaves at once to say so; others find out by its silence.
-const FAREWELL: Duration = Duration::from_secs(1);
+/// How long a worker that is told to stop at once tries to return its work.
+const FAREWELL: Duration = Duration::from_secs(2);
 /// How long an unattended worker waits after an error before it registers again.
 const RESTART_PAUSE: Duration = Duration::from_secs(5);
+pub const SLOTS: i32 = 4;
 
-pub async fn run(args: WorkerArgs) -> Result<()> {
-    let scheduler = Scheduler::new(client(&args.target).await?);
-    let registration = Registration {
-        key: args.key,
-        worker_id: args.id,
-        slots: args.capacity,
-        shard: args.shard,
-        url: None,
+#[derive(Args, Clone, Debug, Default)]
+pub struct WorkerArgs {
+    /// Processors to offer to jobs [default: --capacity, or else those of this machine]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    pub cpus: Option<i32>,
+    /// Memory to offer to jobs, such as 16G [default: that of this machine]
+    #[arg(long, value_name = "SIZE", value_parser = units::size)]
+    pub memory: Option<u64>,
+    /// A counted resource to offer, such as gpu=2. May be repeated
+    #[arg(long, value_name = "NAME=N", value_parser = units::resource)]
+    pub resource: Vec<(String, u64)>,
+    /// A label that --constraint can ask for, such as ssd or zone=a. May be repeated
+    #[arg(long, value_delimiter = ',')]
+    pub label: Vec<String>,
+    /// The pool whose jobs this worker runs
+    #[arg(long, default_value_t = 0)]
+    pub pool: i32,
+    /// The worker's name in `dbos job workers` [default: host name and process id]
+    #[arg(long, value_name = "NAME")]
+    pub worker_name: Option<String>,
+    /// The address at which replicas and gang members on this worker are reached
+    #[arg(long, value_name = "HOST", default_value = "127.0.0.1")]
+    pub address: String,
+    /// For the locality policy: be near the partitions that this node leads
+    #[arg(long, value_name = "N")]
+    pub node: Option<i32>,
+    /// Enforce limits in groups below this cgroup v2 [default: the worker's own, if delegated]
+    #[arg(long, value_name = "DIR")]
+    pub cgroup: Option<PathBuf>,
+    /// Run only the tasks of `dbos task`, and no jobs
+    #[arg(long)]
+    pub no_jobs: bool,
+    /// For `dbos task`: the worker's id within its key [default: the lowest free one]
+    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    pub id: Option<i32>,
+    /// For `dbos task`: the partition key whose tasks this worker takes
+    #[arg(long, default_value_t = 0)]
+    pub key: i32,
+    /// For `dbos task`: the number of tasks that may run at the same time [default: 4]
+    #[arg(long, value_parser = clap::value_parser!(i32).range(1..))]
+    pub capacity: Option<i32>,
+    /// The data shard that this worker holds, for the locality policies
+    #[arg(long, default_value_t = 0)]
+    pub shard: i32,
+    /// End with one line of JSON: the numbers of tasks finished and lost to another worker
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub target: TargetArgs,
+}
+
+/// Who runs a worker.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// A user: an error ends the worker.
+    Foreground,
+    /// `dbos up`: errors are logged, and only a signal ends the worker.
+    Background { takes_tasks: bool },
+}
+
+/// Runs until the first signal, and lets running tasks finish unless a second signal arrives.
+pub async fn run(args: WorkerArgs, role: Role) -> Result<()> {
+    let cgroup = match &args.cgroup {
+        Some(path) => Some(Delegation::open(path)?),
+        None => Delegation::detect(),
     };
+    let client = client(&args.target).await?;
     let mut interrupts = Interrupts::listen()?;
-    tell(format!(
-        "worker {} of key {}: {} slots, until Ctrl-C",
-        args.id, args.key, args.capacity
-    ));
-    let report = serve(&scheduler, registration, &mut interrupts).await?;
-    print(report, args.json);
+    let (mode, receiver) = watch::channel(Mode::Run);
+    let worker = Worker {
+        // This path stays valid when the program's file is replaced.
+        runners: Runners::new("/proc/self/exe".into(), vec!["runner".into()], cgroup),
+        client,
+        args,
+        role,
+        mode: receiver,
+    };
+    let signals = async {
+        for next in [Mode::Drain, Mode::Abort] {
+            interrupts.recv().await;
+            mode.send_replace(next);
+        }
+        tokio::time::sleep(FAREWELL).await;
+    };
+    // An error in one half stops the other half's work in good order.
+    let abort = |_: &Failure| mode.send_modify(|mode| *mode = Mode::Abort);
+    let both = async {
+        tokio::join!(
+            async {
+                worker
+                    .keep(async || worker.run_tasks().await)
+                    .await
+                    .inspect_err(abort)
+            },
+            async {
+                worker
+                    .keep(async || worker.run_jobs().await)
+                    .await
+                    .inspect_err(abort)
+            },
+        )
+    };
+    let (tasks, jobs) = tokio::select! {
+        ended = both => ended,
+        () = signals => return Err(Failure::interrupted()),
+    };
+    let (jobs, tasks) = (jobs?, tasks?);
+    if *mode.borrow() == Mode::Abort {
+        return Err(Failure::interrupted());
+    }
+    let (finished, lost) = (tasks.finished + jobs, tasks.lost);
+    match worker.args.json {
+        true => println!("{}", json!({"finished": finished, "lost": lost})),
+        false => println!("{finished} tasks finished, {lost} lost to another worker"),
+    }
     Ok(())
 }
 
-/// Runs a worker that has no user to restart it: errors are logged, and only a signal ends it.
-pub async fn run_unattended(target: &TargetArgs, registration: Registration) -> Result<()> {
-    let scheduler = Scheduler::new(client(target).await?);
-    let mut interrupts = Interrupts::listen()?;
-    // `serve` consumes the signals that it sees, so a second listener remembers them.
-    let mut stop = Interrupts::listen()?;
-    tell(format!(
-        "worker {} of key {}: {} slots, started at {}",
-        registration.worker_id,
-        registration.key,
-        registration.slots,
-        humantime::format_rfc3339_seconds(std::time::SystemTime::now())
-    ));
-    loop {
-        match serve(&scheduler, registration.clone(), &mut interrupts).await {
-            Ok(report) => {
-                print(report, false);
-                return Ok(());
+struct Worker {
+    args: WorkerArgs,
+    role: Role,
+    client: Client,
+    runners: Runners,
+    mode: watch::Receiver<Mode>,
+}
+
+impl Worker {
+    async fn reaches(&self, is_reached: impl Fn(&Mode) -> bool) {
+        let _ = self.mode.clone().wait_for(is_reached).await;
+    }
+
+    /// In the background, starts `work` again after an error.
+    async fn keep<T: Default>(&self, work: impl AsyncFn() -> Result<T>) -> Result<T> {
+        loop {
+            match work().await {
+                Err(failure) if self.role != Role::Foreground => failure.print(),
+                ended => return ended,
             }
-            Err(failure) if failure.code == INTERRUPTED => return Err(failure),
-            Err(failure) => failure.print(),
-        }
-        if timeout(RESTART_PAUSE, stop.recv()).await.is_ok() {
-            return Ok(());
-        }
-    }
-}
-
-/// Runs tasks until the first signal, and lets them finish unless a second signal arrives.
-async fn serve(
-    scheduler: &Scheduler,
-    registration: Registration,
-    interrupts: &mut Interrupts,
-) -> Result<worker::Report> {
-    let (key, id) = (registration.key, registration.worker_id);
-    let options = worker::Options {
-        on_silence: |error| {
-            tell(format!(
-                "dbos: no answer from the database ({error}): this worker keeps trying until it is stopped"
-            ));
-        },
-        ..worker::Options::new(registration)
-    };
-    let (stop, stopped) = oneshot::channel();
-    let work = worker::run(scheduler, &options, async { drop(stopped.await) });
-    let twice = async {
-        interrupts.recv().await;
-        let _ = stop.send(());
-        interrupts.recv().await;
-    };
-    tokio::select! {
-        report = work => report.map_err(failure),
-        () = twice => {
-            let _ = timeout(FAREWELL, scheduler.leave(key, id)).await;
-            Err(Failure::interrupted())
+            let stop = self.reaches(|mode| *mode != Mode::Run);
+            if timeout(RESTART_PAUSE, stop).await.is_ok() {
+                return Ok(T::default());
+            }
         }
     }
-}
 
-fn print(report: worker::Report, as_json: bool) {
-    match as_json {
-        true => println!(
-            "{}",
-            json!({"finished": report.finished, "lost": report.lost})
-        ),
-        false => println!(
-            "{} tasks finished, {} lost to another worker",
-            report.finished, report.lost
-        ),
+    async fn run_jobs(&self) -> Result<u64> {
+        let args = &self.args;
+        if args.no_jobs {
+            return Ok(0);
+        }
+        let options = agent::Options {
+            offer: Offer {
+                name: Some(
+                    args.worker_name
+                        .clone()
+                        .unwrap_or_else(machine::process_name),
+                ),
+                host: args.address.clone(),
+                cpus: args.cpus.or(args.capacity).unwrap_or_else(machine::cpus),
+                memory: args.memory.unwrap_or_else(machine::memory),
+                resources: args.resource.iter().cloned().collect(),
+                labels: args.label.clone(),
+                shards: vec![args.shard],
+            },
+            node: args.node,
+            runners: self.runners.clone(),
+            log: |line| tell(line),
+        };
+        let jobs = Jobs::new(self.client.clone(), args.pool);
+        let finished = agent::run(&jobs, &options, self.mode.clone()).await;
+        finished.map_err(failure)
+    }
+
+    async fn run_tasks(&self) -> Result<worker::Report> {
+        if self.role == (Role::Background { takes_tasks: false }) {
+            return Ok(worker::Report::default());
+        }
+        let mut tried = 0;
+        loop {
+            let id = match self.args.id {
+                Some(id) => id,
+                None => self.free_id(tried).await?,
+            };
+            match self.run_tasks_as(id).await {
+                Err(error)
+                    if self.args.id.is_none() && error.sqlstate() == Some(worker::ID_TAKEN) =>
+                {
+                    tried = id;
+                }
+                report => return report.map_err(failure),
+            }
+        }
+    }
+
+    /// The lowest id above `above` that no worker with a recent heartbeat has.
+    async fn free_id(&self, above: i32) -> Result<i32> {
+        let sql = "SELECT array_agg(worker_id ORDER BY worker_id) FROM worker \
+                   WHERE p_key = $1 AND worker_id > $2 AND last_seen > now() - interval '5 seconds'";
+        let key = self.args.key;
+        let rows = self.client.read(key, sql, &[&key, &above]).await;
+        let taken = rows.and_then(|rows| first_field::<Option<Vec<i32>>>(&rows));
+        let taken = taken.map_err(failure)?.unwrap_or_default();
+        let in_a_row = taken
+            .iter()
+            .zip(above + 1..)
+            .take_while(|(id, next)| *id == next);
+        Ok(above + 1 + in_a_row.count() as i32)
+    }
+
+    async fn run_tasks_as(&self, worker_id: i32) -> dbos_client::Result<worker::Report> {
+        let (key, slots) = (self.args.key, self.args.capacity.unwrap_or(SLOTS));
+        tell(format!(
+            "worker {worker_id} of key {key}: {slots} slots, until Ctrl-C"
+        ));
+        let options = worker::Options {
+            on_silence: |error| {
+                tell(format!(
+                    "dbos: no answer from the database ({error}): this worker keeps trying until it is stopped"
+                ));
+            },
+            ..worker::Options::new(Registration {
+                key,
+                worker_id,
+                slots,
+                shard: self.args.shard,
+                url: None,
+            })
+        };
+        let scheduler = Scheduler::new(self.client.clone());
+        let stop = self.reaches(|mode| *mode != Mode::Run);
+        tokio::select! {
+            report = worker::run_supervised(&scheduler, &options, self.runners.clone(), stop) => report,
+            () = self.reaches(|mode| *mode == Mode::Abort) => {
+                let _ = timeout(FAREWELL, scheduler.leave(key, worker_id)).await;
+                Ok(worker::Report::default())
+            }
+        }
     }
 }

@@ -25,11 +25,16 @@ pub struct Name {
 pub enum LogSource {
     Node(u16),
     Worker,
+    WorkerOf(u16),
 }
 
 fn log_source(text: &str) -> Result<LogSource, &'static str> {
     match text {
         "worker" => Ok(LogSource::Worker),
+        _ if text.starts_with("worker-") => text["worker-".len()..]
+            .parse()
+            .map(LogSource::WorkerOf)
+            .map_err(|_| "expected worker-N with a node id"),
         id => id
             .parse()
             .map(LogSource::Node)
@@ -41,7 +46,7 @@ fn log_source(text: &str) -> Result<LogSource, &'static str> {
 pub enum ClusterCommand {
     /// Create a cluster, or start the stopped nodes of an existing one
     ///
-    /// This starts only the nodes. `dbos up` also installs the services and starts a worker.
+    /// This starts only the nodes. `dbos up` also installs the services and starts workers.
     Up(UpArgs),
     /// Show the processes, partitions and replicas of a cluster
     Status {
@@ -53,7 +58,7 @@ pub enum ClusterCommand {
     },
     /// Print the log of a node or of the background worker
     Logs {
-        /// Node id, or `worker` for the worker of `dbos up` and the output of its tasks
+        /// Node id, or `worker` for the first worker of `dbos up`, or `worker-N` for that of node N
         #[arg(value_parser = log_source)]
         node: LogSource,
         /// Keep printing new lines as they are written
@@ -129,7 +134,7 @@ pub enum ClusterCommand {
         #[command(flatten)]
         name: Name,
     },
-    /// Stop the background worker, if there is one, and all nodes. The data is kept
+    /// Stop the background workers, if there are any, and all nodes. The data is kept
     Down(DownArgs),
     /// List your local clusters
     List {
@@ -166,6 +171,9 @@ pub enum ClusterCommand {
         /// Data directory of the cluster, which identifies the process
         #[arg(long)]
         data: PathBuf,
+        /// The node that the worker belongs to; absent for the first worker
+        #[arg(long)]
+        node: Option<u16>,
     },
 }
 

@@ -1,11 +1,13 @@
-//! The worker that `dbos up` runs in the background. A cluster has at most one.
+//! The workers that `dbos up` runs in the background, one per node.
 //!
-//! Only a command that holds the cluster's lock starts or stops it. The worker leads a session of
-//! its own, and its tasks inherit that session, so they can be found after the worker has died.
+//! All of them run jobs. The first also takes the tasks of `dbos task`. Only a command that holds
+//! the cluster's lock starts or stops them.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use dbos_client::first_field;
 use rustix::process::Signal;
 use scheduler::{Registration, Scheduler};
 use serde_json::{Value, json};
@@ -15,48 +17,81 @@ use super::home::ClusterSpec;
 use super::process;
 use crate::exit::{Failure, Result, tell};
 use crate::service::failure;
+use crate::worker::{Role, SLOTS, WorkerArgs};
 
 /// Far from the ids that users give their own workers, which start at 1.
 pub const ID: i32 = 1000;
 /// The partition key that `dbos task submit` uses by default.
 const KEY: i32 = 0;
-pub const SLOTS: i32 = 4;
+const POOL: i32 = 0;
 
-/// How long the worker may take to register.
+/// How long a worker may take to register.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long running tasks may take to finish when the worker is stopped.
+/// How long running tasks may take to finish when the workers are stopped.
 const GRACE: Duration = Duration::from_secs(10);
-/// How long the worker may then take to kill them and return them to the queue.
+/// How long the workers may then take to kill them and return them to the queue.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
 
-/// A worker that accepts tasks.
+/// A worker that accepts work.
 pub struct Running {
+    pub node: u16,
     pub pid: u32,
     /// False if it was running before.
     pub started: bool,
 }
 
-fn registration() -> Registration {
-    Registration {
-        key: KEY,
-        worker_id: ID,
-        slots: SLOTS,
-        shard: 0,
-        url: None,
+/// The first worker, which belongs to the node with the lowest id.
+pub fn first(spec: &ClusterSpec) -> Daemon {
+    daemon(spec, None)
+}
+
+/// The worker of a node, which need not be a member any more.
+pub fn of_node(spec: &ClusterSpec, node: u16) -> Daemon {
+    daemon(spec, Some(node).filter(|node| *node != first_node(spec)))
+}
+
+fn first_node(spec: &ClusterSpec) -> u16 {
+    spec.ids().into_iter().min().unwrap_or(1)
+}
+
+fn daemon(spec: &ClusterSpec, node: Option<u16>) -> Daemon {
+    let mut args = vec!["cluster".into(), "worker".into()];
+    args.extend(node.map(|node| format!("--node={node}").into()));
+    args.extend(["--name", &spec.name, "--data"].map(Into::into));
+    args.push(spec.data.clone().into());
+    let stem = node.map_or("worker".into(), |node| format!("worker-{node}"));
+    Daemon {
+        label: node.map_or("the worker".into(), |node| {
+            format!("the worker of node {node}")
+        }),
+        args,
+        pid_path: spec.worker_pid_path().with_file_name(format!("{stem}.pid")),
+        log_path: spec.worker_log_path().with_file_name(format!("{stem}.log")),
     }
 }
 
-pub fn daemon(spec: &ClusterSpec) -> Daemon {
-    let words = ["cluster", "worker", "--name", &spec.name, "--data"];
-    let mut args = words.map(Into::into).to_vec();
-    args.push(spec.data.clone().into());
-    Daemon {
-        label: "the worker".into(),
-        args,
-        pid_path: spec.worker_pid_path(),
-        log_path: spec.worker_log_path(),
-    }
+/// The nodes that may have a worker besides the first: the members, and those with a pid file.
+fn further_nodes(spec: &ClusterSpec) -> BTreeSet<u16> {
+    let files = std::fs::read_dir(&spec.data)
+        .into_iter()
+        .flatten()
+        .flatten();
+    let recorded = files.filter_map(|file| {
+        let name = file.file_name().into_string().ok()?;
+        name.strip_prefix("worker-")?
+            .strip_suffix(".pid")?
+            .parse()
+            .ok()
+    });
+    recorded.chain(spec.ids()).collect()
+}
+
+pub fn all(spec: &ClusterSpec) -> Vec<Daemon> {
+    let nodes = [None]
+        .into_iter()
+        .chain(further_nodes(spec).into_iter().map(Some));
+    nodes.map(|node| daemon(spec, node)).collect()
 }
 
 pub fn as_json(spec: &ClusterSpec, pid: Option<u32>) -> Value {
@@ -64,8 +99,17 @@ pub fn as_json(spec: &ClusterSpec, pid: Option<u32>) -> Value {
     json!({"id": ID, "key": KEY, "slots": SLOTS, "pid": pid, "log": log.to_string_lossy()})
 }
 
-/// The body of the worker's process. `data` tells it from the workers of other homes.
-pub async fn run(spec: &ClusterSpec, data: &Path) -> Result<()> {
+/// The worker of each node, for JSON output.
+pub fn list_json(spec: &ClusterSpec) -> Value {
+    let describe = |node: u16| {
+        let daemon = of_node(spec, node);
+        json!({"node": node, "pid": daemon.pid(), "log": daemon.log_path.to_string_lossy()})
+    };
+    spec.ids().into_iter().map(describe).collect()
+}
+
+/// The body of a worker's process. `data` tells it from the workers of other homes.
+pub async fn run(spec: &ClusterSpec, data: &Path, node: Option<u16>) -> Result<()> {
     if spec.data != data {
         return Err(Failure::usage(format!(
             "the data of cluster {} is not in {}",
@@ -73,34 +117,71 @@ pub async fn run(spec: &ClusterSpec, data: &Path) -> Result<()> {
             data.display()
         )));
     }
-    crate::worker::run_unattended(&spec.target(), registration()).await
+    let takes_tasks = node.is_none();
+    let node = node.unwrap_or_else(|| first_node(spec));
+    let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
+    tell(format!("the worker of node {node} started at {now}"));
+    let args = WorkerArgs {
+        id: Some(ID),
+        key: KEY,
+        pool: POOL,
+        node: Some(node.into()),
+        worker_name: Some(format!("node-{node}")),
+        address: "127.0.0.1".into(),
+        target: spec.target(),
+        ..WorkerArgs::default()
+    };
+    crate::worker::run(args, Role::Background { takes_tasks }).await
 }
 
-/// Starts the worker unless it is running, and waits until it accepts tasks.
-pub async fn ensure_running(spec: &ClusterSpec, scheduler: &Scheduler) -> Result<Running> {
-    let daemon = daemon(spec);
-    if daemon.is_stopping() {
-        stop(spec)?;
-    }
+/// Starts the workers that are not running, and waits until all accept work. The first comes first.
+pub async fn ensure_running(spec: &ClusterSpec, scheduler: &Scheduler) -> Result<Vec<Running>> {
+    let mut nodes = spec.ids();
+    nodes.sort_unstable();
+    let unwanted = further_nodes(spec)
+        .into_iter()
+        .filter(|node| !nodes[1..].contains(node));
+    let mut obsolete: Vec<Daemon> = unwanted.map(|node| daemon(spec, Some(node))).collect();
+    obsolete.extend(all(spec).into_iter().filter(Daemon::is_stopping));
+    stop_daemons(spec, &obsolete)?;
+    let workers = nodes.iter().map(|node| ensure_one(spec, scheduler, *node));
+    futures::future::try_join_all(workers).await
+}
+
+async fn ensure_one(spec: &ClusterSpec, scheduler: &Scheduler, node: u16) -> Result<Running> {
+    let (daemon, takes_tasks) = (of_node(spec, node), node == first_node(spec));
     // A worker that was suspended with SIGSTOP would never take a task.
     daemon.signal(Signal::CONT)?;
+    let predecessor = job_worker_id(scheduler, node).await?;
     let mut started = false;
     let deadline = Instant::now() + START_TIMEOUT;
     while Instant::now() < deadline {
+        let is_ready = (!takes_tasks || accepts_tasks(scheduler).await?)
+            && (!started || job_worker_id(scheduler, node).await? > predecessor);
         match daemon.pid() {
-            Some(pid) if accepts_tasks(scheduler).await? => return Ok(Running { pid, started }),
+            Some(pid) if is_ready => return Ok(Running { node, pid, started }),
             Some(_) => tokio::time::sleep(POLL).await,
             None if started => return Err(daemon.failure("ended while starting")),
             None => {
                 // The tasks of a killed worker must not run beside their second attempts.
                 daemon.kill_with_descendants()?;
-                expire_registration(scheduler).await?;
+                if takes_tasks {
+                    expire_registration(scheduler).await?;
+                }
                 daemon.start()?;
                 started = true;
             }
         }
     }
     Err(daemon.failure(&format!("does not accept tasks after {START_TIMEOUT:?}")))
+}
+
+/// The id under which a worker of the node last joined the pool.
+async fn job_worker_id(scheduler: &Scheduler, node: u16) -> Result<Option<i32>> {
+    let sql = "SELECT max(worker_id) FROM sched.worker WHERE pool = $1 AND name = $2";
+    let name = format!("node-{node}");
+    let rows = scheduler.client().read(POOL, sql, &[&POOL, &name]).await;
+    rows.and_then(|rows| first_field(&rows)).map_err(failure)
 }
 
 /// A worker that is shutting down is registered with no slots.
@@ -116,7 +197,14 @@ async fn expire_registration(scheduler: &Scheduler) -> Result<()> {
     let Some(seen) = last_seen().await? else {
         return Ok(());
     };
-    let heartbeat = scheduler::worker::Options::new(registration()).heartbeat;
+    let registration = Registration {
+        key: KEY,
+        worker_id: ID,
+        slots: SLOTS,
+        shard: 0,
+        url: None,
+    };
+    let heartbeat = scheduler::worker::Options::new(registration).heartbeat;
     tokio::time::sleep(heartbeat * 2).await;
     scheduler.expire(KEY, ID, seen).await.map_err(failure)?;
     match last_seen().await? {
@@ -128,28 +216,39 @@ async fn expire_registration(scheduler: &Scheduler) -> Result<()> {
     }
 }
 
-/// Stops the worker and its tasks. Returns false if it was not running.
+/// Stops all workers and their tasks. Returns how many were running.
 ///
 /// Tasks that do not finish within [`GRACE`] are killed, and run again under the next worker.
-pub fn stop(spec: &ClusterSpec) -> Result<bool> {
-    let daemon = daemon(spec);
-    let pid = daemon.pid();
-    // Without a quorum the worker cannot record a result, so waiting for it gains nothing.
-    if let Some(pid) = pid
-        && spec.have_majority(&process::active_nodes(spec))
-    {
-        let progress = crate::output::spinner("waiting for the worker's tasks to finish");
-        daemon.terminate(pid)?;
-        let ended = daemon.wait_for_exit(pid, GRACE);
+pub fn stop(spec: &ClusterSpec) -> Result<usize> {
+    stop_daemons(spec, &all(spec))
+}
+
+fn stop_daemons(spec: &ClusterSpec, daemons: &[Daemon]) -> Result<usize> {
+    let mut running: Vec<_> = daemons.iter().filter_map(|d| Some((d, d.pid()?))).collect();
+    let count = running.len();
+    // Without a quorum a worker cannot record a result, so waiting for it gains nothing.
+    if count > 0 && spec.have_majority(&process::active_nodes(spec)) {
+        let progress = crate::output::spinner("waiting for the workers' tasks to finish");
+        terminate(&mut running, GRACE)?;
         progress.finish_and_clear();
-        if !ended {
+        if !running.is_empty() {
             tell(format!(
-                "the worker did not finish within {GRACE:?}: its tasks are killed and will run again"
+                "a worker did not finish within {GRACE:?}: its tasks are killed and will run again"
             ));
-            daemon.terminate(pid)?;
-            daemon.wait_for_exit(pid, ABORT_TIMEOUT);
+            terminate(&mut running, ABORT_TIMEOUT)?;
         }
     }
-    daemon.kill_with_descendants()?;
-    Ok(pid.is_some())
+    daemons.iter().try_for_each(Daemon::kill_with_descendants)?;
+    Ok(count)
+}
+
+/// Sends SIGTERM, and keeps in `running` those that have not ended after `timeout`.
+fn terminate(running: &mut Vec<(&Daemon, u32)>, timeout: Duration) -> Result<()> {
+    for (daemon, pid) in running.iter() {
+        daemon.terminate(*pid)?;
+    }
+    let deadline = Instant::now() + timeout;
+    let left = || deadline.saturating_duration_since(Instant::now());
+    running.retain(|(daemon, pid)| !daemon.wait_for_exit(*pid, left()));
+    Ok(())
 }

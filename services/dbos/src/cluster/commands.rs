@@ -65,8 +65,8 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             name,
         } => rollback::run(&ClusterSpec::existing(&name.name)?, &to, yes, json).await,
         ClusterCommand::Down(args) => system::down(args).await,
-        ClusterCommand::Worker { name, data } => {
-            background::run(&ClusterSpec::existing(&name.name)?, &data).await
+        ClusterCommand::Worker { name, data, node } => {
+            background::run(&ClusterSpec::existing(&name.name)?, &data, node).await
         }
         ClusterCommand::List { name, json } => list(name.as_deref(), json),
         ClusterCommand::Destroy { name, yes, all } => match all {
@@ -123,6 +123,7 @@ async fn logs(spec: &ClusterSpec, source: LogSource, follow: bool) -> Result<()>
     let path = match source {
         LogSource::Node(node) => spec.check_node(node).map(|()| spec.log_path(node))?,
         LogSource::Worker => spec.worker_log_path(),
+        LogSource::WorkerOf(node) => background::of_node(spec, node).log_path,
     };
     let mut file = std::fs::File::open(&path)
         .map(BufReader::new)
@@ -291,7 +292,9 @@ fn to_destroy(name: &str) -> Result<Option<ClusterSpec>> {
 pub fn destroy(spec: &ClusterSpec) -> Result<()> {
     spec.owns_data()?;
     let _progress = spinner(format!("removing cluster {}", spec.name));
-    background::daemon(spec).kill_with_descendants()?;
+    for worker in background::all(spec) {
+        worker.kill_with_descendants()?;
+    }
     for node in spec.ids() {
         process::kill(spec, node)?;
     }

@@ -142,6 +142,14 @@ impl Daemon {
             left.iter().try_for_each(|pid| signal(*pid, Signal::KILL))?;
             std::thread::sleep(Duration::from_millis(10));
         }
+        // A worker's runners have sessions of their own. They exit when they have killed their tasks.
+        let runner = [scheduler::runner::RUNNER_NAME.as_bytes(), b"\0"].concat();
+        let is_runner = |pid: u32| command_line(pid).is_ok_and(|line| line.starts_with(&runner));
+        while Instant::now() < deadline
+            && all_pids().any(|pid| is_runner(pid) && self.is_ancestor_of(pid))
+        {
+            std::thread::sleep(Duration::from_millis(10));
+        }
         self.remove_pid_files();
         Ok(())
     }

@@ -2,7 +2,7 @@
 //!
 //! `$XDG_DATA_HOME/dbos/NAME/cluster.toml` describes cluster NAME, wherever its data is; without `--data` the data is
 //! beside it: `.dbos-cluster` (the cluster's identity), `node-1/` (config.toml, pid, data/), `node-2/`, ... and `logs/node-1.log`, ....
-//! The background worker adds `worker.pid` and `logs/worker.log`.
+//! The background workers add `worker[-N].pid` and `logs/worker[-N].log`.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

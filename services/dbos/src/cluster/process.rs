@@ -1,6 +1,5 @@
 //! The node processes of a local cluster.
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -38,10 +37,6 @@ pub fn active_nodes(spec: &ClusterSpec) -> Vec<u16> {
     let mut nodes = spec.ids();
     nodes.retain(|node| running(spec, *node).is_some() && !paused(spec, *node));
     nodes
-}
-
-pub fn working_directory(pid: u32) -> Option<PathBuf> {
-    std::fs::read_link(format!("/proc/{pid}/cwd")).ok()
 }
 
 /// SIGSTOP, or SIGCONT; false if the node does not run.

@@ -40,6 +40,11 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
             background::ID,
             escape::path(&log)
         );
+        for node in spec.ids().into_iter().skip(1) {
+            let pid = background::of_node(spec, node).pid();
+            let state = pid.map_or("stopped".into(), |pid| format!("pid {pid}"));
+            println!("worker of node {node}: {state}");
+        }
     }
     match tables {
         Some(tables) => tables
@@ -52,7 +57,7 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
 
 /// The pid of the background worker. The outer `None` means that the cluster never had one.
 fn worker(spec: &ClusterSpec) -> Option<Option<u32>> {
-    let pid = background::daemon(spec).pid();
+    let pid = background::first(spec).pid();
     (pid.is_some() || spec.worker_log_path().exists()).then_some(pid)
 }
 
@@ -106,6 +111,7 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
         "partitions": spec.partitions,
         "durability": spec.durability(),
         "worker": worker(spec).map(|pid| background::as_json(spec, pid)),
+        "workers": background::list_json(spec),
         "data": spec.data,
         "nodes": spec.ids().into_iter().map(node).collect::<Vec<_>>(),
         "answers": tables.is_some(),

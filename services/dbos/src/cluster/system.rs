@@ -1,4 +1,4 @@
-//! `dbos up` and `dbos down`: the nodes, the three services and a background worker as one unit.
+//! `dbos up` and `dbos down`: the nodes, the three services and the background workers as one unit.
 //!
 //! Each step of `up` looks at what exists and does only what is missing. Running it again is
 //! therefore the recovery from any interruption.
@@ -25,7 +25,7 @@ pub async fn up(args: UpArgs) -> Result<()> {
     ClusterSpec::remove_unfinished(&args.name, up::data_directory(&args)?)?;
     let nodes = up::up_locked(&args).await?;
     let flag = nodes.spec.name_flag();
-    let (services, worker) = tokio::select! {
+    let (services, workers) = tokio::select! {
         started = start_services(&nodes.spec) => started.map_err(Failure::behind_changes)?,
         () = interrupts.recv() => {
             return Err(Failure::interrupted().hint(format!(
@@ -34,28 +34,28 @@ pub async fn up(args: UpArgs) -> Result<()> {
         }
     };
     match args.json {
-        true => print_json(&nodes, &services, &worker),
-        false => print_text(&nodes, &services, &worker),
+        true => print_json(&nodes, &services, &workers),
+        false => print_text(&nodes, &services, &workers),
     }
     Ok(())
 }
 
-async fn start_services(spec: &ClusterSpec) -> Result<(Vec<Outcome>, background::Running)> {
+async fn start_services(spec: &ClusterSpec) -> Result<(Vec<Outcome>, Vec<background::Running>)> {
     up::wait_serving(spec).await?;
     let progress = spinner("installing the services");
     let client = service::client(&spec.target()).await?;
     let services = install::migrate_services(&client).await?;
-    progress.set_message("starting the worker");
-    let worker = background::ensure_running(spec, &Scheduler::new(client)).await?;
+    progress.set_message("starting the workers");
+    let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;
     progress.finish_and_clear();
-    Ok((services, worker))
+    Ok((services, workers))
 }
 
 /// One shell line for each service. Each can be pasted any number of times.
 fn examples(spec: &ClusterSpec) -> [String; 3] {
     let flag = spec.name_flag();
     [
-        format!("dbos task submit{flag} --wait 30s -- echo hello && dbos task list{flag}"),
+        format!("dbos run{flag} -- echo hello && dbos job list{flag}"),
         format!(
             "echo hello | dbos fs put{flag} --force - /dbos-hello.txt && \
              dbos fs cat{flag} /dbos-hello.txt"
@@ -72,7 +72,7 @@ fn url(spec: &ClusterSpec) -> String {
         .map_or_else(|| spec.first_url(), |node| spec.url(*node))
 }
 
-fn print_text(nodes: &Started, services: &[Outcome], worker: &background::Running) {
+fn print_text(nodes: &Started, services: &[Outcome], workers: &[background::Running]) {
     let spec = &nodes.spec;
     let flag = spec.name_flag();
     commands::print_started(nodes);
@@ -82,58 +82,58 @@ fn print_text(nodes: &Started, services: &[Outcome], worker: &background::Runnin
     };
     let services: Vec<String> = services.iter().map(describe).collect();
     println!("services: {}", services.join(", "));
-    println!(
-        "worker {} is {}: process {}, {} slots",
-        background::ID,
-        match worker.started {
-            true => "running",
-            false => "already running",
-        },
-        worker.pid,
-        background::SLOTS
-    );
-    if let Some(directory) = process::working_directory(worker.pid) {
-        println!("  tasks run in {}", escape::path(&directory));
+    for worker in workers {
+        let state = if worker.started {
+            "running"
+        } else {
+            "already running"
+        };
+        println!(
+            "worker of node {} is {state}: process {}",
+            worker.node, worker.pid
+        );
     }
-    println!("  `dbos cluster logs worker{flag}` prints their output");
     println!("\nConnect:\n  dbos sql{flag}\n  psql {}", url(spec));
-    println!("\nTry a task, a file and a message:");
+    println!("\nTry a job, a file and a message:");
     for example in examples(spec) {
         println!("  {example}");
     }
     println!("\nStop everything and keep the data:\n  dbos down{flag}");
 }
 
-fn print_json(nodes: &Started, services: &[Outcome], worker: &background::Running) {
+fn print_json(nodes: &Started, services: &[Outcome], workers: &[background::Running]) {
     let spec = &nodes.spec;
     let service =
         |outcome: &Outcome| json!({"name": outcome.service, "installed": outcome.installed});
     let mut report = commands::started_json(nodes);
     report["url"] = url(spec).into();
     report["services"] = services.iter().map(service).collect();
-    report["worker"] = background::as_json(spec, Some(worker.pid));
-    report["worker"]["started"] = worker.started.into();
+    if let Some(first) = workers.first() {
+        report["worker"] = background::as_json(spec, Some(first.pid));
+        report["worker"]["started"] = first.started.into();
+    }
+    report["workers"] = background::list_json(spec);
     report["examples"] = json!(examples(spec));
     println!("{report}");
 }
 
-/// Stops the worker while it can still report to the nodes, then stops the nodes.
+/// Stops the workers while they can still report to the nodes, then stops the nodes.
 pub async fn down(args: DownArgs) -> Result<()> {
     let (spec, _lock) = commands::to_change(&args.name).await?;
-    let worker_stopped = background::stop(&spec)?;
+    let workers_stopped = background::stop(&spec)?;
     let stopped = process::stop(&spec, spec.ids().into_iter())?;
     if args.json {
         let report = json!({
             "name": spec.name,
             "nodes_stopped": stopped,
-            "worker_stopped": worker_stopped,
+            "worker_stopped": workers_stopped > 0,
             "data": spec.data.to_string_lossy(),
         });
         println!("{report}");
         return Ok(());
     }
-    if worker_stopped {
-        println!("worker {} stopped", background::ID);
+    if workers_stopped > 0 {
+        println!("{workers_stopped} workers stopped");
     }
     println!(
         "cluster {}: {stopped} nodes stopped; data kept in {}",

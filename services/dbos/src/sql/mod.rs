@@ -16,13 +16,14 @@ mod shell;
 mod source;
 mod transaction;
 
+pub use decode::decode;
+
 use std::io::{IsTerminal, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crate::args::SqlArgs;
 use crate::exit::{Failure, Result, tell};
-use decode::decode;
 pub use query::query;
 use script::{End, Script};
 use session::Session;

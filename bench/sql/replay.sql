@@ -1,0 +1,81 @@
+-- Replays a trace in virtual time through the scheduler's own procedures.
+
+-- Creates a pool with one worker whose lease outlasts the trace. Returns false if the pool exists.
+CREATE OR REPLACE FUNCTION sched.replay_begin(in_pool int4, in_cpus int4)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO sched.pool (pool, lane_window) VALUES (in_pool, 1000000) ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    PERFORM sched.join(in_pool, jsonb_build_object('cpus', in_cpus, 'memory', 0));
+    UPDATE sched.worker w SET lease_until = 'infinity' WHERE w.pool = in_pool;
+    RETURN true;
+END
+$$;
+
+-- Ends and submits jobs at one moment, schedules, and returns the jobs that have started.
+CREATE OR REPLACE FUNCTION sched.replay_step(
+    in_pool int4, in_now_s float8, in_ended int8[], in_submitted jsonb)
+RETURNS int8[] LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := to_timestamp(in_now_s);
+    id      int8;
+    spec    jsonb;
+    seen    int8;
+BEGIN
+    PERFORM sched.lock_pool(in_pool);
+    SELECT w.serial INTO seen FROM sched.worker w WHERE w.pool = in_pool AND w.worker_id = 1;
+    FOREACH id IN ARRAY in_ended LOOP
+        PERFORM sched.end_attempt(in_pool, at_time, 1, id, 0, 1, 'exit', 0);
+        PERFORM sched.replay_forget(in_pool, id);
+    END LOOP;
+    FOR spec IN SELECT e FROM jsonb_array_elements(in_submitted) e LOOP
+        PERFORM sched.add_job(in_pool, at_time, spec, false);
+    END LOOP;
+    WHILE sched.dispatch(in_pool, at_time) >= 256 LOOP
+    END LOOP;
+    RETURN ARRAY(SELECT r.job_id FROM sched.running r
+                 WHERE r.pool = in_pool AND r.worker_id = 1 AND r.serial > seen);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.replay_forget(in_pool int4, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE sched.job j SET expired = true WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    WHILE sched.purge(in_pool, in_job_id) LOOP
+    END LOOP;
+END
+$$;
+
+-- Removes the pool, also after an interrupted replay.
+CREATE OR REPLACE FUNCTION sched.replay_end(in_pool int4) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    id int8;
+BEGIN
+    FOR id IN SELECT j.job_id FROM sched.job j WHERE j.pool = in_pool LOOP
+        PERFORM sched.replay_forget(in_pool, id);
+    END LOOP;
+    DELETE FROM sched.queue x WHERE x.pool = in_pool;
+    DELETE FROM sched.running x WHERE x.pool = in_pool;
+    DELETE FROM sched.reservation x WHERE x.pool = in_pool;
+    DELETE FROM sched.account x WHERE x.pool = in_pool;
+    DELETE FROM sched.model x WHERE x.pool = in_pool;
+    DELETE FROM sched.worker x WHERE x.pool = in_pool;
+    DELETE FROM sched.pool x WHERE x.pool = in_pool;
+END
+$$;
+
+-- A baseline from the literature (Tsafrir, Etsion and Feitelson, 2007): backfills the shortest
+-- first, by the mean of the user's last two run times.
+CREATE OR REPLACE FUNCTION sched.policy_last_two(in_pool int4, in_now timestamptz)
+RETURNS TABLE (job_id int8, task_index int8, estimate_s float8, backfill_rank float8,
+               placement text, shard int4)
+LANGUAGE sql AS $$
+    SELECT c.job_id, c.task_index, least((a.last_s + a.previous_s) / 2, c.time_limit_s),
+           least((a.last_s + a.previous_s) / 2, c.time_limit_s), 'pack', NULL::int4
+    FROM sched.candidates(in_pool) c
+    JOIN sched.account a ON a.pool = in_pool AND a.user_name = c.user_name
+    ORDER BY c.priority DESC, c.job_id, c.task_index
+$$;

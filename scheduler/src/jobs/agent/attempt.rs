@@ -1,0 +1,112 @@
+//! One attempt, from its order to its last event.
+
+use std::future::pending;
+
+use serde::Serialize;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::health::Probe;
+use super::order::{AttemptId, Order};
+use super::output::Log;
+use crate::jobs::Jobs;
+use crate::runner::{Cause, Deadline, Ended, Output, Runners};
+
+/// What the attempts of one registration of a worker share.
+pub struct Context {
+    pub jobs: Jobs,
+    pub runners: Runners,
+    pub host: String,
+    pub lease: watch::Receiver<Deadline>,
+    pub events: mpsc::UnboundedSender<Event>,
+}
+
+/// An element of the events that `sched.sync` takes.
+#[derive(Debug, Serialize)]
+pub struct Event {
+    #[serde(flatten)]
+    pub id: AttemptId,
+    #[serde(flatten)]
+    pub ended: Option<Ended>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub healthy: Option<bool>,
+}
+
+impl Event {
+    pub fn end(id: AttemptId, ended: Ended) -> Self {
+        Self {
+            id,
+            ended: Some(ended),
+            healthy: None,
+        }
+    }
+}
+
+/// Runs the attempt and stores its output. Its end is reported last, so that a job which has ended
+/// has its whole output.
+pub async fn run(
+    context: &Context,
+    mut order: Order,
+    gpus: Option<Vec<String>>,
+    stop: oneshot::Receiver<()>,
+) {
+    let mut log = Log::new(context, order.id, order.is_service());
+    let ended = execute(context, &mut order, gpus, stop, &mut log).await;
+    let ended = ended.unwrap_or_else(|error| Ended::not_started(&error));
+    if let (Cause::NotStarted, Some(detail)) = (ended.cause, &ended.detail) {
+        log.notice(detail);
+    }
+    log.finish().await;
+    let _ = context.events.send(Event::end(order.id, ended));
+}
+
+async fn execute(
+    context: &Context,
+    order: &mut Order,
+    gpus: Option<Vec<String>>,
+    stop: oneshot::Receiver<()>,
+    log: &mut Log<'_>,
+) -> std::io::Result<Ended> {
+    let (start, check) = order.prepare(gpus.as_deref())?;
+    for (stream, file) in [("stdout", &start.stdout), ("stderr", &start.stderr)] {
+        if let Some(file) = file {
+            log.notice(&format!("{stream} goes to {}", file.display()));
+        }
+    }
+    let probe = order.is_service().then(|| Probe {
+        check,
+        port: order.port.unwrap_or(0) as u16,
+        replica: start.clone(),
+    });
+    let report = |healthy| {
+        let _ = context.events.send(Event {
+            id: order.id,
+            ended: None,
+            healthy: Some(healthy),
+        });
+    };
+    let watch_health = async {
+        match &probe {
+            Some(probe) => probe.watch(context, report).await,
+            None => pending().await,
+        }
+    };
+    let mut runner = context.runners.take(Output::Piped)?;
+    let (finished, has_finished) = oneshot::channel();
+    let process = async {
+        let stop = async { drop(stop.await) };
+        let ended = tokio::select! {
+            ended = runner.link.run(start, context.lease.clone(), stop) => ended,
+            never = watch_health => match never {},
+        };
+        drop(finished);
+        ended
+    };
+    let output = async {
+        if let Some(pipes) = &mut runner.pipes {
+            log.collect(pipes, has_finished).await;
+        }
+    };
+    let (ended, ()) = tokio::join!(process, output);
+    context.runners.put_back(runner);
+    Ok(ended)
+}

@@ -1,0 +1,118 @@
+//! The part of a worker that runs the tasks of a pool.
+//!
+//! The agent joins the pool, and then calls `sched.sync` whenever a task ends, an order arrives or
+//! half a second has passed. It holds no state that matters after its death: its runners kill its
+//! tasks, and the pool requeues them when the lease has run out.
+
+mod attempt;
+mod expiry;
+mod health;
+mod order;
+mod output;
+mod session;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use dbos_client::{Error, Result};
+use serde::Serialize;
+use tokio::sync::watch;
+
+use super::{Jobs, is_not_installed};
+use crate::NOT_THERE;
+use crate::runner::Runners;
+use crate::worker::may_pass;
+use session::Session;
+
+const JOIN_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a worker offers: the argument of `sched.join`.
+#[derive(Clone, Debug, Serialize)]
+pub struct Offer {
+    pub name: Option<String>,
+    /// The address at which other tasks reach this worker's tasks.
+    pub host: String,
+    pub cpus: i32,
+    /// In bytes.
+    pub memory: u64,
+    pub resources: BTreeMap<String, u64>,
+    pub labels: Vec<String>,
+    /// The partitions whose data is near the worker.
+    pub shards: Vec<i32>,
+}
+
+#[derive(Clone)]
+pub struct Options {
+    pub offer: Offer,
+    /// If set, the worker's shards are the partitions that this node leads.
+    pub node: Option<i32>,
+    pub runners: Runners,
+    /// Receives messages for the worker's log.
+    pub log: fn(&str),
+}
+
+/// What the worker's owner asks of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    Run,
+    /// Stop the replicas of services, let other tasks finish, and leave.
+    Drain,
+    /// Kill all tasks and leave.
+    Abort,
+}
+
+/// Runs until `mode` asks it to stop, and returns the number of attempts that it has reported.
+/// It waits out an unreachable database and a scheduler that is not installed.
+pub async fn run(jobs: &Jobs, options: &Options, mode: watch::Receiver<Mode>) -> Result<u64> {
+    tokio::select! {
+        finished = serve(jobs, options, mode) => finished,
+        never = expiry::run(jobs) => match never {},
+    }
+}
+
+async fn serve(jobs: &Jobs, options: &Options, mut mode: watch::Receiver<Mode>) -> Result<u64> {
+    let mut spec = serde_json::json!(options.offer);
+    spec["limits"] = options.runners.limits().into();
+    let spec = spec.to_string();
+    let (mut finished, mut last_problem) = (0, String::new());
+    while *mode.borrow() == Mode::Run {
+        let params: dbos_client::Params<'_> = &[&spec];
+        let joined = tokio::select! {
+            joined = jobs.call("SELECT sched.join($1, $2::text::jsonb)", params) => joined,
+            _ = mode.changed() => break,
+        };
+        match joined {
+            Ok(worker_id) => {
+                let Offer { cpus, memory, .. } = options.offer;
+                (options.log)(&format!(
+                    "job worker {worker_id} of pool {}: {cpus} cpus, {} MiB, limits by {}",
+                    jobs.pool(),
+                    memory >> 20,
+                    options.runners.limits()
+                ));
+                finished += Session::new(jobs, options, worker_id).run(&mut mode).await;
+                last_problem.clear();
+            }
+            Err(error) if may_pass(&error) || is_not_installed(&error) => {
+                log_once(options, &mut last_problem, &error);
+                let _ = tokio::time::timeout(JOIN_PAUSE, mode.changed()).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(finished)
+}
+
+fn log_once(options: &Options, last_problem: &mut String, error: &Error) {
+    let problem = match error.sqlstate() {
+        Some(NOT_THERE) => "the pool has declared this worker lost: its tasks run again".into(),
+        _ if is_not_installed(error) => {
+            format!("no jobs run until `dbos up` or `dbos task install`: {error}")
+        }
+        _ => format!("cannot reach the job scheduler, and keeps trying: {error}"),
+    };
+    if *last_problem != problem {
+        (options.log)(&problem);
+        *last_problem = problem;
+    }
+}

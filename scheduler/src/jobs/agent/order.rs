@@ -1,0 +1,163 @@
+//! What `sched.sync` tells a worker, and how an order becomes a process.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use dbos_client::{Result, Row, field};
+use serde::{Deserialize, Serialize};
+
+use super::health::Check;
+use crate::runner::Start;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+pub struct AttemptId {
+    pub job_id: i64,
+    pub task_index: i64,
+    pub attempt: i32,
+}
+
+/// An order to start or to stop an attempt.
+#[derive(Debug)]
+pub struct Order {
+    pub serial: i64,
+    pub id: AttemptId,
+    pub stop: bool,
+    kind: String,
+    job_name: String,
+    cpus: i32,
+    memory: i64,
+    pub gpus: Option<i64>,
+    time_limit_s: Option<f64>,
+    pub port: Option<i32>,
+    peers: Option<String>,
+    spec: String,
+    environment: Option<String>,
+}
+
+/// `sched.launch.spec`.
+#[derive(Deserialize)]
+struct Launch {
+    command: Vec<String>,
+    script: Option<String>,
+    cwd: Option<PathBuf>,
+    #[serde(default)]
+    env: BTreeMap<String, String>,
+    stdout: Option<String>,
+    stderr: Option<String>,
+    health: Option<Check>,
+    task_name: Option<String>,
+}
+
+impl Order {
+    pub fn from_row(row: &Row) -> Result<Self> {
+        Ok(Self {
+            serial: field(row, 1)?,
+            id: AttemptId {
+                job_id: field(row, 2)?,
+                task_index: field(row, 3)?,
+                attempt: field(row, 4)?,
+            },
+            stop: field(row, 5)?,
+            kind: field(row, 6)?,
+            job_name: field(row, 7)?,
+            cpus: field(row, 8)?,
+            memory: field(row, 9)?,
+            gpus: field(row, 10)?,
+            time_limit_s: field(row, 11)?,
+            port: field(row, 12)?,
+            peers: field(row, 13)?,
+            spec: field(row, 14)?,
+            environment: field(row, 15)?,
+        })
+    }
+
+    pub fn is_service(&self) -> bool {
+        self.kind == "service"
+    }
+
+    /// The process to run and its health check. `gpus` are the devices that it may use.
+    pub fn prepare(&mut self, gpus: Option<&[String]>) -> std::io::Result<(Start, Option<Check>)> {
+        let launch: Launch = serde_json::from_str(&self.spec)?;
+        let mut variables = launch.env;
+        let mut own = self.variables();
+        own.extend(launch.task_name.map(|name| ("DBOS_TASK_NAME", name)));
+        own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
+        let script = launch.script.as_deref().unwrap_or_default();
+        if script.contains("\n#SBATCH") {
+            own.extend(self.slurm_variables());
+        }
+        variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
+        let time_limit = self.time_limit_s.map(Duration::try_from_secs_f64);
+        let start = Start {
+            command: launch.command,
+            script: launch.script,
+            cwd: launch.cwd,
+            environment: self.environment.take(),
+            variables,
+            stdout: launch.stdout.map(|pattern| self.file_name(&pattern)),
+            stderr: launch.stderr.map(|pattern| self.file_name(&pattern)),
+            truncate_files: self.id.attempt == 1 && self.kind == "single",
+            cpus: self.cpus.try_into().unwrap_or(0),
+            memory: self.memory.try_into().unwrap_or(0),
+            time_limit: time_limit.and_then(|limit| limit.ok()),
+            cgroup: None,
+        };
+        Ok((start, launch.health))
+    }
+
+    fn variables(&self) -> Vec<(&'static str, String)> {
+        let mut variables = vec![
+            ("DBOS_JOB_ID", self.id.job_id.to_string()),
+            ("DBOS_TASK_INDEX", self.id.task_index.to_string()),
+            ("DBOS_ATTEMPT", self.id.attempt.to_string()),
+            ("DBOS_CPUS", self.cpus.to_string()),
+        ];
+        variables.extend(self.port.map(|port| ("DBOS_PORT", port.to_string())));
+        if let Some(peers) = &self.peers {
+            variables.extend([
+                ("DBOS_GANG_RANK", self.id.task_index.to_string()),
+                ("DBOS_GANG_SIZE", peers.split(',').count().to_string()),
+                ("DBOS_GANG_PEERS", peers.clone()),
+            ]);
+        }
+        if self.is_service() {
+            variables.push(("DBOS_INSTANCE", self.job_name.clone()));
+            variables.extend(self.port.map(|port| ("PORT", port.to_string())));
+        }
+        variables
+    }
+
+    fn slurm_variables(&self) -> Vec<(&'static str, String)> {
+        let mut variables = vec![
+            ("SLURM_JOB_ID", self.id.job_id.to_string()),
+            ("SLURM_JOB_NAME", self.job_name.clone()),
+            ("SLURM_CPUS_PER_TASK", self.cpus.to_string()),
+        ];
+        if self.kind == "array" {
+            variables.push(("SLURM_ARRAY_JOB_ID", self.id.job_id.to_string()));
+            variables.push(("SLURM_ARRAY_TASK_ID", self.id.task_index.to_string()));
+        }
+        variables
+    }
+
+    /// Expands Slurm's placeholders in the name of an output file.
+    fn file_name(&self, pattern: &str) -> PathBuf {
+        let AttemptId {
+            job_id, task_index, ..
+        } = self.id;
+        // In Slurm each task of an array has a job id of its own.
+        let unique = match self.kind.as_str() {
+            "single" => job_id.to_string(),
+            _ => format!("{job_id}_{task_index}"),
+        };
+        let expand = |part: &str| {
+            part.replace("%j", &unique)
+                .replace("%A", &job_id.to_string())
+                .replace("%a", &task_index.to_string())
+                .replace("%x", &self.job_name.replace('/', "_"))
+        };
+        let parts: Vec<String> = pattern.split("%%").map(expand).collect();
+        parts.join("%").into()
+    }
+}

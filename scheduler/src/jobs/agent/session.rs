@@ -1,0 +1,280 @@
+//! One registration of a worker, from `sched.join` until it leaves or is lost.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dbos_client::{Error, Params, Result, first_field};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::attempt::{self, Context, Event};
+use super::order::{AttemptId, Order};
+use super::{Mode, Options, log_once};
+use crate::NOT_THERE;
+use crate::jobs::Jobs;
+use crate::runner::{Cause, Deadline, Ended};
+
+const SYNC_INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// A busy worker gets its orders with each sync. Only an idle one waits for them.
+const IDLE_AFTER: Duration = Duration::from_millis(5);
+const AWAIT_ORDERS: Duration = Duration::from_secs(5);
+/// The share of the lease after which the runners kill. The rest covers the killing, and the drift
+/// between the clocks.
+const LEASE_SHARE: f64 = 0.85;
+/// Renewals that extend the lease by less are not passed on to the runners.
+const RENEWAL_MIN: Duration = Duration::from_millis(250);
+/// `sched.sync` returns at most this many orders.
+const ORDERS_MAX: usize = 32;
+const EVENTS_MAX: usize = 256;
+/// How long a worker that stops tries to say so.
+const FAREWELL: Duration = Duration::from_secs(2);
+/// Devices are numbered only up to here, so that a huge count costs no memory.
+const GPUS_MAX: u64 = 1024;
+
+struct Running {
+    stop: Option<oneshot::Sender<()>>,
+    is_service: bool,
+    gpus: Vec<String>,
+}
+
+pub struct Session<'a> {
+    options: &'a Options,
+    context: Arc<Context>,
+    worker_id: i32,
+    /// The serial of the last order that was carried out.
+    seen: i64,
+    lease: watch::Sender<Deadline>,
+    running: HashMap<AttemptId, Running>,
+    incoming: mpsc::UnboundedReceiver<Event>,
+    unreported: Vec<Event>,
+    /// At most one call of `sched.await_orders`. It yields the serial after which an order exists.
+    awaiting: JoinSet<Option<i64>>,
+    /// `None` if the worker offers no GPU.
+    free_gpus: Option<Vec<String>>,
+    shards: Vec<i32>,
+    draining: bool,
+    finished: u64,
+}
+
+impl<'a> Session<'a> {
+    pub fn new(jobs: &Jobs, options: &'a Options, worker_id: i32) -> Self {
+        let (lease, lease_receiver) = watch::channel(Deadline::PAST);
+        let (events, incoming) = mpsc::unbounded_channel();
+        let context = Context {
+            jobs: jobs.clone(),
+            runners: options.runners.clone(),
+            host: options.offer.host.clone(),
+            lease: lease_receiver,
+            events,
+        };
+        Self {
+            options,
+            context: Arc::new(context),
+            worker_id,
+            seen: 0,
+            lease,
+            running: HashMap::new(),
+            incoming,
+            unreported: Vec::new(),
+            awaiting: JoinSet::new(),
+            free_gpus: options.offer.resources.get("gpu").map(|n| gpu_names(*n)),
+            shards: options.offer.shards.clone(),
+            draining: false,
+            finished: 0,
+        }
+    }
+
+    /// Returns the number of reported attempts. No process of the session is left by then.
+    pub async fn run(mut self, mode: &mut watch::Receiver<Mode>) -> u64 {
+        let mut abort = mode.clone();
+        tokio::select! {
+            () = self.work(mode) => {}
+            _ = abort.wait_for(|mode| *mode == Mode::Abort) => {}
+        }
+        self.lease.send_replace(Deadline::PAST);
+        while !self.running.is_empty()
+            && let Some(event) = self.incoming.recv().await
+        {
+            self.note(event);
+        }
+        // `sched.leave` requeues what was killed just now, without counting it as a loss.
+        let was_killed = |ended: &Ended| ended.cause == Cause::WorkerLost;
+        self.unreported
+            .retain(|event| !event.ended.as_ref().is_some_and(was_killed));
+        self.draining = true;
+        let _ = timeout(FAREWELL, self.leave()).await;
+        self.finished
+    }
+
+    async fn leave(&mut self) -> Result<()> {
+        while !self.unreported.is_empty() {
+            self.sync().await?;
+        }
+        let sql = "SELECT sched.leave($1, $2)";
+        self.context.jobs.execute(sql, &[&self.worker_id]).await?;
+        Ok(())
+    }
+
+    /// Returns when the worker has drained, or when the pool has declared it lost.
+    async fn work(&mut self, mode: &mut watch::Receiver<Mode>) {
+        let mut last_problem = String::new();
+        loop {
+            if *mode.borrow_and_update() != Mode::Run {
+                self.drain();
+            }
+            while let Ok(event) = self.incoming.try_recv() {
+                self.note(event);
+            }
+            if self.draining && self.running.is_empty() {
+                return;
+            }
+            match self.sync().await {
+                Ok(has_more) => {
+                    last_problem.clear();
+                    if !has_more {
+                        self.idle(mode).await;
+                    }
+                }
+                Err(error) => {
+                    log_once(self.options, &mut last_problem, &error);
+                    if error.sqlstate() == Some(NOT_THERE) {
+                        return;
+                    }
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    fn drain(&mut self) {
+        self.draining = true;
+        for running in self.running.values_mut().filter(|r| r.is_service) {
+            running.stop = None;
+        }
+    }
+
+    fn note(&mut self, event: Event) {
+        if event.ended.is_some()
+            && let Some(running) = self.running.remove(&event.id)
+            && let Some(free) = &mut self.free_gpus
+        {
+            free.extend(running.gpus);
+        }
+        self.unreported.push(event);
+    }
+
+    /// Reports events and carries out orders. Returns true if more of either are waiting.
+    async fn sync(&mut self) -> Result<bool> {
+        let events = &self.unreported[..self.unreported.len().min(EVENTS_MAX)];
+        let json = serde_json::to_string(events).map_err(|e| Error::request(e.to_string()))?;
+        let sql = "SELECT * FROM sched.sync($1, $2, $3, $4::text::jsonb, $5)";
+        let params: Params<'_> = &[&self.worker_id, &self.seen, &json, &self.draining];
+        // S2: the pool's lease begins later than this one, so it also ends later.
+        let sent = Deadline::now();
+        let rows = self.context.jobs.execute(sql, params).await?;
+        let reported = self.unreported.drain(..events.len());
+        self.finished += reported.filter(|event| event.ended.is_some()).count() as u64;
+        let lease = Duration::from_secs_f64(first_field::<f64>(&rows)? * LEASE_SHARE);
+        if sent.plus(lease) > self.lease.borrow().plus(RENEWAL_MIN) {
+            self.lease.send_replace(sent.plus(lease));
+        }
+        // After a slow response, a new task would be killed almost at once.
+        if sent.plus(lease).left() < lease / 2 {
+            return Ok(true);
+        }
+        for row in &rows[1..] {
+            self.obey(Order::from_row(row)?);
+        }
+        self.follow_leaders().await?;
+        Ok(rows.len() > ORDERS_MAX || !self.unreported.is_empty())
+    }
+
+    fn obey(&mut self, order: Order) {
+        self.seen = order.serial;
+        if let Some(running) = self.running.get_mut(&order.id) {
+            running.stop = running.stop.take().filter(|_| !order.stop);
+            return;
+        }
+        if order.stop || self.draining {
+            // If the attempt has run here, its own end is reported first, and this one is ignored.
+            let cause = if order.stop {
+                Cause::Stopped
+            } else {
+                Cause::Returned
+            };
+            return self.note(Event::end(order.id, Ended::because(cause)));
+        }
+        let wanted = order.gpus.unwrap_or(0) as usize;
+        let take = |free: &mut Vec<String>| free.drain(..wanted.min(free.len())).collect();
+        let gpus: Option<Vec<String>> = self.free_gpus.as_mut().map(take);
+        let (stop, stopped) = oneshot::channel();
+        let running = Running {
+            stop: Some(stop),
+            is_service: order.is_service(),
+            gpus: gpus.clone().unwrap_or_default(),
+        };
+        self.running.insert(order.id, running);
+        let context = self.context.clone();
+        tokio::spawn(async move { attempt::run(&context, order, gpus, stopped).await });
+    }
+
+    async fn follow_leaders(&mut self) -> Result<()> {
+        let (jobs, Some(node)) = (&self.context.jobs, self.options.node) else {
+            return Ok(());
+        };
+        let topology = jobs.client().topology();
+        let partitions = (0..).zip(&topology.leaders);
+        let led = partitions.filter(|(_, leader)| **leader == Some(node));
+        let shards: Vec<i32> = led.map(|(partition, _)| partition).collect();
+        if shards != self.shards {
+            let sql = "SELECT sched.set_shards($1, $2, $3)";
+            jobs.execute(sql, &[&self.worker_id, &shards]).await?;
+            self.shards = shards;
+        }
+        Ok(())
+    }
+
+    /// Returns when there is a reason to sync.
+    async fn idle(&mut self, mode: &mut watch::Receiver<Mode>) {
+        let next_sync = Instant::now() + SYNC_INTERVAL;
+        loop {
+            tokio::select! {
+                Some(event) = self.incoming.recv() => return self.note(event),
+                Some(awaited) = self.awaiting.join_next() => {
+                    if awaited.is_ok_and(|after| after == Some(self.seen)) {
+                        return;
+                    }
+                }
+                () = sleep(IDLE_AFTER), if self.awaiting.is_empty() => self.await_orders(),
+                () = sleep_until(next_sync) => return,
+                Ok(()) = mode.changed() => return,
+            }
+        }
+    }
+
+    fn await_orders(&mut self) {
+        let (jobs, worker_id, seen) = (self.context.jobs.clone(), self.worker_id, self.seen);
+        self.awaiting.spawn(async move {
+            let sql = "SELECT sched.await_orders($1, $2, $3, $4)";
+            let params: Params<'_> = &[&worker_id, &seen];
+            let found: Result<bool> = jobs.call_waiting(sql, params, AWAIT_ORDERS).await;
+            if found.is_err() {
+                sleep(RETRY_PAUSE).await;
+            }
+            found.unwrap_or(false).then_some(seen)
+        });
+    }
+}
+
+/// The worker's own visible devices, or else the numbers from 0.
+fn gpu_names(count: u64) -> Vec<String> {
+    let visible = std::env::var("CUDA_VISIBLE_DEVICES").unwrap_or_default();
+    let visible: Vec<String> = visible.split_terminator(',').map(Into::into).collect();
+    match visible.len() as u64 >= count {
+        true => visible,
+        false => (0..count.min(GPUS_MAX)).map(|n| n.to_string()).collect(),
+    }
+}

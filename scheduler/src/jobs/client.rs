@@ -1,0 +1,167 @@
+//! A thin client of one pool's procedures.
+
+use std::time::Duration;
+
+use dbos_client::{Client, Error, FromSql, Params, Result, Row, ToSql, field, first_field};
+use serde_json::Value;
+
+/// The procedures of one pool. A job's specification is JSON, as docs/scheduler.md describes.
+#[derive(Clone, Debug)]
+pub struct Jobs {
+    client: Client,
+    pool: i32,
+}
+
+/// A piece of a task's output.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Chunk {
+    /// The order of arrival within the job, from 1.
+    pub position: i64,
+    pub task_index: i64,
+    pub attempt: i32,
+    /// `stdout`, `stderr`, or `notice` for a remark of the scheduler.
+    pub stream: String,
+    pub data: Vec<u8>,
+}
+
+/// True for the state of a job that no longer runs or waits.
+pub fn has_ended(state: &str) -> bool {
+    !matches!(state, "pending" | "running")
+}
+
+/// True if the error says that a schema, table or procedure is missing.
+pub fn is_not_installed(error: &Error) -> bool {
+    matches!(error.sqlstate(), Some("3F000" | "42P01" | "42883"))
+}
+
+impl Jobs {
+    pub fn new(client: Client, pool: i32) -> Self {
+        Self { client, pool }
+    }
+
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub fn pool(&self) -> i32 {
+        self.pool
+    }
+
+    /// Runs a statement that may write, and returns its only value. `$1` is the pool.
+    pub async fn call<T>(&self, sql: &str, params: Params<'_>) -> Result<T>
+    where
+        T: for<'a> FromSql<'a>,
+    {
+        first_field(&self.execute(sql, params).await?)
+    }
+
+    /// As [`Jobs::call`], but returns all rows.
+    pub async fn execute(&self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
+        let params = self.with_pool(params);
+        self.client.call(self.pool, sql, &params).await
+    }
+
+    /// Runs a query and returns its rows as JSON objects. `$1` is the pool.
+    pub async fn query(&self, sql: &str, params: Params<'_>) -> Result<Vec<Value>> {
+        let sql = format!("SELECT to_jsonb(q)::text FROM ({sql}) q");
+        let params = self.with_pool(params);
+        let rows = self.client.read(self.pool, &sql, &params).await?;
+        let parse = |row: &Row| {
+            serde_json::from_str(field(row, 0)?).map_err(|error| Error::request(error.to_string()))
+        };
+        rows.iter().map(parse).collect()
+    }
+
+    /// As [`Jobs::call`], for a procedure that waits. Its last parameter is `wait` in seconds.
+    pub(super) async fn call_waiting<T>(
+        &self,
+        sql: &str,
+        params: Params<'_>,
+        wait: Duration,
+    ) -> Result<T>
+    where
+        T: for<'a> FromSql<'a>,
+    {
+        let wait_s = wait.as_secs_f64();
+        let mut params = self.with_pool(params);
+        params.push(&wait_s);
+        let rows = self.client.call_waiting(self.pool, sql, &params, wait);
+        first_field(&rows.await?)
+    }
+
+    fn with_pool<'a>(&'a self, params: Params<'a>) -> Vec<&'a (dyn ToSql + Sync)> {
+        [&[&self.pool as &(dyn ToSql + Sync)], params].concat()
+    }
+
+    /// Returns the id of the new job. 22023: the specification is invalid.
+    pub async fn submit(&self, spec: &Value) -> Result<i64> {
+        let sql = "SELECT sched.submit($1, $2::text::jsonb)";
+        self.call(sql, &[&spec.to_string()]).await
+    }
+
+    /// Why the present workers could never run a task of the job, if that is so.
+    pub async fn warning(&self, job_id: i64) -> Result<Option<String>> {
+        let sql = "SELECT sched.warning($1, $2)";
+        let params: Params<'_> = &[&self.pool, &job_id];
+        first_field(&self.client.read(self.pool, sql, params).await?)
+    }
+
+    /// Returns false if the job had ended.
+    pub async fn cancel(&self, job_id: i64) -> Result<bool> {
+        self.call("SELECT sched.cancel($1, $2)", &[&job_id]).await
+    }
+
+    /// Queues the tasks of an ended job that did not succeed, and returns their number.
+    pub async fn retry(&self, job_id: i64) -> Result<i64> {
+        self.call("SELECT sched.retry($1, $2)", &[&job_id]).await
+    }
+
+    /// Makes the function `sched.policy_NAME` the pool's policy.
+    pub async fn use_policy(&self, name: &str) -> Result<()> {
+        let sql = "SELECT sched.use_policy($1, $2)";
+        self.execute(sql, &[&name]).await.map(drop)
+    }
+
+    /// Waits up to `wait` for the job to end, and returns its state. Keep `wait` below the
+    /// server's statement timeout.
+    pub async fn wait(&self, job_id: i64, wait: Duration) -> Result<String> {
+        let sql = "SELECT sched.wait($1, $2, $3)";
+        self.call_waiting(sql, &[&job_id], wait).await
+    }
+
+    /// The job with up to `limit` of its tasks and attempts, or with those of one task.
+    pub async fn describe(&self, job_id: i64, task: Option<i64>, limit: i32) -> Result<Value> {
+        let sql = "SELECT sched.describe($1, $2, $3, $4) AS job";
+        let mut rows = self.query(sql, &[&job_id, &task, &limit]).await?;
+        Ok(rows.pop().unwrap_or_default()["job"].take())
+    }
+
+    /// The next chunks after `position`, of one task or of all. Waits up to `wait` for the first.
+    pub async fn read_output(
+        &self,
+        job_id: i64,
+        task: Option<i64>,
+        position: i64,
+        wait: Duration,
+    ) -> Result<Vec<Chunk>> {
+        let sql = "SELECT * FROM sched.read_output($1, $2, $3, $4, $5)";
+        let params: Params<'_> = &[&job_id, &self.pool, &position, &wait.as_secs_f64(), &task];
+        // A call's result is stored for retries, so the chunks are fetched by a read.
+        if !wait.is_zero() {
+            let sql = "SELECT count(*) FROM sched.read_output($1, $2, $3, $4, $5)";
+            self.client.call_waiting(job_id, sql, params, wait).await?;
+        }
+        let params: Params<'_> = &[&job_id, &self.pool, &position, &0.0_f64, &task];
+        let chunk = |row: &Row| {
+            Ok(Chunk {
+                position: field(row, 0)?,
+                task_index: field(row, 1)?,
+                attempt: field(row, 2)?,
+                stream: field(row, 3)?,
+                data: field(row, 4)?,
+            })
+        };
+        let rows = self.client.read(job_id, sql, params).await?;
+        rows.iter().map(chunk).collect()
+    }
+}

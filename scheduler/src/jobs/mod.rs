@@ -1,0 +1,9 @@
+//! Jobs, services and schedules: the procedures of the schema `sched` (docs/scheduler.md).
+//!
+//! * [`Jobs`] calls the procedures of one pool.
+//! * [`agent`] is the part of a worker that runs a pool's tasks.
+
+pub mod agent;
+mod client;
+
+pub use client::{Chunk, Jobs, has_ended, is_not_installed};

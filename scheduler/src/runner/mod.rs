@@ -1,0 +1,26 @@
+//! Runners: small processes that stand between a worker and its tasks.
+//!
+//! A runner runs one task at a time and is the subreaper of its process tree. It kills that tree
+//! when the task's first process ends, when the worker's socket closes, and when the worker's lease
+//! runs out. A worker that is killed or suspended therefore leaves no task running.
+//!
+//! * [`serve`] is the body of a runner process.
+//! * [`Runners`] is the worker's side: it starts runners and reuses idle ones.
+//!
+//! Left out: without a cgroup, a process that has left its session survives if its runner is
+//! killed with SIGKILL.
+
+mod cgroup;
+mod launch;
+mod pool;
+mod protocol;
+mod serve;
+mod sys;
+mod tree;
+
+pub use cgroup::Delegation;
+pub use launch::script_text;
+pub(crate) use pool::{Output, Pipes};
+pub use pool::{RUNNER_NAME, Runners};
+pub(crate) use protocol::{Cause, Deadline, Ended, Start};
+pub use serve::serve;

@@ -1,0 +1,190 @@
+//! The worker's side of its runners.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
+use tokio::process::{Child, ChildStderr, ChildStdout, Command};
+use tokio::sync::watch;
+
+use super::cgroup::{Delegation, Group};
+use super::protocol::{Cause, Deadline, Ended, Request, Start, context, encode};
+use super::tree;
+
+/// The name of a runner in process listings.
+pub const RUNNER_NAME: &str = "task-runner";
+
+/// Where the output of a runner's tasks goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Output {
+    /// To the worker's own standard output and error.
+    Inherited,
+    Piped,
+}
+
+/// The read ends of the pipes that all tasks of one runner write to.
+pub struct Pipes {
+    pub stdout: ChildStdout,
+    pub stderr: ChildStderr,
+}
+
+/// Starts runners and keeps the idle ones. Clones share them.
+#[derive(Clone)]
+pub struct Runners {
+    program: PathBuf,
+    args: Vec<OsString>,
+    cgroup: Option<Delegation>,
+    idle: Arc<Mutex<Vec<Runner>>>,
+}
+
+/// One runner process. Dropping it makes the runner kill its task and exit.
+pub struct Runner {
+    pub link: Link,
+    pub pipes: Option<Pipes>,
+}
+
+pub struct Link {
+    process: Child,
+    pid: i32,
+    socket: BufReader<UnixStream>,
+    cgroup: Option<PathBuf>,
+}
+
+impl Runners {
+    /// `program` with `args` must call [`serve`](super::serve), as `dbos runner` does.
+    pub fn new(program: PathBuf, args: Vec<OsString>, cgroup: Option<Delegation>) -> Self {
+        Self {
+            program,
+            args,
+            cgroup,
+            idle: Arc::default(),
+        }
+    }
+
+    /// What enforces memory and processor limits: `cgroup` or `rlimit`.
+    pub fn limits(&self) -> &'static str {
+        self.cgroup.as_ref().map_or("rlimit", |_| "cgroup")
+    }
+
+    pub(crate) fn take(&self, output: Output) -> io::Result<Runner> {
+        let mut idle = self.idle();
+        let suits = |runner: &Runner| runner.pipes.is_some() == (output == Output::Piped);
+        while let Some(at) = idle.iter().rposition(suits) {
+            let mut runner = idle.swap_remove(at);
+            if matches!(runner.link.process.try_wait(), Ok(None)) {
+                return Ok(runner);
+            }
+        }
+        self.start(output).map_err(context("cannot start a runner"))
+    }
+
+    /// Keeps a runner whose task has ended.
+    pub(crate) fn put_back(&self, runner: Runner) {
+        self.idle().push(runner);
+    }
+
+    /// Runs a task whose output nobody stores.
+    pub(crate) async fn run(
+        &self,
+        start: Start,
+        lease: watch::Receiver<Deadline>,
+        stop: impl Future<Output = ()>,
+    ) -> Ended {
+        let mut runner = match self.take(Output::Inherited) {
+            Ok(runner) => runner,
+            Err(error) => return Ended::not_started(&error),
+        };
+        let ended = runner.link.run(start, lease, stop).await;
+        self.put_back(runner);
+        ended
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Runner>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn start(&self, output: Output) -> io::Result<Runner> {
+        let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
+        ours.set_nonblocking(true)?;
+        let mut command = Command::new(&self.program);
+        command.arg0(RUNNER_NAME).args(&self.args);
+        if output == Output::Piped {
+            command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        }
+        let mut process = command.stdin(OwnedFd::from(theirs)).spawn()?;
+        let pid = process.id().unwrap_or_default() as i32;
+        let pipes = process.stdout.take().zip(process.stderr.take());
+        Ok(Runner {
+            pipes: pipes.map(|(stdout, stderr)| Pipes { stdout, stderr }),
+            link: Link {
+                process,
+                pid,
+                socket: BufReader::new(UnixStream::from_std(ours)?),
+                cgroup: self.cgroup.as_ref().map(|cgroup| cgroup.group_of(pid)),
+            },
+        })
+    }
+}
+
+impl Link {
+    /// Runs a task until none of its processes is left. `stop` asks it to end with SIGTERM.
+    pub async fn run(
+        &mut self,
+        mut start: Start,
+        lease: watch::Receiver<Deadline>,
+        stop: impl Future<Output = ()>,
+    ) -> Ended {
+        start.cgroup = self.cgroup.clone();
+        match self.converse(start, lease, stop).await {
+            Ok(ended) => ended,
+            Err(_) => self.clean_up().await,
+        }
+    }
+
+    async fn converse(
+        &mut self,
+        start: Start,
+        mut lease: watch::Receiver<Deadline>,
+        stop: impl Future<Output = ()>,
+    ) -> io::Result<Ended> {
+        let mut request = Request::Start(Box::new(start), *lease.borrow_and_update());
+        let (mut stop, mut stopped) = (pin!(stop), false);
+        let mut line = Vec::new();
+        loop {
+            self.socket.write_all(&encode(&request)?).await?;
+            request = tokio::select! {
+                read = self.socket.read_until(b'\n', &mut line) => {
+                    read?;
+                    return Ok(serde_json::from_slice(&line)?);
+                }
+                Ok(()) = lease.changed() => Request::Renew(*lease.borrow_and_update()),
+                () = &mut stop, if !stopped => {
+                    stopped = true;
+                    Request::Stop
+                }
+            };
+        }
+    }
+
+    /// Kills what a dead runner has left. The runner is reaped last, so its pid, which is the id of
+    /// the session, cannot be reused meanwhile.
+    async fn clean_up(&mut self) -> Ended {
+        let group = self.cgroup.clone().map(Group);
+        while group.as_ref().is_some_and(Group::kill) || tree::kill_session(self.pid) {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        let _ = self.process.kill().await;
+        Ended {
+            signal: Some(libc::SIGKILL),
+            detail: Some("the task's runner process died".into()),
+            ..Ended::because(Cause::Signal)
+        }
+    }
+}

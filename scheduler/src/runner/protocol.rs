@@ -1,0 +1,120 @@
+//! Messages between a worker and a runner. Each is one line of JSON.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+
+/// Time since the machine booted, which all its processes share and which includes suspension.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Deadline(Duration);
+
+impl Deadline {
+    pub const PAST: Self = Self(Duration::ZERO);
+
+    pub fn now() -> Self {
+        let now = clock_gettime(ClockId::Boottime);
+        Self(Duration::try_from(now).unwrap_or_default())
+    }
+
+    pub fn plus(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(duration))
+    }
+
+    pub fn left(self) -> Duration {
+        self.0.saturating_sub(Self::now().0)
+    }
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub enum Request {
+    /// Runs a task until the deadline of the lease at most. The response is [`Ended`].
+    Start(Box<Start>, Deadline),
+    Renew(Deadline),
+    /// SIGTERM, and SIGKILL after a grace period.
+    Stop,
+}
+
+/// What to run.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Start {
+    pub command: Vec<String>,
+    /// The text of the script that `command[0]` names, if it was stored at submission.
+    pub script: Option<String>,
+    pub cwd: Option<PathBuf>,
+    /// A JSON object that replaces the worker's environment.
+    pub environment: Option<String>,
+    /// Added to the environment.
+    pub variables: BTreeMap<String, String>,
+    /// Files that receive the output instead of the worker.
+    pub stdout: Option<PathBuf>,
+    pub stderr: Option<PathBuf>,
+    pub truncate_files: bool,
+    /// 0 means no limit, as for `memory`.
+    pub cpus: u32,
+    pub memory: u64,
+    pub time_limit: Option<Duration>,
+    /// A group that the runner creates for the task. Without one it uses rlimits.
+    pub cgroup: Option<PathBuf>,
+}
+
+/// The values of `sched.attempt.cause` that a worker reports.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    #[default]
+    Exit,
+    Signal,
+    TimeLimit,
+    CpuLimit,
+    OutOfMemory,
+    NotStarted,
+    Stopped,
+    /// The lease ran out.
+    WorkerLost,
+    /// A draining worker did not start the attempt.
+    Returned,
+}
+
+/// How a task ended. None of its processes is left.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Ended {
+    pub cause: Cause,
+    pub exit_code: Option<i32>,
+    pub signal: Option<i32>,
+    pub cpu_s: Option<f64>,
+    pub peak_memory: Option<u64>,
+    pub detail: Option<String>,
+}
+
+impl Ended {
+    pub fn because(cause: Cause) -> Self {
+        Self {
+            cause,
+            ..Self::default()
+        }
+    }
+
+    /// The exit codes are a shell's: 127 if something is missing, otherwise 126.
+    pub fn not_started(error: &std::io::Error) -> Self {
+        let is_missing = error.kind() == std::io::ErrorKind::NotFound;
+        Self {
+            exit_code: Some(if is_missing { 127 } else { 126 }),
+            detail: Some(error.to_string().replace('\0', "\\0")),
+            ..Self::because(Cause::NotStarted)
+        }
+    }
+}
+
+pub fn encode(message: &impl Serialize) -> std::io::Result<Vec<u8>> {
+    let mut line = serde_json::to_vec(message)?;
+    line.push(b'\n');
+    Ok(line)
+}
+
+/// Puts what failed in front of an error's message.
+pub fn context(what: impl std::fmt::Display) -> impl FnOnce(std::io::Error) -> std::io::Error {
+    move |error| std::io::Error::new(error.kind(), format!("{what}: {error}"))
+}

@@ -1,0 +1,76 @@
+//! The system calls of a runner that have no safe wrapper.
+
+#![allow(
+    unsafe_code,
+    reason = "std and rustix offer neither wait4 nor a safe pre_exec"
+)]
+
+use std::fs::File;
+use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use rustix::process::{Resource, Rlimit, setrlimit};
+
+/// The result of one `wait4` that does not block.
+pub enum Reaped {
+    Child {
+        pid: i32,
+        status: ExitStatus,
+        cpu_s: f64,
+        peak_memory: u64,
+    },
+    AllRunning,
+    NoChildren,
+}
+
+pub fn reap() -> Reaped {
+    let mut status = 0;
+    // SAFETY: rusage consists of integers, and both pointers are valid during the call.
+    let (pid, usage) = unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        let flags = libc::WNOHANG | libc::__WALL;
+        (libc::wait4(-1, &mut status, flags, &mut usage), usage)
+    };
+    let seconds = |time: libc::timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
+    match pid {
+        0 => Reaped::AllRunning,
+        ..0 => Reaped::NoChildren,
+        _ => Reaped::Child {
+            pid,
+            status: ExitStatus::from_raw(status),
+            cpu_s: seconds(usage.ru_utime) + seconds(usage.ru_stime),
+            peak_memory: usage.ru_maxrss as u64 * 1024,
+        },
+    }
+}
+
+/// Waits until one of the descriptors is readable. Returns true if the first one is.
+pub fn wait_readable(first: BorrowedFd, second: Option<BorrowedFd>, timeout: Duration) -> bool {
+    let second = second.map_or(-1, |fd| fd.as_raw_fd());
+    let mut fds = [first.as_raw_fd(), second].map(|fd| libc::pollfd {
+        fd,
+        events: libc::POLLIN,
+        revents: 0,
+    });
+    let timeout_ms = i32::try_from(timeout.as_millis() + 1).unwrap_or(i32::MAX);
+    // SAFETY: the array has two elements. poll ignores a negative descriptor.
+    unsafe { libc::poll(fds.as_mut_ptr(), 2, timeout_ms) };
+    fds[0].revents != 0
+}
+
+/// Makes the child enter a cgroup and take on rlimits before it runs the program.
+pub fn confine(command: &mut Command, cgroup_procs: Option<File>, limits: Vec<(Resource, Rlimit)>) {
+    let enter = move || {
+        if let Some(procs) = &cgroup_procs {
+            rustix::io::write(procs, b"0")?;
+        }
+        for (resource, limit) in &limits {
+            setrlimit(*resource, *limit)?;
+        }
+        Ok(())
+    };
+    // SAFETY: between fork and exec the closure makes only system calls, and does not allocate.
+    unsafe { command.pre_exec(enter) };
+}

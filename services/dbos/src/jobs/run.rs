@@ -1,0 +1,76 @@
+//! `dbos run`: submits a job, prints its output, and exits with its code.
+
+use std::time::Duration;
+
+use scheduler::jobs::Jobs;
+use serde_json::json;
+
+use super::args::RunArgs;
+use super::job::{outcome, patiently, submit};
+use super::logs::{Printer, Reader};
+use super::spec::Spec;
+use super::{connect, failure};
+use crate::exit::{Failure, Result, tell};
+use crate::interrupts::Interrupts;
+
+/// A job that has not started by then is explained.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
+
+pub async fn run(args: RunArgs) -> Result<()> {
+    let spec = Spec::of_submission(&args.job)?;
+    let jobs = connect(&args.pool).await?;
+    let mut interrupts = Interrupts::listen()?;
+    let job_id = submit(&jobs, spec).await?;
+    let mut printer = Printer::new(args.style, args.pool.json);
+    let mut reader = Reader::new(job_id);
+    let followed = tokio::select! {
+        state = reader.follow(&jobs, &mut printer) => state,
+        () = interrupts.recv() => Err(Failure::interrupted()),
+        never = explain_wait(&jobs, job_id) => never,
+    };
+    // A job must not outlive an interrupt or the reader of its output.
+    if let Err(cause) = followed {
+        let cancel = async {
+            patiently(|| jobs.cancel(job_id)).await?;
+            super::job::wait_for_end(&jobs, job_id).await?;
+            reader.drain(&jobs, &mut printer).await
+        };
+        let hint = tokio::select! {
+            cancelled = cancel => match cancelled {
+                Ok(()) => format!("job {job_id} was cancelled"),
+                Err(_) => format!("`dbos job show {job_id}` shows the job"),
+            },
+            () = interrupts.recv() => format!("job {job_id} may still be running"),
+        };
+        return Err(cause.hint(hint));
+    }
+    printer.finish()?;
+    let outcome = outcome(&jobs, job_id).await?;
+    if args.pool.json {
+        let (state, code) = (&outcome.state, outcome.exit_code);
+        println!(
+            "{}",
+            json!({"job_id": job_id, "state": state, "exit_code": code})
+        );
+    }
+    match outcome.exit_code {
+        0 => Ok(()),
+        code => Err(Failure::with_code(code, outcome.message)),
+    }
+}
+
+/// Never returns.
+async fn explain_wait(jobs: &Jobs, job_id: i64) -> Result<String> {
+    tokio::time::sleep(EXPLAIN_AFTER).await;
+    let sql = "SELECT w.explanation FROM sched.job j, sched.why($1, $2) w \
+               WHERE j.pool = $1 AND j.job_id = $2 AND j.started_at IS NULL LIMIT 1";
+    let rows = jobs.query(sql, &[&job_id]).await.map_err(failure);
+    if let Some(reason) = rows
+        .iter()
+        .flatten()
+        .find_map(|row| row["explanation"].as_str())
+    {
+        tell(format!("dbos: job {job_id} is pending: {reason}"));
+    }
+    std::future::pending().await
+}

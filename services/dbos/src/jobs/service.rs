@@ -1,0 +1,222 @@
+//! `dbos service`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use dbos_client::Params;
+use scheduler::jobs::Jobs;
+use serde_json::{Value, json};
+
+use super::args::{OutputArgs, PoolArgs, ServiceArgs, ServiceCommand, ServiceName};
+use super::job::patiently;
+use super::logs::{Printer, Reader};
+use super::spec::{Spec, no_command};
+use super::{connect, failure, report, table};
+use crate::exit::{Failure, Result, tell};
+use crate::output::late_spinner;
+
+const POLL: Duration = Duration::from_millis(200);
+
+pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
+    let jobs = &connect(args).await?;
+    let (name, verb) = match command {
+        ServiceCommand::Create { name, options } => {
+            if options.task.command.is_empty() {
+                return Err(no_command());
+            }
+            let replicas = i32::from(options.replicas.unwrap_or(1));
+            let sql = "SELECT sched.create_service($1, $2, $3, $4::text::jsonb)";
+            execute(jobs, sql, &[&name.service, &replicas, &spec(&options)?]).await?;
+            (name, "created")
+        }
+        ServiceCommand::Scale {
+            name,
+            count,
+            replicas,
+        } => {
+            scale(jobs, &name.service, count.or(replicas)).await?;
+            (name, "scaled")
+        }
+        ServiceCommand::Update { name, options } => {
+            let sql = "SELECT sched.update_service($1, $2, $3::text::jsonb)";
+            execute(jobs, sql, &[&name.service, &spec(&options)?]).await?;
+            scale(jobs, &name.service, options.replicas).await?;
+            (name, "updated")
+        }
+        ServiceCommand::Rollback { name, to } => {
+            let sql = "SELECT sched.roll_back_service($1, $2, $3)";
+            execute(jobs, sql, &[&name.service, &to]).await?;
+            (name, "rolled back")
+        }
+        ServiceCommand::Rm(name) => {
+            execute(
+                jobs,
+                "SELECT sched.remove_service($1, $2)",
+                &[&name.service],
+            )
+            .await?;
+            (name, "removed")
+        }
+        ServiceCommand::List { service } => return list(jobs, service, args.json).await,
+        ServiceCommand::Logs {
+            service,
+            follow,
+            raw,
+        } => {
+            let printer = Printer::new(OutputArgs { label: true, raw }, args.json);
+            return logs(jobs, &service, follow, printer).await;
+        }
+    };
+    warn_of_misfit(jobs, &name.service).await;
+    let status = settle(jobs, &name).await?;
+    let text = match status["replicas"].as_i64().filter(|_| verb != "removed") {
+        Some(replicas) => format!(
+            ": version {}, {} of {replicas} replicas healthy",
+            status["version"], status["healthy"]
+        ),
+        None => String::new(),
+    };
+    report(
+        args.json,
+        status,
+        format!("service {} {verb}{text}", name.service),
+    );
+    Ok(())
+}
+
+async fn execute(jobs: &Jobs, sql: &str, params: Params<'_>) -> Result<()> {
+    jobs.execute(sql, params).await.map(drop).map_err(failure)
+}
+
+async fn scale(jobs: &Jobs, name: &str, replicas: Option<u16>) -> Result<()> {
+    let Some(replicas) = replicas.map(i32::from) else {
+        return Ok(());
+    };
+    execute(
+        jobs,
+        "SELECT sched.scale_service($1, $2, $3)",
+        &[&name, &replicas],
+    )
+    .await
+}
+
+/// A null removes the current version's value.
+fn spec(args: &ServiceArgs) -> Result<String> {
+    let mut spec = Spec::default();
+    spec.add_task(&args.task, !args.task.command.is_empty())?;
+    let health = match (&args.health_http, &args.health_cmd) {
+        (Some(path), _) => json!({"http": path}),
+        (None, Some(line)) => json!({"command": ["sh", "-c", line]}),
+        (None, None) if args.health_tcp => json!({"tcp": true}),
+        (None, None) => Value::Null,
+    };
+    if args.no_health || !health.is_null() {
+        spec.0.insert("health".into(), health);
+    }
+    spec.set("health_grace_s", args.health_grace.map(|d| d.as_secs_f64()));
+    spec.set("max_unavailable", args.max_unavailable);
+    Ok(spec.to_json().to_string())
+}
+
+async fn warn_of_misfit(jobs: &Jobs, name: &str) {
+    let sql = "SELECT sched.warning($1, job_id) AS problem FROM sched.replica \
+               WHERE pool = $1 AND name = $2 ORDER BY job_id DESC LIMIT 1";
+    let rows = jobs.query(sql, &[&name]).await.unwrap_or_default();
+    if let Some(problem) = rows.first().and_then(|row| row["problem"].as_str()) {
+        tell(format!(
+            "warning: the replicas wait for a worker that fits: {problem}"
+        ));
+    }
+}
+
+async fn status(jobs: &Jobs, name: &str) -> Result<Option<Value>> {
+    let sql = "SELECT * FROM sched.services($1) WHERE name = $2";
+    let params: Params<'_> = &[&name];
+    Ok(patiently(|| jobs.query(sql, params)).await?.pop())
+}
+
+async fn require(jobs: &Jobs, name: &str) -> Result<Value> {
+    let missing = || Failure::not_found(format!("there is no service {name}"));
+    status(jobs, name).await?.ok_or_else(missing)
+}
+
+/// Returns the service's status; with `--wait`, once it is healthy or gone.
+async fn settle(jobs: &Jobs, name: &ServiceName) -> Result<Value> {
+    let progress = late_spinner(format!("waiting for service {}", name.service));
+    let began = Instant::now();
+    let result = loop {
+        let Some(status) = status(jobs, &name.service).await? else {
+            break Ok(json!({"name": name.service, "state": "removed"}));
+        };
+        let Some(wait) = name.wait.filter(|_| status["state"] != "healthy") else {
+            break Ok(status);
+        };
+        let text = format!(
+            "service {} is {}: {} healthy and {} updated of {} replicas",
+            name.service,
+            table::cell("", &status["state"]),
+            status["healthy"],
+            status["updated"],
+            status["replicas"]
+        );
+        if began.elapsed() > wait {
+            break Err(Failure::new(text)
+                .hint("the change goes on; `dbos service logs` may say why it is slow"));
+        }
+        progress.set_message(text);
+        tokio::time::sleep(POLL).await;
+    };
+    progress.finish_and_clear();
+    result
+}
+
+async fn list(jobs: &Jobs, service: Option<String>, json: bool) -> Result<()> {
+    let Some(name) = service else {
+        let rows = jobs.query("SELECT * FROM sched.services($1)", &[]).await;
+        let columns = [
+            "name", "state", "replicas", "healthy", "updated", "version", "command",
+        ];
+        return table::print(&rows.map_err(failure)?, &columns, json);
+    };
+    require(jobs, &name).await?;
+    let sql = "SELECT * FROM sched.endpoint WHERE pool = $1 AND service = $2 \
+               ORDER BY length(instance), instance";
+    let columns = [
+        "instance",
+        "version",
+        "host",
+        "port",
+        "healthy",
+        "job_id",
+        "worker_id",
+    ];
+    table::print(
+        &jobs.query(sql, &[&name]).await.map_err(failure)?,
+        &columns,
+        json,
+    )
+}
+
+async fn logs(jobs: &Jobs, name: &str, follow: bool, mut printer: Printer) -> Result<()> {
+    require(jobs, name).await?;
+    let mut readers: BTreeMap<i64, Reader> = BTreeMap::new();
+    let sql = "SELECT number, job_id FROM sched.replica WHERE pool = $1 AND name = $2";
+    let params: Params<'_> = &[&name];
+    loop {
+        let replicas = patiently(|| jobs.query(sql, params)).await?;
+        for replica in &replicas {
+            let job_id = replica["job_id"].as_i64().unwrap_or_default();
+            let reader = readers.entry(job_id).or_insert_with(|| Reader::new(job_id));
+            reader.name = Some(format!("{name}-{}", replica["number"]));
+        }
+        // A replica that has been replaced is read one last time.
+        for reader in readers.values_mut() {
+            reader.drain(jobs, &mut printer).await?;
+        }
+        readers.retain(|id, _| replicas.iter().any(|replica| replica["job_id"] == *id));
+        if !follow || readers.is_empty() && status(jobs, name).await?.is_none() {
+            return printer.finish();
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}

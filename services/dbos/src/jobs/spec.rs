@@ -1,0 +1,181 @@
+//! Turns options into the JSON specification that `sched.submit` takes.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use dbos_client::first_field;
+use scheduler::jobs::Jobs;
+use serde_json::{Map, Value, json};
+
+use super::args::{BatchArgs, SubmitArgs, TaskArgs};
+use super::{graph, sbatch};
+use crate::escape;
+use crate::exit::{Failure, Result, tell};
+
+/// The limit of `sched.submit`.
+pub const BYTES_MAX: u64 = 4 << 20;
+
+/// A worker sets these. A job that a task submits must not inherit them.
+const WORKER_VARIABLES: [&str; 9] = [
+    "DBOS_JOB_ID",
+    "DBOS_TASK_",
+    "DBOS_ATTEMPT",
+    "DBOS_CPUS",
+    "DBOS_GANG_",
+    "DBOS_PORT",
+    "DBOS_INSTANCE",
+    "DBOS_CRON_TIME",
+    "DBOS_DAEMON",
+];
+
+#[derive(Debug, Default)]
+pub struct Spec(pub Map<String, Value>);
+
+impl Spec {
+    /// Ignores `None`.
+    pub fn set(&mut self, key: &str, value: impl serde::Serialize) {
+        let value = json!(value);
+        if !value.is_null() {
+            self.0.insert(key.into(), value);
+        }
+    }
+
+    /// Adds entries to the object under `key`.
+    pub fn extend<T: serde::Serialize>(&mut self, key: &str, entries: &[(String, T)]) {
+        for (name, value) in entries {
+            self.0.entry(key).or_insert(json!({}))[name] = json!(value);
+        }
+    }
+
+    pub fn set_array(&mut self, array: &super::units::Array) {
+        self.set("array", &array.ranges);
+        self.0.remove("throttle");
+        self.set("throttle", array.throttle);
+    }
+
+    pub fn to_json(&self) -> Value {
+        Value::Object(self.0.clone())
+    }
+
+    pub fn of_submission(args: &SubmitArgs) -> Result<Self> {
+        let mut spec = Self::of_batch(&args.batch)?;
+        spec.set("at", &args.at);
+        spec.set("after", Some(&args.after).filter(|ids| !ids.is_empty()));
+        Ok(spec)
+    }
+
+    /// The command line overrides a script's directives and a graph's defaults.
+    pub fn of_batch(args: &BatchArgs) -> Result<Self> {
+        let cwd = directory(args.task.cwd.as_deref())?;
+        let mut spec = match (&args.file, args.task.command.first()) {
+            (Some(file), _) => graph::read(file, &cwd)?,
+            (None, Some(program)) => sbatch::read(program, &cwd)?,
+            (None, None) => return Err(no_command()),
+        };
+        spec.add_task(&args.task, true)?;
+        spec.set("name", &args.job_name);
+        spec.set("time_limit_s", args.time_limit.map(|d| d.as_secs_f64()));
+        spec.set("retries", args.retries);
+        spec.set("requeue", args.no_requeue.then_some(false));
+        spec.set("gang", args.gang);
+        spec.set("shard", args.shard);
+        if let Some(array) = &args.array {
+            spec.set_array(array);
+        }
+        Ok(spec)
+    }
+
+    /// If `captures`, the task also gets the current user, directory and environment.
+    pub fn add_task(&mut self, args: &TaskArgs, captures: bool) -> Result<()> {
+        if args.cwd.is_some() || captures && !self.0.contains_key("cwd") {
+            self.set("cwd", directory(args.cwd.as_deref())?);
+        }
+        if args.no_env {
+            self.0.insert("environment".into(), Value::Null);
+        } else if captures && !self.0.contains_key("environment") {
+            self.set("environment", environment());
+        }
+        self.set("user", user_name().filter(|_| captures));
+        self.set("command", Some(&args.command).filter(|w| !w.is_empty()));
+        self.set("cpus", args.cpus);
+        self.set("memory", args.memory);
+        self.set("priority", args.priority);
+        self.set(
+            "constraints",
+            Some(&args.constraint).filter(|c| !c.is_empty()),
+        );
+        self.extend("env", &args.env);
+        self.extend("resources", &args.resource);
+        Ok(())
+    }
+
+    /// Unless a shard is given, asks the file system for the partition of the user's home.
+    pub async fn locate(&mut self, jobs: &Jobs) {
+        if self.0.contains_key("shard") {
+            return;
+        }
+        let sql = "SELECT home FROM fs_user WHERE user_name = $1";
+        for user in user_name().as_deref().into_iter().chain(["dbos"]) {
+            let rows = jobs.client().read(user, sql, &[&user]).await;
+            // Without the file system or the user, the job runs anywhere.
+            if let Ok(home) = rows.and_then(|rows| first_field::<i64>(&rows)) {
+                return self.set("shard", jobs.client().partition(home));
+            }
+        }
+    }
+}
+
+pub fn no_command() -> Failure {
+    Failure::usage("there is no command").hint("put it after --, as in: -- echo hello")
+}
+
+/// An absolute path, which need not exist on this machine.
+fn directory(given: Option<&Path>) -> Result<PathBuf> {
+    let path = std::path::absolute(given.unwrap_or(Path::new(".")))
+        .map_err(|error| Failure::new(format!("cannot find the current directory: {error}")))?;
+    match path.to_str() {
+        Some(_) => Ok(path),
+        None => Err(Failure::usage(format!(
+            "the directory {} is not UTF-8",
+            escape::path(&path)
+        ))),
+    }
+}
+
+fn environment() -> Map<String, Value> {
+    let mut variables = Map::new();
+    for (name, value) in std::env::vars_os() {
+        match (name.to_str(), value.to_str()) {
+            (Some(name), _) if WORKER_VARIABLES.iter().any(|own| name.starts_with(own)) => {}
+            (Some(name), Some(value)) => drop(variables.insert(name.into(), value.into())),
+            _ => tell(format!(
+                "warning: the variable {} is not UTF-8, so the job does not get it",
+                name.display()
+            )),
+        }
+    }
+    variables
+}
+
+/// `None` leaves the choice to the database, which takes the user of the connection.
+fn user_name() -> Option<String> {
+    let name = |variable| std::env::var(variable).ok().filter(|name| !name.is_empty());
+    name("USER").or_else(|| name("LOGNAME"))
+}
+
+/// Reads a text file that a user has saved: UTF-8 or UTF-16, with any line ends.
+pub fn read_text(path: &Path, bytes_max: u64) -> Result<String> {
+    let mut bytes = Vec::new();
+    let read = match path.to_str() {
+        Some("-") => std::io::stdin().take(bytes_max + 1).read_to_end(&mut bytes),
+        _ => std::fs::File::open(path).and_then(|f| f.take(bytes_max + 1).read_to_end(&mut bytes)),
+    };
+    read.map_err(|error| Failure::of_file(path, &error))?;
+    let name = escape::path(path);
+    if bytes.len() as u64 > bytes_max {
+        let message = format!("{name} is larger than {} MiB", bytes_max >> 20);
+        return Err(Failure::usage(message));
+    }
+    let text = crate::sql::decode(&bytes, Some(name))?.text;
+    Ok(scheduler::runner::script_text(&text))
+}
