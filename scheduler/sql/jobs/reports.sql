@@ -5,13 +5,13 @@ CREATE OR REPLACE FUNCTION sched.describe(
     in_pool int4, in_job_id int8, in_task_index int8, in_limit int4)
 RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
-    low      int8 := coalesce(in_task_index, 0);
-    high     int8 := coalesce(in_task_index, 9223372036854775807);
-    tasks    jsonb;
-    attempts jsonb;
+    low          int8 := coalesce(in_task_index, 0);
+    high         int8 := coalesce(in_task_index, 9223372036854775807);
+    task_rows    jsonb;
+    attempt_rows jsonb;
 BEGIN
     PERFORM sched.require_job(in_pool, in_job_id);
-    SELECT coalesce(jsonb_agg(to_jsonb(x) ORDER BY x.task_index), '[]') INTO tasks FROM (
+    SELECT coalesce(jsonb_agg(to_jsonb(x) ORDER BY x.task_index), '[]') INTO task_rows FROM (
         SELECT i AS task_index, s.name, replace(t.state, 'waiting', 'pending') AS state, t.attempts
         FROM (SELECT * FROM sched.task r
               WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.task_index >= low
@@ -20,7 +20,7 @@ BEGIN
         CROSS JOIN LATERAL generate_series(greatest(t.first_index, low), least(t.task_index, high,
             greatest(t.first_index, low) + least(t.stride, 1000000000) * in_limit), t.stride) i
         WHERE (i - t.first_index) % t.stride = 0 ORDER BY i LIMIT in_limit) x;
-    SELECT coalesce(jsonb_agg(to_jsonb(x) ORDER BY x.task_index, x.attempt), '[]') INTO attempts
+    SELECT coalesce(jsonb_agg(to_jsonb(x) ORDER BY x.task_index, x.attempt), '[]') INTO attempt_rows
     FROM ((SELECT a.task_index, a.attempt, a.user_name, a.worker_id, a.started_at, a.finished_at,
                   a.cause, a.exit_code, a.signal, a.cpu_s, a.peak_memory, a.limits, a.detail
            FROM sched.attempt a
@@ -41,7 +41,7 @@ BEGIN
                                     'cancelled', 'aborted'])
             || CASE j.kind WHEN 'graph' THEN '{}'
                            ELSE to_jsonb(s) - ARRAY['pool', 'job_id', 'step', 'name'] END
-            || jsonb_build_object('tasks', tasks, 'attempts', attempts,
+            || jsonb_build_object('tasks', task_rows, 'attempts', attempt_rows,
                 'after', ARRAY(SELECT d.after_job_id FROM sched.dependency d
                                WHERE d.pool = in_pool AND d.job_id = in_job_id ORDER BY 1),
                 'counts', jsonb_build_object('total', j.tasks, 'running', j.running,

@@ -230,10 +230,13 @@ pub struct ServiceName {
     /// The service's name
     #[arg(value_name = "NAME")]
     pub service: String,
-    /// Wait up to this long until the change is complete [without a value: 5m]
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true,
-          default_missing_value = "5m", value_parser = units::duration)]
-    pub wait: Option<Duration>,
+    /// Wait until the change is complete and all replicas are healthy
+    #[arg(long)]
+    pub wait: bool,
+    /// With --wait, fail after this long
+    #[arg(long, value_name = "DURATION", default_value = "5m", requires = "wait",
+          value_parser = units::duration)]
+    pub timeout: Duration,
 }
 
 #[derive(Subcommand)]

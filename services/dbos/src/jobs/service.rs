@@ -148,9 +148,9 @@ async fn settle(jobs: &Jobs, name: &ServiceName) -> Result<Value> {
         let Some(status) = status(jobs, &name.service).await? else {
             break Ok(json!({"name": name.service, "state": "removed"}));
         };
-        let Some(wait) = name.wait.filter(|_| status["state"] != "healthy") else {
+        if !name.wait || status["state"] == "healthy" {
             break Ok(status);
-        };
+        }
         let text = format!(
             "service {} is {}: {} healthy and {} updated of {} replicas",
             name.service,
@@ -159,7 +159,7 @@ async fn settle(jobs: &Jobs, name: &ServiceName) -> Result<Value> {
             status["updated"],
             status["replicas"]
         );
-        if began.elapsed() > wait {
+        if began.elapsed() > name.timeout {
             break Err(Failure::new(text)
                 .hint("the change goes on; `dbos service logs` may say why it is slow"));
         }
