@@ -136,8 +136,10 @@ CREATE OR REPLACE FUNCTION sched.advance_graph(
     in_pool int4, in_now timestamptz, in_job_id int8, in_task_index int8, in_state text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    frontier int8[] := ARRAY[in_task_index];
-    next     record;
+    next   record;
+    link   record;
+    doomed bool[];
+    hits   int8;
 BEGIN
     IF in_state = 'succeeded' THEN
         FOR next IN UPDATE sched.task t SET blockers = t.blockers - 1
@@ -151,19 +153,29 @@ BEGIN
             END IF;
         END LOOP;
     END IF;
-    WHILE in_state = 'failed' LOOP
-        WITH hit AS (
-            UPDATE sched.task t SET state = 'aborted'
-            WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.state = 'waiting'
-              AND t.task_index IN (
-                  SELECT e.next_index FROM sched.edge e WHERE e.pool = in_pool
-                  AND e.job_id = in_job_id AND e.task_index = ANY (frontier))
-            RETURNING t.task_index)
-        SELECT array_agg(h.task_index) INTO frontier FROM hit h;
-        EXIT WHEN frontier IS NULL;
-        UPDATE sched.job j SET aborted = j.aborted + cardinality(frontier)
-        WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    IF in_state <> 'failed' OR NOT EXISTS (
+        SELECT 1 FROM sched.edge e
+        WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index = in_task_index)
+    THEN
+        RETURN;
+    END IF;
+    -- Edges lead from lower to higher indexes, so one pass in that order finds all that follows.
+    SELECT array_fill(false, ARRAY[j.tasks::int4]) INTO doomed FROM sched.job j
+    WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    FOR link IN SELECT e.task_index::int4 AS before, e.next_index::int4 AS after FROM sched.edge e
+                WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index >= in_task_index
+                ORDER BY e.task_index
+    LOOP
+        IF (link.before = in_task_index OR doomed[link.before + 1]) AND NOT doomed[link.after + 1]
+        THEN
+            doomed[link.after + 1] := true;
+        END IF;
     END LOOP;
+    UPDATE sched.task t SET state = 'aborted' WHERE t.pool = in_pool AND t.job_id = in_job_id
+        AND t.state = 'waiting' AND doomed[t.task_index::int4 + 1];
+    GET DIAGNOSTICS hits = ROW_COUNT;
+    UPDATE sched.job j SET aborted = j.aborted + hits
+    WHERE j.pool = in_pool AND j.job_id = in_job_id;
 END
 $$;
 
