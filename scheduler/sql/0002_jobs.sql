@@ -263,7 +263,7 @@ CREATE TABLE IF NOT EXISTS sched.model (
     pool       int4     PRIMARY KEY,
     weights    float8[] NOT NULL DEFAULT '{0, 0.2, 0.3, 0.2, 0.3, 0, 0, 0}',
     samples    int8     NOT NULL DEFAULT 0,
-    rate       float8   NOT NULL DEFAULT 0.01 CHECK (rate BETWEEN 0 AND 1),
+    rate       float8   NOT NULL DEFAULT 0.1 CHECK (rate BETWEEN 0 AND 1),
     quantile   float8   NOT NULL DEFAULT 0.5 CHECK (quantile BETWEEN 0 AND 1),
     patience_s float8   NOT NULL DEFAULT 259200 CHECK (patience_s >= 0)
 );

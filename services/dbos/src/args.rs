@@ -492,6 +492,9 @@ pub struct BenchArgs {
     /// For sched on a database, the policy: fifo (default), least-loaded, locality, push, pull
     #[arg(long)]
     pub policy: Option<String>,
+    /// For sched on a database: put this many workers under one key, instead of 10 under each of 64
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=1_000_000))]
+    pub workers: Option<i32>,
     /// For sched on a database: keep the tasks in the tables until the next sched benchmark
     #[arg(long)]
     pub keep_rows: bool,

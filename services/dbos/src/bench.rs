@@ -124,9 +124,12 @@ fn kind(args: &BenchArgs) -> Result<Kind> {
         },
         BenchKind::Sched => {
             let policy = one_of("policy", &args.policy, &names(&sched::Policy::ALL[..5]))?;
+            let spec = sched::Spec::new(parsed(&policy)?);
             Kind::Sched(sched::Spec {
                 rows_stay: args.keep_rows,
-                ..sched::Spec::new(parsed(&policy)?)
+                keys: args.workers.map_or(spec.keys, |_| 1),
+                workers_per_key: args.workers.unwrap_or(spec.workers_per_key),
+                ..spec
             })
         }
         BenchKind::Ipc => {
@@ -196,7 +199,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
     let peer = args.target.as_deref().filter(|name| !is_database(name));
     let database = peer.is_none();
     let has_effect = |flag: &str| match flag {
-        "policy" | "keep-rows" => args.kind == BenchKind::Sched && database,
+        "policy" | "workers" | "keep-rows" => args.kind == BenchKind::Sched && database,
         "shape" => ipc || fs,
         "size" => ipc || blocks,
         "cache" => reads && database,
@@ -209,6 +212,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
     };
     let given = [
         ("policy", args.policy.is_some()),
+        ("workers", args.workers.is_some()),
         ("keep-rows", args.keep_rows),
         ("shape", args.shape.is_some()),
         ("size", args.size.is_some()),

@@ -111,7 +111,7 @@ async fn a_worker_runs_submitted_and_placed_tasks_and_reports_exit_codes() {
             [
                 (1, 3),
                 (2, 0),
-                (3, worker::EXIT_SIGNALLED),
+                (3, worker::EXIT_SIGNALLED + 9),
                 (4, 0),
                 (5, 5),
                 (6, 6),

@@ -21,7 +21,7 @@ pub struct TraceArgs {
     ///
     /// --policy is then fifo (default), shortest-first, last-two, learned or any other job policy.
     #[arg(long, value_name = "FILE.swf", conflicts_with_all = [
-        "keep_rows", "shape", "size", "cache", "outstanding", "pairs", "receivers",
+        "workers", "keep_rows", "shape", "size", "cache", "outstanding", "pairs", "receivers",
         "multi_partition", "accounts", "hot", "connections", "in_flight", "rate", "duration"])]
     pub trace: Option<PathBuf>,
     /// With --trace: give the scheduler the true run times in place of the users' estimates

@@ -7,6 +7,7 @@ mod demo;
 mod environment;
 mod files;
 mod home;
+mod jobs;
 mod lifecycle;
 mod lost_disk;
 mod members;

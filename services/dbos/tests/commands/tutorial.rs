@@ -11,6 +11,7 @@ use testkit::Home;
 
 const DBOS: &str = env!("CARGO_BIN_EXE_dbos");
 const TUTORIAL: &str = include_str!("../../../../docs/tutorial.md");
+const SCHEDULER: &str = include_str!("../../../../docs/scheduler.md");
 const README: &str = include_str!("../../../../README.md");
 
 /// Printed after each block, to tell the blocks' outputs apart.
@@ -123,4 +124,14 @@ fn the_first_example_of_the_readme_prints_what_it_shows() {
     let status = home.dbos(&["cluster", "status"]);
     assert!(status.contains("stopped"), "{status}");
     assert!(!status.contains("pid "), "{status}");
+}
+
+#[test]
+fn the_first_job_of_the_scheduler_page_prints_what_it_shows() {
+    let mut sections = SCHEDULER.split("\n## ");
+    let section = sections.find(|section| section.starts_with("A first job"));
+    let steps = steps(section.expect("the page has a section \"A first job\""));
+    assert!(steps.iter().any(|step| !step.shown.is_empty()));
+    let directory = tempfile::tempdir().unwrap();
+    run(&steps, &Home::new(), directory.path());
 }

@@ -149,7 +149,14 @@ fn a_cluster_of_release_46ffae7_opens_whole_and_its_services_answer() {
     assert_services_work(&home);
 
     // `dbos up` migrates the services, and its worker runs the task that the release had queued.
+    let own_policy = "CREATE OR REPLACE FUNCTION sched_locality(in_key int4, in_task_id int8, \
+                      in_shard int4) RETURNS int4 LANGUAGE sql AS $$ SELECT 77 $$";
+    home.dbos(&["sql", "-c", own_policy]);
     home.dbos(&["up"]);
+    assert_eq!(value(&home, "SELECT sched_locality(7, 43, 0)"), 77);
+    let renewed = "SELECT prosrc LIKE '%>= 64%' FROM pg_proc WHERE proname = 'sched_least_loaded'";
+    assert_eq!(value(&home, renewed), true);
+    assert_eq!(home.dbos(&["run", "--", "echo", "job"]), "job\n");
     let wait = "SELECT task_id FROM task WHERE p_key = 0 AND command = 'exit 3'";
     let wait = format!("SELECT sched_wait(0, {}, 25)", value(&home, wait));
     assert_eq!(value(&home, &wait), 3);

@@ -44,7 +44,9 @@ fn kill_leader(site: &Site) {
         leader.is_some()
     });
     site.ok(&format!("cluster kill {}", leader.unwrap()));
-    wait_until("another node leads", || site.run("job list").code == Some(0));
+    wait_until("another node leads", || {
+        site.run("job list").code == Some(0)
+    });
     site.ok(&format!("cluster restart {}", leader.unwrap()));
 }
 
@@ -73,7 +75,11 @@ fn graph() -> String {
         let after = [4, 5].into_iter().filter_map(|back| n.checked_sub(back));
         let after: Vec<String> = after.map(|before| before.to_string()).collect();
         let gate = if n / 4 == 2 { "gate" } else { "." };
-        let command = [vec!["./task".into(), "graph".into(), gate.into()], after.clone()].concat();
+        let command = [
+            vec!["./task".into(), "graph".into(), gate.into()],
+            after.clone(),
+        ]
+        .concat();
         json!({"name": n.to_string(), "command": command, "after": after})
     };
     json!({"tasks": Vec::from_iter((0..GRAPH_TASKS).map(task))}).to_string()
@@ -107,10 +113,17 @@ fn work_survives_killed_leaders_and_workers() {
     site.ok(&format!("job wait {gang} {graph} --timeout 3m"));
     site.ok("service scale web 3 --wait --timeout 3m");
     let service = &site.rows("service list")[0];
-    assert_eq!((&service["version"], &service["updated"]), (&json!(3), &json!(3)));
+    assert_eq!(
+        (&service["version"], &service["updated"]),
+        (&json!(3), &json!(3))
+    );
     assert!((0..GRAPH_TASKS).all(|n| site.path(&format!("done-graph-{n}")).exists()));
     let members = site.show(gang)["tasks"].as_array().unwrap().clone();
-    assert!(members.iter().all(|member| member["attempts"] == members[0]["attempts"]));
+    assert!(
+        members
+            .iter()
+            .all(|member| member["attempts"] == members[0]["attempts"])
+    );
     let mut starts = site.lines("started-graph", GRAPH_TASKS);
     let all = starts.len();
     starts.sort();

@@ -51,7 +51,9 @@ impl Site {
     /// `line` is split as a shell would split it.
     fn command(&self, line: &str) -> Command {
         let mut command = self.home.command(&[]);
-        command.args(shlex::split(line).unwrap()).current_dir(self.path(""));
+        command
+            .args(shlex::split(line).unwrap())
+            .current_dir(self.path(""));
         command.env("SUBMITTER", "submitter's secret");
         command
     }
@@ -82,11 +84,16 @@ impl Site {
     #[track_caller]
     fn rows(&self, line: &str) -> Vec<Value> {
         let text = self.ok(&format!("{line} --json"));
-        text.lines().map(|row| serde_json::from_str(row).unwrap()).collect()
+        text.lines()
+            .map(|row| serde_json::from_str(row).unwrap())
+            .collect()
     }
 
     fn submit(&self, arguments: &str) -> i64 {
-        self.ok(&format!("job submit {arguments}")).trim().parse().unwrap()
+        self.ok(&format!("job submit {arguments}"))
+            .trim()
+            .parse()
+            .unwrap()
     }
 
     fn show(&self, job: i64) -> Value {
@@ -96,9 +103,14 @@ impl Site {
     /// Starts a worker in another directory and environment, and waits until it has joined.
     fn worker(&self, flags: &str) -> Process {
         let mut command = self.command(&format!("worker {flags}"));
-        command.current_dir("/").env_remove("SUBMITTER").env("WORKER", "yes");
+        command
+            .current_dir("/")
+            .env_remove("SUBMITTER")
+            .env("WORKER", "yes");
         let worker = Process(command.stdout(Stdio::null()).spawn().unwrap());
-        wait_until("the worker has joined", || self.worker_row(&worker).is_some());
+        wait_until("the worker has joined", || {
+            self.worker_row(&worker).is_some()
+        });
         worker
     }
 

@@ -13,7 +13,8 @@ fn a_service_is_created_restarted_updated_and_removed() {
     let _worker = site.worker("--cpus 1");
     let replica = "echo $V $PORT; echo $$ > $DBOS_INSTANCE; exec sleep 600";
     let health = "--health-cmd 'test $V != bad -a -s $DBOS_INSTANCE'";
-    let create = format!("service create web --replicas 2 {health} --env V=one --wait -- sh -c '{replica}'");
+    let create =
+        format!("service create web --replicas 2 {health} --env V=one --wait -- sh -c '{replica}'");
     site.ok(&create);
     site.assert_fails(&create, 1, "exists");
     let ports = || -> Vec<String> {
@@ -21,7 +22,9 @@ fn a_service_is_created_restarted_updated_and_removed() {
         replicas.iter().map(|row| row["port"].to_string()).collect()
     };
     let assert_runs = |version: &str| {
-        let lines = (0..).zip(ports()).map(|(n, port)| format!("web-{n}: {version} {port}\n"));
+        let lines = (0..)
+            .zip(ports())
+            .map(|(n, port)| format!("web-{n}: {version} {port}\n"));
         let lines: Vec<String> = lines.collect();
         assert_eq!(lines.len(), 2);
         wait_until("the replicas have logged", || {
@@ -33,11 +36,17 @@ fn a_service_is_created_restarted_updated_and_removed() {
 
     let pid = site.read("web-1");
     site.ok(&format!("run -- sh -c 'kill -9 {pid}'"));
-    wait_until("the replica has restarted", || ![pid.as_str(), ""].contains(&&*site.read("web-1")));
+    wait_until("the replica has restarted", || {
+        ![pid.as_str(), ""].contains(&&*site.read("web-1"))
+    });
     site.ok("service update web --env V=two --wait");
     assert_runs("two");
     let healthy = ports();
-    site.assert_fails("service update web --env V=bad --wait --timeout 2s", 1, "is updating");
+    site.assert_fails(
+        "service update web --env V=bad --wait --timeout 2s",
+        1,
+        "is updating",
+    );
     site.ok("service rollback web --wait");
     assert_eq!(ports(), healthy, "the bad version has replaced no replica");
     site.ok("service scale web 3 --wait");
@@ -54,17 +63,31 @@ fn tcp_and_http_checks_ask_the_port_of_the_replica() {
     let _worker = site.worker("");
     let port = site.home.port() + 30;
     let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
-    site.ok(&format!("sql -c 'UPDATE sched.pool SET first_port = {port}, last_port = {port}'"));
+    site.ok(&format!(
+        "sql -c 'UPDATE sched.pool SET first_port = {port}, last_port = {port}'"
+    ));
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let mut request = [0; 1024];
             let _ = stream.read(&mut request);
-            let status = if request.starts_with(b"GET /up ") { 204 } else { 503 };
+            let status = if request.starts_with(b"GET /up ") {
+                204
+            } else {
+                503
+            };
             let _ = write!(stream, "HTTP/1.1 {status} X\r\n\r\n");
         }
     });
-    for (check, code) in [("--health-tcp", 0), ("--health-http /up", 0), ("--health-http /down --timeout 2s", 1)] {
-        site.assert_fails(&format!("service create s --wait {check} -- sleep 600"), code, "");
+    for (check, code) in [
+        ("--health-tcp", 0),
+        ("--health-http /up", 0),
+        ("--health-http /down --timeout 2s", 1),
+    ] {
+        site.assert_fails(
+            &format!("service create s --wait {check} -- sleep 600"),
+            code,
+            "",
+        );
         site.ok("service rm s --wait");
     }
 }

@@ -11,7 +11,9 @@ const ENDLESS: &str = "setsid sleep 600 & echo $! >> $0; wait";
 
 fn causes(job: &Value) -> Vec<&str> {
     let attempts = job["attempts"].as_array().unwrap().iter();
-    attempts.filter_map(|attempt| attempt["cause"].as_str()).collect()
+    attempts
+        .filter_map(|attempt| attempt["cause"].as_str())
+        .collect()
 }
 
 #[test]
@@ -57,14 +59,21 @@ fn a_stopped_worker_returns_its_work() {
     assert_eq!(worker.exit_code(), Some(130));
     assert_eq!(site.task_processes(), 0);
     let job = site.show(endless);
-    assert_eq!((job["state"].as_str(), causes(&job)), (Some("pending"), vec!["worker_stopped"]));
+    assert_eq!(
+        (job["state"].as_str(), causes(&job)),
+        (Some("pending"), vec!["worker_stopped"])
+    );
 }
 
 #[test]
 fn a_task_that_kills_its_parent_fails_alone() {
     let site = Site::new(1);
     let _worker = site.worker("--cpus 1");
-    site.assert_fails("run -- sh -c 'sleep 600 & kill -9 $PPID; wait'", 137, "signal 9");
+    site.assert_fails(
+        "run -- sh -c 'sleep 600 & kill -9 $PPID; wait'",
+        137,
+        "signal 9",
+    );
     assert_eq!(site.task_processes(), 0);
     site.ok("run true");
 }
@@ -81,18 +90,30 @@ fn released_task_commands_cancel_wait_and_show_a_lost_worker() {
     };
     let first = submit();
     site.lines("task", 1);
-    site.assert_fails(&format!("task wait {first} --timeout 10ms"), 6, "running on worker 1");
+    site.assert_fails(
+        &format!("task wait {first} --timeout 10ms"),
+        6,
+        "running on worker 1",
+    );
     site.ok(&format!("task cancel {first}"));
     site.assert_fails(&format!("task wait {first}"), 1, "exit code 143");
     let second = submit();
     site.lines("task", 2);
-    site.ok(&format!("sql -c 'DELETE FROM task WHERE task_id = {second}'"));
+    site.ok(&format!(
+        "sql -c 'DELETE FROM task WHERE task_id = {second}'"
+    ));
     site.assert_fails("task submit --wait 60s 'kill -KILL $$'", 1, "exit code 137");
     submit();
     let pids = site.lines("task", 3);
     assert!(!is_alive(&pids[0]) && !is_alive(&pids[1]));
 
     drop(worker);
-    wait_until("the worker is lost", || site.rows("task workers")[0]["state"] == "lost");
-    assert!(site.rows("task list").iter().any(|task| task["state"] == "lost"));
+    wait_until("the worker is lost", || {
+        site.rows("task workers")[0]["state"] == "lost"
+    });
+    assert!(
+        site.rows("task list")
+            .iter()
+            .any(|task| task["state"] == "lost")
+    );
 }

@@ -57,8 +57,9 @@ fn the_printed_examples_work_when_pasted() {
         assert!(ended.status.success(), "{example}: {ended:?}");
         assert!(String::from_utf8(ended.stdout).unwrap().contains("hello"));
     }
+    run(&home, "task submit --name other --wait 60s -- echo hello");
     let log = run(&home, "cluster logs worker --name other");
-    assert_eq!(log.matches("hello\n").count(), 2, "{log}");
+    assert_eq!(log.matches("hello\n").count(), 1, "{log}");
     let down = json(&home, "down --name other");
     assert_eq!(down["worker_stopped"], true);
     assert_eq!(down["nodes_stopped"], 1);
@@ -202,6 +203,10 @@ fn the_worker_survives_killed_nodes() {
     assert_eq!(json(&home, "up")["worker"]["pid"], worker);
     run(&home, RUN_A_TASK);
     assert_eq!(json(&home, "cluster status")["worker"]["pid"], worker);
+    assert_eq!(processes(&home, WORKER), 3, "one worker per node");
+    run(&home, "run --gang 3 -- true");
+    run(&home, "down");
+    assert_eq!(processes(&home, ""), 0);
 }
 
 #[test]
