@@ -7,6 +7,7 @@ pub mod engine;
 mod files;
 mod filled;
 pub mod format;
+mod gaps;
 mod log;
 mod log_file;
 #[cfg(test)]

@@ -9,9 +9,11 @@
 
 use std::collections::HashMap;
 use std::collections::btree_map::{BTreeMap, Entry};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
+use super::gaps::Gaps;
 use super::state::{SESSION_RING, SessionRecord, Versioned, has_history};
 
 /// What a current row costs beside its bytes: key, value, timestamps, its share of tree nodes.
@@ -65,9 +67,15 @@ pub(super) struct Recent {
     /// By session and place in its ring.
     sessions: HashMap<(u128, u64), (u64, Bytes)>,
     bytes: usize,
+    /// Of these rows over RocksDB's. Readers add to them, which is why they have a lock.
+    gaps: Mutex<Gaps>,
 }
 
 impl Recent {
+    pub(super) fn gaps(&self) -> MutexGuard<'_, Gaps> {
+        self.gaps.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Memory held, roughly and rather too much: bytes that were replaced count too, as they may share their memory with
     /// bytes that were not.
     pub(super) fn bytes(&self) -> usize {
@@ -124,6 +132,11 @@ impl Recent {
             }
         };
         self.bytes += key.len() + value.map_or(0, Bytes::len);
+        let gaps = self.gaps.get_mut().unwrap_or_else(PoisonError::into_inner);
+        match value {
+            Some(_) => gaps.note_put(key),
+            None => gaps.note_delete(key),
+        }
         if let Some(old) = old
             && history
             && old.ts < ts

@@ -37,12 +37,13 @@ use self::keys::{
     rocks_error, session_key,
 };
 use self::past::AsOf;
-use self::rows::{Merged, ended, page_bounds, read_row};
+use self::rows::{Merged, ended, read_row, scan};
 use self::sessions::{complete_newest, note, read_newest};
 use self::shared::BLOB_BYTES_MIN;
 pub use self::shared::RocksShared;
 use self::write::{apply_rare, is_rare, spill_as_batch, spill_as_file, write};
 use crate::format::{Identity, open_directory};
+use crate::gaps::Gaps;
 use crate::recent::Recent;
 use crate::state::{
     AppliedEntry, Ended, Op, SESSION_RING, StateMeta, StateSnapshot, StateStore, Versioned,
@@ -299,15 +300,7 @@ impl StateSnapshot for RocksState {
         }
         // The lock comes first: what a spill takes out of the recent changes is then in what the iterator sees.
         let recent = self.read_recent();
-        let bounds = page_bounds(&recent, (from, to), reverse, limit, u64::MAX);
-        let mut rows = Merged::start(self.db.raw_iterator_opt(bounds), &recent, from, to, reverse);
-        for _ in 0..limit {
-            match rows.next()? {
-                Some(row) => out.push(row),
-                None => break,
-            }
-        }
-        Ok(())
+        scan(&self.db, &recent, (from, to), reverse, limit, out)
     }
 
     fn scan_whole(
@@ -385,6 +378,8 @@ impl StateStore for RocksState {
             self.spill(&mut writer)?;
             self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
             apply_rare(&self.db, &new, &meta)?;
+            // These rows bypass the recent changes, so gaps that were found meanwhile may be wrong.
+            *self.write_recent().gaps() = Gaps::default();
             self.spilled.store(meta.applied_index, Ordering::SeqCst);
             writer.unflushed = true;
             *self.lock_meta() = meta;

@@ -1,15 +1,23 @@
 //! Reading rows of the state store: what RocksDB holds, and over it what it was not given yet.
 
 use std::iter::Peekable;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rocksdb::{DB, DBRawIterator, ReadOptions};
 
 use super::history::walk;
 use super::keys::{current_bounds, current_key, decode_row, rocks_error};
+use crate::gaps::successor;
 use crate::recent::{Recent, Slot};
 use crate::state::{Ended, Versioned};
 use kernel_base::error::Result;
+
+/// A step to the next row that takes this long has probably passed many deleted rows. Tests record
+/// every gap.
+const SLOW_STEP: Duration = Duration::from_micros(if cfg!(test) { 0 } else { 30 });
+/// Gaps are used and recorded before this many rows of a scan. Later rows do not pay for them.
+const WATCHED_ROWS: usize = 32;
 
 /// Walks current rows in one direction.
 struct Rows<'a> {
@@ -109,6 +117,53 @@ impl<'a> Merged<'a> {
             }
         }
     }
+}
+
+/// Appends the first `limit` current rows of `from..to`.
+pub(crate) fn scan(
+    db: &DB,
+    recent: &Recent,
+    (from, to): (&[u8], &[u8]),
+    reverse: bool,
+    limit: usize,
+    out: &mut Vec<(Bytes, Versioned)>,
+) -> Result<()> {
+    // What is left of the range.
+    let (mut from, mut to) = (from.to_vec(), to.to_vec());
+    let mut rows: Option<Merged<'_>> = None;
+    for found in 0..limit {
+        let is_watched = found < WATCHED_ROWS;
+        if is_watched && recent.gaps().skip(&mut from, &mut to, reverse) {
+            rows = None;
+        }
+        if from >= to {
+            break;
+        }
+        let rows = rows.get_or_insert_with(|| {
+            let bounds = page_bounds(recent, (&from, &to), reverse, limit - found, u64::MAX);
+            Merged::start(db.raw_iterator_opt(bounds), recent, &from, &to, reverse)
+        });
+        let began = is_watched.then(Instant::now);
+        let row = rows.next()?;
+        if let Some(began) = began {
+            let key = row.as_ref().map(|(key, _)| key);
+            if began.elapsed() >= SLOW_STEP {
+                match key {
+                    Some(key) if reverse => recent.gaps().add(successor(key), to.clone()),
+                    Some(key) => recent.gaps().add(from.clone(), key.to_vec()),
+                    None => recent.gaps().add(from.clone(), to.clone()),
+                }
+            }
+            match key {
+                Some(key) if reverse => to = key.to_vec(),
+                Some(key) => from = successor(key),
+                None => {}
+            }
+        }
+        let Some(row) = row else { break };
+        out.push(row);
+    }
+    Ok(())
 }
 
 /// Bounds of the stored rows that can be among the first `limit` of `from..to` at `ts`: none behind as many recent ones. RocksDB would look

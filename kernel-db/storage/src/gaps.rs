@@ -1,0 +1,118 @@
+//! Key ranges that are known to hold no row.
+//!
+//! A queue deletes rows at the head of a range and then reads that head again. Until compaction,
+//! each read would step over all rows deleted so far. A scan that has done so records the range as
+//! a gap, and later scans seek past it. Gaps are a cache: forgetting one only costs time.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+
+const GAPS_MAX: usize = 4096;
+
+/// Ranges `start..end` that neither overlap nor touch.
+#[derive(Debug, Default)]
+pub(crate) struct Gaps(BTreeMap<Vec<u8>, Vec<u8>>);
+
+/// The smallest key above `key`.
+pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+impl Gaps {
+    /// The last gap that starts at or before `key`.
+    fn at_or_before(&self, key: &[u8]) -> Option<(&Vec<u8>, &Vec<u8>)> {
+        self.0
+            .range::<[u8], _>((Unbounded, Included(key)))
+            .next_back()
+    }
+
+    /// Moves the end of `from..to` at which a scan begins past a gap. Returns false if there is none.
+    pub(crate) fn skip(&self, from: &mut Vec<u8>, to: &mut Vec<u8>, reverse: bool) -> bool {
+        if reverse {
+            let mut below = self.0.range::<[u8], _>((Unbounded, Excluded(&to[..])));
+            let gap = below.next_back().filter(|(_, end)| **end >= *to);
+            gap.map(|(start, _)| to.clone_from(start)).is_some()
+        } else {
+            let gap = self.at_or_before(from).filter(|(_, end)| **end > *from);
+            gap.map(|(_, end)| from.clone_from(end)).is_some()
+        }
+    }
+
+    /// Records that `from..to` holds no row.
+    pub(crate) fn add(&mut self, mut from: Vec<u8>, mut to: Vec<u8>) {
+        if from >= to {
+            return;
+        }
+        while let Some((start, end)) = self.at_or_before(&to).filter(|(_, end)| **end >= from) {
+            let start = start.clone();
+            to = to.max(end.clone());
+            self.0.remove(&start);
+            from = from.min(start);
+        }
+        if self.0.len() >= GAPS_MAX {
+            self.0.clear();
+        }
+        self.0.insert(from, to);
+    }
+
+    /// Splits the gap around a row that is written.
+    pub(crate) fn note_put(&mut self, key: &[u8]) {
+        let Some((start, end)) = self.at_or_before(key).filter(|(_, end)| &end[..] > key) else {
+            return;
+        };
+        let (start, end) = (start.clone(), end.clone());
+        self.0.remove(&start);
+        self.add(start, key.to_vec());
+        self.add(successor(key), end);
+    }
+
+    /// Joins the gaps that a deleted row has kept apart.
+    pub(crate) fn note_delete(&mut self, key: &[u8]) {
+        if self.0.is_empty() {
+            return;
+        }
+        let next = successor(key);
+        if self
+            .at_or_before(&next)
+            .is_some_and(|(_, end)| &end[..] >= key)
+        {
+            self.add(key.to_vec(), next);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ranges(gaps: &Gaps) -> Vec<(&[u8], &[u8])> {
+        gaps.0
+            .iter()
+            .map(|(start, end)| (&start[..], &end[..]))
+            .collect()
+    }
+
+    #[test]
+    fn a_row_splits_a_gap_until_it_is_deleted() {
+        let mut gaps = Gaps::default();
+        gaps.add(b"b".into(), b"d".into());
+        gaps.add(b"d".into(), b"f".into());
+        gaps.note_put(b"c");
+        gaps.note_put(b"f");
+        assert_eq!(ranges(&gaps), [(&b"b"[..], &b"c"[..]), (b"c\0", b"f")]);
+        gaps.note_delete(b"c");
+        gaps.note_delete(b"x");
+        assert_eq!(ranges(&gaps), [(&b"b"[..], &b"f"[..])]);
+
+        let skipped = |from: &[u8], to: &[u8], reverse| {
+            let (mut from, mut to) = (from.to_vec(), to.to_vec());
+            gaps.skip(&mut from, &mut to, reverse).then_some((from, to))
+        };
+        assert_eq!(skipped(b"b", b"z", false), Some((b"f".into(), b"z".into())));
+        assert_eq!(skipped(b"a", b"f", true), Some((b"a".into(), b"b".into())));
+        assert_eq!(
+            skipped(b"f", b"z", false).or(skipped(b"a", b"b", true)),
+            None
+        );
+    }
+}
