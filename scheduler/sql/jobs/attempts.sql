@@ -165,6 +165,7 @@ BEGIN
         DELETE FROM sched.attempt a WHERE a.pool = in_pool AND a.job_id = in_job_id
             AND a.task_index = in_task_index AND a.attempt <= in_attempt - 100;
         UPDATE sched.pool p SET next_tick = '-infinity' WHERE p.pool = in_pool;
+        UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND q.hold = 'unfit';
     END IF;
     PERFORM sched.update_job(in_pool, in_now, in_job_id);
 END

@@ -111,8 +111,9 @@ DECLARE
     due     timestamptz;
 BEGIN
     PERFORM sched.check_name(in_name);
-    -- PostgreSQL reads UTC+2 as two hours west of Greenwich, which few users expect.
-    PERFORM sched.require(in_time_zone ~ '^[A-Za-z]+(/[A-Za-z0-9_+/-]+)?$',
+    -- PostgreSQL reads UTC+2 as two hours west of Greenwich, and CET as winter time all year.
+    -- Few users expect either.
+    PERFORM sched.require(in_time_zone ~ '^(UTC|utc|GMT|[A-Za-z]+/[A-Za-z0-9_+/-]+)$',
         format('"%s" is not the name of a time zone, such as Europe/Berlin or UTC', in_time_zone));
     due := sched.cron_next(in_schedule, in_time_zone, at_time);
     PERFORM sched.check_job(in_pool, at_time, job, false);

@@ -32,8 +32,9 @@ BEGIN
     VALUES (in_pool, in_job_id, in_task_index,
         CASE WHEN in_at > in_now THEN 'time' ELSE '' END,
         -- The lanes of entries without cpus sort below '1'.
-        ceil(ln(s.cpus + 1::float8) / ln(2::float8))::int4 || '/' || md5(format('%s/%s/%s/%s/%s/%s',
-            ceil(ln(s.memory + 1::float8)), needs, s.labels, j.shard,
+        ceil(ln(s.cpus + 1::float8) / ln(2::float8))::int4 || '/' || md5(concat_ws('/',
+            ceil(ln(s.memory + 1::float8)), needs, s.labels, 's' || j.shard,
+            CASE j.kind WHEN 'gang' THEN 'g' || ceil(ln(j.tasks::float8) / ln(2::float8)) END,
             CASE WHEN j.throttle IS NOT NULL THEN j.job_id END, j.user_name)),
         j.priority, j.user_name,
         format('%s/%s/%s', s.cpus, s.time_limit_s, coalesce(s.name, j.name)),
@@ -185,8 +186,9 @@ CREATE OR REPLACE FUNCTION sched.advance_gang(
     in_pool int4, in_now timestamptz, in_job_id int8, in_stop_others bool)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    j    record;
-    rest int8;
+    j       record;
+    rest    int8;
+    excused bool;
 BEGIN
     IF in_stop_others THEN
         PERFORM sched.stop_attempts(in_pool, in_job_id, 'gang');
@@ -195,8 +197,20 @@ BEGIN
     rest := j.tasks - j.succeeded - j.failed - j.cancelled;
     IF j.running > 0 OR rest = 0 THEN
         RETURN;
-    ELSIF j.failed = 0 AND j.cancelled_at IS NULL THEN
-        UPDATE sched.job x SET succeeded = 0 WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    END IF;
+    -- Members that talk to each other fail when a peer's worker goes. That is not their failure.
+    SELECT bool_and(t.state = 'pending') INTO excused FROM sched.task t, sched.attempt a
+    WHERE t.pool = in_pool AND t.job_id = in_job_id AND a.pool = in_pool AND a.job_id = in_job_id
+      AND a.task_index = t.task_index AND a.attempt = t.attempts
+      AND a.cause IN ('worker_lost', 'worker_stopped');
+    UPDATE sched.task t SET failures = t.failures - 1
+    WHERE excused AND t.pool = in_pool AND t.job_id = in_job_id AND t.state <> 'succeeded'
+      AND EXISTS (SELECT 1 FROM sched.attempt a WHERE a.pool = in_pool AND a.job_id = in_job_id
+                  AND a.task_index = t.task_index AND a.attempt = t.attempts
+                  AND a.cause NOT IN ('worker_lost', 'worker_stopped', 'returned', 'gang'));
+    IF (j.failed = 0 OR excused) AND j.cancelled_at IS NULL THEN
+        UPDATE sched.job x SET succeeded = 0, failed = 0
+        WHERE x.pool = in_pool AND x.job_id = in_job_id;
         PERFORM sched.release_job(in_pool, in_now, in_job_id);
     ELSE
         UPDATE sched.task t SET state = 'aborted'

@@ -50,21 +50,32 @@ BEGIN
 END
 $$;
 
--- Why the pool's ready workers could not run such tasks even when idle. NULL: they could.
+-- Why the pool's ready workers could not run such tasks even if they ran only their services.
+-- NULL: they could.
 CREATE OR REPLACE FUNCTION sched.misfit(
     in_pool int4, in_now timestamptz, in_members int4, in_cpus int4, in_memory int8,
     in_resources jsonb, in_labels text[])
 RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
     room    int8 := 0;
+    bare    int8 := 0;
     w       record;
+    replica record;
     most    record;
     lacking text;
 BEGIN
-    FOR w IN SELECT x.cpus, x.memory, x.resources FROM sched.worker x
+    FOR w IN SELECT x.worker_id, x.cpus, x.memory, x.resources FROM sched.worker x
              WHERE x.pool = in_pool AND x.state = 'ready' AND x.lease_until >= in_now
                AND (in_labels IS NULL OR x.labels @> in_labels)
     LOOP
+        bare := bare + sched.slots(w.cpus, w.memory, w.resources, in_cpus, in_memory, in_resources);
+        FOR replica IN SELECT r.cpus, r.memory, r.resources FROM sched.running r
+                       WHERE r.pool = in_pool AND r.worker_id = w.worker_id AND r.is_service
+        LOOP
+            w.cpus := w.cpus - replica.cpus;
+            w.memory := w.memory - replica.memory;
+            w.resources := sched.add_resources(w.resources, replica.resources, -1);
+        END LOOP;
         room := room + sched.slots(w.cpus, w.memory, w.resources, in_cpus, in_memory, in_resources);
         IF room >= in_members THEN
             RETURN NULL;
@@ -82,6 +93,7 @@ BEGIN
           AND (x.resources ->> n.key)::int8 >= n.value::int8);
     RETURN CASE
         WHEN most.workers = 0 THEN 'no worker is running'
+        WHEN bare >= in_members THEN 'services hold the cpus, memory or resources that it needs'
         WHEN NOT most.labelled
             THEN 'no worker has the labels ' || array_to_string(in_labels, ', ')
         WHEN most.cpus < in_cpus

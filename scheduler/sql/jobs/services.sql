@@ -26,11 +26,12 @@ LANGUAGE plpgsql AS $$
 BEGIN
     RETURN QUERY
     SELECT p.number, p.version, p.job_id, p.is_extra, j.cancelled_at IS NOT NULL,
-           (r.healthy AND r.stop IS NULL) IS TRUE,
+           (r.healthy AND r.stop IS NULL AND w.lease_until >= now()) IS TRUE,
            CASE WHEN NOT r.healthy THEN coalesce(r.health_at, r.started_at) END
     FROM sched.replica p
     JOIN sched.job j ON j.pool = in_pool AND j.job_id = p.job_id
     LEFT JOIN sched.running r ON r.pool = in_pool AND r.job_id = p.job_id AND r.task_index = 0
+    LEFT JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = r.worker_id
     WHERE p.pool = in_pool AND p.name = in_name AND j.finished_at IS NULL ORDER BY p.number;
 END
 $$;

@@ -9,17 +9,17 @@ DECLARE
 BEGIN
     PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
         'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
-        'health']);
+        'health', 'umask']);
     PERFORM sched.require(jsonb_typeof(in_spec -> 'command') = 'array',
         'command must be a list of words, such as ["echo", "hello"]');
     SELECT x.command, x.script, x.cwd, x.env, x.stdout, x.stderr, x.resources, x.constraints,
-           x.time_limit_s, x.health, coalesce(x.memory, 0) AS memory,
+           x.time_limit_s, x.health, x.umask, coalesce(x.memory, 0) AS memory,
            coalesce(x.cpus, CASE WHEN in_is_service THEN 0 ELSE 1 END) AS cpus,
            coalesce(x.retries, 0) AS retries, coalesce(x.requeue, true) AS requeue
     INTO s FROM jsonb_to_record(in_spec) AS x (
         command text[], script text, cwd text, env jsonb, stdout text, stderr text, cpus int4,
         memory int8, resources jsonb, constraints text[], time_limit_s float8, retries int4,
-        requeue bool, health jsonb);
+        requeue bool, health jsonb, umask int4);
     PERFORM sched.require(false, c.message) FROM (VALUES
         (array_ndims(s.command) = 1 AND s.command[1] <> ''
             AND NOT in_spec -> 'command' @> '[null]', 'the command is empty'),
@@ -30,6 +30,7 @@ BEGIN
         (s.time_limit_s IS NULL OR s.time_limit_s BETWEEN 0.001 AND 1e9,
             'the time limit must be from 1 ms to 30 years'),
         (s.env IS NULL OR jsonb_typeof(s.env) = 'object', 'env must be an object of strings'),
+        (coalesce(s.umask, 0) BETWEEN 0 AND 511, 'umask must be from 0 to 511'),
         (s.health IS NULL OR in_is_service, 'only a service has a health check')
     ) AS c (holds, message) WHERE c.holds IS NOT TRUE;
     INSERT INTO sched.step (pool, job_id, step, name, command, cwd, cpus, memory, resources, labels,
@@ -40,7 +41,7 @@ BEGIN
     INSERT INTO sched.launch (pool, job_id, step, spec)
     VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
         'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
-        'stderr', s.stderr, 'health', s.health, 'task_name', in_name))::text);
+        'stderr', s.stderr, 'health', s.health, 'umask', s.umask, 'task_name', in_name))::text);
 END
 $$;
 
@@ -83,6 +84,9 @@ DECLARE
     tasks int8 := jsonb_array_length(in_tasks);
 BEGIN
     PERFORM sched.require(tasks BETWEEN 1 AND 2000, 'a graph has from 1 to 2000 tasks');
+    -- Each task stores its own copy of the defaults, while the pool is locked.
+    PERFORM sched.require(octet_length(in_defaults::text) * tasks <= 8388608,
+        'the defaults of a graph, times its number of tasks, have at most 8 MiB');
     PERFORM sched.require(coalesce(sum(jsonb_array_length(e -> 'after')), 0) <= 10000,
         'a graph has at most 10000 dependencies'),
         sched.require(count(DISTINCT nullif(e ->> 'name', '')) = tasks,

@@ -59,7 +59,7 @@ END
 $$;
 
 -- Takes entries that no worker could run out of the lanes, where they would hide those behind
--- them. A worker that joins brings them back.
+-- them. A worker that joins, or a replica that ends, brings them back.
 CREATE OR REPLACE FUNCTION sched.hold_unfit(in_pool int4, in_now timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -89,6 +89,7 @@ CREATE OR REPLACE FUNCTION sched.maintain(in_pool int4, in_now timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     dead    int4;
+    due     record;
     service text;
 BEGIN
     -- The second condition covers a clock that was set back.
@@ -104,10 +105,15 @@ BEGIN
     END LOOP;
     DELETE FROM sched.worker w WHERE w.pool = in_pool AND w.state IN ('stopped', 'lost')
         AND w.last_seen < in_now - interval '1 day';
-    UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND (q.job_id, q.task_index) IN (
-        SELECT x.job_id, x.task_index FROM sched.queue x
-        WHERE x.pool = in_pool AND x.hold = 'time' AND x.queued_at <= in_now
-        ORDER BY x.queued_at LIMIT 1000);
+    FOR due IN SELECT x.job_id, x.task_index, x.priority FROM sched.queue x
+               WHERE x.pool = in_pool AND x.hold = 'time' AND x.queued_at <= in_now
+               ORDER BY x.queued_at LIMIT 1000
+    LOOP
+        UPDATE sched.queue q SET hold = ''
+        WHERE q.pool = in_pool AND q.job_id = due.job_id AND q.task_index = due.task_index;
+        UPDATE sched.pool p SET reserved_job_id = NULL WHERE p.pool = in_pool
+            AND p.reserved_job_id IS NOT NULL AND p.reserved_priority < due.priority;
+    END LOOP;
     PERFORM sched.fire_schedules(in_pool, in_now);
     FOR service IN SELECT s.name FROM sched.service s WHERE s.pool = in_pool LOOP
         PERFORM sched.reconcile(in_pool, in_now, service);
@@ -151,8 +157,9 @@ BEGIN
 END
 $$;
 
--- Reports events, renews the lease, schedules, and returns the orders after the serial in_seen. The
--- first row has only lease_s. Repeating a call is harmless. P0002: the worker was declared lost.
+-- Reports events, renews the lease, schedules, and returns the orders after the serial in_seen, up
+-- to 32 or 1 MiB. The first row has only lease_s. Repeating a call is harmless. P0002: the worker
+-- was declared lost.
 CREATE OR REPLACE FUNCTION sched.sync(
     in_pool int4, in_worker_id int4, in_seen int8, in_events jsonb, in_draining bool)
 RETURNS TABLE (lease_s float8, serial int8, job_id int8, task_index int8, attempt int4, stop bool,
@@ -161,6 +168,8 @@ RETURNS TABLE (lease_s float8, serial int8, job_id int8, task_index int8, attemp
 LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_pool(in_pool);
+    o       record;
+    bytes   int8 := 0;
 BEGIN
     SELECT p.lease_s INTO lease_s FROM sched.pool p WHERE p.pool = in_pool;
     UPDATE sched.worker w SET last_seen = at_time,
@@ -175,17 +184,23 @@ BEGIN
     PERFORM sched.apply_events(in_pool, at_time, in_worker_id, in_events);
     PERFORM sched.maintain(in_pool, at_time);
     PERFORM sched.dispatch(in_pool, at_time);
-    RETURN QUERY
-    SELECT NULL::float8, r.serial, r.job_id, r.task_index, r.attempt, r.stop IS NOT NULL, j.kind,
-           j.name, r.cpus, r.memory, (r.resources ->> 'gpu')::int8, r.time_limit_s, r.port,
-           r.peers, l.spec,
-           (SELECT v.variables FROM sched.environment v
-            WHERE v.pool = in_pool AND v.job_id = r.job_id)
-    FROM sched.running r
-    JOIN sched.job j ON j.pool = in_pool AND j.job_id = r.job_id
-    JOIN sched.launch l ON l.pool = in_pool AND l.job_id = r.job_id AND l.step = r.step
-    WHERE r.pool = in_pool AND r.worker_id = in_worker_id AND r.serial > in_seen
-    ORDER BY r.serial LIMIT 32;
+    lease_s := NULL;
+    FOR o IN SELECT * FROM sched.running r
+             WHERE r.pool = in_pool AND r.worker_id = in_worker_id AND r.serial > in_seen
+             ORDER BY r.serial LIMIT 32
+    LOOP
+        SELECT o.serial, o.job_id, o.task_index, o.attempt, o.stop IS NOT NULL, j.kind, j.name,
+               o.cpus, o.memory, (o.resources ->> 'gpu')::int8, o.time_limit_s, o.port, o.peers,
+               l.spec, (SELECT v.variables FROM sched.environment v
+                        WHERE v.pool = in_pool AND v.job_id = o.job_id)
+        INTO serial, job_id, task_index, attempt, stop, kind, job_name, cpus, memory, gpus,
+             time_limit_s, port, peers, spec, environment
+        FROM sched.job j, sched.launch l WHERE j.pool = in_pool AND j.job_id = o.job_id
+          AND l.pool = in_pool AND l.job_id = o.job_id AND l.step = o.step;
+        RETURN NEXT;
+        bytes := bytes + octet_length(spec) + coalesce(octet_length(environment), 0);
+        EXIT WHEN bytes >= 1048576;
+    END LOOP;
 END
 $$;
 

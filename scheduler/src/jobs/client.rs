@@ -122,6 +122,17 @@ impl Jobs {
         self.execute(sql, &[&name]).await.map(drop)
     }
 
+    /// Requeues the tasks of workers whose lease has run out. Live workers do this too, so it
+    /// matters only when none is left.
+    pub async fn notice_lost_workers(&self) -> Result<()> {
+        let sql = "SELECT 1 FROM sched.worker WHERE pool = $1 \
+                   AND state IN ('ready', 'draining') AND lease_until < now() LIMIT 1";
+        if !self.query(sql, &[]).await?.is_empty() {
+            self.execute("SELECT sched.tick($1)", &[]).await?;
+        }
+        Ok(())
+    }
+
     /// Waits up to `wait` for the job to end, and returns its state. Keep `wait` below the
     /// server's statement timeout.
     pub async fn wait(&self, job_id: i64, wait: Duration) -> Result<String> {

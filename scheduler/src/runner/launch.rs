@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::process::{Resource, Rlimit, getrlimit};
+use rustix::fs::{MemfdFlags, Mode, memfd_create};
+use rustix::process::{Resource, Rlimit, getrlimit, umask};
 
 use super::cgroup::Group;
 use super::protocol::{Start, context};
@@ -29,6 +29,19 @@ pub fn script_text(text: &str) -> String {
 
 /// Returns the pid. The process leads a new process group.
 pub fn spawn(start: &Start, group: Option<&Group>) -> io::Result<i32> {
+    // Tasks share these descriptors, and an earlier one may have made them non-blocking.
+    for output in [io::stdout().as_fd(), io::stderr().as_fd()] {
+        let _ = rustix::io::ioctl_fionbio(output, false);
+    }
+    let own_umask = start
+        .umask
+        .map(|mask| umask(Mode::from_bits_truncate(mask)));
+    let pid = start_process(start, group);
+    own_umask.map(umask);
+    pid
+}
+
+fn start_process(start: &Start, group: Option<&Group>) -> io::Result<i32> {
     let Some((name, arguments)) = start.command.split_first() else {
         return Err(io::Error::other("the command is empty"));
     };
@@ -44,7 +57,7 @@ pub fn spawn(start: &Start, group: Option<&Group>) -> io::Result<i32> {
     };
     let search_path = search_path.unwrap_or_else(|| DEFAULT_PATH.into());
     let (mut command, _script_file) = match &start.script {
-        Some(script) => interpret(script, name)?,
+        Some(script) => interpret(script, name, None)?,
         None => execute(&find_program(name, cwd, &search_path)?, name)?,
     };
     command.args(arguments).stdin(Stdio::null());
@@ -66,15 +79,16 @@ pub fn spawn(start: &Start, group: Option<&Group>) -> io::Result<i32> {
     Ok(child.map_err(context(format!("cannot start {name}")))?.id() as i32)
 }
 
+fn is_program(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|m| m.is_file() && m.permissions().mode() & 0o111 != 0)
+}
+
 fn find_program(name: &str, cwd: &Path, search_path: &OsString) -> io::Result<PathBuf> {
     if name.contains('/') {
         return std::path::absolute(cwd.join(name));
     }
-    let is_program = |path: &PathBuf| {
-        fs::metadata(path).is_ok_and(|m| m.is_file() && m.permissions().mode() & 0o111 != 0)
-    };
     let mut candidates = std::env::split_paths(search_path).map(|dir| cwd.join(dir).join(name));
-    if let Some(path) = candidates.find(is_program) {
+    if let Some(path) = candidates.find(|path| is_program(path)) {
         return std::path::absolute(path);
     }
     let hint = match name.contains(' ') {
@@ -85,16 +99,17 @@ fn find_program(name: &str, cwd: &Path, search_path: &OsString) -> io::Result<Pa
     Err(io::Error::new(ErrorKind::NotFound, message))
 }
 
-/// Linux cannot execute a script whose first line has a byte-order mark or a carriage return.
+/// Linux cannot execute a script that lacks a `#!` line, or has a carriage return in it.
 fn execute(path: &Path, name: &str) -> io::Result<(Command, Option<File>)> {
     let mut head = Vec::with_capacity(256);
-    if path.is_file() {
+    if is_program(path) {
         let _ = File::open(path).and_then(|file| file.take(256).read_to_end(&mut head));
     }
+    let is_text = !head.is_empty() && !head.contains(&0);
     let first_line = head.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    if head.starts_with(BOM.as_bytes()) || head.starts_with(b"#!") && first_line.ends_with(b"\r") {
+    if is_text && (!head.starts_with(b"#!") || first_line.ends_with(b"\r")) {
         let text = fs::read_to_string(path).map_err(context(format!("cannot start {name}")))?;
-        return interpret(&script_text(&text), name);
+        return interpret(&script_text(&text), name, Some(path));
     }
     let mut command = Command::new(path);
     command.arg0(name);
@@ -102,7 +117,7 @@ fn execute(path: &Path, name: &str) -> io::Result<(Command, Option<File>)> {
 }
 
 /// Runs the text with the interpreter of its `#!` line. The file must stay open until the spawn.
-fn interpret(script: &str, name: &str) -> io::Result<(Command, Option<File>)> {
+fn interpret(script: &str, name: &str, path: Option<&Path>) -> io::Result<(Command, Option<File>)> {
     let first_line = script.lines().next().unwrap_or_default();
     let line = first_line.strip_prefix("#!").unwrap_or("/bin/sh").trim();
     let (interpreter, argument) = line.split_once([' ', '\t']).unwrap_or((line, ""));
@@ -114,6 +129,11 @@ fn interpret(script: &str, name: &str) -> io::Result<(Command, Option<File>)> {
     // This form keeps $0, by which scripts find the files beside them.
     if is_shell && script.len() <= ARGUMENT_BYTES_MAX {
         command.args(["-c", script, name]);
+        return Ok((command, None));
+    }
+    // Other interpreters accept the file as it is, and find its neighbours by its path.
+    if let Some(path) = path.filter(|_| !is_shell) {
+        command.arg(path);
         return Ok((command, None));
     }
     let mut file = File::from(memfd_create("script", MemfdFlags::empty())?);

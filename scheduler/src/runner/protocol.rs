@@ -52,6 +52,7 @@ pub struct Start {
     pub stdout: Option<PathBuf>,
     pub stderr: Option<PathBuf>,
     pub truncate_files: bool,
+    pub umask: Option<u32>,
     /// 0 means no limit, as for `memory`.
     pub cpus: u32,
     pub memory: u64,

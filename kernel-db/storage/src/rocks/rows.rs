@@ -1,10 +1,9 @@
 //! Reading rows of the state store: what RocksDB holds, and over it what it was not given yet.
 
 use std::iter::Peekable;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rocksdb::{DB, DBRawIterator, ReadOptions};
+use rocksdb::{DB, DBRawIterator, ErrorKind, ReadOptions};
 
 use super::history::walk;
 use super::keys::{current_bounds, current_key, decode_row, rocks_error};
@@ -13,9 +12,8 @@ use crate::recent::{Recent, Slot};
 use crate::state::{Ended, Versioned};
 use kernel_base::error::Result;
 
-/// A step to the next row that takes this long has probably passed many deleted rows. Tests record
-/// every gap.
-const SLOW_STEP: Duration = Duration::from_micros(if cfg!(test) { 0 } else { 30 });
+/// A step to the next row that passes this many deleted rows is recorded as a gap.
+const DELETED_ROWS_MIN: u64 = if cfg!(test) { 1 } else { 48 };
 /// Gaps are used and recorded before this many rows of a scan. Later rows do not pay for them.
 const WATCHED_ROWS: usize = 32;
 
@@ -62,6 +60,8 @@ pub(crate) struct Merged<'a> {
     ahead: Option<Option<(Bytes, Versioned)>>,
     recent: Slots<'a>,
     reverse: bool,
+    /// Recent deletions that it has passed.
+    deleted: u64,
 }
 
 impl<'a> Merged<'a> {
@@ -83,6 +83,7 @@ impl<'a> Merged<'a> {
             stored: Rows::start(stored, reverse),
             ahead: None,
             recent: slots.peekable(),
+            deleted: 0,
             reverse,
         }
     }
@@ -115,7 +116,14 @@ impl<'a> Merged<'a> {
             {
                 return Ok(Some((key.clone(), row.clone())));
             }
+            self.deleted += 1;
         }
+    }
+
+    /// True if RocksDB has refused to pass more than the allowed number of deleted rows.
+    fn gave_up(&self) -> bool {
+        let status = self.stored.iterator.status();
+        status.is_err_and(|error| error.kind() == ErrorKind::Incomplete)
     }
 }
 
@@ -128,42 +136,83 @@ pub(crate) fn scan(
     limit: usize,
     out: &mut Vec<(Bytes, Versioned)>,
 ) -> Result<()> {
-    // What is left of the range.
-    let (mut from, mut to) = (from.to_vec(), to.to_vec());
+    let mut rest = Rest {
+        from: from.to_vec(),
+        to: to.to_vec(),
+        reverse,
+    };
     let mut rows: Option<Merged<'_>> = None;
-    for found in 0..limit {
+    // RocksDB does not count the deleted rows that it passes, but it can give up after some. The
+    // step is then repeated without that limit, and the range up to its next row is recorded.
+    let (mut is_limited, mut is_in_gap) = (true, false);
+    let mut found = 0;
+    while found < limit {
         let is_watched = found < WATCHED_ROWS;
-        if is_watched && recent.gaps().skip(&mut from, &mut to, reverse) {
+        if is_watched && recent.gaps().skip(&mut rest.from, &mut rest.to, reverse) {
             rows = None;
         }
-        if from >= to {
+        if rest.from >= rest.to {
             break;
         }
-        let rows = rows.get_or_insert_with(|| {
-            let bounds = page_bounds(recent, (&from, &to), reverse, limit - found, u64::MAX);
-            Merged::start(db.raw_iterator_opt(bounds), recent, &from, &to, reverse)
+        let merged = rows.get_or_insert_with(|| {
+            let Rest { from, to, .. } = &rest;
+            let mut options = page_bounds(recent, (from, to), reverse, limit - found, u64::MAX);
+            options.set_max_skippable_internal_keys(if is_limited { DELETED_ROWS_MIN } else { 0 });
+            Merged::start(db.raw_iterator_opt(options), recent, from, to, reverse)
         });
-        let began = is_watched.then(Instant::now);
-        let row = rows.next()?;
-        if let Some(began) = began {
-            let key = row.as_ref().map(|(key, _)| key);
-            if began.elapsed() >= SLOW_STEP {
-                match key {
-                    Some(key) if reverse => recent.gaps().add(successor(key), to.clone()),
-                    Some(key) => recent.gaps().add(from.clone(), key.to_vec()),
-                    None => recent.gaps().add(from.clone(), to.clone()),
+        let row = match merged.next() {
+            Err(_) if is_limited && merged.gave_up() => {
+                if let Some((key, _)) = out.last().filter(|_| found > 0) {
+                    rest.pass(key);
                 }
+                (rows, is_limited, is_in_gap) = (None, false, true);
+                continue;
             }
-            match key {
-                Some(key) if reverse => to = key.to_vec(),
-                Some(key) => from = successor(key),
-                None => {}
+            row => row?,
+        };
+        if is_watched {
+            if std::mem::take(&mut merged.deleted) >= DELETED_ROWS_MIN || is_in_gap {
+                let (from, to) = rest.before(row.as_ref().map(|(key, _)| &key[..]));
+                recent.gaps().add(from, to);
             }
+            // Recent rows may lie between RocksDB's deleted ones.
+            is_in_gap &= merged.ahead.is_some();
+            row.iter().for_each(|(key, _)| rest.pass(key));
         }
         let Some(row) = row else { break };
         out.push(row);
+        found += 1;
     }
     Ok(())
+}
+
+/// The part of a range that a scan has not passed yet.
+struct Rest {
+    from: Vec<u8>,
+    to: Vec<u8>,
+    reverse: bool,
+}
+
+impl Rest {
+    fn pass(&mut self, key: &[u8]) {
+        let end = if self.reverse {
+            &mut self.to
+        } else {
+            &mut self.from
+        };
+        end.clear();
+        end.extend_from_slice(key);
+        end.extend((!self.reverse).then_some(0));
+    }
+
+    /// The part that comes before the next row, or all of it if there is no such row.
+    fn before(&self, key: Option<&[u8]>) -> (Vec<u8>, Vec<u8>) {
+        match key {
+            Some(key) if self.reverse => (successor(key), self.to.clone()),
+            Some(key) => (self.from.clone(), key.to_vec()),
+            None => (self.from.clone(), self.to.clone()),
+        }
+    }
 }
 
 /// Bounds of the stored rows that can be among the first `limit` of `from..to` at `ts`: none behind as many recent ones. RocksDB would look

@@ -423,8 +423,53 @@ fn pages_of_recent_rows_do_not_walk_all_that_was_deleted_under_them() {
             }
             assert_eq!(found, rows as usize);
             let skipped = counted.metric(PerfMetric::InternalDeleteSkippedCount);
-            assert!(skipped <= rows, "{skipped} deleted rows were walked");
+            // Each page walks a few twice, to find out whether it should record a gap.
+            assert!(
+                skipped <= rows + rows / 10,
+                "{skipped} deleted rows were walked"
+            );
         }
     }
     rocksdb::perf::set_perf_stats(PerfStatsLevel::Disable);
+}
+
+#[test]
+fn the_head_of_a_queue_passes_each_deleted_row_a_bounded_number_of_times() {
+    const ROWS: u64 = 2000;
+    let key = |number: u64| Bytes::from(format!("0000row {number:08}"));
+    let entry = |index: u64, ops: Vec<Op>| AppliedEntry {
+        ops,
+        ..busy_entry(index)
+    };
+    for reverse in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let shared = RocksShared::new(1 << 20, 32 << 20);
+        let store = RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
+        let put = |number| Op::Put {
+            key: key(number),
+            value: Bytes::new(),
+            fresh: true,
+        };
+        store
+            .apply(&[entry(1, (0..ROWS).map(put).collect())])
+            .unwrap();
+        rocksdb::perf::set_perf_stats(PerfStatsLevel::EnableCount);
+        let mut perf = PerfContext::default();
+        perf.reset();
+        for taken in 0..ROWS {
+            // The deletions are first recent ones over RocksDB's rows, and then RocksDB's own.
+            if taken % (ROWS / 2) == 0 {
+                store.flush().unwrap();
+            }
+            let mut head = Vec::new();
+            store.scan(b"0000", b"0001", reverse, 1, &mut head).unwrap();
+            let key = key(if reverse { ROWS - 1 - taken } else { taken });
+            assert_eq!(head[0].0, key);
+            store
+                .apply(&[entry(taken + 2, vec![Op::Delete { key }])])
+                .unwrap();
+        }
+        let steps = perf.metric(PerfMetric::UserKeyComparisonCount);
+        assert!((ROWS..200 * ROWS).contains(&steps), "{steps} comparisons");
+    }
 }

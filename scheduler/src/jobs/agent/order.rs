@@ -46,6 +46,7 @@ struct Launch {
     stdout: Option<String>,
     stderr: Option<String>,
     health: Option<Check>,
+    umask: Option<u32>,
     task_name: Option<String>,
 }
 
@@ -89,6 +90,8 @@ impl Order {
         }
         variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
         let time_limit = self.time_limit_s.map(Duration::try_from_secs_f64);
+        let mut files = launch.stdout.iter().chain(&launch.stderr);
+        let truncate_files = files.all(|pattern| self.owns_file(pattern));
         let start = Start {
             command: launch.command,
             script: launch.script,
@@ -97,7 +100,8 @@ impl Order {
             variables,
             stdout: launch.stdout.map(|pattern| self.file_name(&pattern)),
             stderr: launch.stderr.map(|pattern| self.file_name(&pattern)),
-            truncate_files: self.id.attempt == 1 && self.kind == "single",
+            truncate_files,
+            umask: launch.umask,
             cpus: self.cpus.try_into().unwrap_or(0),
             memory: self.memory.try_into().unwrap_or(0),
             time_limit: time_limit.and_then(|limit| limit.ok()),
@@ -132,7 +136,7 @@ impl Order {
         let mut variables = vec![
             ("SLURM_JOB_ID", self.id.job_id.to_string()),
             ("SLURM_JOB_NAME", self.job_name.clone()),
-            ("SLURM_CPUS_PER_TASK", self.cpus.to_string()),
+            ("SLURM_CPUS_ON_NODE", self.cpus.to_string()),
         ];
         if self.kind == "array" {
             variables.push(("SLURM_ARRAY_JOB_ID", self.id.job_id.to_string()));
@@ -141,23 +145,48 @@ impl Order {
         variables
     }
 
-    /// Expands Slurm's placeholders in the name of an output file.
+    /// Expands Slurm's placeholders in the name of an output file, such as `%j` and `%3a`.
     fn file_name(&self, pattern: &str) -> PathBuf {
         let AttemptId {
             job_id, task_index, ..
         } = self.id;
-        // In Slurm each task of an array has a job id of its own.
-        let unique = match self.kind.as_str() {
-            "single" => job_id.to_string(),
-            _ => format!("{job_id}_{task_index}"),
+        let (mut name, mut rest) = (String::new(), pattern);
+        while let Some((before, after)) = rest.split_once('%') {
+            name += before;
+            let mut letters = after
+                .trim_start_matches(|c: char| c.is_ascii_digit())
+                .chars();
+            let digits = &after[..after.len() - letters.as_str().len()];
+            let width = digits.parse().unwrap_or(0).min(10);
+            name += &match letters.next() {
+                Some('%') => "%".into(),
+                // In Slurm each task of an array has a job id of its own.
+                Some('j' | 'J') if self.kind != "single" => {
+                    format!("{job_id:0width$}_{task_index}")
+                }
+                Some('j' | 'J' | 'A') => format!("{job_id:0width$}"),
+                Some('a') => format!("{task_index:0width$}"),
+                Some('n' | 't') => format!("{:0width$}", 0),
+                Some('s') => "batch".into(),
+                Some('x') => self.job_name.replace('/', "_"),
+                Some('N') => {
+                    let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
+                    host.unwrap_or_default().trim().into()
+                }
+                other => format!("%{digits}{}", String::from_iter(other)),
+            };
+            rest = letters.as_str();
+        }
+        (name + rest).into()
+    }
+
+    /// A file that several tasks or attempts write is only appended to.
+    fn owns_file(&self, pattern: &str) -> bool {
+        let names_task = |placeholder: &str| {
+            let letter = placeholder.trim_start_matches(|c: char| c.is_ascii_digit());
+            letter.starts_with(['a', 'j', 'J'])
         };
-        let expand = |part: &str| {
-            part.replace("%j", &unique)
-                .replace("%A", &job_id.to_string())
-                .replace("%a", &task_index.to_string())
-                .replace("%x", &self.job_name.replace('/', "_"))
-        };
-        let parts: Vec<String> = pattern.split("%%").map(expand).collect();
-        parts.join("%").into()
+        self.id.attempt == 1
+            && (self.kind == "single" || pattern.split('%').skip(1).any(names_task))
     }
 }

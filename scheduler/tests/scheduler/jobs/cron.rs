@@ -95,6 +95,7 @@ async fn bad_schedules_are_refused(pool: &Pool) {
         ("0 0 31 2 *", "UTC", "not due in the next eight years"),
         ("@daily", "Mars/Olympus", "not recognized"),
         ("@daily", "UTC+2", "Europe/Berlin"),
+        ("@daily", "CET", "Europe/Berlin"),
     ] {
         let refusal = pool.refusal(&add(line, zone)).await;
         assert!(

@@ -135,6 +135,10 @@ async fn invalid_jobs_are_refused(pool: Pool) {
             json!({"command": ["a"], "array": [[0, 10_000_000, 1]]}),
             "at most 10000000",
         ),
+        (
+            json!({"command": ["a".repeat(5000)], "tasks": vec![json!({}); 2000]}),
+            "at most 8 MiB",
+        ),
         (json!({"command": ["a"], "after": [1]}), "there is no job 1"),
         (
             json!({"command": ["a"], "tasks": [{"name": "x", "after": ["x"]}]}),
@@ -162,11 +166,13 @@ async fn a_gang_starts_and_restarts_as_a_whole(pool: Pool) {
                  FROM sched.running WHERE pool = $1";
     assert_eq!(pool.values(peers).await, json!(["1/3"]));
 
+    // A member notices the death of its peer long before the pool does.
+    first.exit(first.running[0], 1).await;
     pool.lose(&second).await;
     let error = second.report(json!([])).await.unwrap_err();
     assert_eq!(error.sqlstate(), Some("P0002"));
     let mut third = pool.worker(json!({"cpus": 3})).await;
-    assert_eq!(third.sync().await, [], "two members are still running");
+    assert_eq!(third.sync().await, [], "a member is still running");
     let mut again = first.obey().await;
     again.extend(third.sync().await);
     again.sort();

@@ -20,6 +20,18 @@ async fn the_largest_jobs_take_one_call() {
         pool.0.cancel(array).await.unwrap();
         worker.obey().await;
 
+        let large = pool
+            .submit(json!({"array": [[1, 2, 1]], "script": "#".repeat(2 << 20)}))
+            .await;
+        for index in [1, 2] {
+            assert_eq!(
+                worker.sync().await,
+                [(large, index, 1)],
+                "one response is bounded"
+            );
+        }
+        worker.finish_all().await;
+
         let task = |n: usize| {
             let after = Vec::from_iter((n.saturating_sub(5)..n).map(|m| m.to_string()));
             json!({"name": n.to_string(), "after": after})

@@ -14,6 +14,7 @@ async fn the_scheduler_keeps_the_desired_state_true() {
     on_both_engines(async |client| {
         an_update_keeps_all_replicas_healthy(Pool::new(&client, 1).await).await;
         a_replica_restarts_with_back_off(Pool::new(&client, 2).await).await;
+        what_a_service_keeps_from_starting_blocks_nothing(Pool::new(&client, 3).await).await;
     })
     .await;
 }
@@ -91,4 +92,20 @@ async fn a_replica_restarts_with_back_off(pool: Pool) {
     worker.obey().await;
     let cause = "SELECT cause AS v FROM sched.attempt WHERE pool = $1 AND attempt = 4";
     assert_eq!(pool.values(cause).await, json!(["unhealthy"]));
+}
+
+async fn what_a_service_keeps_from_starting_blocks_nothing(pool: Pool) {
+    let mut worker = pool.worker(json!({"cpus": 3})).await;
+    pool.run(r#"SELECT sched.create_service($1, 'web', 1, '{"command": ["a"], "cpus": 1}')"#)
+        .await;
+    for _ in 0..20 {
+        pool.submit(json!({"cpus": 3})).await;
+    }
+    assert!(pool.why(2).await.starts_with("services hold"));
+    let fitting = pool.submit(json!({"cpus": 2})).await;
+    pool.tick().await;
+    assert_eq!(worker.sync().await, [(1, 0, 1), (fitting, 0, 1)]);
+    worker.exit((fitting, 0, 1), 0).await;
+    pool.run("SELECT sched.remove_service($1, 'web')").await;
+    assert_eq!(worker.obey().await, [(2, 0, 1)]);
 }

@@ -263,7 +263,7 @@ pub enum ServiceCommand {
     },
     /// Roll out a new version; what is not given stays as it is
     ///
-    /// A new command also takes the current directory and environment.
+    /// The directory and the environment stay those of `create`, except for --cwd and --env.
     Update {
         #[command(flatten)]
         name: ServiceName,

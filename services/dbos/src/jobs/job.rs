@@ -103,6 +103,7 @@ pub async fn wait_for_end(jobs: &Jobs, job_id: i64) -> Result<String> {
         if has_ended(&state) {
             return Ok(state);
         }
+        patiently(|| jobs.notice_lost_workers()).await?;
     }
 }
 

@@ -22,10 +22,9 @@ use crate::service::NOT_INSTALLED;
 use args::PoolArgs;
 
 async fn connect(args: &PoolArgs) -> Result<Jobs> {
-    Ok(Jobs::new(
-        crate::service::client(&args.target).await?,
-        args.pool,
-    ))
+    let jobs = Jobs::new(crate::service::client(&args.target).await?, args.pool);
+    jobs.notice_lost_workers().await.map_err(failure)?;
+    Ok(jobs)
 }
 
 /// The procedures refuse invalid arguments with an error of class 22.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::spec::{BYTES_MAX, Spec, read_text};
+use super::spec::{BYTES_MAX, Spec, read_text, user_name};
 use super::units;
 use crate::exit::{Failure, Result, tell};
 
@@ -46,8 +46,35 @@ pub fn read(program: &str, cwd: &Path) -> Result<Spec> {
     let warn = |line: usize, text: &str| tell(format!("warning: {program}, line {line}: {text}"));
     let mut spec = parse(&script, cwd, warn)
         .map_err(|(line, text)| Failure::usage(format!("{program}, line {line}: {text}")))?;
+    if script.contains("\n#SBATCH") {
+        let here = std::env::current_dir()?.display().to_string();
+        spec.extend("env", &[("SLURM_SUBMIT_DIR".into(), here)]);
+    }
     spec.set("script", script);
     Ok(spec)
+}
+
+/// Adds Slurm's description of the array, once the command line has had its say.
+pub fn add_array_variables(spec: &mut Spec) {
+    let has_directives = spec
+        .0
+        .get("env")
+        .is_some_and(|env| env["SLURM_SUBMIT_DIR"].is_string());
+    let ranges = spec.0.get("array").filter(|_| has_directives).cloned();
+    let ranges: Vec<[u64; 3]> =
+        serde_json::from_value(ranges.unwrap_or_default()).unwrap_or_default();
+    if let (Some([min, ..]), Some([_, max, _])) = (ranges.first(), ranges.last()) {
+        let count = ranges
+            .iter()
+            .map(|[first, last, stride]| (last - first) / stride + 1)
+            .sum();
+        let variable =
+            |(name, value): (&str, u64)| (format!("SLURM_ARRAY_TASK_{name}"), value.to_string());
+        spec.extend(
+            "env",
+            &[("MIN", *min), ("MAX", *max), ("COUNT", count)].map(variable),
+        );
+    }
 }
 
 fn is_script(path: &Path) -> bool {
@@ -111,6 +138,17 @@ fn parse(script: &str, cwd: &Path, warn: impl Fn(usize, &str)) -> Result<Spec, (
         "memory",
         totals.memory_per_cpu.map(|m| m.saturating_mul(cpus)),
     );
+    for (name, count) in [
+        ("SLURM_NTASKS", totals.tasks),
+        ("SLURM_CPUS_PER_TASK", totals.cpus_per_task),
+    ] {
+        spec.extend(
+            "env",
+            count
+                .map(|count| (name.into(), count.to_string()))
+                .as_slice(),
+        );
+    }
     if !spec.0.contains_key("stderr") {
         spec.set("stderr", spec.0.get("stdout").cloned());
     }
@@ -155,8 +193,8 @@ fn apply(
     };
     match option {
         "job-name" => spec.set("name", value),
-        "output" => spec.set("stdout", value),
-        "error" => spec.set("stderr", value),
+        "output" => spec.set("stdout", with_user(value)),
+        "error" => spec.set("stderr", with_user(value)),
         "chdir" => spec.set("cwd", cwd.join(value)),
         "array" => spec.set_array(&units::array(value)?),
         "begin" => spec.set("at", units::moment(&with_unit("s"))?),
@@ -198,6 +236,13 @@ fn apply(
     Ok(true)
 }
 
+/// The worker expands the other placeholders of a file name.
+fn with_user(pattern: &str) -> String {
+    let user = user_name().unwrap_or_else(|| "dbos".into());
+    let parts = pattern.split("%%").map(|part| part.replace("%u", &user));
+    parts.collect::<Vec<_>>().join("%%")
+}
+
 fn dependencies(value: &str) -> Result<Vec<i64>, &'static str> {
     let problem = "only afterok is supported, as in afterok:12:13";
     let mut ids = Vec::new();
@@ -231,6 +276,7 @@ mod tests {
             "name": "my job", "time_limit_s": 5400.0, "cpus": 4, "memory": 400 << 20,
             "resources": {"gpu": 2}, "stdout": "out-%j.txt", "stderr": "out-%j.txt",
             "array": [[1, 9, 1]], "throttle": 3, "after": [4, 5],
+            "env": {"SLURM_NTASKS": "2", "SLURM_CPUS_PER_TASK": "2"},
         });
         assert_eq!(spec.unwrap().to_json(), expected);
         assert_eq!(warned.into_inner(), [6, 10]);

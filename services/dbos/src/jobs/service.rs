@@ -26,7 +26,12 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
             }
             let replicas = i32::from(options.replicas.unwrap_or(1));
             let sql = "SELECT sched.create_service($1, $2, $3, $4::text::jsonb)";
-            execute(jobs, sql, &[&name.service, &replicas, &spec(&options)?]).await?;
+            execute(
+                jobs,
+                sql,
+                &[&name.service, &replicas, &spec(&options, true)?],
+            )
+            .await?;
             (name, "created")
         }
         ServiceCommand::Scale {
@@ -39,7 +44,7 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
         }
         ServiceCommand::Update { name, options } => {
             let sql = "SELECT sched.update_service($1, $2, $3::text::jsonb)";
-            execute(jobs, sql, &[&name.service, &spec(&options)?]).await?;
+            execute(jobs, sql, &[&name.service, &spec(&options, false)?]).await?;
             scale(jobs, &name.service, options.replicas).await?;
             (name, "updated")
         }
@@ -101,9 +106,9 @@ async fn scale(jobs: &Jobs, name: &str, replicas: Option<u16>) -> Result<()> {
 }
 
 /// A null removes the current version's value.
-fn spec(args: &ServiceArgs) -> Result<String> {
+fn spec(args: &ServiceArgs, is_new: bool) -> Result<String> {
     let mut spec = Spec::default();
-    spec.add_task(&args.task, !args.task.command.is_empty())?;
+    spec.add_task(&args.task, is_new)?;
     let health = match (&args.health_http, &args.health_cmd) {
         (Some(path), _) => json!({"http": path}),
         (None, Some(line)) => json!({"command": ["sh", "-c", line]}),
@@ -119,8 +124,8 @@ fn spec(args: &ServiceArgs) -> Result<String> {
 }
 
 async fn warn_of_misfit(jobs: &Jobs, name: &str) {
-    let sql = "SELECT sched.warning($1, job_id) AS problem FROM sched.replica \
-               WHERE pool = $1 AND name = $2 ORDER BY job_id DESC LIMIT 1";
+    let sql = "SELECT sched.warning($1, r.job_id) AS problem FROM sched.replica r, sched.queue q \
+               WHERE r.pool = $1 AND r.name = $2 AND q.pool = $1 AND q.job_id = r.job_id LIMIT 1";
     let rows = jobs.query(sql, &[&name]).await.unwrap_or_default();
     if let Some(problem) = rows.first().and_then(|row| row["problem"].as_str()) {
         tell(format!(

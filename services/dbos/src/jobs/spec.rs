@@ -82,10 +82,11 @@ impl Spec {
         if let Some(array) = &args.array {
             spec.set_array(array);
         }
+        sbatch::add_array_variables(&mut spec);
         Ok(spec)
     }
 
-    /// If `captures`, the task also gets the current user, directory and environment.
+    /// If `captures`, the task also gets the current user, directory, umask and environment.
     pub fn add_task(&mut self, args: &TaskArgs, captures: bool) -> Result<()> {
         if args.cwd.is_some() || captures && !self.0.contains_key("cwd") {
             self.set("cwd", directory(args.cwd.as_deref())?);
@@ -96,6 +97,7 @@ impl Spec {
             self.set("environment", environment());
         }
         self.set("user", user_name().filter(|_| captures));
+        self.set("umask", captures.then(umask));
         self.set("command", Some(&args.command).filter(|w| !w.is_empty()));
         self.set("cpus", args.cpus);
         self.set("memory", args.memory);
@@ -157,8 +159,14 @@ fn environment() -> Map<String, Value> {
     variables
 }
 
+fn umask() -> u32 {
+    let mask = rustix::process::umask(rustix::fs::Mode::empty());
+    rustix::process::umask(mask);
+    mask.bits()
+}
+
 /// `None` leaves the choice to the database, which takes the user of the connection.
-fn user_name() -> Option<String> {
+pub fn user_name() -> Option<String> {
     let name = |variable| std::env::var(variable).ok().filter(|name| !name.is_empty());
     name("USER").or_else(|| name("LOGNAME"))
 }

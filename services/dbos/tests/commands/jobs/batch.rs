@@ -21,6 +21,11 @@ fn a_task_runs_as_its_submitter_would_run_it() {
         "[$HOME][a b][][*;]"
     );
     assert_eq!(site.ok("run --cwd / -- pwd"), "/\n");
+    let nested = format!(
+        "umask 077; {} run -- sh -c umask",
+        testkit::binary().unwrap().display()
+    );
+    assert_eq!(site.ok(&format!("run -- sh -c '{nested}'")), "0077\n");
     assert_eq!(
         site.ok("run --resource gpu=2 -- printenv CUDA_VISIBLE_DEVICES"),
         "0,1\n"
@@ -80,6 +85,10 @@ fn output_is_exact_bounded_and_kept_per_attempt() {
         .output()
         .unwrap();
     assert_eq!(binary.stdout, b"a\0\xff\xc3");
+
+    // dd leaves the pipe that later tasks share non-blocking.
+    site.ok("run --gang 2 -- dd if=/dev/null oflag=nonblock status=none");
+    assert_eq!(site.ok("run -- head -c 9000000 /dev/zero").len(), 9_000_000);
 
     let flaky = "echo try $DBOS_ATTEMPT; test $DBOS_TASK_INDEX = 1 -o $DBOS_ATTEMPT = 3";
     let job = site.submit(&format!("--array 1-2 --retries 1 -- sh -c '{flaky}'"));
@@ -143,10 +152,11 @@ fn scripts_and_graph_files_work_as_windows_saves_them() {
     let site = Site::new(1);
     let _worker = site.worker("--cpus 2");
     let script = "#!/usr/bin/env bash\nif true; then\necho \"$0 $1\"\nfi\n";
-    let batch = "#!/bin/sh\n#SBATCH -J sweep --array=3-4 -o out-%a\n#SBATCH --mail-type=ALL\n\
-                 echo $SLURM_JOB_NAME $SLURM_ARRAY_TASK_ID\n";
+    let batch = "#!/bin/sh\n#SBATCH -J sweep --array=3-4 -o out-%2a\n#SBATCH --mail-type=ALL\n\
+                 cd $SLURM_SUBMIT_DIR\ncat name; echo $SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT\n";
     let graph = "[tasks.b]\ncommand = ['cat', 'a']\nafter = ['a']\n\
                  [tasks.a]\ncommand = ['sh', '-c', 'echo $N > a']\nenv = { N = 7 }\n";
+    site.write("name", "sweep ");
     for (mark, line_end) in [
         ("", "\n"),
         ("", "\r\n"),
@@ -162,8 +172,16 @@ fn scripts_and_graph_files_work_as_windows_saves_them() {
             0,
             "line 3: #SBATCH --mail-type is not supported",
         );
-        assert!(site.read("out-4").ends_with("sweep 4\n"));
-        std::fs::remove_file(site.path("out-4")).unwrap();
+        assert_eq!(site.read("out-04"), "sweep 4/2\n");
+        site.write_program("bare", &saved("echo bare\n"));
+        assert_eq!(site.ok("run ./bare"), "bare\n");
+        site.write_program("other", &saved("#!/usr/bin/env readlink\n"));
+        let _ = std::os::unix::fs::symlink("other", site.path("link"));
+        assert_eq!(
+            site.ok("run ./link"),
+            "other\n",
+            "the interpreter gets the real path"
+        );
         site.write("graph.toml", &saved(graph));
         assert_eq!(site.ok("run --file graph.toml"), "7\n");
     }

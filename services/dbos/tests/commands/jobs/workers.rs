@@ -107,7 +107,12 @@ fn released_task_commands_cancel_wait_and_show_a_lost_worker() {
     let pids = site.lines("task", 3);
     assert!(!is_alive(&pids[0]) && !is_alive(&pids[1]));
 
+    // With no worker left, the commands notice the loss.
+    let job = site.submit(&format!("-- sh -c '{ENDLESS}' job"));
+    site.lines("job", 1);
     drop(worker);
+    site.ok(&format!("job cancel {job}"));
+    site.assert_fails(&format!("job wait {job}"), 1, "cancelled");
     wait_until("the worker is lost", || {
         site.rows("task workers")[0]["state"] == "lost"
     });
