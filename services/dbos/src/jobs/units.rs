@@ -93,13 +93,13 @@ fn moment_after<Z: TimeZone>(text: &str, now: DateTime<Z>) -> Option<DateTime<Z>
     if let Ok(date) = text.parse::<NaiveDate>() {
         return local(date.and_time(NaiveTime::MIN));
     }
-    let spaced = text.replacen('T', " ", 1);
+    let spaced = text.replace("UTC", "Z").replacen('T', " ", 1);
     for format in ["%F %H:%M", "%F %H:%M:%S%.f"] {
         if let Ok(naive) = NaiveDateTime::parse_from_str(&spaced, format) {
             return local(naive);
         }
-        let with_offset = spaced.replace("UTC", "Z");
-        if let Ok(moment) = DateTime::parse_from_str(&with_offset, &format!("{format} %#z")) {
+
+        if let Ok(moment) = DateTime::parse_from_str(&spaced, &format!("{format} %#z")) {
             return Some(moment.with_timezone(&zone));
         }
     }
