@@ -18,6 +18,7 @@ const FIRST: Service = Service {
         "f.sql",
         "CREATE OR REPLACE FUNCTION f() RETURNS int4 LANGUAGE sql AS 'SELECT 1';",
     )],
+    replaceable: &[],
 };
 const SECOND: Service = Service {
     migrations: &[

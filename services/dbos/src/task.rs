@@ -213,15 +213,9 @@ async fn submit(
             format!("task {task_id} submitted under key {key}")
         }
         Some(policy) => {
-            let mut placed = scheduler.place(policy, key, task_id, &command).await;
-            while placed
-                .as_ref()
-                .is_err_and(|e| e.sqlstate() == Some("23505"))
-            {
-                task_id = fresh_id();
-                report["task_id"] = task_id.into();
-                placed = scheduler.place(policy, key, task_id, &command).await;
-            }
+            let placed;
+            (task_id, placed) = place(&scheduler, policy, key, &command).await;
+            report["task_id"] = task_id.into();
             let Some(worker) = placed.map_err(failure)? else {
                 let message = format!("no worker of key {key} has a free slot for the task");
                 return Err(Failure::with_code(TRY_AGAIN, message)
@@ -263,6 +257,22 @@ async fn submit(
             "task {task_id} ended with exit code {code}"
         ))),
         Ok(None) => Err(not_ended(&scheduler, target, key, task_id, wait).await),
+    }
+}
+
+/// Places a task under an id that is still free, and returns that id with the chosen worker.
+async fn place(
+    scheduler: &Scheduler,
+    policy: Policy,
+    key: i32,
+    command: &str,
+) -> (i64, dbos_client::Result<Option<i32>>) {
+    loop {
+        let task_id = fresh_id();
+        match scheduler.place(policy, key, task_id, command).await {
+            Err(error) if error.sqlstate() == Some("23505") => {}
+            placed => return (task_id, placed),
+        }
     }
 }
 

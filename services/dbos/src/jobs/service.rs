@@ -72,8 +72,13 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
             return logs(jobs, &service, follow, printer).await;
         }
     };
+    conclude(jobs, &name, verb, args.json).await
+}
+
+/// Reports a change, after waiting for it if asked to.
+async fn conclude(jobs: &Jobs, name: &ServiceName, verb: &str, json: bool) -> Result<()> {
     warn_of_misfit(jobs, &name.service).await;
-    let status = settle(jobs, &name).await?;
+    let status = settle(jobs, name).await?;
     let text = match status["replicas"].as_i64().filter(|_| verb != "removed") {
         Some(replicas) => format!(
             ": version {}, {} of {replicas} replicas healthy",
@@ -82,7 +87,7 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
         None => String::new(),
     };
     report(
-        args.json,
+        json,
         status,
         format!("service {} {verb}{text}", name.service),
     );
