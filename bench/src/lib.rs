@@ -16,6 +16,7 @@ pub mod sched;
 mod target;
 pub mod trace;
 mod transfers;
+pub mod workflow;
 
 pub use processors::{Processors, Thread, Ticks};
 pub use report::{BeforeAfter, Cache, Latency, Report, Timed};

@@ -26,6 +26,9 @@ pub struct Report {
     pub outstanding: Option<u32>,
     /// Of each message, or participants.
     pub receivers: Option<u32>,
+    /// Finished workflows that were stored before the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stored: Option<u32>,
     pub connections: u32,
     pub in_flight: u32,
     pub rate: Option<f64>,
@@ -129,9 +132,10 @@ impl fmt::Display for Report {
             .as_deref()
             .or(self.shape.as_deref())
             .unwrap_or("");
-        let what = match self.multi_partition {
-            Some(fraction) => format!("{what}, {fraction} multi-partition,"),
-            None => what.to_string(),
+        let what = match (self.multi_partition, self.stored) {
+            (Some(fraction), _) => format!("{what}, {fraction} multi-partition,"),
+            (None, Some(stored)) => format!("{what}, {stored} stored,"),
+            (None, None) => what.to_string(),
         };
         writeln!(
             f,

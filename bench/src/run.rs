@@ -18,7 +18,7 @@ use crate::processors::Watch;
 use crate::report::{BeforeAfter, Cache, Latency, Report, Timed};
 use crate::target::Peer;
 use crate::target::Target;
-use crate::{files, messages, sched, transfers};
+use crate::{files, messages, sched, transfers, workflow};
 
 /// Operations in flight that are tried when none are named.
 pub const IN_FLIGHT_TRIED: [u32; 4] = [1, 4, 16, 64];
@@ -53,6 +53,8 @@ pub enum Kind {
     },
     /// One account read by its key: a prepared SELECT of one row.
     Read { accounts: u32 },
+    /// One durable workflow, or one step of it.
+    Workflow(workflow::Spec),
 }
 
 #[derive(Clone, Debug)]
@@ -237,7 +239,7 @@ pub async fn measure(
     let client = connect(target, options).await?;
     // What fills the cache counts.
     let cache = client.as_ref().and_then(Client::cache_stats);
-    let mut prepared = prepare(target, options, &load, client.clone())
+    let mut prepared = prepare(target, options, &load, client.clone(), progress)
         .await
         .context("setting up the benchmark")?;
     if let Some(client) = client.as_ref().filter(|_| target.is_private()) {
@@ -338,6 +340,7 @@ async fn prepare(
     options: &Options,
     load: &Load,
     client: Option<Client>,
+    progress: Progress<'_>,
 ) -> anyhow::Result<Prepared> {
     let does_not = || anyhow::anyhow!("{} does not do this benchmark", target.name);
     match (&options.kind, client, &target.peer) {
@@ -378,6 +381,9 @@ async fn prepare(
         ) => transfers::prepare(client, *multi_partition, *accounts, *hot).await,
         (Kind::Read { accounts }, Some(client), _) => {
             transfers::prepare_reads(client, *accounts).await
+        }
+        (Kind::Workflow(spec), Some(_), _) => {
+            workflow::prepare(&target.urls, *spec, load.in_flight, progress).await
         }
         _ => Err(does_not()),
     }
@@ -469,6 +475,14 @@ fn report(target: &Target, options: &Options, load: &Load, measured: &Measured) 
             ("txn", None, Some(accounts.to_string()))
         }
         Kind::Read { .. } => ("read", None, Some("point".to_string())),
+        Kind::Workflow(spec) => ("workflow", None, name(&workflow::Shape::ALL, &spec.shape)),
+    };
+    let (connections, stored) = match options.kind {
+        Kind::Workflow(spec) => (
+            load.in_flight.min(workflow::CONNECTIONS_MAX),
+            Some(spec.stored),
+        ),
+        _ => (options.connections, None),
     };
     let multi_partition = match options.kind {
         Kind::Txn {
@@ -487,7 +501,8 @@ fn report(target: &Target, options: &Options, load: &Load, measured: &Measured) 
         size,
         outstanding,
         receivers,
-        connections: options.connections,
+        stored,
+        connections,
         in_flight: load.in_flight,
         rate: load.rate,
         duration_s: load.duration.as_secs_f64(),

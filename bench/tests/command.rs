@@ -111,6 +111,8 @@ fn options_without_effect_are_refused() {
         "ipc --hot",
         "read --multi-partition 0.5",
         "fs --accounts 1000",
+        "txn --stored 10",
+        "workflow --connections 2",
     ] {
         let mut command = Command::new(testkit::binary().unwrap());
         let output = command.arg("bench").args(args.split(' ')).output().unwrap();

@@ -468,6 +468,8 @@ pub enum BenchKind {
     Txn,
     /// Point reads; an operation reads one row by its key
     Read,
+    /// Durable workflows; an operation replays the SQL of DBOS Transact for a workflow or a step
+    Workflow,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -498,13 +500,15 @@ pub struct BenchArgs {
     /// For sched on a database: keep the tasks in the tables until the next sched benchmark
     #[arg(long)]
     pub keep_rows: bool,
-    /// For ipc and fs, the access pattern; --help lists them
+    /// For ipc, fs and workflow, the access pattern; --help lists them
     ///
     /// For ipc: ping-pong (default), batch, fan-out, all-to-all, send-receive.
     ///
     /// For fs: create (default), delete; write, read (one random block); write-1x20, write-20x1,
     /// read-1x20, read-20x1 (files x random blocks); seq-write, seq-read (parallel files);
     /// aggregate.
+    ///
+    /// For workflow: direct (default), queue (a workflow of three steps); step (one step).
     #[arg(long)]
     pub shape: Option<String>,
     /// For ipc, the message size in bytes [default: 64]. For fs shapes that read or write, the
@@ -536,7 +540,15 @@ pub struct BenchArgs {
     /// For txn: make one account take part in every transfer
     #[arg(long)]
     pub hot: bool,
+    /// For workflow: store this many finished workflows first [default: 0]
+    ///
+    /// They stay in the schema bench_workflow_stored, and a later run with the same number reuses
+    /// them. A million take a few gigabytes.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=100_000_000))]
+    pub stored: Option<u32>,
     /// Connections per node of a database or of etcd [default: 4]
+    ///
+    /// The workflow benchmark opens one connection per concurrent operation instead, up to 256.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub connections: Option<u32>,
     /// Total number of concurrent operations

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bench::peers::NotInstalled;
-use bench::{Kind, Options, Target, files, messages, sched};
+use bench::{Kind, Options, Target, files, messages, sched, workflow};
 use dbos_client::Class;
 
 use crate::args::{BenchArgs, BenchKind, TargetArgs};
@@ -122,6 +122,13 @@ fn kind(args: &BenchArgs) -> Result<Kind> {
         BenchKind::Read => Kind::Read {
             accounts: args.accounts.unwrap_or(ACCOUNTS),
         },
+        BenchKind::Workflow => {
+            let shape = one_of("shape", &args.shape, &names(&workflow::Shape::ALL))?;
+            Kind::Workflow(workflow::Spec {
+                shape: parsed(&shape)?,
+                stored: args.stored.unwrap_or(0),
+            })
+        }
         BenchKind::Sched => {
             let policy = one_of("policy", &args.policy, &names(&sched::Policy::ALL[..5]))?;
             let spec = sched::Spec::new(parsed(&policy)?);
@@ -196,18 +203,20 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
     );
     let (ipc, fs) = (round.is_some(), args.kind == BenchKind::Fs);
     let txn = args.kind == BenchKind::Txn;
+    let workflow = args.kind == BenchKind::Workflow;
     let peer = args.target.as_deref().filter(|name| !is_database(name));
     let database = peer.is_none();
     let has_effect = |flag: &str| match flag {
         "policy" | "workers" | "keep-rows" => args.kind == BenchKind::Sched && database,
-        "shape" => ipc || fs,
+        "shape" => ipc || fs || workflow,
+        "stored" => workflow,
         "size" => ipc || blocks,
         "cache" => reads && database,
         "outstanding" => round == Some(Shape::Batch),
         "pairs" => ipc && round != Some(Shape::SendReceive),
         "receivers" => matches!(round, Some(Shape::FanOut | Shape::AllToAll)),
         "accounts" => txn || args.kind == BenchKind::Read,
-        "connections" => peer.is_none_or(|name| name.starts_with("etcd")),
+        "connections" => !workflow && peer.is_none_or(|name| name.starts_with("etcd")),
         _ => txn,
     };
     let given = [
@@ -224,6 +233,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
         ("connections", args.connections.is_some()),
         ("multi-partition", args.multi_partition.is_some()),
         ("hot", args.hot),
+        ("stored", args.stored.is_some()),
     ];
     for (flag, given) in given {
         if given && !has_effect(flag) {

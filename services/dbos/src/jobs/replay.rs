@@ -22,7 +22,8 @@ pub struct TraceArgs {
     /// --policy is then fifo (default), shortest-first, last-two, learned or any other job policy.
     #[arg(long, value_name = "FILE.swf", conflicts_with_all = [
         "workers", "keep_rows", "shape", "size", "cache", "outstanding", "pairs", "receivers",
-        "multi_partition", "accounts", "hot", "connections", "in_flight", "rate", "duration"])]
+        "multi_partition", "accounts", "hot", "stored", "connections", "in_flight", "rate",
+        "duration"])]
     pub trace: Option<PathBuf>,
     /// With --trace: give the scheduler the true run times in place of the users' estimates
     #[arg(long, requires = "trace")]
