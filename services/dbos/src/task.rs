@@ -209,7 +209,6 @@ async fn submit(
                 task_id = fresh_id();
                 report["task_id"] = task_id.into();
             }
-            warn_without_worker(&scheduler, key).await;
             format!("task {task_id} submitted under key {key}")
         }
         Some(policy) => {
@@ -228,10 +227,13 @@ async fn submit(
     if !as_json {
         println!("{said}");
     }
+    if as_json && wait.is_none() {
+        println!("{report}");
+    }
+    if policy.is_none() {
+        warn_without_worker(&scheduler, key).await;
+    }
     let Some(wait) = wait else {
-        if as_json {
-            println!("{report}");
-        }
         return Ok(());
     };
     let progress = spinner(format!("waiting for task {task_id}"));
