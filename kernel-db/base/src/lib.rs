@@ -5,6 +5,7 @@
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`locks`]: row lock modes.
+//! * [`notifications`]: the log of committed notifications.
 //! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
 //! * [`unsent`]: the memory budget for results that clients have not read.
@@ -13,6 +14,7 @@ pub mod clock;
 pub mod context;
 pub mod error;
 pub mod locks;
+pub mod notifications;
 pub mod schema_version;
 pub mod scratch;
 pub mod sequence;

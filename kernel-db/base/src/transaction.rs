@@ -174,6 +174,10 @@ pub trait Store {
     ) -> Result<bool> {
         Ok(true)
     }
+    /// As `lock`, of a key that has no row. A read-only transaction may take it too.
+    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
+        self.lock(key, Some(slot), lock.mode, lock.wait)
+    }
     /// A temporary file for rows that a statement collects. None: they stay in memory.
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         Ok(None)

@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use pgwire::messages::response::TransactionStatus;
 
 use super::backend::Running;
+use kernel_base::error::Error;
 
 /// Microseconds since the epoch.
 pub(crate) fn now_us() -> i64 {
@@ -25,7 +26,8 @@ pub struct Activity {
     pub aborted: Cell<bool>,
     /// When the client was last told that the server is ready.
     pub ready_us: Cell<i64>,
-    terminated: Cell<bool>,
+    /// The reason, once the connection is to end.
+    terminated: RefCell<Option<Error>>,
     waker: RefCell<Waker>,
 }
 
@@ -38,7 +40,7 @@ impl Activity {
             transaction_us: Cell::default(),
             aborted: Cell::default(),
             ready_us: Cell::new(now),
-            terminated: Cell::default(),
+            terminated: RefCell::default(),
             waker: RefCell::new(Waker::noop().clone()),
         }
     }
@@ -55,13 +57,18 @@ impl Activity {
 
     /// Ends the connection with 57P01. Its explicit transaction is rolled back.
     pub fn terminate(&self) {
-        self.terminated.set(true);
+        let message = "terminating connection due to administrator command";
+        self.terminate_with(Error::new("57P01", message));
+    }
+
+    pub fn terminate_with(&self, reason: Error) {
+        self.terminated.borrow_mut().get_or_insert(reason);
         self.waker.borrow().wake_by_ref();
     }
 
-    pub(crate) fn poll_terminated(&self, cx: &Context<'_>) -> Poll<()> {
-        if self.terminated.get() {
-            return Poll::Ready(());
+    pub(crate) fn poll_terminated(&self, cx: &Context<'_>) -> Poll<Error> {
+        if let Some(reason) = self.terminated.take() {
+            return Poll::Ready(reason);
         }
         self.waker.borrow_mut().clone_from(cx.waker());
         Poll::Pending

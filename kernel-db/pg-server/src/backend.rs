@@ -156,6 +156,7 @@ pub struct ConnInfo {
     /// Submitted and not answered, oldest first; empty: idle.
     pub running: RefCell<VecDeque<Running>>,
     pub activity: super::Activity,
+    pub(crate) inbox: super::listen::Inbox,
     pub(crate) context: RefCell<Arc<Context>>,
     pub(crate) scope: RefCell<Arc<NameScope>>,
 }
@@ -177,6 +178,7 @@ impl ConnInfo {
             hung_up: Arc::default(),
             running: RefCell::default(),
             activity: super::Activity::new(),
+            inbox: Default::default(),
             scope: RefCell::new(Arc::new(name_scope(&context))),
             context: RefCell::new(Arc::new(context)),
         }
@@ -315,6 +317,15 @@ pub trait Backend {
     fn transaction_id(&self) -> i64 {
         0
     }
+
+    /// Makes the backend pass notifications to [`ConnInfo::offer`]. Returns the position after which
+    /// none is missed.
+    fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
+        Box::pin(std::future::ready(Err(Error::unsupported("LISTEN"))))
+    }
+
+    /// Releases the advisory locks of the connection's session.
+    fn unlock_all(&self, _conn: &ConnInfo) {}
 
     /// 42601 if the statement cannot be parsed, whatever its names mean.
     fn check_syntax(&self, sql: &str) -> Result<()>;

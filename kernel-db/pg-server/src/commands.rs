@@ -67,6 +67,8 @@ impl Reader {
             }
             Command::DiscardTemp => self.discard_temporary().await?,
             Command::Show { name } => rows.push(vec![self.show(name)?]),
+            Command::Listen { channel } => self.listen(channel).await?,
+            Command::Unlisten { channel } => self.unlisten(channel.as_deref())?,
             Command::ShowAll => rows = self.show_all(),
             Command::DiscardAll => self.discard_all().await?,
             Command::Deallocate { name } => self.deallocate(name.as_deref())?,
@@ -86,6 +88,8 @@ impl Reader {
         }
         self.discard_temporary().await?;
         self.reset_all();
+        self.unlisten(None)?;
+        self.backend.unlock_all(&self.info);
         self.cursors.close(None);
         self.deallocate(None)
     }
@@ -113,6 +117,7 @@ impl Reader {
                 false => self.settings.restore(saved),
             };
             self.took_effect_all(&changed);
+            self.settle_channels();
             self.owes_commit_actions |= committed && self.has_commit_actions();
         }
     }

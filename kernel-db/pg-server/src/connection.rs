@@ -52,21 +52,16 @@ pub async fn run(
     );
     let terminated = tokio::select! {
         biased;
-        () = poll_fn(|cx| info.activity.poll_terminated(cx)) => true,
-        () = serving => false,
+        reason = poll_fn(|cx| info.activity.poll_terminated(cx)) => Some(reason),
+        () = serving => None,
     };
     // Nobody reads what is still under way.
     info.hung_up.store(true, Ordering::Relaxed);
     let mut out = BytesMut::new();
-    if terminated && reply::error(&mut out, &terminated_by_request(), true).is_ok() {
+    if terminated.is_some_and(|reason| reply::error(&mut out, &reason, true).is_ok()) {
         // A client that does not read must not delay its own termination.
         let _ = socket.try_write(&out);
     }
-}
-
-fn terminated_by_request() -> Error {
-    let message = "terminating connection due to administrator command";
-    Error::new("57P01", message)
 }
 
 async fn serve(
@@ -213,7 +208,13 @@ fn idle_too_long() -> Error {
 async fn write(mut socket: WriteHalf<'_>, info: Rc<ConnInfo>, queue: Rc<Queue>) {
     let mut out = BytesMut::with_capacity(READ_BYTES);
     loop {
-        let ended = poll_fn(|cx| queue.poll_replies(cx, &info, &mut out)).await;
+        let ended = poll_fn(|cx| match queue.poll_replies(cx, &info, &mut out) {
+            Poll::Pending if queue.is_idle() => {
+                info.poll_notifications(cx, &mut out).map_ok(|()| false)
+            }
+            replies => replies,
+        })
+        .await;
         if let Err(error) = &ended {
             tracing::error!(pid = info.pid, %error, "closing a connection: reply cannot be encoded");
             // Nothing after this could be told apart by the client, so it need not be well-formed beyond the error itself.

@@ -4,7 +4,7 @@
 //! before it reads the next. A connection is one task on the core's thread: `reader` collects what comes up to one Sync
 //! into one transaction (`implicit`), hands it to the [`Backend`] and reads on; `queue` sends replies in order as transactions commit.
 //!
-//! Left out: encryption and passwords (listeners are on loopback), FunctionCall, LISTEN.
+//! Left out: encryption and passwords (listeners are on loopback), FunctionCall.
 
 mod activity;
 pub mod backend;
@@ -18,6 +18,7 @@ mod copy;
 mod format;
 mod frame;
 mod implicit;
+mod listen;
 mod outcome;
 mod portals;
 mod queue;
@@ -39,5 +40,6 @@ pub use backend::{
     Notice, Outcome, Running, Statement,
 };
 pub use budget::Budget;
+pub use outcome::read as read_outcomes;
 pub use server::{Limits, serve};
 pub use settings::SERVER_VERSION;

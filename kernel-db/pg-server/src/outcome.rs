@@ -68,7 +68,7 @@ fn decode(reply: &Bytes) -> Result<Vec<Outcome>> {
 }
 
 /// A transaction's outcomes when their turn has come.
-pub(super) fn read(result: Result<Vec<Outcome>, Failed>) -> Result<Vec<Outcome>, Failed> {
+pub fn read(result: Result<Vec<Outcome>, Failed>) -> Result<Vec<Outcome>, Failed> {
     match result {
         Ok(done) => whole(done).map_err(Failed::from),
         // Results that cannot be read are left out: what counts is the error.

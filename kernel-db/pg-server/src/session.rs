@@ -1,6 +1,6 @@
 //! Statements about the connection itself, which never reach a partition.
 //!
-//! SET, SHOW, RESET, DISCARD, DEALLOCATE and UNLISTEN work on the connection; BEGIN and what belongs to it on its
+//! SET, SHOW, RESET, DISCARD, DEALLOCATE, LISTEN and UNLISTEN work on the connection; BEGIN and what belongs to it on its
 //! transaction block (`block`).
 
 use super::backend::Column;
@@ -39,7 +39,14 @@ pub enum Command {
     ResetAll,
     DiscardAll,
     DiscardTemp,
-    /// DISCARD and UNLISTEN of something this server does not keep.
+    Listen {
+        channel: String,
+    },
+    /// `None`: all.
+    Unlisten {
+        channel: Option<String>,
+    },
+    /// DISCARD of something this server does not keep.
     DiscardNothing {
         tag: &'static str,
     },
@@ -74,6 +81,8 @@ impl Command {
             Command::Reset { .. } | Command::ResetAll => "RESET",
             Command::DiscardAll => "DISCARD ALL",
             Command::DiscardTemp => "DISCARD TEMP",
+            Command::Listen { .. } => "LISTEN",
+            Command::Unlisten { .. } => "UNLISTEN",
             Command::DiscardNothing { tag } => tag,
             Command::Deallocate { name: Some(_) } => "DEALLOCATE",
             Command::Deallocate { name: None } => "DEALLOCATE ALL",
@@ -95,10 +104,13 @@ pub fn parse(sql: &str) -> Result<Option<Command>> {
         "RESET" => reset(&mut words)?,
         "DISCARD" => discard(&mut words)?,
         "DEALLOCATE" => deallocate(&mut words)?,
-        "UNLISTEN" => {
-            words.next().ok_or_else(end)?;
-            Command::DiscardNothing { tag: "UNLISTEN" }
-        }
+        "LISTEN" => Command::Listen {
+            channel: words.identifier()?,
+        },
+        "UNLISTEN" if words.eat("*") => Command::Unlisten { channel: None },
+        "UNLISTEN" => Command::Unlisten {
+            channel: Some(words.identifier()?),
+        },
         word => match block::parse(word, &mut words)? {
             Some(command) => Command::Block(command),
             None => return Ok(None),
@@ -379,9 +391,8 @@ mod tests {
 
     #[test]
     fn pools_of_connections_may_unlisten() {
-        let tag = "UNLISTEN";
         let unlisten = parse("UNLISTEN *").unwrap();
-        assert_eq!(unlisten, Some(Command::DiscardNothing { tag }));
+        assert_eq!(unlisten, Some(Command::Unlisten { channel: None }));
         assert_eq!(parse("UNLISTEN").unwrap_err().sqlstate(), "42601");
     }
 

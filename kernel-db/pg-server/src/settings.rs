@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use kernel_base::error::Result;
 use kernel_sql::settings::{
-    DEFINITIONS, Definition, SETTINGS_MAX, TEMPORARY, check, definition, is_custom, too_many,
-    unrecognized,
+    DEFINITIONS, Definition, LISTENING, SETTINGS_MAX, TEMPORARY, check, definition, is_custom,
+    too_many, unrecognized,
 };
 pub use kernel_sql::settings::{SERVER_VERSION, severity_rank};
 
@@ -109,7 +109,9 @@ impl Settings {
     /// Every setting back to its default; returns those that were changed.
     pub fn reset(&mut self) -> Vec<Changed> {
         let before = std::mem::replace(&mut self.values, self.startup.clone());
-        self.put(TEMPORARY.to_owned(), before.get(TEMPORARY).cloned());
+        for hidden in [TEMPORARY, LISTENING] {
+            self.put(hidden.to_owned(), before.get(hidden).cloned());
+        }
         self.local.clear();
         self.replaced(&before)
     }

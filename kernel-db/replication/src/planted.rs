@@ -76,6 +76,10 @@ pub enum Mutation {
     AbandonedWaitKept,
     /// A schema change takes its table's lock in one partition, and misses the writers of others.
     TableLockedInOnePartition,
+    /// Two transactions may read the same head of the log of notifications, and overwrite each other.
+    LogHeadShared,
+    /// A snapshot that is taken under a lock misses the commit of the lock's last holder.
+    SnapshotBeforeLastHolder,
 }
 
 /// The fault planted in a replica, if any.
@@ -107,7 +111,7 @@ impl Planted {
 #[cfg(feature = "injected-bugs")]
 impl Mutation {
     /// Every mutation with its name on the command line.
-    pub const ALL: [(&'static str, Mutation); 35] = [
+    pub const ALL: [(&'static str, Mutation); 37] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -145,6 +149,11 @@ impl Mutation {
         (
             "table-locked-in-one-partition",
             Self::TableLockedInOnePartition,
+        ),
+        ("log-head-shared", Self::LogHeadShared),
+        (
+            "snapshot-before-last-holder",
+            Self::SnapshotBeforeLastHolder,
         ),
     ];
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Value;
 use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
-use super::exec::{ExecCtx, Outcome, check_deferred};
+use super::exec::{ExecCtx, Outcome, before_commit};
 use super::prepare::Prepared;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
@@ -137,7 +137,7 @@ impl SqlTransaction {
         // One alone needs no list.
         if let [(only, params)] = &self.statements[..] {
             let outcome = only.run_alone(&mut ctx, params)?;
-            check_deferred(&mut ctx)?;
+            before_commit(&mut ctx)?;
             return Ok(Outcomes::encode(&[outcome]));
         }
         let mut outcomes = Vec::with_capacity(self.statements.len());
@@ -145,7 +145,7 @@ impl SqlTransaction {
             let outcome = statement.run_alone(&mut ctx, params);
             outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
         }
-        Outcomes::check_deferred(&outcomes, &mut ctx)?;
+        Outcomes::before_commit(&outcomes, &mut ctx)?;
         Ok(Outcomes::encode(&outcomes))
     }
 }
@@ -184,9 +184,9 @@ impl Outcomes {
     }
 
     /// Runs the deferred checks of an implicit transaction. A violation fails its last statement.
-    pub fn check_deferred(outcomes: &[Outcome], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    pub fn before_commit(outcomes: &[Outcome], ctx: &mut ExecCtx<'_>) -> Result<()> {
         let earlier = &outcomes[..outcomes.len().saturating_sub(1)];
-        check_deferred(ctx).map_err(|error| Self::before(earlier, error))
+        before_commit(ctx).map_err(|error| Self::before(earlier, error))
     }
 
     /// `error` of the statement that came after `outcomes`.

@@ -1,6 +1,7 @@
 //! Clusters of real node processes.
 
 mod activity;
+mod advisory;
 mod blocks;
 mod cancel;
 mod clocks;
@@ -15,6 +16,7 @@ mod large_writes;
 mod life;
 mod locks;
 mod members;
+mod notify;
 mod numbers;
 mod past;
 mod pipeline;

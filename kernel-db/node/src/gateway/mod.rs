@@ -12,6 +12,7 @@ mod cluster_view;
 mod contexts;
 mod databases;
 mod leader;
+mod listeners;
 mod members;
 mod order;
 mod plans;
@@ -58,6 +59,7 @@ struct Connection {
     order: Rc<Order>,
     /// Its explicit transaction, which may have a catalogue of its own.
     block: RefCell<Weak<RefCell<Option<txn::OpenTxn>>>>,
+    locks: txn::SessionLocks,
     /// Flags of what runs, the oldest first.
     running: RefCell<Vec<sync::Weak<AtomicBool>>>,
 }
@@ -100,6 +102,7 @@ pub struct Gateway {
     /// Leaders of groups that no replica here follows, as last heard.
     hints: RefCell<BTreeMap<u32, u64>>,
     connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
+    listeners: listeners::Listeners,
     /// The highest schema version in a page from another node.
     version_heard: Cell<u64>,
     /// Ids that this node has reserved and no transaction is using.
@@ -132,6 +135,7 @@ impl Gateway {
             databases: databases::Databases::default(),
             hints: RefCell::default(),
             connections: RefCell::default(),
+            listeners: listeners::Listeners::default(),
             version_heard: Cell::default(),
             spare_ids: RefCell::default(),
             rollback: RefCell::default(),
@@ -202,6 +206,7 @@ impl Gateway {
                 info: Rc::clone(info),
                 order: Rc::default(),
                 block: RefCell::default(),
+                locks: txn::SessionLocks::default(),
                 running: RefCell::default(),
             })
         };
@@ -306,6 +311,16 @@ impl Backend for Gateway {
         }
     }
 
+    fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
+        self.own().start_listening().boxed_local()
+    }
+
+    fn unlock_all(&self, conn: &ConnInfo) {
+        if let Some(connection) = self.connections.borrow().get(&conn.pid) {
+            connection.locks.clear();
+        }
+    }
+
     fn check_syntax(&self, sql: &str) -> Result<()> {
         kernel_sql::prepare::check_syntax(sql)
     }
@@ -346,6 +361,7 @@ impl Backend for Gateway {
     }
 
     fn disconnected(&self, conn: &Rc<ConnInfo>) {
+        self.unlock_all(conn);
         self.connections.borrow_mut().remove(&conn.pid);
         if conn.scope().temp.is_some() {
             self.databases.sweep.notify_one();

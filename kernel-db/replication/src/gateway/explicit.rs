@@ -16,9 +16,11 @@ use super::fetch::lock_request;
 use super::holds::Holds;
 use super::known::{Need, Snapshot, View};
 use super::{Body, Bounds, Job, Owned, Recorded, TxnManager};
+use crate::planted::Mutation;
 use crate::txn::messages::{Guard, Lock, LockMode, Requester, Span, WaitPolicy, Write};
 use crate::txn::two_phase::Ended;
 use kernel_base::error::Result;
+use kernel_base::notifications::{self, Notification};
 use kernel_base::transaction::RowLock;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,9 +142,36 @@ impl Explicit {
         Ok(rows.into_iter().map(|row| row.value).collect())
     }
 
+    /// 40001 if a lock is lost. Otherwise the earlier holders of its locks have committed.
+    pub async fn confirm_locks(&self, bounds: &Bounds) -> Result<()> {
+        let confirmed = self.manager.still_locked(&self.holds);
+        self.manager.within(bounds, confirmed).await
+    }
+
     /// Adds a write in any group to the commit. No read sees it, and no savepoint undoes it.
     pub fn write(&mut self, group: u32, key: Bytes, value: Option<Bytes>) {
         self.work.extra.push((group, Write { key, value }));
+    }
+
+    /// The last step before the commit. It locks the head of the log, so the log is in commit order.
+    pub async fn append_notifications(
+        &mut self,
+        pending: Vec<Notification>,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        let config = &self.manager.config;
+        let group = u32::from(notifications::SLOT) % config.partitions + 1;
+        let mode = match config.planted.is(Mutation::LogHeadShared) {
+            true => LockMode::KeyShare,
+            false => LockMode::Update,
+        };
+        let (keys, wait) = (vec![notifications::head_key()], WaitPolicy::Wait);
+        let locked = self.lock(group, keys, Vec::new(), RowLock { mode, wait }, bounds);
+        let head = locked.await?.pop().flatten();
+        for (key, value) in notifications::rows_to_append(head.as_deref(), pending)? {
+            self.write(group, key, Some(value));
+        }
+        Ok(())
     }
 
     /// The highest schema version that a leader has reported along with locks or rows.

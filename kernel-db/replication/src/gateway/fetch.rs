@@ -163,9 +163,22 @@ impl TxnManager {
             Need::Table { table, mode } => {
                 (self.lock_whole_table(holds, (*table, *mode), view, bounds)).await?
             }
-            Need::Snapshot => Got::Snapshot(self.snapshot(scope, bounds.end()).await?),
+            Need::Snapshot => {
+                self.await_last_holders(holds).await?;
+                Got::Snapshot(self.snapshot(scope, bounds.end()).await?)
+            }
             Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
         })
+    }
+
+    /// A leader grants a lock as soon as the last holder's commit is proposed. A snapshot that is
+    /// taken under the lock must include that commit. The leader confirms locks only after it.
+    async fn await_last_holders(&self, holds: &Holds) -> Result<()> {
+        let injected = self.config.planted.is(Mutation::SnapshotBeforeLastHolder);
+        if !holds.is_early.take() || holds.requester.implicit || injected {
+            return Ok(());
+        }
+        self.still_locked(holds).await.map_err(|_| holds.lose())
     }
 
     /// Takes the shared table locks that the transaction lacks, in `group`.

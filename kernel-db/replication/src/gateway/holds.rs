@@ -40,6 +40,8 @@ pub(super) struct Holds {
     pub failure: Option<Error>,
     /// Some of its locks are gone, so it cannot commit.
     pub lost: Cell<bool>,
+    /// A lock was granted whose last holder may still be committing.
+    pub is_early: Cell<bool>,
     /// The tables whose shared table lock it holds.
     tables: RefCell<BTreeSet<u32>>,
     /// The highest schema version that a leader has reported to it.
@@ -83,6 +85,7 @@ impl Registry {
             requester,
             failure: None,
             lost: Cell::new(false),
+            is_early: Cell::new(false),
             tables: RefCell::default(),
             schema_version: Cell::new(0),
         }
@@ -108,6 +111,7 @@ impl Holds {
 
     /// Locks were granted. 40001 if earlier ones are of another lock epoch, and so are lost.
     pub fn given(&self, group: u32, stay: Stay) -> Result<()> {
+        self.is_early.set(true);
         let given = self.update(|stays| stays.given(group, stay));
         given.inspect_err(|_| self.lost.set(true))
     }

@@ -380,6 +380,11 @@ impl Store for TxnStore<'_> {
         Ok(taken.first() == Some(&true))
     }
 
+    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
+        let asked = (self.group_of(slot), Bytes::copy_from_slice(key));
+        Ok(self.rows.lock(&[asked], lock)?.first() == Some(&true))
+    }
+
     fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
         let intent = lock.map_or(Intent::Look, Intent::Lock);
         match std::mem::replace(&mut self.intent, intent) {

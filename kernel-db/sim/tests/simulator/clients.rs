@@ -187,6 +187,7 @@ pub struct Clients {
     /// False: a crossing operation reads both lists, or writes both.
     mixes_steps: bool,
     changes_schema: bool,
+    notifies: bool,
     /// They send messages, and wait for them.
     waits: bool,
     counting: usize,
@@ -248,6 +249,7 @@ impl Clients {
             focus_permille: plan.focus_permille(),
             mixes_steps: !plan.slow_readers(),
             changes_schema: plan.changes_schema(),
+            notifies: plan.notifies(),
             waits: plan.waits,
             counting: plan.counting(),
             rollbacks: plan.rollbacks,

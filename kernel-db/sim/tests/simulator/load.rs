@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::clients::lease_told;
+use super::notify::NotifyJob;
 use super::ranks;
 use super::schema::{self, SchemaJob};
 use kernel_base::error::{Error, Result};
@@ -132,6 +133,7 @@ pub enum Job {
     /// Locks these rows, which ascend, and changes nothing.
     LockInOrder(Vec<u64>),
     Schema(SchemaJob),
+    Notify(NotifyJob),
     /// Replies with the balances of these accounts.
     Audit(Vec<u64>),
     /// These rows of all groups as of one time; asked of the groups' leaders, no transaction.
@@ -218,7 +220,7 @@ impl Job {
             Job::Schema(job) => matches!(job, SchemaJob::Update(_)),
             Job::Lists(steps) => steps.iter().any(|s| matches!(s, Step::Append(..))),
             Job::Get { .. } | Job::Audit(_) | Job::LockInOrder(_) => false,
-            Job::Snapshot { .. } | Job::Rollback { .. } => false,
+            Job::Snapshot { .. } | Job::Rollback { .. } | Job::Notify(_) => false,
         }
     }
 
@@ -276,7 +278,9 @@ impl Job {
                 ranges.chain([((RANK, *row), true)]).collect()
             }
             Job::Schema(SchemaJob::Update(row)) => vec![((schema::VERSIONED, *row), true)],
-            Job::Rollback { .. } | Job::LockInOrder(_) | Job::Schema(_) => Vec::new(),
+            Job::Rollback { .. } | Job::LockInOrder(_) | Job::Schema(_) | Job::Notify(_) => {
+                Vec::new()
+            }
             Job::Audit(accounts) => accounts.iter().map(|a| ((ACCOUNT, *a), false)).collect(),
             Job::Snapshot { rows, .. } => rows.iter().map(|row| (*row, false)).collect(),
         }
@@ -339,7 +343,7 @@ impl Job {
             }
             Job::Rank { ranges, row } => ranks::add(ranges, *row, store),
             Job::Schema(SchemaJob::Update(row)) => schema::update(*row, store).map(|()| Vec::new()),
-            Job::Snapshot { .. } | Job::Rollback { .. } | Job::Schema(_) => {
+            Job::Snapshot { .. } | Job::Rollback { .. } | Job::Schema(_) | Job::Notify(_) => {
                 Err(Error::internal("no transaction of rows"))
             }
         }

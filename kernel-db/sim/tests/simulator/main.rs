@@ -15,7 +15,7 @@
 //! * `clients`: sessions that work and retry, and keep rows under read leases (`recalls`). * `gateway`: the production
 //!   transaction manager of each node. * `load`, `ranks`: their
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.
-//! * `schema`: schema changes beside writers.
+//! * `schema`: schema changes beside writers. `notify`: notifications and advisory locks.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
 //! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
@@ -32,6 +32,7 @@ mod load;
 mod machine;
 mod moves;
 mod network;
+mod notify;
 mod plan;
 mod ranks;
 mod recalls;

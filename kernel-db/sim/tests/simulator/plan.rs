@@ -183,6 +183,15 @@ impl Plan {
         self.disasters % 16 == 8 || self.sought == Some(Mutation::TableLockedInOnePartition)
     }
 
+    /// Clients notify, listen and take an advisory lock.
+    pub fn notifies(&self) -> bool {
+        self.disasters % 16 == 3
+            || matches!(
+                self.sought,
+                Some(Mutation::LogHeadShared | Mutation::SnapshotBeforeLastHolder)
+            )
+    }
+
     /// In one run of sixteen, ordinary transactions escalate their locks and commit in stages.
     pub fn gateway_locks_max(&self) -> usize {
         match self.disasters % 16 {

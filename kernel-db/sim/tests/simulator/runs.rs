@@ -16,7 +16,7 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_replication::planted::Mutation;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 40] = [
+const EXPECTED: [&str; 41] = [
     "acknowledged",
     "conflicts",
     "deadlocks broken",
@@ -48,6 +48,7 @@ const EXPECTED: [&str; 40] = [
     "lock timeouts",
     "log truncations",
     "messages cut off",
+    "notifications and locks",
     "orphaned prepares asked for",
     "outcome unknown",
     "refused",

@@ -108,6 +108,7 @@ impl World {
                 (Job::Schema(SchemaJob::Alter), Known::Done(_)) => {
                     self.totals.add("schema changes", 1);
                 }
+                (Job::Notify(_), Known::Done(_)) => self.totals.add("notifications and locks", 1),
                 _ => {}
             }
             if let (Job::Receive { .. }, Known::Done(told)) = (&operation.job, &operation.known) {

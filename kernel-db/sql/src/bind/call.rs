@@ -466,6 +466,12 @@ impl Binder<'_> {
 
     fn routine(&mut self, chosen: &Chosen, args: Vec<Typed>) -> Result<Typed> {
         let def = &chosen.def;
+        if def.options.is_trigger {
+            return Err(Error::new(
+                "0A000",
+                "trigger functions can only be called as triggers",
+            ));
+        }
         self.uses.push(def.id);
         let cast = self.routine_arguments(chosen, args)?;
         let data_type = def.returns.data_type;

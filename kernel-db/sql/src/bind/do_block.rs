@@ -1,6 +1,6 @@
-//! DO: a block of plpgsql that has no name.
+//! DO, a block of plpgsql that has no name, and NOTIFY, which calls `pg_notify`.
 //!
-//! It is planned as a call of a function that only this plan's catalogue knows, so it finds its partitions, takes its locks
+//! DO is planned as a call of a function that only this plan's catalogue knows, so it finds its partitions, takes its locks
 //! and is undone like any call.
 
 use std::sync::Arc;
@@ -11,10 +11,13 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 use super::rewrite::{is_word, solid};
 use super::{Binder, ident, prepare_text};
+use crate::catalog::Catalog;
 use crate::ddl;
+use crate::exec::{DO, NOTIFY};
 use crate::plan::Plan;
 use crate::prepare::{Kind, Prepared};
 use kernel_base::error::{Error, Result};
+use kernel_base::notifications::truncated_channel;
 
 /// The function's name, which no text can contain.
 const NAME: &str = "\0do";
@@ -79,13 +82,29 @@ impl Binder<'_> {
     pub(super) fn do_block(self, create: &ast::CreateFunction) -> Result<Prepared> {
         let text = self.text.unwrap_or_default();
         let catalog = ddl::Change::detached(self.catalog, |change| change.block(create, text))?;
-        let catalog = Arc::new(catalog);
-        let mut prepared = prepare_text(&catalog, &format!("SELECT \"{NAME}\"()"), &[])?;
+        self.silent_call(&Arc::new(catalog), &format!("\"{NAME}\"()"), DO)
+    }
+
+    pub(super) fn notify(self, channel: &ast::Ident, payload: Option<&str>) -> Result<Prepared> {
+        let literal = |text: &str| format!("'{}'", text.replace('\'', "''"));
+        let channel = literal(truncated_channel(&ident(channel)));
+        let payload = literal(payload.unwrap_or_default());
+        let call = format!("pg_catalog.pg_notify({channel}, {payload})");
+        self.silent_call(self.catalog, &call, NOTIFY)
+    }
+
+    fn silent_call(
+        &self,
+        catalog: &Arc<Catalog>,
+        call: &str,
+        tag: &'static str,
+    ) -> Result<Prepared> {
+        let mut prepared = prepare_text(catalog, &format!("SELECT {call}"), &[])?;
         prepared.catalog = Arc::clone(self.catalog);
         prepared.kind = Kind::Do;
         prepared.columns.clear();
         prepared.plan = match prepared.plan {
-            Plan::Query(call) => Plan::Do(call),
+            Plan::Query(call) => Plan::Do(call, tag),
             _ => return Err(Error::internal("a call that is no query")),
         };
         Ok(prepared)

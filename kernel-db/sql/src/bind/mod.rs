@@ -334,6 +334,7 @@ impl<'a> Binder<'a> {
                 ..
             } => self.explain(statement, *analyze, options.as_deref().unwrap_or_default()),
             Statement::CreateFunction(create) if do_block::is_do(create) => self.do_block(create),
+            Statement::NOTIFY { channel, payload } => self.notify(channel, payload.as_deref()),
             other => {
                 let (command, columns) = session::command(other)?;
                 Ok(self.finish(Kind::Session(command), Plan::Nothing, columns))

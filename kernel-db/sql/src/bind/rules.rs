@@ -8,9 +8,11 @@ use sqlparser::ast;
 
 use super::scope::Scope;
 use super::{Binder, Typed, parse};
-use crate::catalog::{Catalog, ColumnDef, Index, IndexState, Table};
+use crate::catalog::{Catalog, ColumnDef, Index, IndexMethod, IndexState, Table, TriggerEvent};
 use crate::functions::Volatility;
-use crate::plan::{Assignment, ComputedIndex, Expr, Link, RowRules, Side, actions_stay_local};
+use crate::plan::{
+    Assignment, BoundTrigger, ComputedIndex, Expr, Link, RowRules, Side, actions_stay_local,
+};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
@@ -34,7 +36,21 @@ impl Binder<'_> {
             Writes::Insert(assigned) | Writes::Update(assigned) => assigned,
             Writes::Delete => &[],
         };
-        let changes = |side: &Side| side.columns.iter().any(|c| rules.changes(assigned, *c));
+        let events: &[TriggerEvent] = match writes {
+            Writes::Insert([]) => &[TriggerEvent::Insert],
+            Writes::Insert(_) => &[TriggerEvent::Insert, TriggerEvent::Update],
+            Writes::Update(_) => &[TriggerEvent::Update],
+            Writes::Delete => &[TriggerEvent::Delete],
+        };
+        for event in events {
+            let is_assigned = |column| rules.changes(assigned, column);
+            let triggers = BoundTrigger::all(self.catalog, table, *event, is_assigned)?;
+            rules.triggers.extend(triggers);
+        }
+        // A BEFORE trigger may change any column.
+        let is_rewritten = rules.has_before_row_trigger();
+        let changes =
+            |side: &Side| is_rewritten || side.columns.iter().any(|c| rules.changes(assigned, *c));
         let deletes = matches!(writes, Writes::Delete);
         let (mut parents, mut children) = (Vec::new(), Vec::new());
         if !deletes {
@@ -51,11 +67,12 @@ impl Binder<'_> {
             .iter()
             .any(|c| rules.changes(assigned, *c))
             || keys.any(|key| key.position().is_some_and(|c| rules.changes(assigned, c)));
-        if deletes || changes_key {
+        if deletes || changes_key || is_rewritten && !assigned.is_empty() {
             children = Link::incoming(self.catalog, table)?;
             children.retain(|link| deletes || changes(&link.parent));
         }
-        rules.reaches_far = !actions_stay_local(self.catalog, &children, deletes)?;
+        rules.reaches_far = !actions_stay_local(self.catalog, &children, deletes)?
+            || is_rewritten && parents.iter().any(|link| !link.is_colocated());
         (rules.parents, rules.children, rules.changes_key) = (parents, children, changes_key);
         Ok(rules)
     }
@@ -89,7 +106,7 @@ impl Binder<'_> {
         let ready = table
             .indexes
             .iter()
-            .filter(|index| index.state == IndexState::Ready);
+            .filter(|index| index.state == IndexState::Ready && index.method != IndexMethod::Gin);
         // A binder of its own keeps the indexes' functions out of what the statement uses.
         let bind = |index| alone(self.catalog, |binder| binder.computed_index(table, index)).ok();
         ready
@@ -114,6 +131,8 @@ impl Binder<'_> {
             });
         }
         let predicate = match &index.predicate {
+            // It has no entries.
+            _ if index.method == IndexMethod::Gin => Some(Expr::Const(Value::Bool(false))),
             Some(text) => {
                 let bound = self.stored(table, text)?;
                 Some(self.condition(bound, "WHERE")?)
@@ -182,8 +201,9 @@ pub fn table_rules(catalog: &Arc<Catalog>, table: &Arc<Table>) -> Result<RowRule
     alone(catalog, |binder| binder.table_rules(table))
 }
 
-/// The rules for a referential action, which deletes rows or else updates any of their columns.
-pub fn action_rules(catalog: &Arc<Catalog>, table: &Arc<Table>, deletes: bool) -> Result<RowRules> {
+/// The rules for a referential action, which deletes rows or else updates the columns of `child`.
+pub fn action_rules(catalog: &Arc<Catalog>, child: &Side, deletes: bool) -> Result<RowRules> {
+    let table = &child.table;
     let mut rules = match deletes {
         true => alone(catalog, |binder| binder.index_rules(table))?,
         false => table_rules(catalog, table)?,
@@ -192,6 +212,12 @@ pub fn action_rules(catalog: &Arc<Catalog>, table: &Arc<Table>, deletes: bool) -
         rules.parents = Link::outgoing(catalog, table)?;
     }
     rules.children = Link::incoming(catalog, table)?;
+    let event = if deletes {
+        TriggerEvent::Delete
+    } else {
+        TriggerEvent::Update
+    };
+    rules.triggers = BoundTrigger::all(catalog, table, event, |c| child.columns.contains(&c))?;
     Ok(rules)
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Dependencies, FunctionOptions, Key, Meta, NameScope, serial};
+use super::{Catalog, Dependencies, FunctionOptions, Key, Meta, NameScope, TriggerCall, serial};
 use crate::exec::ExecCtx;
 use crate::plan::Expr;
 use crate::{DataType, Value};
@@ -69,6 +69,9 @@ pub struct FunctionDef {
     pub strict: bool,
     #[serde(default)]
     pub options: FunctionOptions,
+    /// Set in the copy that one trigger calls.
+    #[serde(skip)]
+    pub trigger: Option<Arc<TriggerCall>>,
     /// The scope of the handle that this copy belongs to; see [`Catalog::callable`].
     #[serde(skip)]
     scope: Option<Arc<NameScope>>,
@@ -126,6 +129,7 @@ impl Clone for FunctionDef {
             body: self.body.clone(),
             strict: self.strict,
             options: self.options.clone(),
+            trigger: self.trigger.clone(),
             scope: None,
             compiled: OnceLock::new(),
         }
@@ -152,6 +156,7 @@ impl FunctionDef {
             body,
             strict,
             options: FunctionOptions::default(),
+            trigger: None,
             scope: None,
             compiled: OnceLock::new(),
         }
@@ -175,6 +180,18 @@ impl FunctionDef {
             scope: Some(scope.within_function(&self.options.settings)),
             ..self.clone()
         }
+    }
+
+    /// A copy that takes the fields of NEW and of OLD, and returns `data_type`.
+    pub fn for_trigger(
+        &self,
+        catalog: &Catalog,
+        call: &Arc<TriggerCall>,
+        data_type: DataType,
+    ) -> Self {
+        let mut copy = self.under(catalog.scope());
+        (copy.trigger, copy.returns.data_type) = (Some(Arc::clone(call)), data_type);
+        copy
     }
 
     /// The compiled body, compiling it on first use. A call met while the same function is being compiled (recursion) must
@@ -202,6 +219,12 @@ impl FunctionDef {
         let is_outdated = |(_, read): &(_, Dependencies)| !read.hold_in(catalog);
         if !self.compiled.get().is_some_and(is_outdated) {
             return Ok(None);
+        } else if self.trigger.is_some() {
+            let scope = self.scope.clone();
+            return Ok(Some(Arc::new(Self {
+                scope,
+                ..self.clone()
+            })));
         }
         let catalog = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
         let def = catalog.object(self.id).and_then(super::Object::as_function);

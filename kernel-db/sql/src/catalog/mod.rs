@@ -43,7 +43,7 @@ pub use scope::NameScope;
 pub use table::{
     CLOCKS_APART_US, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey, Identity, Index,
     IndexColumn, IndexMethod, IndexState, OnCommit, ReferentialAction, Sequence, SequenceType,
-    Table,
+    Table, Trigger, TriggerCall, TriggerEvent,
 };
 
 use names::{Names, Space};

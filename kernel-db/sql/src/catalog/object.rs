@@ -151,6 +151,7 @@ impl Object {
                         .filter_map(|c| c.expression.as_mut());
                     texts.extend(keys.chain(&mut index.predicate));
                 }
+                texts.extend(table.triggers.iter_mut().flat_map(|t| &mut t.condition));
                 texts
             }
             _ => Vec::new(),

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::functions::Volatility;
 
-/// Only `security_definer` and `variadic` change how a function is called. The rest is kept for `pg_proc` and
+/// Only `security_definer`, `variadic` and `is_trigger` change how a function is called. The rest is kept for `pg_proc` and
 /// `pg_get_functiondef`. A function stored without options has the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -21,6 +21,8 @@ pub struct FunctionOptions {
     pub settings: Vec<String>,
     /// The last input parameter is VARIADIC.
     pub variadic: bool,
+    /// RETURNS trigger. Its `Returns` is that of a void function.
+    pub is_trigger: bool,
 }
 
 /// The PARALLEL option.

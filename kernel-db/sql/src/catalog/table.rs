@@ -8,6 +8,7 @@ mod constraint;
 mod index;
 mod layout;
 mod sequence;
+mod trigger;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,7 @@ use crate::DataType;
 pub use constraint::{CheckDef, Deferral, ForeignKey, ReferentialAction};
 pub use index::{Index, IndexColumn, IndexMethod, IndexState};
 pub use sequence::{Sequence, SequenceType};
+pub use trigger::{Trigger, TriggerCall, TriggerEvent};
 
 /// Clocks of nodes are within a second of each other.
 pub const CLOCKS_APART_US: i64 = 5_000_000;
@@ -139,6 +141,8 @@ pub struct Table {
     pub key_indexes: Vec<Index>,
     pub checks: Vec<CheckDef>,
     pub foreign_keys: Vec<ForeignKey>,
+    /// In the order of their names.
+    pub triggers: Vec<Trigger>,
     /// Object ids of the tables that have a foreign key to this one.
     pub referenced_by: Vec<u32>,
     /// The next id of an index or a foreign key.
@@ -206,6 +210,18 @@ impl Table {
     pub fn is_global(&self, index: &Index) -> bool {
         let key = self.partition_column();
         index.unique && !index.columns.iter().any(|c| Some(c.column) == key)
+    }
+
+    /// True if the index's entries record when they were written. Equal keys are otherwise in the
+    /// order of the primary key, which says nothing about time if that key is a text or a UUID.
+    #[inline]
+    pub fn is_stamped(&self, index: &Index) -> bool {
+        use DataType::{Text, Uuid, Varchar};
+        self.partition_column().is_some_and(|key| {
+            matches!(self.columns[key].data_type, Text | Varchar | Uuid)
+                && !index.unique
+                && index.columns.iter().all(|c| c.column != key)
+        })
     }
 
     pub fn types(&self) -> Vec<DataType> {

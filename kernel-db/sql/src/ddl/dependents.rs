@@ -18,6 +18,7 @@ pub(super) enum Dependent {
     /// By id.
     Index(u32, u16),
     ForeignKey(u32, u16),
+    Trigger(u32, String),
 }
 
 impl Dependent {
@@ -28,6 +29,7 @@ impl Dependent {
             | Self::Default(oid, _)
             | Self::Check(oid, _)
             | Self::Index(oid, _)
+            | Self::Trigger(oid, _)
             | Self::ForeignKey(oid, _) => oid,
         }
     }
@@ -64,6 +66,9 @@ impl Change<'_> {
         let indexes = table.indexes.iter();
         let indexes = indexes.filter(|index| uses(References::of_index(&catalog, table, index)));
         found.extend(indexes.map(|index| Dependent::Index(own, index.id)));
+        let triggers = table.triggers.iter();
+        let triggers = triggers.filter(|trigger| uses(References::of_trigger(&catalog, trigger)));
+        found.extend(triggers.map(|trigger| Dependent::Trigger(own, trigger.name.clone())));
         for (position, column) in table.visible_columns().iter().enumerate() {
             if uses(References::of_column(&catalog, table, column)) {
                 found.push(Dependent::Column(own, table.number_of(position)));
@@ -123,6 +128,9 @@ impl Change<'_> {
                     table.checks.retain(|check| check.name != *name)
                 })?;
             }
+            Dependent::Trigger(oid, name) => {
+                self.revise(*oid, |table| table.triggers.retain(|own| own.name != *name))?;
+            }
             Dependent::Index(_, id) => self.drop_index_of(target, *id, shown, true)?,
             Dependent::ForeignKey(oid, id) => self.remove_foreign_key(*oid, *id)?,
         }
@@ -143,6 +151,7 @@ impl Change<'_> {
                 format!("default value for column {} of {whole}", column(*number)?)
             }
             Dependent::Check(_, name) => format!("constraint {name} on {whole}"),
+            Dependent::Trigger(_, name) => format!("trigger {name} on {whole}"),
             Dependent::Index(_, id) => {
                 format!(
                     "index {}",

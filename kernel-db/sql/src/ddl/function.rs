@@ -44,7 +44,9 @@ impl Change<'_> {
                     ),
                 ));
             }
-            if existing.returns != def.returns {
+            if existing.returns != def.returns
+                || existing.options.is_trigger != def.options.is_trigger
+            {
                 return Err(
                     Error::new("42P13", "cannot change return type of existing function")
                         .hint(format!("Use DROP FUNCTION {} first.", def.name)),
@@ -101,6 +103,7 @@ impl Change<'_> {
         let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
         def.options = function_options(create, def.returns.set)?;
         def.options.variadic = is_variadic(create, &def)?;
+        def.options.is_trigger = is_trigger(create, &def)?;
         for clause in &mut def.options.settings {
             *clause = self.checked_clause(clause)?;
         }
@@ -124,6 +127,10 @@ impl Change<'_> {
 
     /// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.
     fn check_body(&self, def: &FunctionDef, text: &str) -> Result<()> {
+        if def.options.is_trigger {
+            let checked = crate::plpgsql::check_syntax(&def.body);
+            return checked.map_err(|e| parse::position_in(text, &def.body, e));
+        }
         let catalog = self.shared();
         let def = catalog.callable(def);
         match def.compiled(&catalog) {
@@ -208,7 +215,10 @@ impl Change<'_> {
                 columns: columns.collect(),
             });
         }
-        let (data_type, _) = self.catalog.data_type(sql)?;
+        let data_type = match names_trigger(sql) && !set {
+            true => DataType::Void,
+            false => self.catalog.data_type(sql)?.0,
+        };
         if !outs.is_empty() {
             return Ok(row_type(outs, set));
         }
@@ -312,6 +322,26 @@ fn is_variadic(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> 
             "VARIADIC parameter must be the last input parameter",
         )),
     }
+}
+
+fn names_trigger(sql: &ast::DataType) -> bool {
+    matches!(
+        &*sql.to_string().to_lowercase(),
+        "trigger" | "\"trigger\"" | "pg_catalog.trigger"
+    )
+}
+
+/// Whether the function returns `trigger`; 42P13 if it cannot be a trigger's.
+fn is_trigger(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> {
+    let problem = match &create.return_type {
+        Some(FunctionReturnType::DataType(sql)) if names_trigger(sql) => match def.language {
+            Language::Sql => "SQL functions cannot return type trigger",
+            _ if !def.args.is_empty() => "trigger functions cannot have declared arguments",
+            _ => return Ok(true),
+        },
+        _ => return Ok(false),
+    };
+    Err(Error::new("42P13", problem))
 }
 
 fn language(create: &ast::CreateFunction) -> Result<Language> {

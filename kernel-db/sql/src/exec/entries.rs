@@ -24,11 +24,26 @@ pub(super) struct Entry {
     pub slot: Option<Slot>,
     /// No other entry may have the same indexed values.
     pub exclusive: bool,
+    is_stamped: bool,
 }
 
 impl Entry {
     /// None if the index is partial and does not include the row.
+    #[inline]
     pub fn of(
+        rules: &RowRules,
+        index: &Index,
+        row: &[Value],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Self>> {
+        let entry = Self::compute(rules, index, row, ctx)?;
+        if entry.is_some() {
+            reach(rules, index, ctx)?;
+        }
+        Ok(entry)
+    }
+
+    fn compute(
         rules: &RowRules,
         index: &Index,
         row: &[Value],
@@ -69,6 +84,7 @@ impl Entry {
             begins,
             slot,
             exclusive: index.unique && (!has_null || index.nulls_not_distinct),
+            is_stamped: table.is_stamped(index),
         }))
     }
 
@@ -77,14 +93,23 @@ impl Entry {
         &self.key[..self.begins]
     }
 
+    #[inline]
+    fn value(&self, ctx: &mut ExecCtx<'_>) -> Result<Bytes> {
+        if !self.is_stamped {
+            return keys::entry_value(self.begins);
+        }
+        ctx.state.stamps = ctx.state.stamps.saturating_add(1);
+        keys::stamped_value(self.begins, ctx.env.wall_us, ctx.state.stamps)
+    }
+
     pub fn put(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let value = keys::entry_value(self.begins)?;
+        let value = self.value(ctx)?;
         ctx.put(self.key.into(), value, self.slot)
     }
 
     /// Writes the entry of a new row. It ends with the row's primary key, so it is new too.
     pub fn put_new(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let value = keys::entry_value(self.begins)?;
+        let value = self.value(ctx)?;
         ctx.put_new(self.key.into(), value, self.slot)
     }
 
@@ -115,6 +140,15 @@ impl Entry {
             self.rival(store)?;
         }
         Ok(())
+    }
+}
+
+/// A statement's route covers a global index only if the statement is certain to use it.
+#[inline]
+fn reach(rules: &RowRules, index: &Index, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    match rules.table.is_global(index) {
+        true => ctx.leave_partition(),
+        false => Ok(()),
     }
 }
 
@@ -195,11 +229,12 @@ pub(super) fn replace(
     (old, new): (&[Value], &[Value]),
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    let before = Entry::of(rules, index, old, ctx)?;
-    let after = Entry::of(rules, index, new, ctx)?;
+    let before = Entry::compute(rules, index, old, ctx)?;
+    let after = Entry::compute(rules, index, new, ctx)?;
     if before.as_ref().map(|e| &e.key) == after.as_ref().map(|e| &e.key) {
         return Ok(());
     }
+    reach(rules, index, ctx)?;
     if before.as_ref().map(Entry::prefix) != after.as_ref().map(Entry::prefix) {
         if let Some(after) = &after
             && after.rival(ctx.store)?.is_some()

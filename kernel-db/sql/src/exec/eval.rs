@@ -7,7 +7,7 @@ use super::truth::truth;
 use super::{ExecCtx, Frame, cost, query, sequences};
 use crate::bind::parse;
 use crate::cast::{self, CastContext};
-use crate::catalog::Returned;
+use crate::catalog::{FunctionDef, Procedure, Returned};
 use crate::compare::{compare, sql_compare};
 use crate::functions::Function;
 use crate::plan::{Expr, Query, RoutineCall, SubqueryKind};
@@ -391,6 +391,31 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
             Returned::One(Value::Null)
         });
     }
+    enter(def, compiled, args, ctx)
+}
+
+/// Calls a trigger's function or its condition.
+pub(super) fn call_function(
+    def: &Arc<FunctionDef>,
+    args: Vec<Value>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Returned> {
+    let replacement = match ctx.state.schema {
+        Some(_) => def.replacement_in(ctx.catalog())?,
+        None => None,
+    };
+    let def = replacement.as_ref().unwrap_or(def);
+    let compiled = def.compiled(ctx.catalog());
+    enter(def, compiled, args, ctx)
+}
+
+#[inline]
+fn enter(
+    def: &Arc<FunctionDef>,
+    compiled: Result<&Arc<dyn Procedure>>,
+    args: Vec<Value>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Returned> {
     ctx.step()?;
     if ctx.depth >= super::CALL_DEPTH_MAX {
         return Err(Error::new(
@@ -403,8 +428,8 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     }
     let compiled = compiled?;
     ctx.depth += 1;
-    let is_definer = call.def.options.security_definer;
-    let outer_definer = is_definer.then(|| ctx.definer.replace(Arc::clone(&call.def)));
+    let is_definer = def.options.security_definer;
+    let outer_definer = is_definer.then(|| ctx.definer.replace(Arc::clone(def)));
     let clauses = &def.options.settings;
     let overridden =
         (!clauses.is_empty()).then(|| Overridden::enter(&mut ctx.env.context, clauses));

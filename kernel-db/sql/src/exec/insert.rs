@@ -15,7 +15,7 @@ use super::write::{
     assigned, check_row, conflict_of, duplicate, generate, lock_of, put_row, replace_row,
     update_lock,
 };
-use super::{Done, ExecCtx, Frame, entries, foreign_keys, keys, query};
+use super::{Done, ExecCtx, Frame, entries, foreign_keys, keys, query, triggers};
 use crate::Value;
 use crate::catalog::Table;
 use crate::codec;
@@ -24,6 +24,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
 
 pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
+    triggers::begin_statement(&insert.rules, ctx)?;
     let frame = Frame::new(params);
     let is_one = matches!(&insert.source, InsertSource::Values(rows) if rows.len() == 1);
     let mut writer = Writer {
@@ -42,10 +43,8 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         }
         InsertSource::Values(rows) => {
             for exprs in rows {
-                let mut row = eval_all(exprs, &frame, ctx)?;
-                generate(&insert.rules, &mut row, ctx)?;
-                let early = writer.early(&row, ctx)?;
-                writer.put(row, early, ctx)?;
+                let row = eval_all(exprs, &frame, ctx)?;
+                writer.put_one(row, ctx)?;
             }
         }
         InsertSource::Query { query, columns } => {
@@ -57,12 +56,11 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
             let mut made = Vec::new();
             for batch in spool.batches() {
                 for row in batch? {
-                    let mut row = eval_all(columns, &frame.with_row(&row), ctx)?;
+                    let row = eval_all(columns, &frame.with_row(&row), ctx)?;
                     if together {
                         made.push(row);
                     } else {
-                        generate(&insert.rules, &mut row, ctx)?;
-                        writer.put(row, None, ctx)?;
+                        writer.put_one(row, ctx)?;
                     }
                 }
                 // Subqueries are evaluated for all rows before the first is written.
@@ -98,9 +96,24 @@ struct Early {
 }
 
 impl Writer<'_> {
+    #[inline]
+    fn put_one(&mut self, mut row: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let rules = &self.insert.rules;
+        generate(rules, &mut row, ctx)?;
+        if !triggers::before_row(rules, None, Some(&mut row), ctx)? {
+            return Ok(());
+        }
+        let early = self.early(&row, ctx)?;
+        self.put(row, early, ctx)
+    }
+
     fn put_all(&mut self, mut rows: Vec<Vec<Value>>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let rules = &self.insert.rules;
         let table = &rules.table;
+        // A BEFORE trigger may change a row's keys, and it sees the rows before its own.
+        if rules.has_before_row_trigger() {
+            return rows.into_iter().try_for_each(|row| self.put_one(row, ctx));
+        }
         rows.iter_mut()
             .try_for_each(|row| generate(rules, row, ctx))?;
         // A hidden row id is not known yet, and nobody else's.
@@ -182,6 +195,7 @@ impl Writer<'_> {
                 }
                 put_row(rules, &row, key, ctx)?;
                 foreign_keys::note(rules, None, Some(&row), ctx);
+                triggers::after_row(rules, None, Some(&row), ctx)?;
                 (row, early.filter(|e| e.in_the_way.is_none()))
             }
             Some((existing, target)) => match self.resolve(&existing, target, row, early, ctx)? {
@@ -293,7 +307,11 @@ impl Writer<'_> {
             Some(early) => early.row.take(),
             None => self.changed(&both, assignments, filter, ctx)?,
         };
-        let Some(new) = new else { return Ok(None) };
+        let Some(mut new) = new else { return Ok(None) };
+        if !triggers::before_row(rules, Some(old), Some(&mut new), ctx)? {
+            return Ok(None);
+        }
+        early.take_if(|_| rules.has_before_row_trigger());
         if let Some(updated) = &mut self.updated {
             updated.insert(keys::row_key(table, &new));
         }

@@ -82,6 +82,19 @@ pub fn entry_value(begins: usize) -> Result<Bytes> {
     Ok(begins_at(begins))
 }
 
+/// The value of an entry with a stamp: the start of its transaction, and its number within that.
+pub fn stamped_value(begins: usize, wall_us: i64, number: u32) -> Result<Bytes> {
+    let plain = entry_value(begins)?;
+    Ok([&plain[..], &wall_us.to_be_bytes(), &number.to_be_bytes()]
+        .concat()
+        .into())
+}
+
+/// Stamps compare in the order of writing. An entry without one comes first.
+pub fn stamp_of(value: &[u8]) -> &[u8] {
+    value.get(size_of::<u32>()..).unwrap_or_default()
+}
+
 /// Where nearly all primary keys begin, as the values of index entries: nothing to allocate, nothing to count.
 static BEGINS: [[u8; 4]; 128] = {
     let mut table = [[0; 4]; 128];
@@ -103,8 +116,8 @@ fn begins_at(begins: u32) -> Bytes {
 /// Key of the row that an index entry stands for.
 pub fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Vec<u8>> {
     let begins = value
-        .try_into()
-        .ok()
+        .first_chunk()
+        .copied()
         .map(u32::from_le_bytes)
         .and_then(|b| usize::try_from(b).ok());
     let primary = begins

@@ -4,6 +4,7 @@
 //! row visited or written is a step of the budget, and large values take more (`cost.rs`). Nothing here reads a clock or a random source: the environment brings
 //! both, so that the same transaction on the same state does the same.
 
+pub mod advisory;
 mod analyze;
 mod backfill;
 mod cost;
@@ -17,6 +18,7 @@ mod insert;
 mod kept;
 pub(super) mod keys;
 mod limit;
+pub(super) mod notify;
 mod query;
 pub(super) mod rebuild;
 mod recursive;
@@ -31,6 +33,7 @@ mod spool;
 mod state;
 mod statement;
 mod steps;
+mod triggers;
 mod truth;
 mod violations;
 mod window;
@@ -49,7 +52,7 @@ use super::plan::{Expr, Plan};
 use super::schema::SchemaAccess;
 pub use backfill::{dropped_index, run as backfill};
 pub use counters::rollback_to;
-pub use foreign_keys::{Deferred, check_deferred};
+pub use foreign_keys::Deferred;
 pub(super) use foreign_keys::{set_constraints, validate_foreign_key};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
@@ -103,6 +106,9 @@ pub struct ExecCtx<'a> {
     operands: Vec<Value>,
     /// Writes that foreign keys must react to when their statement ends.
     events: Vec<foreign_keys::Event>,
+    /// AFTER triggers that run when their statement ends.
+    queued: Vec<triggers::Queued>,
+    pub answers: advisory::Answers,
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
     statement: Option<Box<statement::StatementState>>,
@@ -132,6 +138,8 @@ impl<'a> ExecCtx<'a> {
             subqueries: Vec::new(),
             operands: Vec::new(),
             events: Vec::new(),
+            queued: Vec::new(),
+            answers: advisory::Answers::default(),
             working: Vec::new(),
             statement: None,
         }
@@ -188,6 +196,15 @@ impl<'a> ExecCtx<'a> {
         }
         self.notice_bytes += bytes;
         self.notices.push(notice);
+        Ok(())
+    }
+
+    /// Called before an access that the statement's route does not cover. A partition's leader
+    /// returns the statement to the gateway, which can reach all partitions.
+    fn leave_partition(&mut self) -> Result<()> {
+        if self.env.partitions > 1 && !self.store.takes_locks() {
+            self.env.budget.leave_event_loop()?;
+        }
         Ok(())
     }
 
@@ -277,15 +294,26 @@ pub fn run_quiet(
     params: &[Value],
     rows_max: usize,
 ) -> Result<Done> {
-    let first = ctx.events.len();
+    let (events, queued) = (ctx.events.len(), ctx.queued.len());
     let done = as_statement(ctx, |ctx| run_statement(plan, ctx, params, rows_max));
-    if ctx.events.len() == first {
+    if (ctx.events.len(), ctx.queued.len()) == (events, queued) {
         return done;
     }
-    let done = done
-        .and_then(|done| as_statement(ctx, |ctx| foreign_keys::fire(first, ctx)).map(|()| done));
-    ctx.events.truncate(first);
+    let fire = |ctx: &mut ExecCtx<'_>| {
+        foreign_keys::fire(events, ctx)?;
+        triggers::fire(queued, ctx)
+    };
+    let done = done.and_then(|done| as_statement(ctx, fire).map(|()| done));
+    ctx.events.truncate(events);
+    ctx.queued.truncate(queued);
     done
+}
+
+/// Ends an implicit transaction: runs its deferred checks, and writes its notifications.
+#[inline]
+pub fn before_commit(ctx: &mut ExecCtx<'_>) -> Result<()> {
+    foreign_keys::check_deferred(ctx)?;
+    notify::append(ctx)
 }
 
 /// Runs a statement with subqueries and queries of WITH of its own: the one that called it goes on with its results later.
@@ -320,9 +348,9 @@ fn run_statement(
             })?;
             Ok(Done::new("SELECT", rows.len() as u64, rows))
         }
-        Plan::Do(call) => {
+        Plan::Do(call, verb) => {
             query::run(call, &Frame::new(params), ctx, &mut |_, _| Ok(true))?;
-            Ok(Done::new(DO, 0, Vec::new()))
+            Ok(Done::new(verb, 0, Vec::new()))
         }
         Plan::Insert(insert) => insert::insert(insert, ctx, params),
         Plan::Update(update) => write::update(update, ctx, params),
@@ -345,7 +373,8 @@ pub struct Done {
 
 /// The commands whose tags have no count.
 const EXPLAIN: &str = "EXPLAIN";
-const DO: &str = "DO";
+pub(crate) const DO: &str = "DO";
+pub(crate) const NOTIFY: &str = "NOTIFY";
 
 impl Done {
     fn new(verb: &'static str, count: u64, rows: Vec<Vec<Value>>) -> Self {
@@ -362,7 +391,7 @@ impl Done {
     fn tag(&self) -> String {
         let mut tag = String::with_capacity(self.verb.len() + 4);
         tag.push_str(self.verb);
-        if ![EXPLAIN, DO].contains(&self.verb) {
+        if ![EXPLAIN, DO, NOTIFY].contains(&self.verb) {
             tag.push(' ');
             match u8::try_from(self.count) {
                 Ok(digit @ 0..=9) => tag.push(char::from(b'0' + digit)),

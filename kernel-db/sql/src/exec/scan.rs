@@ -20,6 +20,8 @@ const CHUNKS: [usize; 5] = [1, 4, 16, 64, 256];
 const FIRST_CHUNK: usize = 2;
 /// Of large rows not more than this at once.
 const CHUNK_BYTES: usize = 4 << 20;
+/// Index entries that are ordered by their stamps together, roughly.
+const STAMPED_MAX: usize = 10_000;
 
 /// Calls `f` with each stored row that the access path leads to, until it breaks.
 pub fn rows(
@@ -244,29 +246,26 @@ fn range_rows(
     ctx: &mut ExecCtx<'_>,
     f: &mut dyn FnMut(&mut ExecCtx<'_>, &Bytes) -> Result<ControlFlow<()>>,
 ) -> Result<ControlFlow<()>> {
-    let Some((mut from, mut to, slot)) = bounds(table, range, frame, ctx)? else {
+    let Some((from, to, slot)) = bounds(table, range, frame, ctx)? else {
         return Ok(ControlFlow::Continue(()));
     };
     // Rows are elsewhere than their entries.
     let scattered = range
         .index
         .is_some_and(|i| table.is_global(&table.indexes[i]));
-    let mut chunk = if range.stops_early { 0 } else { FIRST_CHUNK };
+    let mut chunks = Chunks {
+        keys: (from, to, slot),
+        reverse: range.reverse,
+        chunk: if range.stops_early { 0 } else { FIRST_CHUNK },
+        fit: usize::MAX,
+        has_more: true,
+    };
     let mut found = Vec::new();
-    let mut fit = usize::MAX;
-    loop {
-        let limit = CHUNKS[chunk].min(fit);
-        found.clear();
-        ctx.read_range(
-            Scan {
-                from: &from,
-                to: &to,
-                reverse: range.reverse,
-                limit,
-                slot,
-            },
-            &mut found,
-        )?;
+    while chunks.has_more {
+        chunks.read(&mut found, ctx)?;
+        if range.by_stamp {
+            chunks.order_by_stamp(&mut found, ctx)?;
+        }
         if range.index.is_some() && !range.stops_early && found.len() > 1 && ctx.store.prefetches()
         {
             prefetch_rows(table, &found, ctx)?;
@@ -294,17 +293,66 @@ fn range_rows(
                 return Ok(flow);
             }
         }
-        fit = rows_within(CHUNK_BYTES, &found);
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+/// Reads a range in growing chunks.
+struct Chunks {
+    /// What is left of the range.
+    keys: KeyRange,
+    reverse: bool,
+    /// The position in `CHUNKS`.
+    chunk: usize,
+    /// How many rows like the last ones make `CHUNK_BYTES`.
+    fit: usize,
+    has_more: bool,
+}
+
+impl Chunks {
+    /// Replaces `found` by the next chunk.
+    #[inline]
+    fn read(&mut self, found: &mut Vec<(Bytes, Bytes)>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let ((from, to, slot), reverse) = (&mut self.keys, self.reverse);
+        let limit = CHUNKS[self.chunk].min(self.fit);
+        found.clear();
+        ctx.read_range(
+            Scan {
+                from,
+                to,
+                reverse,
+                limit,
+                slot: *slot,
+            },
+            found,
+        )?;
         let Some((last, _)) = found.last().filter(|_| found.len() >= limit) else {
-            return Ok(ControlFlow::Continue(()));
+            self.has_more = false;
+            return Ok(());
         };
-        if range.reverse {
-            to = last.to_vec();
-        } else {
-            from = last.to_vec();
-            from.push(0);
+        match reverse {
+            true => *to = last.to_vec(),
+            false => *from = [&last[..], &[0]].concat(),
         }
-        chunk = (chunk + 1).min(CHUNKS.len() - 1);
+        self.fit = rows_within(CHUNK_BYTES, found);
+        self.chunk = (self.chunk + 1).min(CHUNKS.len() - 1);
+        Ok(())
+    }
+
+    /// Adds further chunks to the index entries in `found`, and sorts them all.
+    fn order_by_stamp(
+        &mut self,
+        found: &mut Vec<(Bytes, Bytes)>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        let mut next = Vec::new();
+        while self.has_more && found.len() < STAMPED_MAX.min(self.fit) {
+            self.read(&mut next, ctx)?;
+            ctx.steps(next.len() as u64)?;
+            found.append(&mut next);
+        }
+        found.sort_by(|a, b| keys::stamp_of(&a.1).cmp(keys::stamp_of(&b.1)));
+        Ok(())
     }
 }
 

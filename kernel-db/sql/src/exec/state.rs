@@ -12,6 +12,10 @@ pub struct TxnState {
     /// The transaction's schema changes, if it has made any.
     pub schema: Option<Uncommitted>,
     pub deferred: super::Deferred,
+    /// How many index entries with a stamp the transaction has written.
+    pub(super) stamps: u32,
+    pub outbox: super::notify::Outbox,
+    pub advisory: super::advisory::Held,
 }
 
 impl TxnState {

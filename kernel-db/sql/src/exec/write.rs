@@ -16,7 +16,7 @@ use super::eval::{eval, eval_all};
 use super::spool::Spool;
 use super::truth::truth;
 use super::violations::{self, UniqueKey};
-use super::{Done, ExecCtx, Frame, cost, foreign_keys, keys, steps};
+use super::{Done, ExecCtx, Frame, cost, foreign_keys, keys, steps, triggers};
 use crate::Value;
 use crate::catalog::Table;
 use crate::codec;
@@ -182,6 +182,7 @@ pub(super) fn put_row(
 pub(super) fn remove_row(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
     let table = &rules.table;
     ctx.step()?;
+    triggers::check_untouched(rules, row, "deleted", ctx)?;
     foreign_keys::note(rules, Some(row), None, ctx);
     let slot = keys::slot_of(table, row);
     ctx.delete(&keys::row_key(table, row), slot)?;
@@ -191,7 +192,7 @@ pub(super) fn remove_row(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>)
             ctx.delete(&entry.key, entry.slot)?;
         }
     }
-    Ok(())
+    triggers::after_row(rules, Some(row), None, ctx)
 }
 
 /// The row that `list` makes of `old`.
@@ -229,6 +230,7 @@ pub(super) fn replace_row(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
     let table = &rules.table;
+    triggers::check_untouched(rules, old, "updated", ctx)?;
     check_row(rules, new, frame, ctx)?;
     let moved = table.primary_key.iter().any(|c| old[*c] != new[*c]);
     let key = keys::row_key(table, new);
@@ -250,7 +252,8 @@ pub(super) fn replace_row(
     }
     let (key, value) = row_record(table, key, new)?;
     ctx.steps(cost::of_row(value.len()))?;
-    ctx.put(key, value, slot)
+    ctx.put(key, value, slot)?;
+    triggers::after_row(rules, Some(old), Some(new), ctx)
 }
 
 /// As PostgreSQL: an update of other columns than keys leaves FOR KEY SHARE alone.
@@ -325,6 +328,7 @@ pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let width = rules.table.columns.len();
     let filter = update.filter.as_ref();
     let lock = update_lock(rules);
+    triggers::begin_statement(rules, ctx)?;
     let found = targets(rules, &update.steps, filter, lock, &frame, ctx)?;
     // A subquery must not see the statement's writes, so these wait: each old row with its new one.
     let mut postponed = Spool::default();
@@ -332,7 +336,10 @@ pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     for batch in found.batches() {
         for mut row in locked(rules, batch, lock, ctx)? {
             let (old, seen) = (&row[..width], frame.with_row(&row));
-            let new = assigned(rules, old, &update.assignments, &seen, ctx)?;
+            let mut new = assigned(rules, old, &update.assignments, &seen, ctx)?;
+            if !triggers::before_row(rules, Some(old), Some(&mut new), ctx)? {
+                continue;
+            }
             match update.subqueries {
                 true => postponed.push([old, &new].concat(), ctx)?,
                 false => replace_row(rules, old, &new, &frame, ctx)?,
@@ -359,6 +366,7 @@ pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let rules = &delete.rules;
     let width = rules.table.columns.len();
     let filter = delete.filter.as_ref();
+    triggers::begin_statement(rules, ctx)?;
     let found = targets(rules, &delete.steps, filter, WRITE_LOCK, &frame, ctx)?;
     // A subquery of RETURNING must not see the statement's writes.
     let postpones = delete.subqueries && delete.returning.is_some();
@@ -366,6 +374,9 @@ pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let (mut returned, mut count) = (Vec::new(), 0);
     for batch in found.batches() {
         for row in locked(rules, batch, WRITE_LOCK, ctx)? {
+            if !triggers::before_row(rules, Some(&row[..width]), None, ctx)? {
+                continue;
+            }
             match postpones {
                 true => postponed.push(row[..width].to_vec(), ctx)?,
                 false => remove_row(rules, &row[..width], ctx)?,

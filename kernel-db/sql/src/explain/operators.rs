@@ -33,7 +33,7 @@ impl Writer<'_> {
     fn plan(&mut self, plan: &Plan, depth: usize) {
         let actual = self.actual(plan, Operator::Write);
         let (verb, rules, steps) = match plan {
-            Plan::Query(query) | Plan::Do(query) => return self.query(query, depth),
+            Plan::Query(query) | Plan::Do(query, _) => return self.query(query, depth),
             Plan::With(with) if with.merge.is_some() => {
                 self.line(depth, "Merge", actual);
                 return with

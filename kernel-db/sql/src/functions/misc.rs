@@ -2,7 +2,7 @@
 
 use super::overload::{ANY, Overload, f};
 use super::{FnCtx, Function, Volatility, mismatch};
-use crate::DataType::{Bool, Float8, Int4, Int8, Text, Uuid, Void};
+use crate::DataType::{Bool, Float8, Int4, Int8, Text, Uuid};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LEASE_US_MAX, LeaseAsk};
@@ -13,7 +13,6 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("wait_for_change", &[Float8], Bool, wait_for_change).volatile(),
     f("lease_reads", &[Int8, Int4], Int8, lease_reads).volatile(),
     f("lease_recalls", &[Int8, Int8, Float8], Int8, lease_recalls).volatile(),
-    f("pg_advisory_unlock_all", &[], Void, advisory_unlock_all).volatile(),
     f("version", &[], Text, version).stable(),
     f("num_nulls", &[ANY], Int4, num_nulls).accepts_null().variadic(),
     f("num_nonnulls", &[ANY], Int4, num_nonnulls).accepts_null().variadic(),
@@ -97,11 +96,6 @@ fn ask(context: &mut FnCtx<'_>, ask: LeaseAsk) -> Value {
     };
     lease.asked = Some(ask);
     lease.answer.map_or(Value::Null, Value::Int8)
-}
-
-/// There are no advisory locks; pools of connections give back those of their last user.
-pub(super) fn advisory_unlock_all(_: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    Ok("".into())
 }
 
 pub(super) fn version(_: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {

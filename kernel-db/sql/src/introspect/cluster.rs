@@ -4,8 +4,8 @@ use super::functions::oid_of;
 use super::model::{Class, object_by_oid};
 use super::rows::Cell;
 use super::{reg, sizes};
-use crate::DataType::{self, Bool, Int4, Int8, Name, Oid, Regclass, Text};
-use crate::exec::{ExecCtx, Notice};
+use crate::DataType::{self, Bool, Bytea, Int4, Int8, Name, Oid, Regclass, Text, Void};
+use crate::exec::{ExecCtx, Notice, advisory, notify};
 use crate::{Value, array};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, TOO_LONG};
@@ -80,7 +80,7 @@ pub fn backends_in(ctx: &ExecCtx<'_>, database: u32) -> Result<Vec<i32>> {
 
 macro_rules! lookups {
     ($($variant:ident $name:literal ($($arg:ident),*) -> $ret:expr),* $(,)?) => {
-        /// A built-in function that asks the nodes, or reads or changes a sequence.
+        /// A built-in function that asks the nodes, or uses a sequence, a notification or a lock.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Lookup { $($variant),* }
 
@@ -122,6 +122,29 @@ lookups! {
     SequenceValue "dbos_sequence_value" (Regclass) -> Int8,
     SequenceIsCalled "dbos_sequence_is_called" (Regclass) -> Bool,
     Blockers "pg_blocking_pids" (Int4) -> Int4.array_of(),
+    Notify "pg_notify" (Text, Text) -> Void,
+    Notifications "dbos_notifications" (Int8, Int8) -> Bytea,
+    Lock "pg_advisory_lock" (Int8) -> Void,
+    LockPair "pg_advisory_lock" (Int4, Int4) -> Void,
+    LockShared "pg_advisory_lock_shared" (Int8) -> Void,
+    LockSharedPair "pg_advisory_lock_shared" (Int4, Int4) -> Void,
+    TryLock "pg_try_advisory_lock" (Int8) -> Bool,
+    TryLockPair "pg_try_advisory_lock" (Int4, Int4) -> Bool,
+    TryLockShared "pg_try_advisory_lock_shared" (Int8) -> Bool,
+    TryLockSharedPair "pg_try_advisory_lock_shared" (Int4, Int4) -> Bool,
+    Unlock "pg_advisory_unlock" (Int8) -> Bool,
+    UnlockPair "pg_advisory_unlock" (Int4, Int4) -> Bool,
+    UnlockShared "pg_advisory_unlock_shared" (Int8) -> Bool,
+    UnlockSharedPair "pg_advisory_unlock_shared" (Int4, Int4) -> Bool,
+    XactLock "pg_advisory_xact_lock" (Int8) -> Void,
+    XactLockPair "pg_advisory_xact_lock" (Int4, Int4) -> Void,
+    XactLockShared "pg_advisory_xact_lock_shared" (Int8) -> Void,
+    XactLockSharedPair "pg_advisory_xact_lock_shared" (Int4, Int4) -> Void,
+    TryXactLock "pg_try_advisory_xact_lock" (Int8) -> Bool,
+    TryXactLockPair "pg_try_advisory_xact_lock" (Int4, Int4) -> Bool,
+    TryXactLockShared "pg_try_advisory_xact_lock_shared" (Int8) -> Bool,
+    TryXactLockSharedPair "pg_try_advisory_xact_lock_shared" (Int4, Int4) -> Bool,
+    UnlockAll "pg_advisory_unlock_all" () -> Void,
 }
 
 impl Lookup {
@@ -130,8 +153,18 @@ impl Lookup {
         (Self::ALL.iter().copied()).filter(move |lookup| lookup.name() == name)
     }
 
+    pub fn is_advisory(self) -> bool {
+        self.name().contains("_advisory_")
+    }
+
+    pub fn is_transaction_lock(self) -> bool {
+        self.name().contains("_advisory_xact_")
+    }
+
     pub fn eval(self, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
-        if args.iter().any(Value::is_null) {
+        if self == Self::Notify {
+            return notify::send(args, ctx);
+        } else if args.iter().any(Value::is_null) {
             return Ok(Value::Null);
         }
         let number = args.first().map_or(0, oid_of);
@@ -141,6 +174,7 @@ impl Lookup {
             Self::Terminate | Self::TerminateWithin => {
                 return signal(ctx, number as i32, Signal::Terminate);
             }
+            Self::Notifications => return notify::read(args, ctx),
             Self::Blockers => return blockers(ctx, &args[0]),
             Self::DatabaseSize | Self::DatabaseSizeByOid => {
                 let found = match args[0].as_str() {
@@ -159,6 +193,7 @@ impl Lookup {
             Self::RelationSize | Self::TableSize => (true, false),
             Self::IndexesSize => (false, true),
             Self::TotalSize => (true, true),
+            _ if self.is_advisory() => return advisory::call(self.name(), args, ctx),
             _ => return self.on_sequence(args, ctx),
         };
         let class = Class::by_oid(&catalog, number);

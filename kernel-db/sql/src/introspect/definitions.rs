@@ -18,7 +18,7 @@ fn column_list(table: &Table, numbers: &[u16]) -> String {
     list((numbers.iter()).map(|number| quoted_identifier(column_name(table, *number))))
 }
 
-fn table_name(catalog: &Catalog, table: &Table) -> String {
+pub(super) fn table_name(catalog: &Catalog, table: &Table) -> String {
     let stored = catalog.table_by_oid(table.meta.oid);
     let class = stored.map(|table| Class::of(catalog, Relation::Table(table)));
     class.map_or_else(|| quoted_identifier(&table.name), |c| c.shown_name(catalog))
@@ -219,6 +219,9 @@ pub(super) fn returned_table<'a>(catalog: &'a Catalog, def: &FunctionDef) -> Opt
 }
 
 pub(super) fn result(catalog: &Catalog, def: &FunctionDef) -> String {
+    if def.options.is_trigger {
+        return "trigger".to_string();
+    }
     let columns = def.args.iter().filter(|arg| arg.mode == ArgMode::Table);
     let columns = list(columns.map(|arg| argument(catalog, def, arg)));
     if !columns.is_empty() {

@@ -54,8 +54,8 @@ pub(crate) static FUNCTIONS: &[Overload] = &[
         function(args, ctx, |catalog, def| definitions::arguments(catalog, def, false))
     }),
     stable("pg_get_function_sqlbody", &[Oid], Text, no_such_object),
-    stable("pg_get_triggerdef", &[Oid], Text, no_such_object),
-    stable("pg_get_triggerdef", &[Oid, Bool], Text, no_such_object),
+    stable("pg_get_triggerdef", &[Oid], Text, trigger),
+    stable("pg_get_triggerdef", &[Oid, Bool], Text, trigger),
     stable("pg_get_partkeydef", &[Oid], Text, no_such_object),
     stable("pg_get_statisticsobjdef", &[Oid], Text, no_such_object),
     stable("pg_get_statisticsobjdef_columns", &[Oid], Text, no_such_object),
@@ -104,6 +104,10 @@ fn is_pretty(args: &[Value]) -> bool {
 /// For kinds of object of which the catalogue lists none.
 fn no_such_object(_: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(Value::Null)
+}
+
+fn trigger(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(super::relations::triggers::definition(ctx.catalog, oid_of(&args[0])).value())
 }
 
 fn format_type(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {

@@ -5,7 +5,7 @@
 //! | below 16,384 | built-in objects, with PostgreSQL's oids |
 //! | from 16,384 | catalogue objects: 16,384 + `Meta::oid` |
 //! | from 2^30 | enum types and their array types (`DataType::oid`) |
-//! | from 1.5 × 2^30 | parts of objects: indexes, constraints, defaults, rules and enum labels |
+//! | from 1.5 × 2^30 | parts of objects: indexes, constraints, defaults, rules, triggers and enum labels |
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -26,6 +26,9 @@ pub(super) const TABLESPACE: u32 = 1663;
 pub(super) const HEAP: u32 = 2;
 pub(super) const BTREE: u32 = 403;
 pub(super) const HASH: u32 = 405;
+pub(super) const GIN: u32 = 2742;
+/// The type `trigger`.
+pub(super) const TRIGGER: u32 = 2279;
 pub(super) const SQL: u32 = 14;
 pub(super) const PLPGSQL: u32 = 13_563;
 /// The built-in extension that holds the kernel's relations.
@@ -42,6 +45,7 @@ pub(super) const PG_ATTRDEF: u32 = 2604;
 pub(super) const PG_CONSTRAINT: u32 = 2606;
 pub(super) const PG_NAMESPACE: u32 = 2615;
 pub(super) const PG_REWRITE: u32 = 2618;
+pub(super) const PG_TRIGGER: u32 = 2620;
 pub(super) const PG_EXTENSION: u32 = 3079;
 
 /// The schemas whose oid follows from their name.
@@ -95,6 +99,8 @@ pub(super) enum Part {
     Rule,
     /// By the hash of the label.
     Label(u64),
+    /// By the hash of its name.
+    Trigger(u64),
 }
 
 impl Part {
@@ -106,6 +112,10 @@ impl Part {
         Self::Label(xxh3_64(label.as_bytes()))
     }
 
+    pub(super) fn trigger(name: &str) -> Self {
+        Self::Trigger(xxh3_64(name.as_bytes()))
+    }
+
     fn hash(self, owner: u32) -> u32 {
         let (kind, number): (u64, u64) = match self {
             Self::Index(id) => (0, id.into()),
@@ -115,6 +125,7 @@ impl Part {
             Self::Default(number) => (4, number.into()),
             Self::Rule => (5, 0),
             Self::Label(hash) => (6, hash),
+            Self::Trigger(hash) => (7, hash),
         };
         let words = [owner.into(), kind, number].map(u64::to_be_bytes);
         xxh3_64(words.as_flattened()) as u32
@@ -139,7 +150,8 @@ impl PartOids {
             let defaults = columns.filter(|(_, column)| column.declared_default().is_some());
             let defaults = defaults.map(|(position, _)| Part::Default(table.number_of(position)));
             let constraints = constraints(table).map(|constraint| constraint.part());
-            for part in indexes.chain(defaults).chain(constraints) {
+            let triggers = table.triggers.iter().map(|own| Part::trigger(&own.name));
+            for part in indexes.chain(defaults).chain(constraints).chain(triggers) {
                 all.add(table.meta.oid, part);
             }
         }

@@ -39,6 +39,8 @@ pub struct RangeAccess {
     pub slot_from: Option<usize>,
     /// The number of rows wanted is small (LIMIT): fetch in growing chunks.
     pub stops_early: bool,
+    /// The entries are read in the order of their stamps, which then breaks the ties of a sort.
+    pub by_stamp: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -94,6 +96,7 @@ impl RangeAccess {
             reverse: false,
             slot_from: None,
             stops_early: false,
+            by_stamp: false,
         }
     }
 }

@@ -94,6 +94,9 @@ pub fn plan(
                 own.contains(place) || planned.known.iter().any(|(known, _)| known == place)
             };
             planned.sorted = sorted && order.is_some_and(|o| o.iter().all(settled));
+            if !planned.sorted && order.is_some_and(|order| !order.is_empty()) {
+                break_ties_by_stamp(step);
+            }
         }
         prefix = if is_wide(step) || prefix == Before::Wide {
             Before::Wide
@@ -102,6 +105,19 @@ pub fn plan(
         };
     }
     planned
+}
+
+/// PostgreSQL finds equal index keys in the order of insertion, and queues in tables rely on that.
+fn break_ties_by_stamp(step: &mut Step) {
+    if let Source::Table {
+        table,
+        access: Access::Range(range),
+        ..
+    } = &mut step.source
+        && let Some(index) = range.index.map(|i| &table.indexes[i])
+    {
+        range.by_stamp = table.is_stamped(index) && !range.equal.is_empty();
+    }
 }
 
 /// Whether a step may read many rows of several partitions.

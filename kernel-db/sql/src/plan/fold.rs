@@ -13,7 +13,7 @@ impl Plan {
     /// Folds all expressions. Runs after binding, whose checks must see what was written.
     pub fn fold(&mut self) {
         let (steps, filter, returning) = match self {
-            Plan::Query(query) | Plan::Do(query) => return query.fold(),
+            Plan::Query(query) | Plan::Do(query, _) => return query.fold(),
             Plan::With(with) => return with.parts.iter_mut().for_each(|p| p.plan.fold()),
             Plan::Insert(insert) => return insert.fold(),
             Plan::Explain(_) | Plan::Nothing => return,

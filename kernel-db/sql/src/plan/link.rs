@@ -103,7 +103,11 @@ impl Link {
 /// True if the referential actions of a write to a parent of `links` stay in the row's partition.
 ///
 /// Looks up every table that the actions can reach, so that a plan depends on all of them.
-pub fn actions_stay_local(catalog: &Catalog, links: &[Arc<Link>], deletes: bool) -> Result<bool> {
+pub fn actions_stay_local(
+    catalog: &Arc<Catalog>,
+    links: &[Arc<Link>],
+    deletes: bool,
+) -> Result<bool> {
     use ReferentialAction::{Cascade, NoAction, Restrict};
     let mut local = true;
     let mut seen = std::collections::HashSet::new();
@@ -121,6 +125,7 @@ pub fn actions_stay_local(catalog: &Catalog, links: &[Arc<Link>], deletes: bool)
         }
         // An update of a child row may move it, and may check its other parents.
         local &= deletes && !child.indexes.iter().any(|index| child.is_global(index));
+        local &= super::trigger::stay_local(catalog, child, deletes)?;
         if !deletes {
             Link::outgoing(catalog, child)?;
         }

@@ -23,6 +23,7 @@ mod rows_call;
 mod semi_join;
 pub mod sites;
 mod step;
+mod trigger;
 mod wanted;
 mod window;
 mod with;
@@ -38,6 +39,7 @@ pub use route::{Routing, Site};
 pub use rows_call::{RowsCall, RowsFunction};
 pub use semi_join::Matches;
 pub use step::{Each, HashKeys, JoinKind, SiteKeys, Source, Step};
+pub use trigger::BoundTrigger;
 pub use window::{
     Exclusion, FrameBound, FrameUnits, RangeShift, WindowCall, WindowFrame, WindowFunction,
 };
@@ -54,8 +56,8 @@ pub enum Plan {
     Insert(Insert),
     Update(Update),
     Delete(Delete),
-    /// DO: a call whose result nobody sees.
-    Do(Query),
+    /// DO or NOTIFY: a call whose result nobody sees, and its command tag.
+    Do(Query, &'static str),
     With(With),
     Explain(Box<crate::explain::Explain>),
     /// DDL, session commands and empty statements: nothing to run in a partition.

@@ -33,7 +33,7 @@ impl Plan {
             }
             Plan::Update(update) => (&update.steps, &update.returning),
             Plan::Delete(delete) => (&delete.steps, &delete.returning),
-            Plan::Do(_) | Plan::Explain(_) | Plan::Nothing => return None,
+            Plan::Do(..) | Plan::Explain(_) | Plan::Nothing => return None,
         };
         of_steps(steps, place_of(returning.as_ref()?.get(index)?)?, data_type)
     }

@@ -5,14 +5,19 @@ use std::sync::Arc;
 use super::expr::{Expr, RoutineCall};
 use super::route::{Routing, Site};
 use super::write::{Assignment, Insert, InsertSource, RowRules};
-use super::{ConflictAction, Plan};
+use super::{BoundTrigger, ConflictAction, Plan};
 use super::{Query, QueryBody, SiteKeys, Source, Step};
-use crate::catalog::{Catalog, Table};
+use crate::catalog::{Catalog, Flag, FunctionDef, Index, Lookup, Table};
 use crate::functions::Volatility;
 
-/// True if rows and the entries that stand for them may be in different partitions.
+/// The indexes in which every row has an entry that may be in another partition. The executor
+/// leaves the row's partition by itself when a row enters a partial one.
+fn scattered_indexes(table: &Table) -> impl Iterator<Item = &Index> {
+    (table.indexes.iter()).filter(|index| table.is_global(index) && index.predicate.is_none())
+}
+
 fn table_is_scattered(table: &Table) -> bool {
-    table.indexes.iter().any(|i| table.is_global(i))
+    scattered_indexes(table).next().is_some()
 }
 
 pub struct Found<'a> {
@@ -48,7 +53,7 @@ impl<'a> Found<'a> {
 
     pub fn plan(&mut self, plan: &Plan) {
         match plan {
-            Plan::Query(query) | Plan::Do(query) => self.query(query),
+            Plan::Query(query) | Plan::Do(query, _) => self.query(query),
             Plan::With(with) => {
                 self.writes = true;
                 with.parts.iter().for_each(|part| self.plan(&part.plan));
@@ -156,6 +161,21 @@ impl<'a> Found<'a> {
         if rules.reaches_far {
             self.sites.push(Site::Unknown);
         }
+        rules
+            .triggers
+            .iter()
+            .for_each(|trigger| self.trigger(trigger));
+    }
+
+    /// A trigger that routes by the partition key of NEW or OLD adds no site.
+    pub fn trigger(&mut self, trigger: &BoundTrigger) {
+        for def in trigger.condition.iter().chain([&trigger.function]) {
+            match self.procedure(def) {
+                Some(Some(param)) if trigger.call.is_partition_key(param) => {}
+                Some(_) => self.sites.push(Site::Unknown),
+                None => {}
+            }
+        }
     }
 
     /// The partitions that an update reaches besides its row's: those of the moved row, of its
@@ -163,14 +183,12 @@ impl<'a> Found<'a> {
     fn assigned(&mut self, rules: &RowRules, assignments: &[Assignment]) {
         let table = &rules.table;
         let changes = |column: usize| rules.changes(assignments, column);
-        let mut global = table.indexes.iter().filter(|i| table.is_global(i));
-        let moves_entry = global.any(|index| {
+        let moves_entry = scattered_indexes(table).any(|index| {
             let mut inputs = table.primary_key.clone();
             inputs.extend(index.columns.iter().filter_map(|key| key.position()));
             if let Some(computed) = rules.computed(index) {
                 let keys = computed.keys.iter().map(|(key, _)| key);
-                keys.chain(&computed.predicate)
-                    .for_each(|e| e.columns(&mut |c| inputs.push(c)));
+                keys.for_each(|e| e.columns(&mut |c| inputs.push(c)));
             }
             inputs.into_iter().any(changes)
         });
@@ -301,7 +319,7 @@ impl<'a> Found<'a> {
             Expr::Subquery { query, .. } => self.query(query),
             Expr::Routine(call) => self.routine(call),
             Expr::NextVal(_) => self.sequence_site(),
-            Expr::Lookup { lookup, .. } if lookup.changes_sequence() => self.sequence_site(),
+            Expr::Lookup { lookup, args } => self.lookup(*lookup, args),
             Expr::Function { function, .. } => {
                 // A read that sleeps must use a snapshot, or it would hold locks meanwhile.
                 let is_clock =
@@ -313,31 +331,58 @@ impl<'a> Found<'a> {
         expr.children(&mut |e| self.expr(e));
     }
 
+    fn lookup(&mut self, lookup: Lookup, args: &[Expr]) {
+        match lookup {
+            _ if lookup.changes_sequence() => self.sequence_site(),
+            Lookup::Notify | Lookup::Notifications => {
+                self.calls = true;
+                self.writes |= lookup == Lookup::Notify;
+                self.slot_site(kernel_base::notifications::SLOT);
+            }
+            _ if lookup.is_transaction_lock() => {
+                self.writes = true;
+                self.key_site(&args[0]);
+            }
+            _ if lookup.is_advisory() => {
+                self.writes = true;
+                Flag::DYNAMIC.note();
+            }
+            _ => {}
+        }
+    }
+
     fn sequence_site(&mut self) {
         self.writes = true;
-        let key = crate::Value::Int8(crate::exec::sequences::SEQUENCE_SLOT.into());
+        self.slot_site(crate::exec::sequences::SEQUENCE_SLOT);
+    }
+
+    fn slot_site(&mut self, slot: kernel_base::transaction::Slot) {
+        let key = crate::Value::Int8(slot.into());
         self.sites.push(Site::Key(Expr::Const(key)));
     }
 
     fn routine(&mut self, call: &RoutineCall) {
-        self.calls = true;
-        if call.def.compiling() {
-            // A recursive call: nothing is known of it yet.
-            self.writes = true;
-            return self.sites.push(Site::Unknown);
-        }
-        let Ok(compiled) = call.def.compiled(self.catalog) else {
-            // The call will fail; where it does so does not matter.
+        let Some(param) = self.procedure(&call.def) else {
             return;
         };
-        self.writes |= compiled.writes();
-        if compiled.touches_no_table() {
-            return;
-        }
-        match compiled.partition_param().and_then(|i| call.args.get(i)) {
+        match param.and_then(|i| call.args.get(i)) {
             Some(arg) => self.key_site(arg),
             None => self.sites.push(Site::Unknown),
         }
+    }
+
+    /// None if the function touches no table. Otherwise the parameter that it routes by, if any.
+    fn procedure(&mut self, def: &FunctionDef) -> Option<Option<usize>> {
+        self.calls = true;
+        if def.compiling() {
+            // A recursive call: nothing is known of it yet.
+            self.writes = true;
+            return Some(None);
+        }
+        // If it does not compile, the call will fail; where it does so does not matter.
+        let compiled = def.compiled(self.catalog).ok()?;
+        self.writes |= compiled.writes();
+        (!compiled.touches_no_table()).then(|| compiled.partition_param())
     }
 }
 

@@ -8,7 +8,7 @@ use super::{Insert, InsertSource, Plan, Query, QueryBody, Source};
 impl Plan {
     pub fn note_wanted(&mut self) {
         match self {
-            Plan::Query(query) | Plan::Do(query) => query.note_wanted(),
+            Plan::Query(query) | Plan::Do(query, _) => query.note_wanted(),
             Plan::Insert(Insert {
                 source: InsertSource::Query { query, .. },
                 ..

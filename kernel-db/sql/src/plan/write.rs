@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::expr::Expr;
 use super::link::Link;
-use super::{Query, Step};
+use super::{BoundTrigger, Query, Step};
 use crate::catalog::{Index, Table};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
@@ -30,6 +30,8 @@ pub struct RowRules {
     pub reaches_far: bool,
     /// The statement assigns a column of a unique key.
     pub changes_key: bool,
+    /// The table's triggers that the statement can fire.
+    pub triggers: Vec<Arc<BoundTrigger>>,
 }
 
 /// The keys and the predicate of an index, over the table's columns.
@@ -54,7 +56,13 @@ impl RowRules {
             children: Vec::new(),
             reaches_far: false,
             changes_key: false,
+            triggers: Vec::new(),
         }
+    }
+
+    #[inline]
+    pub fn has_before_row_trigger(&self) -> bool {
+        self.triggers.iter().any(|trigger| trigger.is(true, true))
     }
 
     /// None for a plain index.
@@ -161,7 +169,7 @@ impl Assignment {
 }
 
 impl Conflict {
-    /// The assignments of DO UPDATE.
+    /// The assignments of DO UPDATE; none for DO NOTHING.
     pub fn assignments(&self) -> &[Assignment] {
         match &self.action {
             ConflictAction::Nothing => &[],

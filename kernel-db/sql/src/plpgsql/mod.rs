@@ -28,5 +28,10 @@ pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef) -> Result<Arc<dyn Proc
     Ok(Arc::new(compile::compile(catalog, def, &block)?))
 }
 
+/// Parses the body of a trigger function. It can be compiled only for a table.
+pub fn check_syntax(body: &str) -> Result<()> {
+    parse::parse(body).map(drop)
+}
+
 #[cfg(test)]
 mod tests;

@@ -34,6 +34,8 @@ struct Record {
     known: BTreeMap<String, Vec<usize>>,
     /// Of a declared row type: never another shape.
     fixed: bool,
+    /// NEW or OLD of a trigger that has no such row. As a whole it is NULL.
+    is_absent: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -172,6 +174,10 @@ impl Scopes {
         self.records[record].fixed = true;
     }
 
+    pub fn set_absent(&mut self, record: usize, is_absent: bool) {
+        self.records[record].is_absent = is_absent;
+    }
+
     fn field(&mut self, record: usize, column: &Column) -> Result<usize> {
         let known = self.records[record].known.get(&column.name);
         let mut slots = known.into_iter().flatten();
@@ -257,7 +263,11 @@ impl Scopes {
                 format!("variable \"{shown}\" is declared CONSTANT"),
             ));
         }
-        if let Variable::Scalar(slot) = variable {
+        let slots = match variable {
+            Variable::Scalar(slot) => vec![slot],
+            Variable::Record(record) => self.record_slots(record),
+        };
+        for slot in slots {
             self.slots[slot].assigned = true;
         }
         Ok(variable)
@@ -302,7 +312,11 @@ impl Scopes {
                     let name = format!("{prefix}.{field}");
                     names.insert(name, prepare::Name::Slot(*slot));
                 }
-                names.insert(prefix, prepare::Name::Row(self.record_slots(record)));
+                let slots = match self.records[record].is_absent {
+                    true => Vec::new(),
+                    false => self.record_slots(record),
+                };
+                names.insert(prefix, prepare::Name::Row(slots));
             }
         }
     }

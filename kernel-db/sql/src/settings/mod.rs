@@ -31,6 +31,9 @@ pub const TEMPORARY: &str = "dbos.temporary";
 /// The value of [`TEMPORARY`] if some table of the schema has an ON COMMIT action.
 pub const WITH_COMMIT_ACTIONS: &str = "commit actions";
 
+/// A hidden setting: the channels that the connection listens to.
+pub const LISTENING: &str = "dbos.listening";
+
 /// Settings with a value of their own in one context.
 pub const SETTINGS_MAX: usize = 1_000;
 /// Bytes of one setting's name and value.

@@ -10,7 +10,7 @@ use kernel_base::transaction::{Store, Transaction};
 use super::Database;
 use crate::Value;
 use crate::catalog::Catalog;
-use crate::exec::{ExecCtx, Outcome, check_deferred};
+use crate::exec::{ExecCtx, Outcome, before_commit};
 use crate::introspect::SinglePartition;
 use crate::prepare::Prepared;
 use crate::schema::{
@@ -52,7 +52,7 @@ impl Database {
         );
         ctx.schema_access = Some(&mut access);
         let outcome = prepared.run_alone(&mut ctx, params);
-        let outcome = outcome.and_then(|done| check_deferred(&mut ctx).map(|()| done));
+        let outcome = outcome.and_then(|done| before_commit(&mut ctx).map(|()| done));
         let state = ctx.state;
         self.in_system_group(&SchemaWork::ReserveIds(access.ids.start - ids.start))?;
         if outcome.is_err() {

@@ -102,6 +102,7 @@ impl Gateway {
             },
             read_only: mode.read_only,
             bounds,
+            calls: Rc::default(),
         };
         let mut outcome = loop {
             match self.run_in(open, &request).await {

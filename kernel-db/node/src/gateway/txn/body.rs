@@ -77,7 +77,7 @@ impl SqlBody {
             let outcome = statement.run_alone(&mut ctx, params);
             outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
         }
-        Outcomes::check_deferred(&outcomes, &mut ctx)?;
+        Outcomes::before_commit(&outcomes, &mut ctx)?;
         Ok(outcomes)
     }
 }

@@ -1,7 +1,7 @@
 //! Implicit transactions with DDL or dynamic SQL. They run as an [`OpenTxn`], which is repeated
 //! after a conflict.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use super::super::Gateway;
 use super::super::plans::Plan;
 use super::super::submit::Txn;
 use super::open::{OpenTxn, Request};
+use super::session_locks::SessionCalls;
 use kernel_base::context::Context;
 use kernel_base::error::{Class, Error, Result};
 use kernel_pg_server::Outcome;
@@ -31,6 +32,8 @@ const PAUSE_US_MAX: u64 = 16_000;
 
 struct Dynamic {
     statements: Vec<(Arc<Plan>, Arc<[Value]>)>,
+    /// For each statement. A later attempt does not take its session locks again.
+    calls: Vec<Rc<RefCell<SessionCalls>>>,
     context: Option<Arc<Context>>,
     /// The session and the request id, and the partition that stores the response.
     request: Option<(u128, u64)>,
@@ -64,6 +67,7 @@ impl Gateway {
         let params = txn.work.statements.iter().map(|(_, p)| p[..].into());
         let dynamic = Dynamic {
             statements: txn.plans.iter().cloned().zip(params).collect(),
+            calls: txn.plans.iter().map(|_| Rc::default()).collect(),
             context: Some(txn.context()),
             request: txn.session,
             home,
@@ -85,6 +89,7 @@ impl Gateway {
     ) -> LocalBoxFuture<'static, Result<()>> {
         let dynamic = Dynamic {
             statements: vec![(Arc::new(Plan::new("", &[], prepared)), [].into())],
+            calls: vec![Rc::default()],
             context,
             request: None,
             home: self.any_group(None),
@@ -156,7 +161,7 @@ impl Gateway {
 
     async fn run_all(&self, open: &mut OpenTxn, dynamic: &Dynamic) -> Result<Vec<exec::Outcome>> {
         let mut done = Vec::with_capacity(dynamic.statements.len());
-        for (plan, params) in &dynamic.statements {
+        for ((plan, params), calls) in dynamic.statements.iter().zip(&dynamic.calls) {
             open.env.seed = rand::random();
             let request = Request {
                 plan: Arc::clone(plan),
@@ -165,6 +170,7 @@ impl Gateway {
                 isolation: dynamic.isolation(),
                 read_only: false,
                 bounds: dynamic.bounds.clone(),
+                calls: Rc::clone(calls),
             };
             let outcome = self.run_in(open, &request).await;
             done.push(outcome.map_err(|error| Outcomes::before(&done, error))?);

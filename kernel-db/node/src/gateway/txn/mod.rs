@@ -10,12 +10,14 @@ mod env;
 mod oneshot;
 mod open;
 mod rollback;
+mod session_locks;
 
 pub(super) use env::{cancelled_by, given_up, start};
 pub(super) use kernel_replication::gateway::cancelled;
 pub(super) use open::OpenTxn;
 pub(super) use rollback::Rollback;
 pub use rollback::{Progress, Restored, Stages};
+pub(super) use session_locks::SessionLocks;
 
 use kernel_base::error::Error;
 

@@ -4,7 +4,9 @@
 //! the schema locks that the run wanted, and catches up with every version that the run has met. If
 //! that changes anything that the run looked up, the run is undone and repeated.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -12,6 +14,7 @@ use bytes::Bytes;
 use super::super::Gateway;
 use super::super::cluster_view::ClusterView;
 use super::super::plans::Plan;
+use super::session_locks::SessionCalls;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::{Budget, RowLock, Store, TxnEnv};
@@ -19,6 +22,7 @@ use kernel_replication::gateway::{Body, Bounds, Explicit, Isolation, Job, Record
 use kernel_replication::txn::two_phase::Ended;
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
+use kernel_sql::exec::advisory::{Answers, SessionCall};
 use kernel_sql::exec::{ExecCtx, Outcome, TxnState};
 use kernel_sql::introspect::SystemTables;
 use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key};
@@ -47,6 +51,7 @@ pub(super) struct Request {
     pub isolation: Isolation,
     pub read_only: bool,
     pub bounds: Bounds,
+    pub calls: Rc<RefCell<SessionCalls>>,
 }
 
 /// What a run of a dynamic statement leaves, whether or not it succeeds.
@@ -58,13 +63,14 @@ struct Statement {
     system: Arc<ClusterView>,
     env: TxnEnv,
     state: TxnState,
+    answers: Answers,
     /// The committed catalogue.
     committed: Arc<Catalog>,
     dynamic: Option<(SchemaAccess, Report)>,
 }
 
 impl Body for Statement {
-    type Output = (Outcome, TxnState);
+    type Output = (Outcome, TxnState, Answers);
 
     fn writes(&self) -> bool {
         self.plan.prepared.writes()
@@ -78,20 +84,20 @@ impl Body for Statement {
         let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
         let system: Option<&dyn SystemTables> = Some(&*self.system);
         let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
-        ctx.state = self.state.clone();
+        (ctx.state, ctx.answers) = (self.state.clone(), self.answers.clone());
         if let Some(schema) = &mut ctx.state.schema {
             schema.use_handle(&self.plan.catalog);
         }
         ctx.schema_access = access.as_mut();
         let mut run = || self.plan.prepared.run_alone(&mut ctx, &self.params);
         let Some((_, report)) = &self.dynamic else {
-            return Ok((run()?, ctx.state));
+            return Ok((run()?, ctx.state, ctx.answers));
         };
         let (outcome, read) = Dependencies::record(&self.committed, run);
-        let state = ctx.state;
+        let (state, answers) = (ctx.state, ctx.answers);
         let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
         *report = (access.unwrap_or_default(), read);
-        Ok((outcome?, state))
+        Ok((outcome?, state, answers))
     }
 }
 
@@ -213,7 +219,15 @@ impl Gateway {
                 Ok(None) => open.rollback_to(savepoint),
                 Err(error) => {
                     open.rollback_to(savepoint);
-                    break Err(error);
+                    let Some(call) = SessionCall::of_error(&error) else {
+                        break Err(error);
+                    };
+                    let pid = open.env.context.as_ref().map_or(0, |context| context.pid);
+                    let served =
+                        self.serve_session_call(pid, call, &request.calls, &request.bounds);
+                    if let Err(error) = Box::pin(served).await {
+                        break Err(error);
+                    }
                 }
             }
             if is_first {
@@ -268,6 +282,7 @@ impl Gateway {
                 system: request.system.clone(),
                 env: open.env.clone(),
                 state: open.state.clone(),
+                answers: request.calls.borrow().answers(),
                 committed: Arc::clone(&committed),
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
             },
@@ -293,7 +308,8 @@ impl Gateway {
         if is_stale {
             return Ok(None);
         }
-        let (outcome, state) = result?;
+        let (outcome, state, answers) = result?;
+        request.calls.borrow_mut().finish(answers);
         open.state = state;
         Ok(Some(outcome))
     }
@@ -348,6 +364,7 @@ impl Gateway {
             isolation: Isolation::ReadCommitted,
             read_only: false,
             bounds: bounds.clone(),
+            calls: Rc::default(),
         };
         self.run_in(open, &request).await.map(drop)
     }
@@ -364,6 +381,9 @@ impl Gateway {
             Box::pin(self.check_deferred(&mut open, bounds)).await?;
         }
         open.txn.lock_writes(bounds).await?;
+        if let Some(pending) = open.state.outbox.take() {
+            Box::pin(open.txn.append_notifications(pending, bounds)).await?;
+        }
         let Some(schema) = open.state.schema else {
             return open.txn.commit_locked(record).await;
         };

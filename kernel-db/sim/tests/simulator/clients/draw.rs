@@ -5,6 +5,7 @@ use crate::load::{
     ACCOUNT, ACCOUNTS, BACK, BACKS, BOXES, COUNTER, COUNTERS, Job, LIST, ORDERED_ROWS, RANGE,
     REGISTER, Row, Step, group_of,
 };
+use crate::notify::NotifyJob;
 use crate::ranks;
 use crate::rng::Rng;
 use crate::schema::SchemaJob;
@@ -33,6 +34,9 @@ impl Clients {
         }
         if self.changes_schema && rng.range(0, 3) == 0 {
             return Job::Schema(SchemaJob::draw(rng));
+        }
+        if self.notifies && rng.range(0, 3) == 0 {
+            return Job::Notify(NotifyJob::draw(op, rng));
         }
         if lane < self.counting && rng.range(0, 10) == 0 {
             return self.rank(group as u64, op, rng);

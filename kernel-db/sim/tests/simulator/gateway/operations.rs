@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::env::{Effect, SimEnv};
 use crate::load::{BACK, Job, Serial, encode};
-use crate::schema;
+use crate::{notify, schema};
 use kernel_base::error::{Error, Result};
 use kernel_replication::gateway::{
     self, Body, Bounds, Env, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
@@ -87,6 +87,11 @@ impl Operation {
             (Job::Schema(job), _) => {
                 let (bounds, think) = (bounds(env, FOR_EVER), || env.think(ORDERED_US_MAX));
                 let ran = schema::run(*job, manager, self.groups, &bounds, think);
+                ran.await.map(|()| Bytes::new())
+            }
+            (Job::Notify(job), _) => {
+                let (bounds, think) = (bounds(env, FOR_EVER), || env.think(ORDERED_US_MAX));
+                let ran = notify::run(*job, manager, self.groups, &bounds, think);
                 ran.await.map(|()| Bytes::new())
             }
             (_, Mode::Implicit) => self.implicit(env, manager).await,

@@ -10,12 +10,15 @@ pub enum IndexState {
     Ready,
 }
 
-/// The access method that an index was declared with. Both have the same ordered entries.
+/// The access method that an index was declared with. B-tree and hash indexes have the same
+/// ordered entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IndexMethod {
     #[default]
     Btree,
     Hash,
+    /// It has no entries, and no query uses it.
+    Gin,
 }
 
 impl IndexMethod {
@@ -23,6 +26,7 @@ impl IndexMethod {
         match self {
             Self::Btree => "btree",
             Self::Hash => "hash",
+            Self::Gin => "gin",
         }
     }
 }
@@ -93,6 +97,8 @@ pub struct Index {
 impl Index {
     /// True if every row has an entry and every key is a column.
     pub fn is_plain(&self) -> bool {
-        self.predicate.is_none() && self.columns.iter().all(|c| c.expression.is_none())
+        self.method != IndexMethod::Gin
+            && self.predicate.is_none()
+            && self.columns.iter().all(|c| c.expression.is_none())
     }
 }

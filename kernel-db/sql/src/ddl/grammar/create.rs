@@ -178,10 +178,9 @@ impl Reader<'_, '_> {
         let error = match self.identifier()?.as_str() {
             "btree" => return Ok(IndexMethod::Btree),
             "hash" => return Ok(IndexMethod::Hash),
-            known @ ("gin" | "gist" | "spgist" | "brin") => {
-                Error::unsupported(format!("USING {known}"))
-                    .hint("only btree and hash indexes are supported")
-            }
+            "gin" => return Ok(IndexMethod::Gin),
+            known @ ("gist" | "spgist" | "brin") => Error::unsupported(format!("USING {known}"))
+                .hint("only btree, hash and gin indexes are supported"),
             other => Error::new("42704", format!("access method \"{other}\" does not exist")),
         };
         Err(error.into())

@@ -7,6 +7,7 @@ mod columns;
 mod create;
 mod sequence;
 pub(super) mod syntax;
+mod trigger;
 
 use std::sync::Arc;
 
@@ -72,6 +73,18 @@ struct Reader<'p, 'a> {
 
 impl Reader<'_, '_> {
     fn statement(&mut self) -> Read<Option<Statement>> {
+        if let Some(or_replace) = self.any(&[
+            ("create trigger", false),
+            ("create or replace trigger", true),
+        ]) {
+            return self.create_trigger(or_replace).map(Some);
+        }
+        if self.take("drop trigger") {
+            return self.drop_trigger().map(Some);
+        }
+        if self.sees("create constraint trigger") {
+            return unsupported("CREATE CONSTRAINT TRIGGER");
+        }
         if self.take("create") {
             return self.create();
         }

@@ -2,7 +2,7 @@
 
 use sqlparser::ast::{DataType, Expr, Query};
 
-use crate::catalog::{Deferral, Identity, IndexMethod, OnCommit, ReferentialAction};
+use crate::catalog::{Deferral, Identity, IndexMethod, OnCommit, ReferentialAction, Trigger};
 use kernel_base::error::Error;
 
 #[derive(Debug)]
@@ -10,6 +10,8 @@ pub enum Statement {
     CreateTable(CreateTable),
     CreateIndex(CreateIndex),
     CreateSequence(CreateSequence),
+    CreateTrigger(Box<CreateTrigger>),
+    DropTrigger(DropTrigger),
     Alter(Alter),
     Drop(DropRelations),
     Truncate(Truncate),
@@ -274,4 +276,23 @@ pub struct Truncate {
     pub names: Vec<Name>,
     pub restart_identity: bool,
     pub cascade: bool,
+}
+
+#[derive(Debug)]
+pub struct CreateTrigger {
+    pub or_replace: bool,
+    /// Without its function, its columns and its condition.
+    pub trigger: Trigger,
+    pub table: Name,
+    /// Of UPDATE OF.
+    pub columns: Vec<String>,
+    pub condition: Option<Expr>,
+    pub function: Name,
+}
+
+#[derive(Debug)]
+pub struct DropTrigger {
+    pub if_exists: bool,
+    pub name: String,
+    pub table: Name,
 }

@@ -203,6 +203,9 @@ impl Change<'_> {
                 found.push(Dependent::Column(target.oid, table.number_of(other)));
             }
         }
+        let triggers = table.triggers.iter();
+        let triggers = triggers.filter(|own| super::trigger::uses_column(&table, own, position));
+        found.extend(triggers.map(|own| Dependent::Trigger(target.oid, own.name.clone())));
         Ok(found)
     }
 }

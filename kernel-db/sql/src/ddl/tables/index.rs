@@ -37,7 +37,7 @@ pub(super) fn check_ordered(data_type: DataType) -> Result<()> {
 
 /// Checks an operator class. Returns false for a default class, which is not recorded. All classes
 /// order keys alike, because text compares by its bytes.
-pub(super) fn check_class(class: &str, data_type: DataType) -> Result<bool> {
+fn check_class(class: &str, data_type: DataType) -> Result<bool> {
     let pattern = class.strip_suffix("_pattern_ops");
     let named = pattern.or_else(|| class.strip_suffix("_ops"));
     let is_text = |t| matches!(t, DataType::Text | DataType::Varchar | DataType::Bpchar);
@@ -65,16 +65,53 @@ pub(super) fn check_class(class: &str, data_type: DataType) -> Result<bool> {
 fn check_method(create: &CreateIndex) -> Result<()> {
     let is_ordered = |key: &IndexKey| key.desc.is_some() || key.nulls_first.is_some();
     let lacks = match create.method {
-        IndexMethod::Hash if create.unique => "unique indexes",
-        IndexMethod::Hash if !create.include.is_empty() => "included columns",
+        IndexMethod::Btree => return Ok(()),
+        _ if create.unique => "unique indexes",
+        _ if !create.include.is_empty() => "included columns",
         IndexMethod::Hash if create.keys.len() > 1 => "multicolumn indexes",
-        IndexMethod::Hash if create.keys.iter().any(is_ordered) => "ordering options",
+        _ if create.keys.iter().any(is_ordered) => "ordering options",
         _ => return Ok(()),
     };
+    let method = create.method.name();
     Err(Error::new(
         "0A000",
-        format!("access method \"hash\" does not support {lacks}"),
+        format!("access method \"{method}\" does not support {lacks}"),
     ))
+}
+
+/// Checks the type and the operator class of a key. Returns true if the class is to be recorded.
+pub(super) fn check_key(
+    method: IndexMethod,
+    class: Option<&str>,
+    data_type: DataType,
+) -> Result<bool> {
+    if method != IndexMethod::Gin {
+        check_ordered(data_type)?;
+        return class.map_or(Ok(false), |class| check_class(class, data_type));
+    }
+    let (is_jsonb, is_array) = (data_type == DataType::Jsonb, data_type.element().is_some());
+    let (code, message) = match class {
+        None if is_jsonb || is_array => return Ok(false),
+        Some("array_ops") if is_array => return Ok(false),
+        Some(class @ ("jsonb_ops" | "jsonb_path_ops")) if is_jsonb => {
+            return Ok(class != "jsonb_ops");
+        }
+        Some(class @ ("array_ops" | "jsonb_ops" | "jsonb_path_ops")) => (
+            "42804",
+            format!("operator class \"{class}\" does not accept data type {data_type}"),
+        ),
+        Some(class) => (
+            "42704",
+            format!("operator class \"{class}\" does not exist for access method \"gin\""),
+        ),
+        None => (
+            "42704",
+            format!(
+                "data type {data_type} has no default operator class for access method \"gin\""
+            ),
+        ),
+    };
+    Err(Error::new(code, message))
 }
 
 fn indexed_column(table: &Table, name: &str) -> Result<usize> {
@@ -87,7 +124,10 @@ impl Change<'_> {
         let table = self.named_table(&create.table)?;
         check_method(create)?;
         check_key_count(create.keys.len() + create.include.len())?;
-        let keys = create.keys.iter().map(|key| self.index_key(&table, key));
+        let keys = create
+            .keys
+            .iter()
+            .map(|key| self.index_key(&table, key, create.method));
         let include = create
             .include
             .iter()
@@ -121,7 +161,7 @@ impl Change<'_> {
         self.complete(target)
     }
 
-    fn index_key(&self, table: &Table, key: &IndexKey) -> Result<IndexColumn> {
+    fn index_key(&self, table: &Table, key: &IndexKey, method: IndexMethod) -> Result<IndexColumn> {
         let (mut made, data_type) = match &key.expr {
             ast::Expr::Identifier(name) => {
                 let position = indexed_column(table, &ident(name))?;
@@ -140,9 +180,8 @@ impl Change<'_> {
                 (made, bound.data_type)
             }
         };
-        check_ordered(data_type)?;
-        if let Some(class) = &key.operator_class {
-            made.operator_class = check_class(class, data_type)?.then(|| class.clone());
+        if check_key(method, key.operator_class.as_deref(), data_type)? {
+            made.operator_class.clone_from(&key.operator_class);
         }
         made.desc = key.desc == Some(true);
         made.nulls_reversed = key.nulls_first.is_some_and(|first| first != made.desc);

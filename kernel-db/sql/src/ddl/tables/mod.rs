@@ -20,6 +20,7 @@ mod retype;
 mod sequence;
 mod storage;
 pub(super) mod texts;
+mod trigger;
 mod truncate;
 
 use std::sync::Arc;
@@ -44,6 +45,14 @@ impl DdlStatement for Statement {
             Self::CreateSequence(create) => {
                 change.create_sequence(create)?;
                 tag("CREATE", RelationKind::Sequence)
+            }
+            Self::CreateTrigger(create) => {
+                change.create_trigger(create)?;
+                "CREATE TRIGGER".to_string()
+            }
+            Self::DropTrigger(drop) => {
+                change.drop_trigger(drop)?;
+                "DROP TRIGGER".to_string()
             }
             Self::Alter(alter) => {
                 change.alter_relation(alter)?;

@@ -5,7 +5,7 @@ use sqlparser::ast;
 use super::super::Change;
 use super::super::grammar::syntax::{Action, ColumnAction};
 use super::columns::check_storable;
-use super::index::{check_class, check_ordered};
+use super::index::{check_key, check_ordered};
 use super::sequence::{self, identity_type};
 use super::storage::same_columns;
 use super::texts::References;
@@ -197,10 +197,7 @@ impl Change<'_> {
                     }
                     None => table.columns[key.column].data_type,
                 };
-                check_ordered(data_type)?;
-                if let Some(class) = &key.operator_class {
-                    check_class(class, data_type)?;
-                }
+                check_key(index.method, key.operator_class.as_deref(), data_type)?;
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use super::super::Change;
 use crate::DataType;
 use crate::bind::stored;
 use crate::bind::{self, Definition, ident, parse};
-use crate::catalog::{Catalog, ColumnDef, Index, Object, PG_TEMP, Sequence, Table};
+use crate::catalog::{Catalog, ColumnDef, Index, Object, PG_TEMP, Sequence, Table, Trigger};
 use crate::functions::quoted_identifier;
 use kernel_base::error::{Error, Result};
 
@@ -68,6 +68,19 @@ impl References {
         found
     }
 
+    /// The trigger's function, and the objects that its condition names.
+    pub fn of_trigger(catalog: &Catalog, trigger: &Trigger) -> Self {
+        let condition = trigger
+            .condition
+            .iter()
+            .flat_map(|text| parse::parse_expression(text));
+        let named = condition.flat_map(|expr| stored::qualify(catalog, &expr).1);
+        Self {
+            columns: Vec::new(),
+            objects: named.chain([trigger.function]).collect(),
+        }
+    }
+
     pub fn of_index(catalog: &Arc<Catalog>, table: &Table, index: &Index) -> Self {
         let mut found = Self::default();
         found
@@ -99,6 +112,9 @@ pub fn dependencies(catalog: &Arc<Catalog>, table: &Table) -> Vec<u32> {
     for index in &table.indexes {
         oids.extend(References::of_index(catalog, table, index).objects);
     }
+    for trigger in &table.triggers {
+        oids.extend(References::of_trigger(catalog, trigger).objects);
+    }
     oids.retain(|oid| *oid != table.meta.oid);
     oids.sort_unstable();
     oids.dedup();
@@ -109,9 +125,14 @@ pub fn dependencies(catalog: &Arc<Catalog>, table: &Table) -> Vec<u32> {
 /// the table's name before columns, and follow the column.
 pub(super) fn put_with_renamed_identifier(
     catalog: &mut Catalog,
-    table: Table,
+    mut table: Table,
     column: Option<(&str, &str)>,
 ) -> Result<()> {
+    // Their conditions must keep NEW and OLD before a column.
+    let mut triggers = std::mem::take(&mut table.triggers);
+    if let Some((old, new)) = column {
+        super::trigger::rename_column(&mut triggers, old, new)?;
+    }
     let mut table = Object::from(table);
     for text in table.texts_mut() {
         let mut expr = parse::parse_expression(text)?;
@@ -129,6 +150,9 @@ pub(super) fn put_with_renamed_identifier(
             ControlFlow::<()>::Continue(())
         });
         *text = expr.to_string();
+    }
+    if let Object::Table(table) = &mut table {
+        Arc::make_mut(table).triggers = triggers;
     }
     catalog.put(table);
     Ok(())

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use super::eval::eval;
 use super::write::{self, WRITE_LOCK};
-use super::{ExecCtx, Frame, keys, violations};
+use super::{ExecCtx, Frame, keys, triggers, violations};
 use crate::cast::{self, CastContext};
 use crate::catalog::ReferentialAction;
 use crate::plan::{Link, RowRules, Side};
@@ -141,8 +141,8 @@ pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
 /// The state of one call of [`fire`].
 #[derive(Default)]
 struct Firing {
-    /// The rules of the tables that actions have changed, by object id and whether they delete.
-    rules: HashMap<(u32, bool), RowRules>,
+    /// The rules of the tables that actions have changed, by foreign key and whether they delete.
+    rules: HashMap<((u32, u16), bool), RowRules>,
     checks: Vec<Checks>,
 }
 
@@ -201,9 +201,13 @@ impl Firing {
         let table = &link.child.table;
         let deleted = matches!(events[0].cause, Cause::ParentDeleted);
         let deletes = deleted && action == ReferentialAction::Cascade;
-        let rules = match self.rules.entry((table.object_id(), deletes)) {
+        let rules = match self.rules.entry((link.id(), deletes)) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(free) => free.insert(bind::action_rules(ctx.catalog(), table, deletes)?),
+            Entry::Vacant(free) => {
+                let rules = bind::action_rules(ctx.catalog(), &link.child, deletes)?;
+                triggers::begin_statement(&rules, ctx)?;
+                free.insert(rules)
+            }
         };
         let slot = |key: &[u8]| keys::slot_of_key(table, key);
         let locks: Vec<_> = found.iter().map(|(_, k)| (k.clone(), slot(k))).collect();
@@ -222,7 +226,9 @@ impl Firing {
             };
             let old = rules.decode(&stored)?;
             if deletes {
-                write::remove_row(rules, &old, ctx)?;
+                if triggers::before_row(rules, Some(&old), None, ctx)? {
+                    write::remove_row(rules, &old, ctx)?;
+                }
                 continue;
             }
             let mut new = old.clone();
@@ -241,7 +247,9 @@ impl Firing {
                 };
             }
             write::generate(rules, &mut new, ctx)?;
-            write::replace_row(rules, &old, &new, &frame, ctx)?;
+            if triggers::before_row(rules, Some(&old), Some(&mut new), ctx)? {
+                write::replace_row(rules, &old, &new, &frame, ctx)?;
+            }
         }
         Ok(())
     }

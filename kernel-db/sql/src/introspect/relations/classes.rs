@@ -41,7 +41,8 @@ pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
                 set!(rows;
                     relam = match index.method {
                         IndexMethod::Hash => oid::HASH,
-                        _ => oid::BTREE,
+                        IndexMethod::Gin => oid::GIN,
+                        IndexMethod::Btree => oid::BTREE,
                     },
                     relfilenode = class.oid,
                     relnatts = index.columns.len() + index.include.len(),
@@ -59,7 +60,7 @@ fn options(options: &[String]) -> Option<Vec<&String>> {
 /// PostgreSQL enforces foreign keys with triggers, and psql looks for foreign keys only on tables
 /// that have triggers.
 fn has_triggers(table: &Table) -> bool {
-    !table.foreign_keys.is_empty() || !table.referenced_by.is_empty()
+    !table.triggers.is_empty() || !table.foreign_keys.is_empty() || !table.referenced_by.is_empty()
 }
 
 fn table_class(rows: &mut Rows<'_>, class: Class<'_>, table: &Table) {

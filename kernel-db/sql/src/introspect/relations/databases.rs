@@ -98,6 +98,7 @@ pub(super) fn access_methods(rows: &mut Rows<'_>, _: &Catalog) {
     row!(rows; oid = oid::HEAP, amname = "heap", amtype = "t");
     row!(rows; oid = oid::BTREE, amname = "btree", amtype = "i");
     row!(rows; oid = oid::HASH, amname = "hash", amtype = "i");
+    row!(rows; oid = oid::GIN, amname = "gin", amtype = "i");
 }
 
 pub(super) fn tablespaces(rows: &mut Rows<'_>, _: &Catalog) {

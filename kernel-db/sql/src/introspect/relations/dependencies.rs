@@ -136,6 +136,11 @@ impl Graph<'_, '_> {
             self.index(table, index);
         }
         constraints(table).for_each(|constraint| self.constraint(constraint));
+        for trigger in &table.triggers {
+            let from = self.part(oid::PG_TRIGGER, &table.meta, Part::trigger(&trigger.name));
+            self.add(from, column(table, 0), AUTOMATIC);
+            self.uses(from, &[trigger.function]);
+        }
     }
 
     fn index(&mut self, table: &Table, index: &Index) {

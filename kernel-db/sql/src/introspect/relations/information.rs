@@ -38,13 +38,14 @@ pub(super) fn source(name: &str) -> Option<Source> {
         "sequences" => sequences,
         "table_constraints" => table_constraints,
         "tables" => tables,
+        "triggers" => super::triggers::information,
         "views" => views,
         _ => return None,
     })
 }
 
 /// Sets the columns `PREFIX_catalog`, `PREFIX_schema` and `PREFIX_name`.
-fn name(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, schema: &str, name: &str) {
+pub(super) fn name(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, schema: &str, name: &str) {
     rows.set(&format!("{prefix}_catalog"), database_name(catalog));
     rows.set(&format!("{prefix}_schema"), schema);
     rows.set(&format!("{prefix}_name"), name);

@@ -8,6 +8,7 @@ mod dependencies;
 mod information;
 mod kernel;
 mod routines;
+pub(super) mod triggers;
 pub(super) mod types;
 
 use std::sync::Arc;
@@ -83,6 +84,7 @@ fn catalog_source(name: &str) -> Option<Source> {
         "pg_shdescription" => databases::comments,
         "pg_tables" => classes::tables,
         "pg_tablespace" => databases::tablespaces,
+        "pg_trigger" => triggers::triggers,
         "pg_type" => types::types,
         "pg_views" => classes::views,
         _ => return None,

@@ -28,7 +28,7 @@ pub(super) fn functions(rows: &mut Rows<'_>, catalog: &Catalog) {
             proretset = def.returns.set,
             provolatile = options.volatility_code(),
             proparallel = options.parallel_code(),
-            prorettype = def.returns.data_type.oid(),
+            prorettype = if options.is_trigger { oid::TRIGGER } else { def.returns.data_type.oid() },
             prosrc = &def.body,
             proconfig = Some(settings).filter(|settings| !settings.is_empty()),
         );

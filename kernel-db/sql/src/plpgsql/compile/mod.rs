@@ -8,6 +8,7 @@ mod fragment;
 mod late;
 mod record;
 mod results;
+mod trigger;
 
 use std::sync::Arc;
 
@@ -25,7 +26,11 @@ pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Resu
     let start = || {
         let mut compiler = Compiler::new(catalog, def);
         compiler.scopes.columns_win = block.columns_win;
-        compiler.declare_arguments().map(|()| compiler)
+        match &def.trigger {
+            Some(call) => compiler.declare_trigger(call)?,
+            None => compiler.declare_arguments()?,
+        }
+        Ok::<_, Error>(compiler)
     };
     let mut compiler = start()?;
     let (body, read) = Dependencies::record(catalog, || compiler.block(block));
@@ -78,6 +83,8 @@ struct Compiler<'a> {
     scopes: Scopes,
     inputs: usize,
     found: usize,
+    /// The slots that have a value when a call starts.
+    constants: Vec<(usize, Value)>,
     /// Slots of OUT parameters or TABLE columns.
     outs: Vec<usize>,
     shape: ResultShape,
@@ -99,6 +106,7 @@ impl<'a> Compiler<'a> {
             scopes: Scopes::default(),
             inputs: 0,
             found: 0,
+            constants: Vec::new(),
             outs: Vec::new(),
             shape: ResultShape::Void,
             enclosing: Vec::new(),
@@ -162,6 +170,9 @@ impl<'a> Compiler<'a> {
     fn finish(self, body: Vec<Code>) -> Program {
         let mut frame = vec![Value::Null; self.scopes.slots.len()];
         frame[self.found] = Value::Bool(false);
+        for (slot, value) in self.constants {
+            frame[slot] = value;
+        }
         let partition_param = match self.sites {
             Sites::Slot(slot) if slot < self.inputs && !self.scopes.slots[slot].assigned => {
                 Some(slot)

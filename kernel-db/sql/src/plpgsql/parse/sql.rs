@@ -6,8 +6,8 @@ use super::Parser;
 use kernel_base::error::Result;
 
 /// First words of SQL statements.
-const STARTS: [&str; 7] = [
-    "select", "insert", "update", "delete", "merge", "with", "values",
+const STARTS: [&str; 8] = [
+    "select", "insert", "update", "delete", "merge", "with", "values", "notify",
 ];
 
 impl Parser<'_> {

@@ -1,0 +1,168 @@
+//! Advisory locks: locks on keys that have no row.
+//!
+//! A transaction's advisory lock is an ordinary row lock. A session's lock outlives the transaction,
+//! so the executor cannot take it. A call ends the run with [`SESSION_LOCK`], the gateway does what
+//! was asked, and the statement runs again with the answer.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use rpds::RedBlackTreeSetSync;
+
+use super::{ExecCtx, Notice, keys};
+use crate::{Value, codec};
+use kernel_base::error::{Error, Result};
+use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::transaction::{RowLock, Slot};
+
+/// SQLSTATE of "the gateway must serve a call on a session's lock" (class Retry).
+pub const SESSION_LOCK: &str = "DB011";
+/// Advisory locks of one transaction, and of one session.
+pub const LOCKS_MAX: usize = 1024;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub struct AdvisoryKey {
+    pub key: Vec<u8>,
+    pub slot: Slot,
+}
+
+/// A call that concerns the session's locks.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub enum SessionCall {
+    Lock {
+        key: AdvisoryKey,
+        shared: bool,
+        waits: bool,
+    },
+    Unlock {
+        key: AdvisoryKey,
+        shared: bool,
+    },
+    UnlockAll,
+}
+
+/// The advisory locks of a transaction. A savepoint keeps a clone, which is cheap.
+#[derive(Clone, Debug, Default)]
+pub struct Held(Option<RedBlackTreeSetSync<Bytes>>);
+
+/// The gateway's answers to the calls of the running statement.
+#[derive(Clone, Debug, Default)]
+pub struct Answers {
+    /// For each call, in the order of its repetitions.
+    pub given: BTreeMap<SessionCall, Vec<bool>>,
+    /// How many of them this run has used.
+    pub used: BTreeMap<SessionCall, usize>,
+}
+
+impl SessionCall {
+    /// The call that has ended a run with this error, if one has.
+    pub fn of_error(error: &Error) -> Option<Self> {
+        let detail = error
+            .get_detail()
+            .filter(|_| error.is_retry(SESSION_LOCK))?;
+        serde_json::from_str(detail).ok()
+    }
+
+    fn into_error(self) -> Error {
+        let detail = serde_json::to_string(&self).unwrap_or_default();
+        Error::retry(
+            SESSION_LOCK,
+            "a session's advisory lock cannot be used here",
+        )
+        .detail(detail)
+    }
+}
+
+pub fn too_many_locks() -> Error {
+    let hint = format!("a transaction and a session may each hold {LOCKS_MAX} advisory locks");
+    Error::new("53200", "out of shared memory").hint(hint)
+}
+
+/// Calls the function `name`, such as `pg_try_advisory_xact_lock_shared`. No argument is NULL.
+pub fn call(name: &str, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
+    ctx.steps(8)?;
+    let (shared, waits) = (name.ends_with("_shared"), !name.starts_with("pg_try_"));
+    let void = Value::text("");
+    let Some(key) = key_of(args, ctx) else {
+        return ask(SessionCall::UnlockAll, ctx).map(|_| void);
+    };
+    if name.contains("_unlock") {
+        let released = ask(SessionCall::Unlock { key, shared }, ctx)?;
+        if !released {
+            ctx.notify(not_held(shared))?;
+        }
+        return Ok(Value::Bool(released));
+    }
+    let granted = match name.contains("_xact_") {
+        true => lock_for_transaction(key, shared, waits, ctx)?,
+        false => ask(SessionCall::Lock { key, shared, waits }, ctx)?,
+    };
+    Ok(if waits { void } else { Value::Bool(granted) })
+}
+
+/// One `bigint` and two `integer`s are separate key spaces, and so is each database.
+fn key_of(args: &[Value], ctx: &ExecCtx<'_>) -> Option<AdvisoryKey> {
+    let slot = codec::slot(args.first()?);
+    let database = ctx.env.context.as_ref().map_or(0, |c| c.database_id);
+    let mut key = [&keys::counter_key(0)[..], b"a", &database.to_be_bytes()].concat();
+    key.push(args.len() as u8);
+    key.extend(
+        args.iter()
+            .filter_map(Value::as_int)
+            .flat_map(i64::to_be_bytes),
+    );
+    Some(AdvisoryKey { key, slot })
+}
+
+pub fn mode(shared: bool) -> LockMode {
+    if shared {
+        LockMode::Share
+    } else {
+        LockMode::Update
+    }
+}
+
+fn lock_for_transaction(
+    key: AdvisoryKey,
+    shared: bool,
+    waits: bool,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<bool> {
+    let held = ctx.state.advisory.0.get_or_insert_default();
+    if held.size() >= LOCKS_MAX && !held.contains(&key.key[..]) {
+        return Err(too_many_locks());
+    }
+    let wait = if waits {
+        WaitPolicy::Wait
+    } else {
+        WaitPolicy::SkipLocked
+    };
+    let mode = mode(shared);
+    let granted = (ctx.store).lock_advisory(&key.key, key.slot, RowLock { mode, wait })?;
+    if granted {
+        held.insert_mut(key.key.into());
+    }
+    Ok(granted)
+}
+
+/// The gateway's first answer to such a call that this run has not used yet.
+fn ask(call: SessionCall, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    let used = ctx.answers.used.get(&call).copied().unwrap_or(0);
+    let given = ctx.answers.given.get(&call);
+    let Some(&answer) = given.and_then(|given| given.get(used)) else {
+        return Err(call.into_error());
+    };
+    ctx.answers.used.insert(call, used + 1);
+    Ok(answer)
+}
+
+fn not_held(shared: bool) -> Notice {
+    let kind = if shared { "ShareLock" } else { "ExclusiveLock" };
+    Notice {
+        severity: "WARNING".to_string(),
+        sqlstate: "01000".to_string(),
+        message: format!("you don't own a lock of type {kind}"),
+        detail: None,
+        hint: None,
+    }
+}

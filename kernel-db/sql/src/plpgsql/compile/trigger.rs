@@ -1,0 +1,79 @@
+//! The variables of a trigger function. It is compiled once for each table and event.
+
+use super::Compiler;
+use crate::catalog::{ColumnDef, TriggerCall, oid};
+use crate::plpgsql::code::ResultShape;
+use crate::prepare::Column;
+use crate::{DataType, Value, array};
+use kernel_base::error::Result;
+
+impl Compiler<'_> {
+    /// The fields of NEW and of OLD are the inputs. The `TG_` variables are constant.
+    pub(super) fn declare_trigger(&mut self, call: &TriggerCall) -> Result<()> {
+        self.scopes.push(Some(self.def.name.clone()));
+        let definitions = call.table.visible_columns();
+        let column = |def: &ColumnDef| Column {
+            name: def.name.clone(),
+            data_type: def.data_type,
+        };
+        let columns: Vec<Column> = definitions.iter().map(column).collect();
+        for (name, is_present) in [("new", call.has_new()), ("old", call.has_old())] {
+            let record = self.scopes.declare_record(name)?;
+            for (slot, def) in self
+                .scopes
+                .shape(record, &columns)?
+                .into_iter()
+                .zip(definitions)
+            {
+                self.scopes.slots[slot].max_len = def.max_len;
+            }
+            self.scopes.fix(record);
+            self.scopes.set_absent(record, !is_present);
+        }
+        self.inputs = self.scopes.slots.len();
+        let (table, trigger) = (&call.table, &call.trigger);
+        let arguments = trigger
+            .arguments
+            .iter()
+            .map(|text| Value::text(text.as_str()));
+        let arguments = match trigger.arguments.is_empty() {
+            true => Value::Null,
+            false => array::vector(DataType::Text, arguments.collect())?,
+        };
+        let schema = self.catalog.schema_name(&table.meta);
+        for (name, data_type, value) in [
+            (
+                "tg_name",
+                DataType::Name,
+                Value::text(trigger.name.as_str()),
+            ),
+            ("tg_when", DataType::Text, Value::text(trigger.timing())),
+            ("tg_level", DataType::Text, Value::text(trigger.level())),
+            ("tg_op", DataType::Text, Value::text(call.event.name())),
+            ("tg_relid", DataType::Oid, Value::Oid(oid::table(table))),
+            (
+                "tg_relname",
+                DataType::Name,
+                Value::text(table.name.as_str()),
+            ),
+            (
+                "tg_table_name",
+                DataType::Name,
+                Value::text(table.name.as_str()),
+            ),
+            ("tg_table_schema", DataType::Name, Value::text(schema)),
+            (
+                "tg_nargs",
+                DataType::Int4,
+                Value::Int4(trigger.arguments.len() as i32),
+            ),
+            ("tg_argv", DataType::Text.array_of(), arguments),
+        ] {
+            let slot = self.scopes.declare(name, data_type, true)?;
+            self.constants.push((slot, value));
+        }
+        self.found = self.scopes.declare("found", DataType::Bool, false)?;
+        self.shape = ResultShape::Scalar(self.def.returns.data_type);
+        Ok(())
+    }
+}

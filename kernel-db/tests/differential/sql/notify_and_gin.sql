@@ -1,0 +1,45 @@
+-- The arguments of notifications and of advisory locks, and GIN indexes.
+NOTIFY a;
+NOTIFY "A b", 'it''s';
+SELECT pg_notify('a', NULL), pg_notify('a', repeat('x', 7999));
+SELECT pg_notify('a', repeat('x', 8000));
+SELECT pg_notify('', 'x');
+SELECT pg_notify(NULL, 'x');
+SELECT pg_notify(repeat('c', 64), 'x');
+DO $$ BEGIN NOTIFY a, 'in a block'; END $$;
+SELECT pg_try_advisory_xact_lock(1), pg_try_advisory_xact_lock_shared(1, 2), pg_advisory_xact_lock(-5), pg_advisory_xact_lock(NULL);
+SELECT pg_advisory_xact_lock(1, 2, 3);
+CREATE TABLE d (k int PRIMARY KEY, doc jsonb, tags text[], n int);
+INSERT INTO d VALUES (1, '{"a": 1, "b": 2}', '{x,y}', 1);
+CREATE INDEX ON d USING gin (doc) WHERE doc IS NOT NULL;
+CREATE INDEX ON d USING gin (doc jsonb_path_ops, tags);
+CREATE INDEX ON d USING gin (n);
+CREATE INDEX ON d USING gin (tags jsonb_ops);
+CREATE UNIQUE INDEX ON d USING gin (doc);
+INSERT INTO d VALUES (2, '{"a": 2}', '{y}', 2);
+UPDATE d SET doc = '{"a": 1}' WHERE k = 2;
+SELECT k FROM d WHERE doc @> '{"a": 1}' AND tags @> '{y}';
+SELECT k FROM d WHERE doc = '{"a": 1}';
+SELECT indexdef FROM pg_indexes WHERE tablename = 'd';
+-- A partial unique index without the partition key.
+CREATE TABLE w (k int PRIMARY KEY, queue text, dedup text);
+CREATE UNIQUE INDEX ON w (queue, dedup) WHERE dedup IS NOT NULL;
+INSERT INTO w VALUES (1, 'q', NULL);
+INSERT INTO w VALUES (2, 'q', 'a');
+INSERT INTO w VALUES (3, 'q', 'a');
+INSERT INTO w VALUES (4, 'q', 'a') ON CONFLICT (queue, dedup) WHERE dedup IS NOT NULL DO UPDATE SET queue = 'r' RETURNING *;
+UPDATE w SET queue = 'r', dedup = 'a' WHERE k = 1;
+UPDATE w SET dedup = NULL WHERE k = 2;
+UPDATE w SET queue = 'r', dedup = 'a' WHERE k = 1;
+SELECT k FROM w WHERE queue = 'r' AND dedup = 'a';
+DELETE FROM w WHERE k = 1;
+INSERT INTO w VALUES (3, 'r', 'a');
+SELECT * FROM w;
+-- Rows with equal sort keys leave an index in the order of their insertion.
+CREATE TABLE m (id text PRIMARY KEY, topic text, at int, n int, taken bool DEFAULT false);
+CREATE INDEX ON m (topic);
+INSERT INTO m SELECT md5(g::text), 'a', 1, g FROM generate_series(1, 300) g;
+INSERT INTO m VALUES ('0', 'a', 1, 301), ('z', 'a', 0, 0);
+UPDATE m SET taken = true WHERE id = (SELECT id FROM m WHERE topic = 'a' AND NOT taken ORDER BY at LIMIT 1) RETURNING n;
+UPDATE m SET taken = true WHERE id = (SELECT id FROM m WHERE topic = 'a' AND NOT taken ORDER BY at LIMIT 1) RETURNING n;
+UPDATE m SET taken = true WHERE id = (SELECT id FROM m WHERE topic = 'a' AND NOT taken ORDER BY at LIMIT 1) RETURNING n;
