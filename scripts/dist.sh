@@ -72,7 +72,7 @@ Priority: optional
 Description: cluster operating system built on a replicated SQL database
  DBOS keeps tasks, files and messages as rows in one replicated, transactional
  database that speaks the PostgreSQL protocol. This package holds the dbos
- command, which runs nodes, workers and local clusters.
+ command, also named dbosctl, which runs nodes, workers and local clusters.
 EOF
 (cd "$package" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
 dpkg-deb --root-owner-group "-Z$deb_compression" --build "$package" "$work/deb" >/dev/null

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
 # Installs a built dbos binary, stripped, with its shell completions, man pages, licence and manual.
+# The binary gets the second name dbosctl, because the DBOS Transact packages install a script named
+# dbos. Such a script is never replaced or removed.
 # DESTDIR, if set, is put before PREFIX. The installed files are listed in
 # PREFIX/share/doc/dbos/installed-files, and --uninstall removes exactly those. Nothing goes into
 # PREFIX/share/dbos: with PREFIX=~/.local, the clusters live there.
@@ -32,23 +34,31 @@ require_writable() {
   fi
 }
 
+is_foreign() {
+  [ "$1" = bin/dbos ] && [ -f "$root/$1" ] && cmp -s -n 2 "$root/$1" <(echo '#!')
+}
+
 # Removes the files named on standard input, and the package's own folders once they are empty.
 remove() {
   local file folder=$root/share/doc/dbos
-  while IFS= read -r file; do rm -f -- "$root/$file"; done
+  while IFS= read -r file; do is_foreign "$file" || rm -f -- "$root/$file"; done
   [ ! -d "$folder" ] || find "$folder" -type d -empty -delete
 }
 
 # Builds the complete tree in $2, so that a failure here leaves PREFIX unchanged.
 stage() {
-  local binary=$1 tree=$2 page
+  local binary=$1 tree=$2 name page
   local share=$tree/share
   mkdir -p "$tree/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,doc/dbos}
   "${STRIP:-strip}" -o "$tree/bin/dbos" -- "$binary"
-  "$binary" completions bash >"$share/bash-completion/completions/dbos"
-  "$binary" completions zsh >"$share/zsh/site-functions/_dbos"
-  "$binary" completions fish >"$share/fish/vendor_completions.d/dbos.fish"
+  ln "$tree/bin/dbos" "$tree/bin/dbosctl"
+  for name in dbos dbosctl; do
+    (exec -a "$name" "$binary" completions bash) >"$share/bash-completion/completions/$name"
+    (exec -a "$name" "$binary" completions zsh) >"$share/zsh/site-functions/_$name"
+    (exec -a "$name" "$binary" completions fish) >"$share/fish/vendor_completions.d/$name.fish"
+  done
   "$binary" man "$share/man/man1"
+  cp "$share/man/man1/dbos.1" "$share/man/man1/dbosctl.1"
   # The pages keep their relative paths, so the links between them work.
   (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' \)) |
     while IFS= read -r page; do install -D -m 644 "$source/$page" "$share/doc/dbos/$page"; done
@@ -71,18 +81,27 @@ require_writable
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 stage "$(realpath -- "$1")" "$work/tree"
+if is_foreign bin/dbos; then
+  echo "install: $root/bin/dbos belongs to another package and stays: use dbosctl" >&2
+  find "$work/tree" -type f \( -name dbos -o -name _dbos -o -name dbos.fish \) -delete
+fi
 find "$work/tree" -type f -printf '%P\n' | sort >"$work/new"
 
 # The list names the old and the new files first, so an interrupted run can still be uninstalled.
 if [ -f "$root/$list" ]; then sort "$root/$list"; fi >"$work/old"
 sort -u "$work/old" "$work/new" >"$work/both"
 install -D -m 644 "$work/both" "$root/$list"
+# install replaces the file instead of overwriting it, so running nodes keep their binary.
+install -D -m 755 "$work/tree/bin/dbosctl" "$root/bin/dbosctl"
 while IFS= read -r file; do
-  mode=644
-  [ "$file" != bin/dbos ] || mode=755
-  # install replaces the file instead of overwriting it, so running nodes keep their binary.
-  install -D -m "$mode" "$work/tree/$file" "$root/$file"
+  case $file in
+    bin/dbosctl) ;;
+    # With a hard link, dbosctl survives when another package replaces dbos.
+    bin/dbos) ln -f "$root/bin/dbosctl" "$root/$file" 2>/dev/null || install -m 755 "$work/tree/$file" "$root/$file" ;;
+    *) install -D -m 644 "$work/tree/$file" "$root/$file" ;;
+  esac
 done <"$work/new"
 comm -23 "$work/old" "$work/new" | remove
 install -m 644 "$work/new" "$root/$list"
-echo "installed ${root%/}/bin/dbos"
+is_foreign bin/dbos || echo "installed ${root%/}/bin/dbos"
+echo "installed ${root%/}/bin/dbosctl"

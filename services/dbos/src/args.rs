@@ -12,6 +12,7 @@ use crate::exit;
 use crate::jobs::args::{CronCommand, JobCommand, PoolArgs, RunArgs, ServiceCommand};
 use crate::jobs::replay::TraceArgs;
 use crate::worker::WorkerArgs;
+use crate::workflow::args::WorkflowArgs;
 
 /// A cluster operating system that keeps all its state in one replicated SQL database
 #[derive(Parser)]
@@ -80,6 +81,8 @@ pub enum Command {
         #[command(flatten)]
         pool: PoolArgs,
     },
+    /// Inspect, cancel, resume and fork the workflows of DBOS Transact applications
+    Workflow(WorkflowArgs),
     /// Use the paper's minimal task scheduler; for real work, use `dbos run` and `dbos job`
     Task {
         #[command(subcommand)]

@@ -48,8 +48,10 @@ pub async fn connect_to_database(target: &TargetArgs, database: Option<&str>) ->
             false => format!("%{byte:02X}"),
         };
         let name: String = database.bytes().map(encode).collect();
-        urls.iter_mut()
-            .for_each(|url| *url += &format!("?dbname={name}"));
+        for url in &mut urls {
+            let separator = if url.contains('?') { '&' } else { '?' };
+            *url += &format!("{separator}dbname={name}");
+        }
     }
     let connected = connect(&urls).await;
     connected.map_err(|failure| unanswered(failure, target))

@@ -11,6 +11,10 @@ use crate::args::Cli;
 use crate::escape;
 use crate::exit::{Failure, Result, tell, written};
 
+/// The name under which this program is also installed, because the DBOS Transact packages have a
+/// `dbos` command of their own.
+const SECOND_NAME: &str = "dbosctl";
+
 /// Prints an error in the arguments.
 pub fn usage_error(error: &clap::Error) -> ExitCode {
     let args: Vec<_> = std::env::args_os().collect();
@@ -38,7 +42,12 @@ pub fn usage_error(error: &clap::Error) -> ExitCode {
 pub fn completions(shell: clap_complete::Shell) -> Result<()> {
     // The generator panics if it cannot write, so it writes to memory.
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "dbos", &mut script);
+    let program = std::env::args_os().next().unwrap_or_default();
+    let name = match Path::new(&program).ends_with(SECOND_NAME) {
+        true => SECOND_NAME,
+        false => "dbos",
+    };
+    clap_complete::generate(shell, &mut Cli::command().name(name), name, &mut script);
     written(std::io::stdout().write_all(&script))
 }
 

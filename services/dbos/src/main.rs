@@ -20,6 +20,7 @@ mod service;
 mod sql;
 mod task;
 mod worker;
+mod workflow;
 
 use std::future::Future;
 use std::process::ExitCode;
@@ -69,6 +70,7 @@ fn run(command: Command) -> Result<()> {
         Command::Job { command, pool } => block_on(jobs::job::run(command, &pool)),
         Command::Service { command, pool } => block_on(jobs::service::run(command, &pool)),
         Command::Cron { command, pool } => block_on(jobs::cron::run(command, &pool)),
+        Command::Workflow(args) => block_on(workflow::run(args)),
         Command::Worker(args) => block_on(worker::run(args, worker::Role::Foreground)),
         Command::Runner => Ok(scheduler::runner::serve()?),
         Command::Fs {

@@ -1,19 +1,22 @@
 //! `dbos worker`: runs the jobs of one pool and the tasks of one key.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 use dbos_client::{Client, first_field};
 use scheduler::jobs::Jobs;
-use scheduler::jobs::agent::{self, Mode, Offer};
+use scheduler::jobs::agent::{self, Mode, Offer, ReplicaDefaults};
 use scheduler::runner::{Delegation, Runners};
 use scheduler::{Registration, Scheduler, worker};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use workflows::Deployment;
 
 use crate::args::TargetArgs;
+use crate::db;
 use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
 use crate::jobs::units;
@@ -192,11 +195,24 @@ impl Worker {
             },
             node: args.node,
             runners: self.runners.clone(),
+            replica_defaults: self.replica_defaults()?,
             log: |line| tell(line),
         };
         let jobs = Jobs::new(self.client.clone(), args.pool);
         let finished = agent::run(&jobs, &options, self.mode.clone()).await;
         finished.map_err(failure)
+    }
+
+    /// The database URLs and the executor id, from the nodes that are alive when a replica starts.
+    fn replica_defaults(&self) -> Result<ReplicaDefaults> {
+        let urls = db::urls(&self.args.target)?.join(",");
+        let first = urls.split(',').next().unwrap_or_default();
+        let target = first.parse().map_err(|error| db::failure(&error))?;
+        let deployment = Deployment::new(&target, self.args.pool);
+        let client = self.client.clone();
+        Ok(Arc::new(move |instance: &str| {
+            deployment.variables(instance, &client.topology().nodes)
+        }))
     }
 
     async fn run_tasks(&self) -> Result<worker::Report> {

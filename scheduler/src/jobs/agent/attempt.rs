@@ -5,6 +5,7 @@ use std::future::pending;
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::ReplicaDefaults;
 use super::health::Probe;
 use super::order::{AttemptId, Order};
 use super::output::Log;
@@ -16,6 +17,7 @@ pub struct Context {
     pub jobs: Jobs,
     pub runners: Runners,
     pub host: String,
+    pub replica_defaults: ReplicaDefaults,
     pub lease: watch::Receiver<Deadline>,
     pub events: mpsc::UnboundedSender<Event>,
 }
@@ -66,7 +68,7 @@ async fn execute(
     stop: oneshot::Receiver<()>,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
-    let (start, check) = order.prepare(gpus.as_deref())?;
+    let (start, check) = order.prepare(gpus.as_deref(), &context.replica_defaults)?;
     for (stream, file) in [("stdout", &start.stdout), ("stderr", &start.stderr)] {
         if let Some(file) = file {
             log.notice(&format!("{stream} goes to {}", file.display()));

@@ -12,6 +12,7 @@ mod output;
 mod session;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use dbos_client::{Error, Result};
@@ -41,12 +42,17 @@ pub struct Offer {
     pub shards: Vec<i32>,
 }
 
+/// Returns variables for the replica with this instance name. Each applies only if the replica's
+/// environment lacks it.
+pub type ReplicaDefaults = Arc<dyn Fn(&str) -> Vec<(&'static str, String)> + Send + Sync>;
+
 #[derive(Clone)]
 pub struct Options {
     pub offer: Offer,
     /// If set, the worker's shards are the partitions that this node leads.
     pub node: Option<i32>,
     pub runners: Runners,
+    pub replica_defaults: ReplicaDefaults,
     /// Receives messages for the worker's log.
     pub log: fn(&str),
 }

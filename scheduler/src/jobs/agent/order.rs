@@ -7,6 +7,7 @@ use std::time::Duration;
 use dbos_client::{Result, Row, field};
 use serde::{Deserialize, Serialize};
 
+use super::ReplicaDefaults;
 use super::health::Check;
 use crate::runner::Start;
 
@@ -78,9 +79,14 @@ impl Order {
     }
 
     /// The process to run and its health check. `gpus` are the devices that it may use.
-    pub fn prepare(&mut self, gpus: Option<&[String]>) -> std::io::Result<(Start, Option<Check>)> {
+    pub fn prepare(&mut self, gpus: Option<&[String]>, defaults: &ReplicaDefaults) -> std::io::Result<(Start, Option<Check>)> {
         let launch: Launch = serde_json::from_str(&self.spec)?;
         let mut variables = launch.env;
+        if self.is_service() {
+            for (name, value) in self.not_inherited(defaults(&self.job_name))? {
+                variables.entry(name.into()).or_insert(value);
+            }
+        }
         let mut own = self.variables();
         own.extend(launch.task_name.map(|name| ("DBOS_TASK_NAME", name)));
         own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
@@ -108,6 +114,20 @@ impl Order {
             cgroup: None,
         };
         Ok((start, launch.health))
+    }
+
+    /// Removes the variables that the task inherits from its submitter, or else from the worker.
+    fn not_inherited(
+        &self,
+        mut variables: Vec<(&'static str, String)>,
+    ) -> serde_json::Result<Vec<(&'static str, String)>> {
+        let stored = self.environment.as_deref().map(serde_json::from_str);
+        let stored: Option<BTreeMap<String, String>> = stored.transpose()?;
+        variables.retain(|(name, _)| match &stored {
+            Some(stored) => !stored.contains_key(*name),
+            None => std::env::var_os(name).is_none(),
+        });
+        Ok(variables)
     }
 
     fn variables(&self) -> Vec<(&'static str, String)> {

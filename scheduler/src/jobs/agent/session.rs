@@ -67,6 +67,7 @@ impl<'a> Session<'a> {
             jobs: jobs.clone(),
             runners: options.runners.clone(),
             host: options.offer.host.clone(),
+            replica_defaults: options.replica_defaults.clone(),
             lease: lease_receiver,
             events,
         };

@@ -244,6 +244,9 @@ pub enum ServiceCommand {
     /// Create a service: replicas of a command that are restarted whenever they end
     ///
     /// Each replica gets a port in PORT and DBOS_PORT, and a stable name in DBOS_INSTANCE.
+    ///
+    /// For a DBOS Transact library it also gets DBOS_SYSTEM_DATABASE_URL, DBOS_DATABASE_URL and the
+    /// executor id DBOS__VMID, unless you set them.
     Create {
         #[command(flatten)]
         name: ServiceName,

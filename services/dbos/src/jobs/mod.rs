@@ -11,7 +11,7 @@ mod sbatch;
 pub mod service;
 mod show;
 mod spec;
-mod table;
+pub mod table;
 pub mod units;
 
 use dbos_client::Error;

@@ -146,8 +146,11 @@ fn directory(given: Option<&Path>) -> Result<PathBuf> {
 
 fn environment() -> Map<String, Value> {
     let mut variables = Map::new();
+    let is_replica = std::env::var_os("DBOS_INSTANCE").is_some();
     for (name, value) in std::env::vars_os() {
         match (name.to_str(), value.to_str()) {
+            // A job with its submitter's executor id would take over that replica's workflows.
+            (Some(workflows::EXECUTOR_ID), _) if is_replica => {}
             (Some(name), _) if WORKER_VARIABLES.iter().any(|own| name.starts_with(own)) => {}
             (Some(name), Some(value)) => drop(variables.insert(name.into(), value.into())),
             _ => tell(format!(

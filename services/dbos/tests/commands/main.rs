@@ -16,3 +16,4 @@ mod package;
 mod services;
 mod sql_scripts;
 mod tutorial;
+mod workflows;

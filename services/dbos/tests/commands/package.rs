@@ -9,8 +9,11 @@ use testkit::Home;
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 
 /// Files that every installation has below its prefix.
-const COMMON_FILES: [&str; 6] = [
+const COMMON_FILES: [&str; 9] = [
     "bin/dbos",
+    "bin/dbosctl",
+    "share/bash-completion/completions/dbosctl",
+    "share/fish/vendor_completions.d/dbosctl.fish",
     "share/bash-completion/completions/dbos",
     "share/fish/vendor_completions.d/dbos.fish",
     "share/doc/dbos/LICENSE",
@@ -99,6 +102,26 @@ fn uninstall_removes_exactly_what_install_added() {
 }
 
 #[test]
+fn the_dbos_script_of_another_package_survives_install_and_uninstall() {
+    let prefix = tempfile::tempdir().unwrap();
+    let install = |first| run(script("install.sh").arg(first).arg(prefix.path()));
+    let (theirs, text) = (prefix.path().join("bin/dbos"), "#!/usr/bin/python3\n");
+    install(BINARY);
+    let completions = prefix.path().join("share/zsh/site-functions/_dbosctl");
+    let completions = std::fs::read_to_string(completions).unwrap();
+    assert!(completions.starts_with("#compdef dbosctl\n"));
+    std::fs::remove_file(&theirs).unwrap();
+    std::fs::write(&theirs, text).unwrap();
+    install(BINARY);
+    let help = run(Command::new(prefix.path().join("bin/dbosctl")).arg("--help"));
+    assert!(help.contains("Usage: dbosctl"), "{help}");
+    install("--uninstall");
+    let left = run(Command::new("find").arg(prefix.path()).args(["-type", "f"]));
+    assert_eq!(Path::new(left.trim()), theirs);
+    assert_eq!(std::fs::read_to_string(&theirs).unwrap(), text);
+}
+
+#[test]
 fn the_packages_are_complete_and_run_without_a_checkout() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("the dist");
@@ -123,7 +146,7 @@ fn the_packages_are_complete_and_run_without_a_checkout() {
     if Command::new("dpkg-deb").arg("--version").output().is_ok() {
         prefix = unpack_deb(&made[1], &folder.path().join("root"));
     }
-    runs_a_task(&prefix.join("bin/dbos"));
+    runs_a_task(&prefix.join("bin/dbosctl"));
 }
 
 /// Checks the .deb and returns the prefix of its unpacked files.
@@ -144,8 +167,9 @@ fn unpack_deb(deb: &Path, root: &Path) -> PathBuf {
     );
     for entry in run(Command::new("dpkg-deb").arg("--contents").arg(deb)).lines() {
         let modes = ["drwxr-xr-x root/root", "-rw-r--r-- root/root"];
-        let expected = match entry.ends_with("./usr/bin/dbos") {
-            true => entry.starts_with("-rwxr-xr-x root/root"),
+        let expected = match entry.contains("./usr/bin/dbos") {
+            // The second name is a hard link.
+            true => entry.starts_with(['-', 'h']) && entry[1..].starts_with("rwxr-xr-x root/root"),
             false => modes.iter().any(|mode| entry.starts_with(mode)),
         };
         assert!(expected, "{entry}");
