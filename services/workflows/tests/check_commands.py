@@ -50,8 +50,10 @@ def query(sql, *params):
 def snapshot(workflow_id, prefix):
     """All rows of a workflow, without the prefix of its id. Times and tokens become booleans."""
 
-    def comparable(column, value):
-        if column.endswith(("_at", "_epoch_ms", "_timestamp", "_xid")):
+    def comparable(row, column):
+        value = row[column]
+        is_wake_up_time = column == "output" and row.get("function_name") == "DBOS.sleep"
+        if is_wake_up_time or column.endswith(("_at", "_epoch_ms", "_timestamp", "_xid")):
             return value is not None
         return value.removeprefix(prefix) if isinstance(value, str) else value
 
@@ -59,7 +61,7 @@ def snapshot(workflow_id, prefix):
     for table, order in TABLES.items():
         sql = f"SELECT * FROM $.{table} WHERE workflow_uuid = %s ORDER BY {order}"
         rows = query(sql, prefix + workflow_id)
-        found[table] = [{k: comparable(k, v) for k, v in row.items()} for row in rows]
+        found[table] = [{column: comparable(row, column) for column in row} for row in rows]
     return found
 
 
