@@ -2,11 +2,12 @@
 #
 #   make build       leave the release binary at target/release/dbos
 #   make demo        build, show the services on a three-node cluster, and stop it
+#   make example-workflows   run two durable-workflow applications, and kill them and a leader
 #   make install     install the binary, completions and man pages [PREFIX=/usr/local] [DESTDIR=]
 #   make uninstall   remove them [PREFIX=/usr/local]
 #   make dist        leave a .deb and a tarball in target/dist
 #
-#   make check       format, clippy, rustdoc, ruff, licences and repository rules
+#   make check       format, clippy, rustdoc, ruff, mypy, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug
 #   make test-long   seed searches, torture, all clients and the report's smoke run [MINUTES=10]
@@ -41,7 +42,7 @@ SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 # The Python environment and the Node.js packages of the client suite.
 CLIENTS = $(CARGO_TARGET_DIR)/clients
 
-.PHONY: build demo install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
+.PHONY: build demo example-workflows install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -71,6 +72,11 @@ build: rocksdb
 
 demo: build
 	@target/release/dbos demo
+
+example-workflows: build
+	@scripts/setup.sh check
+	@scripts/clients.sh test "$(CLIENTS)"
+	@"$(CLIENTS)/python/bin/python" services/workflows/examples/demo.py target/release/dbos
 
 # Under sudo, cargo is usually not in PATH: run `make build` first.
 install: $(if $(SUDO_USER),,build)
@@ -117,8 +123,9 @@ repro-publish:
 
 check: setup-check rocksdb
 	$(CARGO) fmt --all --check
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/workflows
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/workflows
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples
 	$(CARGO) clippy --release --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --release --locked --workspace $(SIMULATOR) -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items

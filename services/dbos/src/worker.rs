@@ -22,6 +22,7 @@ use crate::interrupts::Interrupts;
 use crate::jobs::units;
 use crate::machine;
 use crate::service::{client, failure};
+use crate::workflow::recovery;
 
 /// How long a worker that is told to stop at once tries to return its work.
 const FAREWELL: Duration = Duration::from_secs(2);
@@ -199,8 +200,10 @@ impl Worker {
             log: |line| tell(line),
         };
         let jobs = Jobs::new(self.client.clone(), args.pool);
-        let finished = agent::run(&jobs, &options, self.mode.clone()).await;
-        finished.map_err(failure)
+        tokio::select! {
+            finished = agent::run(&jobs, &options, self.mode.clone()) => finished.map_err(failure),
+            never = recovery::run(&jobs, &args.target) => match never {},
+        }
     }
 
     /// The database URLs and the executor id, from the nodes that are alive when a replica starts.

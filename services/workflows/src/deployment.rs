@@ -78,6 +78,12 @@ impl Deployment {
     }
 }
 
+/// The instance name that an executor id has in `pool`, unless it is of another pool.
+pub fn instance_name(executor: &str, pool: i32) -> Option<&str> {
+    let (instance, own_pool) = executor.split_once('@').unwrap_or((executor, "0"));
+    (own_pool.parse() == Ok(pool)).then_some(instance)
+}
+
 /// Removes the list of nodes from a replica's `DBOS_SYSTEM_DATABASE_URL`.
 pub fn without_failover(url: &str) -> &str {
     url.split_once(FAILOVER).map_or(url, |(first, _)| first)
@@ -109,8 +115,8 @@ fn preferred_order(nodes: &[Node], replica: usize) -> Vec<&str> {
     ordered.map(|node| node.address.as_str()).collect()
 }
 
-/// A name that needs no quoting in SQL or in a URL.
-fn database_name(service: &str) -> String {
+/// The system database of a service. The name needs no quoting in SQL or in a URL.
+pub fn database_name(service: &str) -> String {
     let mut name = service
         .to_ascii_lowercase()
         .replace(|c: char| !c.is_ascii_alphanumeric(), "_");
@@ -160,6 +166,8 @@ mod tests {
         let found = values("postgres://ann:p%40ss@[::1]:7/jobs", 2, "3d-0", &[]);
         let url = "postgresql://ann:p%40ss@[::1]:7/_3d_dbos_sys";
         assert_eq!(found, [url, url, "3d-0@2"]);
+        assert_eq!(instance_name(&found[2], 2), Some("3d-0"));
+        assert_eq!(instance_name(&found[2], 0), None);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Support for applications that use the DBOS Transact libraries for durable workflows.
 //!
-//! * [`Workflows`] inspects, cancels, resumes and forks workflows in a system database. The
-//!   libraries own and migrate its tables, so this crate installs nothing. Its statements are in
-//!   `sql/`, and run on PostgreSQL too.
+//! * [`Workflows`] inspects, cancels, resumes, forks and recovers workflows in a system database.
+//!   The libraries own and migrate its tables, so this crate installs nothing. Its statements are
+//!   in `sql/`, and run on PostgreSQL too.
 //! * [`Deployment`] computes the environment of an application that runs as a service.
 //!
 //! Arguments, results and errors are returned as the stored text. They are never deserialised,
@@ -14,10 +14,12 @@ mod deployment;
 mod error;
 mod inspect;
 mod manage;
+mod recovery;
 mod schema;
 
-pub use deployment::{Deployment, EXECUTOR_ID, without_failover};
+pub use deployment::{Deployment, EXECUTOR_ID, database_name, instance_name, without_failover};
 pub use error::{Error, Result};
 pub use inspect::Filter;
 pub use manage::{Fork, Outcome, Placement};
+pub use recovery::BusyExecutor;
 pub use schema::{Workflows, schemas};

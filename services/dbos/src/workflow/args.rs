@@ -75,7 +75,7 @@ pub enum WorkflowCommand {
         /// The workflows' ids
         #[arg(required_unless_present = "executor", value_name = "ID")]
         ids: Vec<String>,
-        /// Resume all pending workflows of an executor that will not return, such as shop-2
+        /// Resume all pending workflows of an executor that will not launch again
         #[arg(long, value_name = "ID", conflicts_with = "ids")]
         executor: Option<String>,
         #[command(flatten)]

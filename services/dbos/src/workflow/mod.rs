@@ -3,6 +3,7 @@
 pub mod args;
 mod locate;
 mod print;
+pub mod recovery;
 
 use serde_json::json;
 use workflows::{Error, Filter, Fork, Placement, Workflows};

@@ -27,11 +27,12 @@ struct Application {
 }
 
 impl Application {
-    fn deploy() -> Self {
+    fn deploy(nodes: &str) -> Self {
         let mut application = Self {
             home: Home::new(),
             workers: BTreeMap::new(),
         };
+        application.home.dbos(&["cluster", "up", "--nodes", nodes]);
         application.up();
         let home = &application.home;
         home.dbos(&["sql", "-c", &format!("CREATE DATABASE {DATABASE}")]);
@@ -190,7 +191,7 @@ impl Drop for Application {
 
 #[test]
 fn workflows_complete_after_an_executor_a_node_and_a_worker_are_killed() {
-    let application = Application::deploy();
+    let application = Application::deploy("3");
     application.kill_executor();
     application.kill_node(1);
     application.kill_worker();
@@ -198,9 +199,18 @@ fn workflows_complete_after_an_executor_a_node_and_a_worker_are_killed() {
 }
 
 #[test]
+fn the_workflows_of_a_removed_replica_move_to_another() {
+    let application = Application::deploy("1");
+    application.home.dbos(&["service", "scale", "flow", "1"]);
+    application.await_hold("flow-1", 1);
+    assert_eq!(application.holds("flow-0"), 1, "a live replica keeps its own");
+    application.finish_and_check();
+}
+
+#[test]
 #[ignore = "long: make test-long"]
 fn long_workflows_complete_while_every_node_is_killed_in_turn() {
-    let mut application = Application::deploy();
+    let mut application = Application::deploy("3");
     for node in [1, 2, 3] {
         application.kill_node(node);
         match node {
