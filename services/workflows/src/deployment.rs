@@ -153,7 +153,12 @@ mod tests {
 
     #[test]
     fn a_replica_starts_at_a_live_node_and_knows_all_others() {
-        let found = values("postgres://127.0.0.1:1", 0, "My-shop-1", &[false, true, true]);
+        let found = values(
+            "postgres://127.0.0.1:1",
+            0,
+            "My-shop-1",
+            &[false, true, true],
+        );
         let url = "postgresql://dbos@127.0.0.1:3/my_shop_dbos_sys";
         let first = format!("{url}?application_name=My-shop-1");
         let list = "#&host=127.0.0.1,127.0.0.1,127.0.0.1&port=3,2,1&connect_timeout=5";

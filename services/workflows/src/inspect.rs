@@ -35,7 +35,9 @@ impl Workflows {
 
     /// One workflow with its stored input, output and error.
     pub async fn show(&self, id: &str) -> Result<Value> {
-        let mut found = self.objects(include_str!("../sql/show.sql"), &[&id]).await?;
+        let mut found = self
+            .objects(include_str!("../sql/show.sql"), &[&id])
+            .await?;
         found.pop().ok_or_else(|| Error::NoSuchWorkflow(id.into()))
     }
 

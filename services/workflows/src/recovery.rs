@@ -13,7 +13,9 @@ pub struct BusyExecutor {
 
 impl Workflows {
     pub async fn busy_executors(&self) -> Result<Vec<BusyExecutor>> {
-        let sql = self.schema.render(include_str!("../sql/busy_executors.sql"));
+        let sql = self
+            .schema
+            .render(include_str!("../sql/busy_executors.sql"));
         let mut executors = Vec::new();
         for row in self.client.query(&sql, &[]).await? {
             executors.push(BusyExecutor {

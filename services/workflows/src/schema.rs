@@ -37,7 +37,9 @@ pub(crate) struct Schema {
 
 /// The schemas of the client's database that hold workflow tables.
 pub async fn schemas(client: &Client) -> Result<Vec<String>> {
-    let rows = client.query(include_str!("../sql/schemas.sql"), &[]).await?;
+    let rows = client
+        .query(include_str!("../sql/schemas.sql"), &[])
+        .await?;
     rows.iter().map(|row| Ok(row.try_get(0)?)).collect()
 }
 

@@ -79,7 +79,11 @@ impl Order {
     }
 
     /// The process to run and its health check. `gpus` are the devices that it may use.
-    pub fn prepare(&mut self, gpus: Option<&[String]>, defaults: &ReplicaDefaults) -> std::io::Result<(Start, Option<Check>)> {
+    pub fn prepare(
+        &mut self,
+        gpus: Option<&[String]>,
+        defaults: &ReplicaDefaults,
+    ) -> std::io::Result<(Start, Option<Check>)> {
         let launch: Launch = serde_json::from_str(&self.spec)?;
         let mut variables = launch.env;
         if self.is_service() {

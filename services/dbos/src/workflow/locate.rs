@@ -67,7 +67,9 @@ async fn connect(target: &TargetArgs, database: Option<&str>) -> Result<Client> 
 }
 
 async fn current_database(client: &Client) -> Result<String> {
-    let row = client.query_one("SELECT current_database()::text", &[]).await;
+    let row = client
+        .query_one("SELECT current_database()::text", &[])
+        .await;
     row.and_then(|row| row.try_get(0))
         .map_err(|error| db::failure(&error))
 }

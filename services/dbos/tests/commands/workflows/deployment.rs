@@ -24,7 +24,12 @@ fn a_replica_gets_urls_and_an_executor_id_unless_the_user_sets_them() {
     succeed(&mut create(&["bare", "--no-env"]));
     succeed(create(&["own", "--env", "DBOS__VMID=flag"]).env("DBOS_SYSTEM_DATABASE_URL", "shell"));
 
-    let url = |name| format!("postgresql://dbos@127.0.0.1:{}/{name}_dbos_sys", home.port());
+    let url = |name| {
+        format!(
+            "postgresql://dbos@127.0.0.1:{}/{name}_dbos_sys",
+            home.port()
+        )
+    };
     for (instance, expected) in [
         ("my-shop-0", format!("{0} {0} my-shop-0", url("my_shop"))),
         ("my-shop-1", format!("{0} {0} my-shop-1", url("my_shop"))),

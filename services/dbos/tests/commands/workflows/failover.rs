@@ -39,7 +39,10 @@ impl Application {
         application.sql(
             "CREATE TABLE effect (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), workflow_id text)",
         );
-        let mut create = command(home, &["service", "create", "flow", "--replicas", "2", "--"]);
+        let mut create = command(
+            home,
+            &["service", "create", "flow", "--replicas", "2", "--"],
+        );
         succeed(create.arg(python()).arg(source("tests/executor.py")));
         for executor in EXECUTORS {
             application.await_hold(executor, 0);
@@ -101,7 +104,9 @@ impl Application {
             let executions = self.executions();
             EXECUTORS.iter().all(|executor| {
                 let new = executions[before..].iter();
-                new.filter(|e| e.executor == *executor && e.step == 0).count() >= 3
+                new.filter(|e| e.executor == *executor && e.step == 0)
+                    .count()
+                    >= 3
             })
         });
     }
@@ -203,7 +208,11 @@ fn the_workflows_of_a_removed_replica_move_to_another() {
     let application = Application::deploy("1");
     application.home.dbos(&["service", "scale", "flow", "1"]);
     application.await_hold("flow-1", 1);
-    assert_eq!(application.holds("flow-0"), 1, "a live replica keeps its own");
+    assert_eq!(
+        application.holds("flow-0"),
+        1,
+        "a live replica keeps its own"
+    );
     application.finish_and_check();
 }
 

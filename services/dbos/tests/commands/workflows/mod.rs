@@ -25,7 +25,10 @@ fn clients() -> PathBuf {
 
 fn python() -> PathBuf {
     let python = clients().join("python/bin/python");
-    assert!(python.exists(), "{python:?} is missing: run make setup-test");
+    assert!(
+        python.exists(),
+        "{python:?} is missing: run make setup-test"
+    );
     python
 }
 
@@ -71,7 +74,10 @@ fn check_commands(url: &str, language: &str) {
 
 fn check_commands_on_postgresql(language: &str) {
     let postgres = testkit::postgres(&[]);
-    let url = format!("postgresql://postgres@127.0.0.1:{}/postgres", postgres.port());
+    let url = format!(
+        "postgresql://postgres@127.0.0.1:{}/postgres",
+        postgres.port()
+    );
     check_commands(&url, language);
 }
 
