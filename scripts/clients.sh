@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
 # Installs pinned tools for the client suite (kernel-db/tests/clients) into FOLDER: a Python virtual
-# environment, and for the long tests node-postgres. It does nothing if they are up to date.
+# environment; for the checks ESLint; for the long tests the Node.js packages and the source package
+# with the tests of DBOS Transact. It does nothing if they are up to date.
 #
 # usage: clients.sh check|test|long FOLDER
 set -euo pipefail
 usage='usage: clients.sh check|test|long FOLDER'
 goal=${1:?$usage} folder=${2:?$usage}
 suite=$(cd "$(dirname "$0")/../kernel-db/tests/clients" && pwd)
+source=$suite/transact_suite/source.txt
 
 case $goal in
   test) requirements=requirements.txt ;;
@@ -14,8 +16,15 @@ case $goal in
   *) echo "$usage" >&2; exit 2 ;;
 esac
 
+# Installs the packages that folder $1 pins into folder $2.
+install_node_packages() {
+  mkdir -p "$2"
+  cp "$1"/package*.json "$2"
+  npm ci --prefix "$2" --silent --no-audit --no-fund --ignore-scripts
+}
+
 # The stamp is written last, so an interrupted installation is repeated.
-pins=$(cat "$suite"/requirements*.txt "$suite"/package*.json | cksum)
+pins=$(cat "$suite"/requirements*.txt "$suite"/{.,eslint}/package*.json "$source" | cksum)
 stamp=$folder/installed-$goal
 if ! "$folder/python/bin/python" -m pip --version >/dev/null 2>&1; then
   rm -f "$folder"/installed-*
@@ -25,9 +34,12 @@ fi
 
 echo "clients: installing $requirements" >&2
 "$folder/python/bin/python" -m pip install --quiet --disable-pip-version-check -r "$suite/$requirements"
-if [ "$goal" = long ]; then
-  mkdir -p "$folder/node"
-  cp "$suite"/package*.json "$folder/node"
-  npm ci --prefix "$folder/node" --silent --no-audit --no-fund --ignore-scripts
-fi
+case $goal in
+  check) install_node_packages "$suite/eslint" "$folder/eslint" ;;
+  long)
+    install_node_packages "$suite" "$folder/node"
+    "$folder/python/bin/python" -m pip download --quiet --disable-pip-version-check --no-deps \
+      --no-binary dbos --no-build-isolation --require-hashes -r "$source" --dest "$folder/sources"
+    ;;
+esac
 echo "$pins" >"$stamp"

@@ -46,8 +46,9 @@ has_libclang || missing+=(libclang-dev)
 [[ $goal != @(test|long) ]] || has_postgres || missing+=(postgresql)
 # The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
 [[ $goal == @(build|dist) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+# The checks run ESLint.
+[[ $goal != @(check|long) ]] || command -v npm >/dev/null || missing+=(npm)
 if [ "$goal" = long ]; then
-  command -v npm >/dev/null || missing+=(npm)
   command -v javac >/dev/null || missing+=(default-jdk-headless)
   [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)
 fi

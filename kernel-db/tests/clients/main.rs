@@ -11,6 +11,8 @@ use kernel_db::node::NodeConfig;
 use testkit::{Configs, NodeThread};
 
 const PARTITIONS: u32 = 4;
+/// Servers that share the cases of the Transact suite. The cases mostly wait.
+const SUITE_SHARDS: usize = 6;
 
 /// The folder that `scripts/clients.sh` fills.
 fn installed() -> PathBuf {
@@ -21,26 +23,32 @@ fn url(port: u16) -> String {
     format!("postgresql://dbos@127.0.0.1:{port}/dbos")
 }
 
-fn run(script: &str, server: &str, url: &str, oracle: &str) {
+fn python(script: &str) -> Command {
     let python = installed().join("python/bin/python");
     assert!(
         python.exists(),
         "{} is missing: run make setup-test",
         python.display()
     );
-    let checks = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/checks");
+    let suite = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients");
     // psql and pg_dump must not be older than the PostgreSQL server.
     let programs = testkit::postgres_programs();
     let inherited = std::env::var_os("PATH").unwrap_or_default();
-    let path = [programs]
+    let path = [programs, installed().join("rust/debug")]
         .into_iter()
         .chain(std::env::split_paths(&inherited));
-    let output = Command::new(python)
-        .arg(checks.join(format!("check_{script}.py")))
-        .args([url, oracle])
+    let mut command = Command::new(python);
+    command
+        .arg(suite.join(script))
         .env("PATH", std::env::join_paths(path).expect("a valid PATH"))
         .env("NODE_PATH", installed().join("node/node_modules"))
-        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+}
+
+fn run(script: &str, server: &str, url: &str, oracle: &str) {
+    let output = python(&format!("checks/check_{script}.py"))
+        .args([url, oracle])
         .output()
         .expect("Python starts");
     let report = String::from_utf8_lossy(&output.stderr);
@@ -60,12 +68,17 @@ async fn check(script: &str) {
     let oracle = url(postgres.port());
     run(script, "PostgreSQL", &oracle, &oracle);
 
+    let node = start_node().await;
+    run(script, "the node", &url(node.port()), &oracle);
+}
+
+async fn start_node() -> NodeThread {
     let configs = Configs::new(1, PARTITIONS, 1).with("durability = 'memory'");
     let node = NodeThread::start(configs, |path, stop| {
         kernel_db::node::run(NodeConfig::load(path)?, stop)
     });
     node.ready().await;
-    run(script, "the node", &url(node.port()), &oracle);
+    node
 }
 
 #[tokio::test]
@@ -76,6 +89,33 @@ async fn psql() {
 #[tokio::test]
 async fn psycopg() {
     check("psycopg").await;
+}
+
+#[tokio::test]
+async fn transact_python() {
+    check("transact_python").await;
+}
+
+/// The tests of DBOS Transact for Python itself. `transact_suite/run.py` states the requirements.
+#[tokio::test]
+#[ignore = "long: make test-long"]
+async fn long_transact_python_suite() {
+    let (mut oracles, mut nodes) = (Vec::new(), Vec::new());
+    for _ in 0..SUITE_SHARDS {
+        oracles.push(testkit::postgres(&[("timezone", "UTC")]));
+        nodes.push(start_node().await);
+    }
+    // The runner inherits the terminal, so its progress is visible.
+    let status = python("transact_suite/run.py")
+        .arg(installed().join("sources/dbos-3.9.0.tar.gz"))
+        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("transact-suite"))
+        .arg("--postgres")
+        .args(oracles.iter().map(|oracle| oracle.port().to_string()))
+        .arg("--kernel")
+        .args(nodes.iter().map(|node| node.port().to_string()))
+        .status()
+        .expect("Python starts");
+    assert!(status.success(), "the runner has printed the cause");
 }
 
 macro_rules! long {
@@ -97,4 +137,6 @@ long! {
     long_node_postgres: "node",
     long_pgjdbc: "jdbc",
     long_grafana_queries: "grafana",
+    long_transact_typescript: "transact_typescript",
+    long_transact_rust: "transact_rust",
 }

@@ -70,6 +70,13 @@ class Case(unittest.TestCase):
         cls.addClassCleanup(query, server, f"DROP DATABASE {name} WITH (FORCE)")
         return urlsplit(server)._replace(path=f"/{name}").geturl()
 
+    @classmethod
+    def absent_database(cls):
+        """The URL of a database that the client must create. Its removal fails if it has not."""
+        name = f"client_{uuid.uuid4().hex[:12]}"
+        cls.addClassCleanup(query, _servers[0], f"DROP DATABASE {name} WITH (FORCE)")
+        return urlsplit(_servers[0])._replace(path=f"/{name}").geturl()
+
 
 def main():
     _servers.extend(word for word in sys.argv[1:] if "://" in word)
