@@ -7,7 +7,7 @@
 #   make uninstall   remove them [PREFIX=/usr/local]
 #   make dist        leave a .deb and a tarball in target/dist
 #
-#   make check       format, clippy, rustdoc, ruff, mypy, licences and repository rules
+#   make check       format, clippy, rustdoc, ruff, mypy, ESLint, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug
 #   make test-long   seed searches, torture, all clients and the report's smoke run [MINUTES=10]
@@ -41,6 +41,11 @@ TEST = $(CARGO) test --locked --workspace
 SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 # The Python environment and the Node.js packages of the client suite.
 CLIENTS = $(CARGO_TARGET_DIR)/clients
+ESLINT = NODE_PATH="$(CLIENTS)/eslint/node_modules" "$(CLIENTS)/eslint/node_modules/.bin/eslint" \
+  --config kernel-db/tests/clients/eslint/config.cjs
+# The test of DBOS Transact for Rust is a crate outside the workspace. The library needs Rust 1.95.
+TRANSACT_MANIFEST = --manifest-path kernel-db/tests/clients/transact_rust/Cargo.toml
+TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 
 .PHONY: build demo example-workflows install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
@@ -61,6 +66,7 @@ setup-test:
 setup-long:
 	@scripts/setup.sh long
 	@scripts/clients.sh long "$(CLIENTS)"
+	$(CARGO) build $(TRANSACT_CRATE)
 
 rocksdb: setup
 	@scripts/build-rocksdb.sh "$(ROCKSDB_LIB_DIR)"
@@ -126,6 +132,10 @@ check: setup-check rocksdb
 	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/workflows
 	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/workflows
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples
+	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows
+	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
+	if [ "$$(rustc --version | cut -d. -f2)" -ge 95 ]; then $(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings; \
+	  else echo "check: clippy skips transact_rust, which needs Rust 1.95" >&2; fi
 	$(CARGO) clippy --release --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --release --locked --workspace $(SIMULATOR) -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items
