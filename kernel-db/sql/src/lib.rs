@@ -33,6 +33,7 @@ pub mod time;
 pub mod transaction;
 pub mod types;
 pub mod value;
+mod variants;
 
 pub use types::{Category, DataType};
 pub use value::Value;

@@ -143,6 +143,7 @@ pub struct Prepared {
     pub dependencies: Dependencies,
     pub(super) ddl: Option<Box<DdlPlan>>,
     pub(super) plan: Plan,
+    pub(super) variants: Option<Box<crate::variants::Variants>>,
     pub(super) routing: Routing,
     pub(super) writes: bool,
     /// The time of AS OF SYSTEM TIME.
@@ -267,6 +268,11 @@ impl Prepared {
         }
     }
 
+    /// True if a run may find that it needs a partition beyond its route.
+    pub fn may_leave_route(&self) -> bool {
+        self.routing.may_leave()
+    }
+
     /// The commit stamp (microseconds since the epoch) that AS OF SYSTEM TIME means when it is `wall_us`; none if the statement
     /// reads what is current. Errors: no time (22023, 22007).
     pub fn read_time(&self, params: &[Value], wall_us: i64) -> Result<Option<u64>> {
@@ -323,7 +329,7 @@ impl Prepared {
         system: Option<&dyn SystemTables>,
     ) -> Result<Outcome> {
         let mut ctx = ExecCtx::new(store, env, catalog, system);
-        let outcome = super::exec::run_plan(&self.plan, &mut ctx, params);
+        let outcome = self.run_plan(&mut ctx, params);
         with_notices(&mut ctx, outcome)
     }
 
@@ -350,8 +356,17 @@ impl Prepared {
                 ..Outcome::default()
             });
         }
-        let outcome = super::exec::run_plan(&self.plan, ctx, params)?;
+        let outcome = self.run_plan(ctx, params)?;
         self.check_target(ctx).map(|()| outcome)
+    }
+
+    #[inline]
+    fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
+        let variant = self
+            .variants
+            .as_ref()
+            .and_then(|all| all.plan(self, params));
+        super::exec::run_plan(variant.as_deref().unwrap_or(&self.plan), ctx, params)
     }
 
     /// As `run`, without a command tag: statements inside of functions.

@@ -173,7 +173,11 @@ impl Binder<'_> {
             .copied()
             .flatten()
             .unwrap_or(DataType::Unknown);
-        Ok(Typed::new(parameter(slot, data_type), data_type))
+        let expr = match self.fixed.iter().find(|(own, _)| *own == slot) {
+            Some((_, value)) if !data_type.needs_catalog() => Expr::Const(value.clone()),
+            _ => parameter(slot, data_type),
+        };
+        Ok(Typed::new(expr, data_type))
     }
 
     fn binary(

@@ -65,11 +65,12 @@ use std::sync::atomic::AtomicBool;
 use sqlparser::ast::{self, Statement};
 use sqlparser::tokenizer::Span;
 
-use super::DataType;
 use super::catalog::{Catalog, Dependencies};
 use super::functions::READ_TIME;
 use super::plan::{AggregateCall, Expr, Plan, WindowCall, sites};
 use super::prepare::{Column, Kind, Name, ParamScope, Prepared, PreparedExpr};
+use super::variants::Variants;
+use super::{DataType, Value};
 pub use as_of::{moment, stamp};
 use kernel_base::error::{Error, Result};
 use named_windows::NamedWindows;
@@ -134,6 +135,8 @@ pub(super) struct Binder<'a> {
     positional: Vec<usize>,
     /// `$n` beyond the known ones makes a new parameter.
     growable: bool,
+    /// Parameters whose values are known.
+    fixed: &'a [(usize, Value)],
     scopes: Vec<Scope>,
     aggregates: Vec<Aggregates>,
     ctes: Vec<Cte>,
@@ -159,6 +162,16 @@ pub fn prepare_text(
     text: &str,
     types: &[Option<DataType>],
 ) -> Result<Prepared> {
+    prepare_variant(catalog, text, types, &[])
+}
+
+/// As [`prepare_text`], with constants in the place of some parameters.
+pub fn prepare_variant(
+    catalog: &Arc<Catalog>,
+    text: &str,
+    types: &[Option<DataType>],
+    fixed: &[(usize, Value)],
+) -> Result<Prepared> {
     let mut statements = parse::parse_request(text)?;
     if statements.len() > 1 {
         return Err(Error::new(
@@ -169,7 +182,7 @@ pub fn prepare_text(
     let names = HashMap::new();
     let mut binder = Binder::new(catalog, types.to_vec(), &names, (0..types.len()).collect());
     binder.text = Some(text);
-    binder.growable = true;
+    (binder.growable, binder.fixed) = (true, fixed);
     match statements.pop() {
         Some(parsed) => {
             let as_of = match &parsed.as_of {
@@ -254,6 +267,7 @@ impl<'a> Binder<'a> {
             columns_win: false,
             positional,
             growable: false,
+            fixed: &[],
             scopes: Vec::new(),
             aggregates: Vec::new(),
             ctes: Vec::new(),
@@ -346,6 +360,8 @@ impl<'a> Binder<'a> {
         let mut found = sites::Found::new(self.catalog);
         found.plan(&plan);
         let calls = found.calls;
+        let decisive = std::mem::take(&mut found.decisive);
+        let text = self.text.filter(|_| self.growable);
         let (routing, writes) = found.finish();
         plan.fold();
         plan.note_wanted();
@@ -362,6 +378,7 @@ impl<'a> Binder<'a> {
             version: self.catalog.version,
             catalog: Arc::clone(self.catalog),
             plan,
+            variants: text.and_then(|text| Variants::of(text, decisive)),
             routing,
             writes,
             as_of: None,

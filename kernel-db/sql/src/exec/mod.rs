@@ -202,7 +202,7 @@ impl<'a> ExecCtx<'a> {
     /// Called before an access that the statement's route does not cover. A partition's leader
     /// returns the statement to the gateway, which can reach all partitions.
     fn leave_partition(&mut self) -> Result<()> {
-        if self.env.partitions > 1 && !self.store.takes_locks() {
+        if self.env.partitions > 1 && self.system.is_none() && !self.store.takes_locks() {
             self.env.budget.leave_event_loop()?;
         }
         Ok(())

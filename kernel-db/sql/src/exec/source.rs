@@ -84,6 +84,9 @@ pub(super) fn lookups(
     let Source::Table { table, access, .. } = &step.source else {
         return Err(Error::internal("a list of keys without a table"));
     };
+    if !values.is_empty() && step.has_computed_keys() {
+        ctx.leave_partition()?;
+    }
     let mut row = frame.row.to_vec();
     let place = |row: &mut Vec<Value>, value: &Value| {
         row.resize(step.offset, Value::Null);

@@ -117,11 +117,18 @@ pub fn partitions(routing: &Routing, writes: bool) -> String {
             Site::Key(e) => add(e),
             Site::AnyOf(list) => list.iter().for_each(add),
             Site::Elements(array) => return format!("those of the keys in {}", expr_text(array)),
-            Site::Unknown => return "all".to_string(),
+            Site::Computed if writes => {}
+            Site::Computed | Site::Unknown => return "all".to_string(),
         }
     }
+    let more = if routing.may_leave() {
+        ", and others if it finds their keys"
+    } else {
+        ""
+    };
     match keys.as_slice() {
-        [only] => format!("one, of key {only}"),
-        several => format!("those of keys {}", several.join(", ")),
+        [] if routing.may_leave() => "all".to_string(),
+        [only] => format!("one, of key {only}{more}"),
+        several => format!("those of keys {}{more}", several.join(", ")),
     }
 }

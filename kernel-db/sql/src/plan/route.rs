@@ -15,6 +15,9 @@ pub enum Site {
     AnyOf(Vec<Expr>),
     /// By one of the elements of an array.
     Elements(Expr),
+    /// By keys that the run computes, if it computes any. A statement that writes starts in the
+    /// partition of its other sites, and is repeated by the gateway if it needs this one.
+    Computed,
     /// Not known before it runs.
     Unknown,
 }
@@ -54,6 +57,18 @@ impl Routing {
         found
     }
 
+    fn has(&self, is_wanted: fn(&Site) -> bool) -> bool {
+        matches!(self, Self::Sites(sites) if sites.iter().any(is_wanted))
+    }
+
+    pub fn is_unknown(&self) -> bool {
+        self.has(|site| matches!(site, Site::Unknown))
+    }
+
+    pub fn may_leave(&self) -> bool {
+        self.has(|site| matches!(site, Site::Computed))
+    }
+
     /// The slots touched under `params`.
     pub fn route(&self, params: &[Value], writes: bool) -> Result<Route> {
         let Self::Sites(sites) = self else {
@@ -72,13 +87,17 @@ impl Routing {
                 Site::AnyOf(list) => list
                     .iter()
                     .try_for_each(|e| add(e, false, params, &mut slots)),
-                Site::Unknown => return Ok(everywhere),
+                Site::Computed if writes => Ok(()),
+                Site::Computed | Site::Unknown => return Ok(everywhere),
             };
             match added {
                 // This is the core: a key that takes long to work out counts as unknown.
                 Err(error) if error.is_retry(TOO_LONG) => return Ok(everywhere),
                 added => added?,
             }
+        }
+        if slots.first.is_none() && self.may_leave() {
+            return Ok(everywhere);
         }
         Ok(slots.route())
     }

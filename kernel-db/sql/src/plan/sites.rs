@@ -9,6 +9,7 @@ use super::{BoundTrigger, ConflictAction, Plan};
 use super::{Query, QueryBody, SiteKeys, Source, Step};
 use crate::catalog::{Catalog, Flag, FunctionDef, Index, Lookup, Table};
 use crate::functions::Volatility;
+use crate::variants::Decisive;
 
 /// The indexes in which every row has an entry that may be in another partition. The executor
 /// leaves the row's partition by itself when a row enters a partial one.
@@ -30,6 +31,7 @@ pub struct Found<'a> {
     pub tables: Vec<u32>,
     /// Ids of the `Source::Working` rows that it reads.
     pub working: Vec<usize>,
+    pub decisive: Vec<Decisive>,
     /// What is known of each query level's places, outermost first.
     levels: Vec<Vec<(usize, Expr)>>,
 }
@@ -43,6 +45,7 @@ impl<'a> Found<'a> {
             calls: false,
             tables: Vec::new(),
             working: Vec::new(),
+            decisive: Vec::new(),
             levels: Vec::new(),
         }
     }
@@ -130,6 +133,7 @@ impl<'a> Found<'a> {
             match &step.source {
                 Source::Table { table, .. } => {
                     self.tables.push(table.id);
+                    Decisive::collect(step, &mut self.decisive);
                     let site = self.step_site(step);
                     self.sites.push(site);
                 }
@@ -142,6 +146,7 @@ impl<'a> Found<'a> {
 
     fn step_site(&self, step: &Step) -> Site {
         let keys = match &step.site {
+            None if step.has_computed_keys() => return Site::Computed,
             None => return Site::Unknown,
             Some(SiteKeys::Elements(array)) => {
                 return self.resolve(array).map_or(Site::Unknown, Site::Elements);
@@ -161,21 +166,25 @@ impl<'a> Found<'a> {
         if rules.reaches_far {
             self.sites.push(Site::Unknown);
         }
-        rules
-            .triggers
-            .iter()
-            .for_each(|trigger| self.trigger(trigger));
+        for trigger in &rules.triggers {
+            // A BEFORE trigger may move the row, and the next trigger follows it.
+            if self.trigger(trigger) && rules.has_before_row_trigger() {
+                self.sites.push(Site::Computed);
+            }
+        }
     }
 
-    /// A trigger that routes by the partition key of NEW or OLD adds no site.
-    pub fn trigger(&mut self, trigger: &BoundTrigger) {
+    /// Returns true if the trigger routes by the partition key of NEW or OLD, which adds no site.
+    pub fn trigger(&mut self, trigger: &BoundTrigger) -> bool {
+        let mut follows_row = false;
         for def in trigger.condition.iter().chain([&trigger.function]) {
             match self.procedure(def) {
-                Some(Some(param)) if trigger.call.is_partition_key(param) => {}
+                Some(Some(param)) if trigger.call.is_partition_key(param) => follows_row = true,
                 Some(_) => self.sites.push(Site::Unknown),
                 None => {}
             }
         }
+        follows_row
     }
 
     /// The partitions that an update reaches besides its row's: those of the moved row, of its

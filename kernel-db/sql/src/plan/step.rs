@@ -144,6 +144,11 @@ pub enum Source {
 }
 
 impl Step {
+    /// True if the step reads its table only at keys that a subquery gives.
+    pub fn has_computed_keys(&self) -> bool {
+        self.site.is_none() && matches!(self.each, Some(Each::Rows(_)))
+    }
+
     /// Every row of `source`, with nothing known of it yet.
     pub fn new(source: Source, kind: JoinKind, offset: usize, width: usize) -> Self {
         Self {

@@ -306,3 +306,26 @@ fn lookups_in_other_partitions_are_batched() {
         assert!(store.requests <= requests_max, "{sql}: {}", store.requests);
     }
 }
+
+#[test]
+fn the_value_of_a_parameter_selects_a_partial_index() {
+    use kernel_sql::Value;
+    let mut db = Database::with(&format!(
+        "CREATE TABLE task (id int PRIMARY KEY, state text, rank int);
+         CREATE INDEX ON task (state, rank) WHERE state IN ('new', 'running');
+         INSERT INTO task SELECT n, CASE n % 500 WHEN 7 THEN 'new' WHEN 8 THEN 'running' ELSE 'done' END, -n
+         FROM generate_series(1, {ROWS}) n"
+    ));
+    let sql = "SELECT id FROM task WHERE state = $1::varchar ORDER BY rank LIMIT 1";
+    let prepared = std::sync::Arc::new(db.prepare(sql).unwrap());
+    for (state, steps, id) in [
+        ("new", 30, 1507),
+        ("done", 100_000, 2000),
+        ("running", 30, 1508),
+        ("new", 30, 1507),
+    ] {
+        db.steps_max = steps;
+        let found = db.run_prepared(prepared.clone(), &[Value::text(state)]);
+        assert_eq!(found.unwrap().rows, [[Value::Int4(id)]], "{state}");
+    }
+}

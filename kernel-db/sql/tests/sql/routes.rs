@@ -164,3 +164,22 @@ fn a_released_sequence_goes_on_after_its_counters() {
     assert_eq!(db.show("SELECT nextval('s')"), ["34"]);
     assert_eq!(db.show("SELECT nextval('s')"), ["36"]);
 }
+
+#[test]
+fn a_write_starts_in_one_partition_if_it_may_stay_there() {
+    let db = Database::with(
+        "CREATE TABLE w (k int PRIMARY KEY, name text, waiters int[]);
+         CREATE UNIQUE INDEX ON w (name) WHERE name IS NOT NULL",
+    );
+    let woken = "UPDATE w SET name = NULL WHERE k IN (SELECT unnest(waiters) FROM ended)";
+    for sql in [
+        "INSERT INTO w VALUES (5, 'a')",
+        "UPDATE w SET name = NULL WHERE k = 5",
+        "DELETE FROM w WHERE k = 5",
+        &format!("WITH ended AS (DELETE FROM w WHERE k = 5 RETURNING waiters) {woken}"),
+    ] {
+        assert_eq!(route(&db, sql, &[]), Route::Slot(5), "{sql}");
+    }
+    let read = "SELECT * FROM w WHERE k IN (SELECT unnest(waiters) FROM w WHERE k = 5)";
+    assert_eq!(route(&db, read, &[]), Route::AllRead);
+}

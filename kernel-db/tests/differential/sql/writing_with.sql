@@ -41,3 +41,10 @@ WITH p AS (INSERT INTO log VALUES (500) RETURNING k) INSERT INTO child SELECT 1,
 WITH p AS (INSERT INTO log VALUES (501)) INSERT INTO child VALUES (2, 501);
 WITH p AS (DELETE FROM log WHERE k = 500 RETURNING k) DELETE FROM child WHERE parent IN (TABLE p);
 WITH p AS (DELETE FROM log WHERE k = 501) SELECT 1;
+-- A part finds keys of other partitions, or none.
+CREATE TABLE flow (k int PRIMARY KEY, waiters int[], woken int DEFAULT 0);
+INSERT INTO flow VALUES (1, '{2,3}'), (2, NULL), (3, '{}');
+WITH ended AS (UPDATE flow SET waiters = waiters WHERE k = 1 RETURNING waiters) UPDATE flow SET woken = woken + 1 WHERE k IN (SELECT unnest(waiters) FROM ended) RETURNING k;
+WITH ended AS (UPDATE flow SET woken = 9 WHERE k = 2 RETURNING waiters) UPDATE flow SET woken = woken + 1 WHERE k IN (SELECT unnest(waiters) FROM ended) RETURNING k;
+UPDATE flow SET woken = (SELECT sum(woken) FROM flow WHERE k IN (SELECT generate_series(2, 3))) WHERE k = 1;
+SELECT * FROM flow;

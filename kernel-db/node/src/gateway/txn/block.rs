@@ -184,6 +184,7 @@ impl Gateway {
                 continue;
             }
             match prepared.route(params)? {
+                _ if prepared.may_leave_route() => groups.extend(self.placement.partition_groups()),
                 Route::Slot(slot) => drop(groups.insert(self.placement.group_of(slot))),
                 Route::Slots(slots) => {
                     groups.extend(slots.into_iter().map(|s| self.placement.group_of(s)));
