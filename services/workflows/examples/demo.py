@@ -56,7 +56,8 @@ class Cluster:
         return ended.stdout
 
     def show(self, *args: str) -> None:
-        print(f"\n$ dbos {shlex.join(args)}\n{self.run(*args)}", end="", flush=True)
+        line = " ".join(f'"{word}"' if " " in word else word for word in args)
+        print(f"\n$ dbos {line}\n{self.run(*args)}", end="", flush=True)
 
     def rows(self, *args: str) -> list[dict[str, Any]]:
         return [json.loads(line) for line in self.run(*args, "--json").splitlines()]

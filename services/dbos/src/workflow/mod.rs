@@ -147,7 +147,7 @@ fn failure(error: Error) -> Failure {
         Error::NoSuchWorkflow(_) => Failure::not_found(error),
         Error::CommitUnknown(_) => Failure::with_code(UNKNOWN, error),
         Error::OldSchema { .. } => Failure::new(error)
-            .hint("launch the application with a current library, which migrates the tables"),
+            .hint("a current library migrates the tables when the application launches"),
         Error::WorkflowExists(_) | Error::Json(_) => Failure::new(error),
     }
 }

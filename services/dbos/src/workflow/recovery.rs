@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use scheduler::jobs::Jobs;
-use workflows::{Workflows, database_name, instance_name};
+use workflows::{Error, Workflows, database_name, instance_name};
 
 use super::failure;
 use crate::args::TargetArgs;
@@ -82,8 +82,11 @@ async fn search(jobs: &Jobs, target: &TargetArgs, name: &str, replicas: &Replica
     let connect = || db::connect_to_database(target, Some(&database));
     let schemas = workflows::schemas(&connect().await?).await;
     for schema in schemas.map_err(failure)? {
-        let workflows = Workflows::open(connect().await?, &schema).await;
-        recover_retired(jobs, &workflows.map_err(failure)?, replicas).await?;
+        match Workflows::open(connect().await?, &schema).await {
+            // The application is still running its first migrations.
+            Err(Error::OldSchema { .. }) => {}
+            opened => recover_retired(jobs, &opened.map_err(failure)?, replicas).await?,
+        }
     }
     Ok(())
 }

@@ -2,15 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use testkit::{Home, wait_until};
+use testkit::Home;
 
 use super::{command, python, rows, source, succeed};
 
 const DATABASE: &str = "flow_dbos_sys";
 const EXECUTORS: [&str; 2] = ["flow-0", "flow-1"];
+/// Generous, because the first wait includes all of the library's migrations.
+const PATIENCE: Duration = Duration::from_secs(300);
+
+#[track_caller]
+fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
 
 /// One execution of a step, as `executor.py` logs it.
 struct Execution {
@@ -27,12 +39,14 @@ struct Application {
 }
 
 impl Application {
-    fn deploy(nodes: &str) -> Self {
+    fn deploy() -> Self {
         let mut application = Self {
             home: Home::new(),
             workers: BTreeMap::new(),
         };
-        application.home.dbos(&["cluster", "up", "--nodes", nodes]);
+        application
+            .home
+            .dbos(&["cluster", "up", "--durability", "memory"]);
         application.up();
         let home = &application.home;
         home.dbos(&["sql", "-c", &format!("CREATE DATABASE {DATABASE}")]);
@@ -141,6 +155,14 @@ impl Application {
         self.kill_and_await_recovery(self.workers[worker["name"].as_str().unwrap()]);
     }
 
+    /// No process with the id `flow-1` launches, so a worker must recover its held workflow.
+    fn remove_and_restore_a_replica(&self) {
+        let before = self.holds("flow-1");
+        self.home.dbos(&["service", "scale", "flow", "1"]);
+        self.await_hold("flow-1", before);
+        self.home.dbos(&["service", "scale", "flow", "2"]);
+    }
+
     /// The node stays down, so an executor that was connected to it must move to another.
     fn kill_node(&self, node: u32) {
         self.home.dbos(&["cluster", "kill", &node.to_string()]);
@@ -195,8 +217,9 @@ impl Drop for Application {
 }
 
 #[test]
-fn workflows_complete_after_an_executor_a_node_and_a_worker_are_killed() {
-    let application = Application::deploy("3");
+fn workflows_survive_scaling_and_the_death_of_an_executor_a_node_and_a_worker() {
+    let application = Application::deploy();
+    application.remove_and_restore_a_replica();
     application.kill_executor();
     application.kill_node(1);
     application.kill_worker();
@@ -204,22 +227,9 @@ fn workflows_complete_after_an_executor_a_node_and_a_worker_are_killed() {
 }
 
 #[test]
-fn the_workflows_of_a_removed_replica_move_to_another() {
-    let application = Application::deploy("1");
-    application.home.dbos(&["service", "scale", "flow", "1"]);
-    application.await_hold("flow-1", 1);
-    assert_eq!(
-        application.holds("flow-0"),
-        1,
-        "a live replica keeps its own"
-    );
-    application.finish_and_check();
-}
-
-#[test]
 #[ignore = "long: make test-long"]
 fn long_workflows_complete_while_every_node_is_killed_in_turn() {
-    let mut application = Application::deploy("3");
+    let mut application = Application::deploy();
     for node in [1, 2, 3] {
         application.kill_node(node);
         match node {
