@@ -82,8 +82,13 @@ impl Reader<'_, '_> {
         if self.take("drop trigger") {
             return self.drop_trigger().map(Some);
         }
-        if self.sees("create constraint trigger") {
-            return unsupported("CREATE CONSTRAINT TRIGGER");
+        let missing = [
+            "create constraint trigger",
+            "create event trigger",
+            "alter trigger",
+        ];
+        if let Some(words) = missing.iter().find(|words| self.sees(words)) {
+            return unsupported(words.to_uppercase());
         }
         if self.take("create") {
             return self.create();

@@ -7,8 +7,8 @@ use kernel_base::error::{Error, Result};
 
 /// Words that begin a statement of another kind than an assignment.
 const LEAVING: [&str; 2] = ["exit", "continue"];
-const REFUSED: [&str; 7] = [
-    "open", "fetch", "move", "close", "commit", "rollback", "call",
+const REFUSED: [&str; 9] = [
+    "open", "fetch", "move", "close", "commit", "rollback", "call", "listen", "unlisten",
 ];
 /// Words that begin a statement about the schema.
 const SCHEMA: [&str; 7] = [
