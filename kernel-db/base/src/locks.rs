@@ -36,3 +36,6 @@ impl LockMode {
         self >= LockMode::NoKeyUpdate
     }
 }
+
+/// The start of an advisory lock's key: in the key space of the counters, under the id 0.
+pub const ADVISORY: &[u8] = b"\0\0\0\x01\0\0\0\0\0\0a";

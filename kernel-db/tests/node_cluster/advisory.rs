@@ -68,6 +68,9 @@ async fn locks_exclude_across_nodes() {
         becomes_free(&a, "4").await;
     }
     query(&b, "SELECT pg_advisory_lock(7, 7)").await;
+    let listed = "SELECT string_agg(concat_ws(' ', classid, objid, objsubid, mode), ',') \
+                  FROM pg_locks WHERE locktype = 'advisory'";
+    eventually(&a, listed, |locks| locks == "7 7 2 ExclusiveLock").await;
     drop(b);
     becomes_free(&a, "7, 7").await;
     let many = "SELECT count(pg_advisory_xact_lock(g)) FROM generate_series(1000, 2024) g";

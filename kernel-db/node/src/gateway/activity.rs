@@ -11,6 +11,7 @@ use crate::peers::OnLoss;
 use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::LockMode;
+use kernel_base::locks::ADVISORY;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::Value;
 use kernel_sql::introspect::Signal;
@@ -85,7 +86,8 @@ impl Gateway {
         for lock in self.txns.locks().await {
             let is_exclusive = !matches!(lock.mode, LockMode::KeyShare | LockMode::Share);
             let kind = (lock.whole_table, is_exclusive, lock.granted);
-            if !listed.insert((lock.txn, lock.table, kind)) {
+            let advisory = Some(lock.span.from).filter(|key| key.starts_with(ADVISORY));
+            if advisory.is_none() && !listed.insert((lock.txn, lock.table, kind)) {
                 continue;
             }
             let since = i64::try_from(lock.since_us).ok().filter(|_| !lock.granted);
@@ -96,6 +98,7 @@ impl Gateway {
                 Value::Bool(is_exclusive),
                 Value::Bool(lock.granted),
                 since.map_or(Value::Null, Value::Timestamptz),
+                advisory.map_or(Value::Null, Value::Bytea),
             ]);
         }
         rows

@@ -17,6 +17,8 @@ use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
 
+use kernel_base::locks::ADVISORY;
+
 use crate::txn::messages::{
     HeldLock, LockMode, Requester, Span, TxnId, locked_table, user_table_of,
 };
@@ -236,7 +238,7 @@ impl Locks {
         let (mut listed, mut held) = (BTreeSet::new(), Vec::new());
         for (span, holder) in keys.chain(ranges) {
             let table = (locked_table(&span.from), user_table_of(&span.from));
-            if listed.insert((holder.txn, table, holder.mode)) {
+            if span.from.starts_with(ADVISORY) || listed.insert((holder.txn, table, holder.mode)) {
                 held.push(HeldLock {
                     txn: holder.txn,
                     pid: self.pid(holder.txn),

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use rpds::RedBlackTreeSetSync;
 
-use super::{ExecCtx, Notice, keys};
+use super::{ExecCtx, Notice};
 use crate::{Value, codec};
 use kernel_base::error::{Error, Result};
-use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::locks::{ADVISORY, LockMode, WaitPolicy};
 use kernel_base::transaction::{RowLock, Slot};
 
 /// SQLSTATE of "the gateway must serve a call on a session's lock" (class Retry).
@@ -104,7 +104,7 @@ pub fn call(name: &str, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> 
 fn key_of(args: &[Value], ctx: &ExecCtx<'_>) -> Option<AdvisoryKey> {
     let slot = codec::slot(args.first()?);
     let database = ctx.env.context.as_ref().map_or(0, |c| c.database_id);
-    let mut key = [&keys::counter_key(0)[..], b"a", &database.to_be_bytes()].concat();
+    let mut key = [ADVISORY, &database.to_be_bytes()].concat();
     key.push(args.len() as u8);
     key.extend(
         args.iter()
@@ -112,6 +112,16 @@ fn key_of(args: &[Value], ctx: &ExecCtx<'_>) -> Option<AdvisoryKey> {
             .flat_map(i64::to_be_bytes),
     );
     Some(AdvisoryKey { key, slot })
+}
+
+/// The database's id, and `classid`, `objid` and `objsubid` of `pg_locks`.
+pub fn describe(key: &[u8]) -> Option<(u32, u32, u32, i16)> {
+    let (database, rest) = key.strip_prefix(ADVISORY)?.split_first_chunk()?;
+    let (count, numbers) = rest.split_first()?;
+    let first = i64::from_be_bytes(*numbers.first_chunk()?);
+    let last = i64::from_be_bytes(*numbers.last_chunk()?);
+    let class = if *count == 1 { first >> 32 } else { first };
+    Some((u32::from_be_bytes(*database), class as u32, last as u32, (*count).into()))
 }
 
 pub fn mode(shared: bool) -> LockMode {

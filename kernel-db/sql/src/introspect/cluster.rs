@@ -15,7 +15,7 @@ use kernel_base::transaction::{Store, TOO_LONG};
 /// change of state, the state, and the query.
 pub const ACTIVITY: &str = "activity";
 /// One row per lock: pid, the table's storage id, whether it covers the table, whether it is
-/// exclusive, whether it is granted, and since when it has been awaited.
+/// exclusive, whether it is granted, since when it has been awaited, and the key of an advisory lock.
 pub const LOCKS: &str = "locks";
 /// One row per wait for a lock: the waiting pid and the blocking pid.
 pub const BLOCKERS: &str = "blockers";

@@ -137,7 +137,7 @@ impl TxnManager {
     }
 
     /// The waiters and holders in all groups that have a leader. A transaction's locks in one
-    /// table and mode are listed once for each group.
+    /// table and mode are listed once for each group, and each advisory lock by itself.
     pub async fn locks(&self) -> Vec<LockInfo> {
         let mut all = Vec::new();
         for (group, table) in self.inspect(self.config.groups.clone(), true).await {

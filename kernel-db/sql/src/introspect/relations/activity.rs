@@ -9,7 +9,7 @@ use super::super::rows::{Rows, row, set};
 use super::super::sizes::Meter;
 use super::super::{oid, reg};
 use crate::Value;
-use crate::exec::ExecCtx;
+use crate::exec::{ExecCtx, advisory};
 use crate::settings::DEFINITIONS;
 use kernel_base::error::Result;
 use kernel_base::transaction::DEFAULT_USER;
@@ -74,10 +74,27 @@ pub(super) fn locks(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> {
             Value::Bool(exclusive),
             granted,
             since,
+            key,
         ] = &lock[..]
         else {
             continue;
         };
+        if let Value::Bytea(key) = key
+            && let Some((database, class, object, numbers)) = advisory::describe(key)
+        {
+            row!(rows;
+                locktype = "advisory",
+                database = catalog.object(database).map(|own| oid::object(own.meta())),
+                classid = class,
+                objid = object,
+                objsubid = numbers,
+                pid = pid,
+                mode = if *exclusive { "ExclusiveLock" } else { "ShareLock" },
+                granted = granted,
+                fastpath = false,
+                waitstart = since,
+            );
+        }
         let Some(table) = catalog.table_by_id(oid_of(id)) else {
             continue;
         };
