@@ -324,6 +324,11 @@ pub trait Backend {
         Box::pin(std::future::ready(Err(Error::unsupported("LISTEN"))))
     }
 
+    /// True for an INSERT that fires a trigger.
+    fn inserts_with_triggers(&self, _statement: &Statement) -> bool {
+        false
+    }
+
     /// Releases the advisory locks of the connection's session.
     fn unlock_all(&self, _conn: &ConnInfo) {}
 

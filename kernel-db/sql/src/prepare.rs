@@ -94,6 +94,10 @@ pub enum Route {
     Session,
 }
 
+/// A hidden boolean field of a record variable. Unless it is true, the record is NULL if all its
+/// fields are.
+pub const IS_ROW: &str = "\0row";
+
 /// What a procedure's name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Name {
@@ -266,6 +270,11 @@ impl Prepared {
             Kind::Session(_) | Kind::Empty => Ok(Route::Session),
             _ => self.routing.route(params, self.writes),
         }
+    }
+
+    /// True for an INSERT that fires a trigger.
+    pub fn inserts_with_triggers(&self) -> bool {
+        matches!(&self.plan, Plan::Insert(insert) if !insert.rules.triggers.is_empty())
     }
 
     /// True if a run may find that it needs a partition beyond its route.

@@ -71,7 +71,14 @@ impl Decisive {
     fn admits(&self, value: &Value) -> bool {
         let is_listed = |value: &Value| {
             let is_same = |own: &Value| {
-                own == value || own.as_int().is_some_and(|n| Some(n) == value.as_int())
+                // Equal values of other types can be told apart, as 1.0 and 1.00 can.
+                match value {
+                    Value::Text(_) | Value::Bool(_) => own == value,
+                    Value::Int2(_) | Value::Int4(_) | Value::Int8(_) => {
+                        own.as_int() == value.as_int()
+                    }
+                    _ => false,
+                }
             };
             self.values.iter().any(is_same)
         };

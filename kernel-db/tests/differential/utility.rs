@@ -89,6 +89,20 @@ fn describe(reply: &Reply) -> String {
 }
 
 #[test]
+fn copy_is_one_statement_for_triggers() {
+    let mut both = Servers::start();
+    both.results(
+        "CREATE TABLE c (k int PRIMARY KEY); CREATE TABLE seen (what text, count int8)
+         CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO seen SELECT TG_NAME, count(*) FROM c; RETURN NEW; END $$
+         CREATE TRIGGER a BEFORE INSERT ON c EXECUTE FUNCTION see()
+         CREATE TRIGGER b AFTER INSERT ON c FOR EACH ROW EXECUTE FUNCTION see()
+         CREATE TRIGGER c AFTER INSERT ON c EXECUTE FUNCTION see()",
+    );
+    both.load("COPY c FROM STDIN", b"1\n2\n3\n");
+    both.results("SELECT * FROM seen ORDER BY 1, 2");
+}
+
+#[test]
 fn copy_loads_and_dumps_each_format() {
     let mut both = Servers::start();
     both.queries("CREATE TABLE t (k int4 PRIMARY KEY, a text, b bytea, d text DEFAULT 'd')");

@@ -226,8 +226,7 @@ async fn submit(
     };
     if !as_json {
         println!("{said}");
-    }
-    if as_json && wait.is_none() {
+    } else if wait.is_none() {
         println!("{report}");
     }
     if policy.is_none() {

@@ -315,6 +315,11 @@ impl Backend for Gateway {
         self.own().start_listening().boxed_local()
     }
 
+    fn inserts_with_triggers(&self, statement: &pg::Statement) -> bool {
+        let plan = statement.handle.downcast_ref::<Plan>();
+        plan.is_some_and(|plan| plan.prepared.inserts_with_triggers())
+    }
+
     fn unlock_all(&self, conn: &ConnInfo) {
         if let Some(connection) = self.connections.borrow().get(&conn.pid) {
             connection.locks.clear();

@@ -38,7 +38,11 @@ impl Reader {
         let held = self.remembered.hold(0)?;
         let mut load = Load::new(table.to_vec(), columns, Rc::clone(options), held);
         // A table that takes no inserts is refused before the client sends any data.
-        self.plan_insert(&mut load, 1).await?;
+        let insert = self.plan_insert(&mut load, 1).await?;
+        load.has_triggers = self.backend.inserts_with_triggers(&insert);
+        if load.has_triggers {
+            self.set_mode(&mut load, "copy_triggers DEFERRED").await?;
+        }
         self.part.replies.push(Reply::CopyIn {
             options: Rc::clone(options),
             columns: load.columns.len(),
@@ -64,9 +68,14 @@ impl Reader {
             Frontend::CopyDone => {
                 self.insert_records(load, true).await?;
                 if load.defers_checks {
-                    self.set_self_references("IMMEDIATE").await?;
+                    self.set_mode(load, "self_references IMMEDIATE").await?;
                 }
-                self.complete(done(&format!("COPY {}", load.rows_inserted), None));
+                if load.has_triggers {
+                    self.set_mode(load, "copy_triggers IMMEDIATE").await?;
+                }
+                let mut outcome = done(&format!("COPY {}", load.rows_inserted), None);
+                outcome.notices = std::mem::take(&mut load.notices);
+                self.complete(outcome);
                 Ok(true)
             }
             Frontend::CopyFail(reason) => Err(load.aborted(&reason)),
@@ -105,7 +114,7 @@ impl Reader {
                 // A row may refer to a later row of the same COPY.
                 Err(error) if error.sqlstate() == "23503" && !load.defers_checks => {
                     load.defers_checks = true;
-                    self.set_self_references("DEFERRED").await?;
+                    self.set_mode(load, "self_references DEFERRED").await?;
                 }
                 // A failed statement has no effect, so halving the batch finds the bad row.
                 Err(error) if is_about_a_row(&error) && rows > 1 => rows_max = rows / 2,
@@ -120,14 +129,15 @@ impl Reader {
         Ok(())
     }
 
-    /// Sets when foreign keys from a table to itself are checked.
-    async fn set_self_references(&mut self, mode: &str) -> Result<()> {
-        let sql = format!("SET CONSTRAINTS pg_catalog.self_references {mode}");
+    /// Sets when foreign keys from a table to itself are checked, or when triggers fire.
+    async fn set_mode(&mut self, load: &mut Load, mode: &str) -> Result<()> {
+        let sql = format!("SET CONSTRAINTS pg_catalog.{mode}");
         let bound = Bound {
             statement: Rc::new(self.plan_generated(&sql).await?),
             params: Vec::new(),
         };
-        self.in_block_run(bound, sql.into()).await.map(drop)
+        load.keep_notices(self.in_block_run(bound, sql.into()).await?.notices);
+        Ok(())
     }
 
     async fn insert_rows(&mut self, load: &mut Load, rows: usize, values: &[Value]) -> Result<()> {
@@ -136,7 +146,8 @@ impl Reader {
             params: values.to_vec(),
         };
         let text = format!("COPY {} FROM STDIN", load.table.join("."));
-        self.in_block_run(bound, text.into()).await.map(drop)
+        load.keep_notices(self.in_block_run(bound, text.into()).await?.notices);
+        Ok(())
     }
 
     async fn plan_insert(&mut self, load: &mut Load, rows: usize) -> Result<Rc<Statement>> {

@@ -10,7 +10,7 @@ use super::bad_format;
 use super::fields::{self, Field};
 use super::records::Records;
 use super::statement::{Format, Header, Options};
-use crate::backend::{Column, Statement};
+use crate::backend::{Column, Notice, Statement};
 use crate::budget::Held;
 use crate::format;
 use crate::simple::Suspended;
@@ -19,6 +19,8 @@ use crate::simple::Suspended;
 const BATCH_VALUES_MAX: usize = 8192;
 const BATCH_ROWS_MAX: usize = 1024;
 const BATCH_BYTES_MAX: usize = 1 << 20;
+/// Further notices of triggers are dropped.
+const NOTICES_MAX: usize = 1000;
 /// Characters of a bad line or value that an error shows.
 const SHOWN_CHARS_MAX: usize = 100;
 
@@ -49,6 +51,9 @@ pub struct Load {
     pub(super) rows_inserted: u64,
     /// The table's foreign keys to itself are checked when the load ends.
     pub(super) defers_checks: bool,
+    pub(super) has_triggers: bool,
+    /// What the triggers have reported.
+    pub(super) notices: Vec<Notice>,
     /// Memory of an incomplete record.
     pub(super) held: Held,
     /// In a simple query, the statements that follow the COPY.
@@ -79,6 +84,8 @@ impl Load {
             inserts: Vec::new(),
             rows_inserted: 0,
             defers_checks: false,
+            has_triggers: false,
+            notices: Vec::new(),
             held,
             query: None,
         }
@@ -179,6 +186,11 @@ impl Load {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn keep_notices(&mut self, notices: Vec<Notice>) {
+        let room = NOTICES_MAX - self.notices.len();
+        self.notices.extend(notices.into_iter().take(room));
     }
 
     pub(super) fn context(&self, line: u64) -> String {

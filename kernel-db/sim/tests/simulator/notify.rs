@@ -109,10 +109,15 @@ impl Body for Statement {
                 value,
                 notifies,
             } => {
+                // A client repeats an operation whose outcome is unknown.
+                if store.get_to_write(&key(row), slot_of(row.1))?.is_some() {
+                    return Ok(0);
+                }
                 store.put_at(key(row), encode(&[value]), slot_of(row.1))?;
                 if notifies {
                     notifications::append(store, notification(row.1))?;
                 }
+                return Ok(1);
             }
             Self::Lock => {
                 let (mode, wait) = (LockMode::Update, WaitPolicy::Wait);
@@ -156,7 +161,7 @@ pub async fn run(
         value,
         notifies,
     };
-    match job {
+    let written = match job {
         NotifyJob::SendAtCommit(op) => run(put((SENT, op), 1, false)).await?,
         NotifyJob::Send(op) => run(put((SENT, op), 1, true)).await?,
         NotifyJob::Listen => run(Statement::Check).await?,
@@ -168,7 +173,7 @@ pub async fn run(
         }
     };
     txn.lock_writes(bounds).await?;
-    if let NotifyJob::SendAtCommit(op) = job {
+    if let (NotifyJob::SendAtCommit(op), 1) = (job, written) {
         txn.append_notifications(notification(op), bounds).await?;
     }
     txn.commit_locked(None).await.map(drop)

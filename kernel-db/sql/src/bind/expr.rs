@@ -23,6 +23,10 @@ impl Binder<'_> {
         match e {
             E::Identifier(id) => self.name(id),
             E::CompoundIdentifier(parts) => self.qualified_name(parts),
+            E::QualifiedWildcard(name, _) if self.spread(name).is_some() => {
+                let record = super::object_name(name)?.1;
+                self.name(&ast::Ident::with_quote('"', record))
+            }
             E::Value(value) => self.literal(value),
             E::BinaryOp { left, op, right } => self.binary(left, op, right),
             E::UnaryOp { op, expr } => self.unary(*op, expr),

@@ -142,10 +142,11 @@ impl Binder<'_> {
     }
 
     fn values_in_scope(&mut self, rows: &[ast::Parens<Vec<ast::Expr>>]) -> Result<Query> {
+        let rows: Vec<_> = rows.iter().map(|row| self.spread_all(row)).collect();
         let width = rows.first().map_or(0, |r| r.len());
         let mut by_column: Vec<Vec<Typed>> =
             (0..width).map(|_| Vec::with_capacity(rows.len())).collect();
-        for row in rows {
+        for row in &rows {
             if row.len() != width {
                 return Err(uneven_values());
             }

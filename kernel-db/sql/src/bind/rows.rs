@@ -235,8 +235,13 @@ pub(super) fn field_of(record: Expr, index: usize, data_type: DataType) -> Typed
 /// Gives the fields of a record their names. If `may_be_missing`, an outer join can produce the
 /// record, and one whose fields are all NULL is taken for the missing row, which is NULL.
 pub(super) fn with_names(record: Expr, names: Vec<String>, may_be_missing: bool) -> Typed {
+    with_names_unless(record, names, Expr::Const(Value::Bool(may_be_missing)))
+}
+
+/// As [`with_names`], with a condition that is known only at run time.
+pub(super) fn with_names_unless(record: Expr, names: Vec<String>, may_be_missing: Expr) -> Typed {
     let names = Expr::Const(Value::Record(Record::of_names(names)));
-    let args = vec![record, names, Expr::Const(Value::Bool(may_be_missing))];
+    let args = vec![record, names, may_be_missing];
     Typed::new(named_record().applied_to(args), DataType::Record)
 }
 

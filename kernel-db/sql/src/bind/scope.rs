@@ -1,12 +1,14 @@
 //! Names that a query level can see.
 
+use std::borrow::Cow;
+
 use sqlparser::ast;
 
-use super::rows::with_names;
+use super::rows::{with_names, with_names_unless};
 use super::{Binder, Typed, ident};
 use crate::functions::set::Columns;
 use crate::plan::Expr;
-use crate::prepare::Name;
+use crate::prepare::{IS_ROW, Name};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
@@ -174,10 +176,18 @@ impl Binder<'_> {
             }
             Name::Row(slots) => {
                 let fields = slots.iter().map(|slot| Expr::Param(*slot));
-                with_names(
+                let may_be_null = match self.names.get(&format!("{name}.{IS_ROW}")) {
+                    Some(Name::Slot(slot)) => Expr::IsBool {
+                        expr: Box::new(Expr::Param(*slot)),
+                        want: true,
+                        negated: true,
+                    },
+                    _ => Expr::Const(Value::Bool(false)),
+                };
+                with_names_unless(
                     Expr::Row(fields.collect()),
                     self.field_names(name, slots),
-                    false,
+                    may_be_null,
                 )
             }
         })
@@ -301,6 +311,45 @@ impl Binder<'_> {
             let at = found.columns.iter().position(|(n, _)| n == column);
             at.map(|i| Self::place(depth, found.offset + i, found.columns[i].1))
         }))
+    }
+
+    /// For `name.*` of a record variable that no table hides: its fields, as `name.field`.
+    pub(super) fn spread(&self, name: &ast::ObjectName) -> Option<Vec<ast::Expr>> {
+        let [ast::ObjectNamePart::Identifier(record)] = &name.0[..] else {
+            return None;
+        };
+        let own = ident(record);
+        let is_hidden = self
+            .scopes
+            .iter()
+            .any(|scope| !matches!(scope.table(&own), Ok(None)));
+        let Name::Row(slots) = self.names.get(&own).filter(|_| !is_hidden)? else {
+            return None;
+        };
+        let field = |field| {
+            ast::Expr::CompoundIdentifier(vec![record.clone(), ast::Ident::with_quote('"', field)])
+        };
+        Some(
+            self.field_names(&own, slots)
+                .into_iter()
+                .map(field)
+                .collect(),
+        )
+    }
+
+    /// The values of a row of VALUES, with each `record.*` spread.
+    pub(super) fn spread_all<'e>(&self, row: &'e [ast::Expr]) -> Cow<'e, [ast::Expr]> {
+        let fields = |e: &ast::Expr| match e {
+            ast::Expr::QualifiedWildcard(name, _) => self.spread(name),
+            _ => None,
+        };
+        match row.iter().any(|e| fields(e).is_some()) {
+            true => row
+                .iter()
+                .flat_map(|e| fields(e).unwrap_or_else(|| vec![e.clone()]))
+                .collect(),
+            false => Cow::Borrowed(row),
+        }
     }
 
     /// 42702 for `name.*` where the name is a record's too.

@@ -142,6 +142,13 @@ impl Binder<'_> {
                     ast::SelectItemQualifiedWildcardKind::ObjectName(name),
                     _,
                 ) => {
+                    if let Some(fields) = self.spread(name) {
+                        for field in &fields {
+                            let bound = self.expr(field)?;
+                            self.add_column(&mut selected, bound, column_name(field), types)?;
+                        }
+                        continue;
+                    }
                     let (_, table) = object_name(name)?;
                     let columns = self.wildcard(Some(&table));
                     selected.append(columns.map_err(|e| self.at(e, super::name_span(name)))?);

@@ -144,7 +144,7 @@ impl Binder<'_> {
             let mut rows = Vec::with_capacity(values.rows.len());
             self.scopes.push(Scope::default());
             for row in &values.rows {
-                let made = self.full_row(table, targets, Some(row));
+                let made = self.full_row(table, targets, Some(&self.spread_all(row)));
                 match made {
                     Ok(made) => rows.push(made),
                     Err(e) => {

@@ -55,16 +55,16 @@ pub struct Answers {
 }
 
 impl SessionCall {
-    /// The call that has ended a run with this error, if one has.
-    pub fn of_error(error: &Error) -> Option<Self> {
+    /// The call that has ended a run with this error, and how many answers the run had used.
+    pub fn of_error(error: &Error) -> Option<(Self, usize)> {
         let detail = error
             .get_detail()
             .filter(|_| error.is_retry(SESSION_LOCK))?;
         serde_json::from_str(detail).ok()
     }
 
-    fn into_error(self) -> Error {
-        let detail = serde_json::to_string(&self).unwrap_or_default();
+    fn into_error(self, used: usize) -> Error {
+        let detail = serde_json::to_string(&(self, used)).unwrap_or_default();
         Error::retry(
             SESSION_LOCK,
             "a session's advisory lock cannot be used here",
@@ -121,7 +121,12 @@ pub fn describe(key: &[u8]) -> Option<(u32, u32, u32, i16)> {
     let first = i64::from_be_bytes(*numbers.first_chunk()?);
     let last = i64::from_be_bytes(*numbers.last_chunk()?);
     let class = if *count == 1 { first >> 32 } else { first };
-    Some((u32::from_be_bytes(*database), class as u32, last as u32, (*count).into()))
+    Some((
+        u32::from_be_bytes(*database),
+        class as u32,
+        last as u32,
+        (*count).into(),
+    ))
 }
 
 pub fn mode(shared: bool) -> LockMode {
@@ -160,7 +165,7 @@ fn ask(call: SessionCall, ctx: &mut ExecCtx<'_>) -> Result<bool> {
     let used = ctx.answers.used.get(&call).copied().unwrap_or(0);
     let given = ctx.answers.given.get(&call);
     let Some(&answer) = given.and_then(|given| given.get(used)) else {
-        return Err(call.into_error());
+        return Err(call.into_error(ctx.answers.used.values().sum()));
     };
     ctx.answers.used.insert(call, used + 1);
     Ok(answer)

@@ -24,7 +24,6 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
 
 pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
-    triggers::begin_statement(&insert.rules, ctx)?;
     let frame = Frame::new(params);
     let is_one = matches!(&insert.source, InsertSource::Values(rows) if rows.len() == 1);
     let mut writer = Writer {
@@ -37,11 +36,14 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     // Beside other transactions each key is locked, at another node perhaps: all of them at once.
     let together = insert.subqueries || ctx.store.takes_locks();
     match &insert.source {
-        InsertSource::Values(rows) if rows.len() > 1 && together => {
+        InsertSource::Values(rows) if insert.subqueries || rows.len() > 1 && together => {
             let made: Result<Vec<_>> = rows.iter().map(|e| eval_all(e, &frame, ctx)).collect();
-            writer.put_all(made?, ctx)?;
+            let made = made?;
+            triggers::begin_statement(&insert.rules, ctx)?;
+            writer.put_all(made, ctx)?;
         }
         InsertSource::Values(rows) => {
+            triggers::begin_statement(&insert.rules, ctx)?;
             for exprs in rows {
                 let row = eval_all(exprs, &frame, ctx)?;
                 writer.put_one(row, ctx)?;
@@ -53,6 +55,7 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
             query::run(query, &frame, ctx, &mut |ctx, row| {
                 spool.push(row, ctx).map(|()| true)
             })?;
+            triggers::begin_statement(&insert.rules, ctx)?;
             let mut made = Vec::new();
             for batch in spool.batches() {
                 for row in batch? {

@@ -61,6 +61,7 @@ pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
 pub use state::TxnState;
+pub(super) use triggers::set_copying;
 
 /// Calls of functions within functions.
 pub const CALL_DEPTH_MAX: u32 = 64;

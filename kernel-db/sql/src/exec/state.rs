@@ -14,6 +14,7 @@ pub struct TxnState {
     pub deferred: super::Deferred,
     /// How many index entries with a stamp the transaction has written.
     pub(super) stamps: u32,
+    pub(super) copying: Option<Box<super::triggers::Copying>>,
     pub outbox: super::notify::Outbox,
     pub advisory: super::advisory::Held,
 }

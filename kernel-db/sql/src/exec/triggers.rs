@@ -12,11 +12,38 @@ use crate::plan::{BoundTrigger, RowRules};
 use kernel_base::error::{Error, Result};
 
 /// An AFTER trigger with its arguments.
+#[derive(Clone, Debug)]
 pub(super) struct Queued {
     trigger: Arc<BoundTrigger>,
     arguments: Vec<Value>,
     /// Of the arguments of this and all earlier entries.
     bytes: u64,
+}
+
+/// COPY inserts in several statements, which are one statement for the triggers.
+#[derive(Clone, Debug, Default)]
+pub struct Copying {
+    /// The statement's triggers have been handled.
+    has_begun: bool,
+    queued: rpds::VectorSync<Queued>,
+    bytes: u64,
+}
+
+/// `SET CONSTRAINTS pg_catalog.copy_triggers`: DEFERRED before a COPY, and IMMEDIATE after it.
+pub fn set_copying(is_copying: bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let ended = std::mem::replace(&mut ctx.state.copying, is_copying.then(Box::default));
+    call_all(
+        ended
+            .iter()
+            .flat_map(|copy| copy.queued.iter().cloned())
+            .collect(),
+        ctx,
+    )
+}
+
+/// The COPY that the running statement is a part of.
+fn copying<'c>(ctx: &'c mut ExecCtx<'_>) -> Option<&'c mut Copying> {
+    ctx.state.copying.as_deref_mut().filter(|_| ctx.depth == 0)
 }
 
 type Row<'a> = Option<&'a [Value]>;
@@ -51,11 +78,11 @@ fn if_due(
     Ok(holds.then_some(arguments))
 }
 
-fn row_triggers<'r>(
-    rules: &'r RowRules,
+fn row_triggers(
+    rules: &RowRules,
     is_before: bool,
     (has_old, has_new): (bool, bool),
-) -> impl Iterator<Item = &'r Arc<BoundTrigger>> {
+) -> impl Iterator<Item = &Arc<BoundTrigger>> {
     let event = match (has_old, has_new) {
         (false, _) => TriggerEvent::Insert,
         (true, true) => TriggerEvent::Update,
@@ -131,20 +158,17 @@ fn adopt(
         let message = "returned row structure does not match the structure of the triggering table";
         return Err(Error::new("42804", message));
     }
-    // The statement was routed by the keys that it assigns itself.
     let links = rules.parents.iter().map(|link| &link.child);
-    let mut keys = links
-        .flat_map(|side| side.columns.iter().copied())
-        .chain(rules.table.partition_column());
-    if keys.any(|column| {
-        returned
-            .get(column)
-            .is_some_and(|value| *value != row[column])
-    }) {
-        ctx.leave_partition()?;
-    }
+    let keys = links.flat_map(|side| side.columns.iter().copied());
+    let keys = keys.chain(rules.table.partition_column());
+    let routed: Vec<_> = keys.map(|key| (key, row[key].clone())).collect();
     row[..returned.len()].clone_from_slice(returned);
-    write::generate(rules, row, ctx)
+    write::generate(rules, row, ctx)?;
+    // The statement was routed by the keys that it assigns itself.
+    match routed.iter().all(|(key, value)| row[*key] == *value) {
+        true => Ok(()),
+        false => ctx.leave_partition(),
+    }
 }
 
 /// 27000 if a BEFORE trigger has changed a row that its statement is about to change.
@@ -155,7 +179,7 @@ pub(super) fn check_untouched(
     verb: &str,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    if !rules.has_before_row_trigger() {
+    if !rules.triggers.iter().any(|own| own.call.trigger.is_before) {
         return Ok(());
     }
     let (key, slot) = (
@@ -213,7 +237,9 @@ fn queue(
 /// Runs the BEFORE triggers of a statement, and queues its AFTER triggers.
 #[inline]
 pub(super) fn begin_statement(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    if rules.triggers.is_empty() {
+    if rules.triggers.is_empty()
+        || copying(ctx).is_some_and(|copy| std::mem::replace(&mut copy.has_begun, true))
+    {
         return Ok(());
     }
     for trigger in rules
@@ -239,7 +265,17 @@ pub(super) fn begin_statement(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result
 
 /// Runs the AFTER triggers that were queued from `first` on.
 pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let mut queued = ctx.queued.split_off(first);
+    let queued = ctx.queued.split_off(first);
+    let Some(copy) = copying(ctx) else {
+        return call_all(queued, ctx);
+    };
+    copy.bytes += queued.last().map_or(0, |last| last.bytes);
+    copy.queued.extend(queued);
+    let bytes = copy.bytes;
+    ctx.env.budget.check_result(bytes)
+}
+
+fn call_all(mut queued: Vec<Queued>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     queued.sort_by_key(|entry| !entry.trigger.call.trigger.is_per_row);
     for entry in queued {
         call(&entry.trigger.function, entry.arguments, ctx)?;

@@ -322,21 +322,63 @@ fn locked(
     Ok(rows)
 }
 
+#[inline]
+fn new_row(
+    update: &Update,
+    row: &[Value],
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<Value>> {
+    let (rules, seen) = (&update.rules, frame.with_row(row));
+    assigned(
+        rules,
+        &row[..rules.types.len()],
+        &update.assignments,
+        &seen,
+        ctx,
+    )
+}
+
+/// Appends its new row to each row that `targets` has found.
+fn with_new_rows(
+    update: &Update,
+    found: Spool,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Spool> {
+    let mut computed = Spool::default();
+    for batch in found.batches() {
+        for mut row in locked(&update.rules, batch, update_lock(&update.rules), ctx)? {
+            row.extend(new_row(update, &row, frame, ctx)?);
+            computed.push(row, ctx)?;
+        }
+    }
+    Ok(computed)
+}
+
 pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
     let frame = Frame::new(params);
     let rules = &update.rules;
     let width = rules.table.columns.len();
     let filter = update.filter.as_ref();
     let lock = update_lock(rules);
+    let mut found = targets(rules, &update.steps, filter, lock, &frame, ctx)?;
+    // A subquery must not see what the triggers write, so the new rows are computed first.
+    let is_computed = update.subqueries && !rules.triggers.is_empty();
+    if is_computed {
+        found = with_new_rows(update, found, &frame, ctx)?;
+    }
     triggers::begin_statement(rules, ctx)?;
-    let found = targets(rules, &update.steps, filter, lock, &frame, ctx)?;
     // A subquery must not see the statement's writes, so these wait: each old row with its new one.
     let mut postponed = Spool::default();
     let (mut returned, mut count) = (Vec::new(), 0);
     for batch in found.batches() {
         for mut row in locked(rules, batch, lock, ctx)? {
-            let (old, seen) = (&row[..width], frame.with_row(&row));
-            let mut new = assigned(rules, old, &update.assignments, &seen, ctx)?;
+            let mut new = match is_computed {
+                true => row.split_off(row.len() - width),
+                false => new_row(update, &row, &frame, ctx)?,
+            };
+            let old = &row[..width];
             if !triggers::before_row(rules, Some(old), Some(&mut new), ctx)? {
                 continue;
             }
@@ -366,8 +408,8 @@ pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let rules = &delete.rules;
     let width = rules.table.columns.len();
     let filter = delete.filter.as_ref();
-    triggers::begin_statement(rules, ctx)?;
     let found = targets(rules, &delete.steps, filter, WRITE_LOCK, &frame, ctx)?;
+    triggers::begin_statement(rules, ctx)?;
     // A subquery of RETURNING must not see the statement's writes.
     let postpones = delete.subqueries && delete.returning.is_some();
     let mut postponed = Spool::default();

@@ -88,15 +88,8 @@ pub fn plan(
             driver = Some(*step);
         }
         if i == 0 {
-            // The only row of a table, which a whole key names, says nothing of the order of what is joined to it.
-            let own = step.offset..step.offset + step.width;
-            let settled = |(place, _): &(usize, bool)| {
-                own.contains(place) || planned.known.iter().any(|(known, _)| known == place)
-            };
-            planned.sorted = sorted && order.is_some_and(|o| o.iter().all(settled));
-            if !planned.sorted && order.is_some_and(|order| !order.is_empty()) {
-                break_ties_by_stamp(step);
-            }
+            planned.sorted =
+                order.is_some_and(|order| settle_order(step, order, sorted, &planned.known));
         }
         prefix = if is_wide(step) || prefix == Before::Wide {
             Before::Wide
@@ -105,6 +98,20 @@ pub fn plan(
         };
     }
     planned
+}
+
+/// Returns true if the first step delivers all rows in `order`. `is_sorted`: its own rows are.
+fn settle_order(step: &mut Step, order: &Order, is_sorted: bool, known: &[(usize, Expr)]) -> bool {
+    // The only row of a table, which a whole key names, says nothing of the order of what is joined to it.
+    let own = step.offset..step.offset + step.width;
+    let settled = |(place, _): &(usize, bool)| {
+        own.contains(place) || known.iter().any(|(known, _)| known == place)
+    };
+    let is_sorted = is_sorted && order.iter().all(settled);
+    if !is_sorted && !order.is_empty() {
+        break_ties_by_stamp(step);
+    }
+    is_sorted
 }
 
 /// PostgreSQL finds equal index keys in the order of insertion, and queues in tables rely on that.

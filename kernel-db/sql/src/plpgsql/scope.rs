@@ -34,8 +34,8 @@ struct Record {
     known: BTreeMap<String, Vec<usize>>,
     /// Of a declared row type: never another shape.
     fixed: bool,
-    /// NEW or OLD of a trigger that has no such row. As a whole it is NULL.
-    is_absent: bool,
+    /// The slot of [`prepare::IS_ROW`], in a trigger function.
+    is_row: Option<usize>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -57,6 +57,8 @@ pub struct Scopes {
     pub positional: Vec<usize>,
     /// Where a column has a variable's name too, it is meant.
     pub columns_win: bool,
+    /// A trigger must tell NULL from a row of NULLs.
+    pub is_trigger: bool,
 }
 
 impl Scopes {
@@ -110,6 +112,9 @@ impl Scopes {
         });
         let record = self.records.len() - 1;
         self.bind(name, Variable::Record(record), false)?;
+        if self.is_trigger {
+            self.track_null(record)?;
+        }
         Ok(record)
     }
 
@@ -174,8 +179,15 @@ impl Scopes {
         self.records[record].fixed = true;
     }
 
-    pub fn set_absent(&mut self, record: usize, is_absent: bool) {
-        self.records[record].is_absent = is_absent;
+    /// Gives a record its slot for [`prepare::IS_ROW`].
+    pub fn track_null(&mut self, record: usize) -> Result<usize> {
+        let slot = self.slot(DataType::Bool)?;
+        self.records[record].is_row = Some(slot);
+        Ok(slot)
+    }
+
+    pub fn is_row_slot(&self, record: usize) -> Option<usize> {
+        self.records[record].is_row
     }
 
     fn field(&mut self, record: usize, column: &Column) -> Result<usize> {
@@ -312,10 +324,11 @@ impl Scopes {
                     let name = format!("{prefix}.{field}");
                     names.insert(name, prepare::Name::Slot(*slot));
                 }
-                let slots = match self.records[record].is_absent {
-                    true => Vec::new(),
-                    false => self.record_slots(record),
-                };
+                if let Some(slot) = self.records[record].is_row {
+                    let name = format!("{prefix}.{}", prepare::IS_ROW);
+                    names.insert(name, prepare::Name::Slot(slot));
+                }
+                let slots = self.record_slots(record);
                 names.insert(prefix, prepare::Name::Row(slots));
             }
         }

@@ -308,6 +308,22 @@ fn lookups_in_other_partitions_are_batched() {
 }
 
 #[test]
+fn a_plan_for_one_value_is_not_used_for_an_equal_one() {
+    let mut db = Database::with(
+        "CREATE TABLE n (id int PRIMARY KEY, x numeric, v int);
+         CREATE INDEX ON n (v) WHERE x = 1;
+         INSERT INTO n VALUES (1, 1, 1)",
+    );
+    let sql = "SELECT $1::numeric::text FROM n WHERE x = $1";
+    let prepared = std::sync::Arc::new(db.prepare(sql).unwrap());
+    for text in ["1", "1.00"] {
+        let number = kernel_sql::text::from_text(text, kernel_sql::DataType::Numeric).unwrap();
+        let found = db.run_prepared(prepared.clone(), &[number]).unwrap();
+        assert_eq!(found.rows, [[kernel_sql::Value::text(text)]]);
+    }
+}
+
+#[test]
 fn the_value_of_a_parameter_selects_a_partial_index() {
     use kernel_sql::Value;
     let mut db = Database::with(&format!(

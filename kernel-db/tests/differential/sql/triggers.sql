@@ -123,3 +123,46 @@ DELETE FROM heap;
 CREATE FUNCTION narrow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN ROW(1); END $$;
 CREATE TRIGGER narrow BEFORE INSERT ON heap FOR EACH ROW EXECUTE FUNCTION narrow();
 INSERT INTO heap VALUES (3, 3);
+-- A generated key follows the row that a trigger has changed.
+CREATE TABLE g (a int, k int GENERATED ALWAYS AS (a + 1) STORED PRIMARY KEY, z int);
+CREATE FUNCTION bump() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.a := NEW.a + 1; RETURN NEW; END $$;
+CREATE TRIGGER bump BEFORE UPDATE ON g FOR EACH ROW EXECUTE FUNCTION bump();
+INSERT INTO g (a) VALUES (1);
+UPDATE g SET z = 1 WHERE k = 2;
+SELECT * FROM g WHERE k = 3;
+INSERT INTO g (a) VALUES (2);
+-- A record that is NULL is not a row of NULLs.
+CREATE TABLE n (a int, b int);
+CREATE FUNCTION nulls() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE r record; s n;
+BEGIN
+  IF TG_TABLE_NAME = 'other' THEN NEW.absent := 1; END IF;
+  CASE coalesce(NEW.a, OLD.a, 0)
+    WHEN 1 THEN NEW := NULL;
+    WHEN 2 THEN RETURN s;
+    WHEN 3 THEN r := NEW; RETURN r;
+    WHEN 4 THEN IF TG_OP = 'DELETE' THEN NEW := OLD; END IF;
+    ELSE s := NEW; NEW := s;
+  END CASE;
+  RETURN NEW;
+END $$;
+CREATE TRIGGER nulls BEFORE INSERT OR DELETE ON n FOR EACH ROW EXECUTE FUNCTION nulls();
+INSERT INTO n VALUES (1), (2), (3), (4), (NULL) RETURNING *;
+DELETE FROM n RETURNING *;
+-- A statement does not see what its triggers write.
+CREATE TABLE e (k int PRIMARY KEY, v int8);
+CREATE TABLE audit (k int, v int8, op text);
+CREATE FUNCTION add() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO e VALUES (9, 0); RETURN NULL; END $$;
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO audit SELECT NEW.*, TG_OP;
+  IF NEW.* IS DISTINCT FROM OLD.* THEN INSERT INTO audit VALUES (OLD.*, 'old'); END IF;
+  RETURN NEW;
+END $$;
+CREATE TRIGGER add BEFORE DELETE ON e EXECUTE FUNCTION add();
+CREATE TRIGGER audit BEFORE UPDATE ON e FOR EACH ROW EXECUTE FUNCTION audit();
+INSERT INTO e VALUES (1, 0), (2, 5);
+UPDATE e SET v = (SELECT count(*) FROM audit WHERE audit.k <= e.k);
+SELECT * FROM audit;
+DELETE FROM e;
+SELECT * FROM e;

@@ -20,6 +20,8 @@ use kernel_sql::exec::advisory::{
 
 /// Of one statement, which runs once more for each.
 const CALLS_MAX: usize = 2 * LOCKS_MAX;
+/// Answers that a run may leave unused, because the rows or the keys have changed meanwhile.
+const UNUSED_MAX: usize = 32;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A leader drops the locks of a gateway that has been silent for a little longer.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,10 +75,15 @@ impl SessionCalls {
         self.used = Some(last_run.used);
     }
 
-    /// The locks that only an earlier run has asked for. The client has not learnt of them.
+    /// The locks that only a failed or an earlier run has asked for. The client has not learnt of them.
     fn unused(&self) -> impl Iterator<Item = (&AdvisoryKey, bool, u32)> {
         self.answers.given.iter().filter_map(|(call, given)| {
-            let used = self.used.as_ref()?.get(call).copied().unwrap_or(0);
+            let used = self
+                .used
+                .as_ref()
+                .and_then(|used| used.get(call))
+                .copied()
+                .unwrap_or(0);
             let granted = given.iter().skip(used).filter(|granted| **granted).count();
             match call {
                 SessionCall::Lock { key, shared, .. } => Some((key, *shared, granted as u32)),
@@ -102,7 +109,7 @@ impl Drop for SessionCalls {
         let Some(connection) = self.connection.upgrade() else {
             return;
         };
-        for ((key, shared), count) in &self.releases {
+        for ((key, shared), count) in self.releases.iter().filter(|_| self.used.is_some()) {
             connection.locks.unlock(key, *shared, *count);
         }
         for (key, shared, count) in self.unused() {
@@ -116,14 +123,18 @@ impl Gateway {
     pub(super) async fn serve_session_call(
         &self,
         pid: i32,
-        call: SessionCall,
+        (call, used): (SessionCall, usize),
         calls: &RefCell<SessionCalls>,
         bounds: &Bounds,
     ) -> Result<()> {
         let connection = self.connections.borrow().get(&pid).cloned();
         let connection =
             connection.ok_or_else(|| Error::new("08003", "the connection has ended"))?;
-        if calls.borrow().count >= CALLS_MAX {
+        if calls.borrow().count > used + UNUSED_MAX {
+            let what =
+                "a session's advisory lock on a key that changes when its statement is repeated";
+            return Err(Error::unsupported(what).hint("compute the key in an earlier statement"));
+        } else if calls.borrow().count >= CALLS_MAX {
             let message =
                 format!("a statement may lock and unlock for its session {CALLS_MAX} times");
             return Err(Error::new("54000", message));

@@ -32,11 +32,8 @@ impl Clients {
         if let Some(job) = self.contended(op, rng) {
             return job;
         }
-        if self.changes_schema && rng.range(0, 3) == 0 {
-            return Job::Schema(SchemaJob::draw(rng));
-        }
-        if self.notifies && rng.range(0, 3) == 0 {
-            return Job::Notify(NotifyJob::draw(op, rng));
+        if let Some(job) = self.beside_rows(op, rng) {
+            return job;
         }
         if lane < self.counting && rng.range(0, 10) == 0 {
             return self.rank(group as u64, op, rng);
@@ -94,6 +91,17 @@ impl Clients {
                 rows: self.snapshot_rows(rng),
             },
         }
+    }
+
+    /// A schema change, a notification or an advisory lock, in some runs.
+    fn beside_rows(&self, op: u64, rng: &mut Rng) -> Option<Job> {
+        if self.changes_schema && rng.range(0, 3) == 0 {
+            return Some(Job::Schema(SchemaJob::draw(rng)));
+        }
+        if self.notifies && rng.range(0, 3) == 0 {
+            return Some(Job::Notify(NotifyJob::draw(op, rng)));
+        }
+        None
     }
 
     /// A job that is likely to wait for another of its kind, in some runs.

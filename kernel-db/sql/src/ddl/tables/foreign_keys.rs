@@ -300,10 +300,14 @@ impl Change<'_> {
 
     pub(super) fn set_constraints(&mut self, names: Option<&[Name]>, deferred: bool) -> Result<()> {
         if let Some([name]) = names
-            && (name.schema.as_deref(), name.name.as_str())
-                == (Some("pg_catalog"), "self_references")
+            && name.schema.as_deref() == Some("pg_catalog")
         {
-            return self.with_executor(|ctx| exec::Deferred::set_self_references(deferred, ctx));
+            if name.name == "self_references" {
+                return self
+                    .with_executor(|ctx| exec::Deferred::set_self_references(deferred, ctx));
+            } else if name.name == "copy_triggers" {
+                return self.with_executor(|ctx| exec::set_copying(deferred, ctx));
+            }
         }
         let mut ids = Vec::new();
         for name in names.unwrap_or_default() {

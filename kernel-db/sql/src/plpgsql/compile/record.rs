@@ -9,13 +9,15 @@ use crate::bind::object_name;
 use crate::plpgsql::ast::{Fragment, Name};
 use crate::plpgsql::code::{Code, Place};
 use crate::plpgsql::scope::Variable;
+use crate::prepare::IS_ROW;
 use kernel_base::error::{Error, Result};
 
 impl Compiler<'_> {
     pub(super) fn assign_record(&mut self, record: usize, value: &Fragment) -> Result<Code> {
         let expr = parse_expression(&value.text).map_err(|e| self.locate(e, value))?;
         if matches!(&expr, Expr::Value(v) if v.value == ast::Value::Null) {
-            let slots = self.scopes.record_slots(record);
+            let mut slots = self.scopes.record_slots(record);
+            slots.extend(self.scopes.is_row_slot(record));
             let into = slots.iter().map(|s| self.place(*s, DataType::Unknown));
             return Ok(Code::AssignRow {
                 query: None,
@@ -34,10 +36,30 @@ impl Compiler<'_> {
         };
         let places = slots.iter().enumerate();
         let into: Vec<Place> = places.map(|(i, slot)| self.place(*slot, from(i))).collect();
-        Ok(Code::AssignRow {
-            query: Some(query),
-            into,
-        })
+        let query = Some(query);
+        let assign = Code::AssignRow { query, into };
+        let Some(slot) = self.scopes.is_row_slot(record) else {
+            return Ok(assign);
+        };
+        let text = match self.record_named(&expr) {
+            Some(_) => format!("{expr}.\"{IS_ROW}\""),
+            None => "true".to_string(),
+        };
+        let is_row = self.value(&Fragment { text, at }, DataType::Bool)?;
+        let mark = Code::Assign(self.place(slot, DataType::Bool), is_row);
+        let (arms, otherwise) = (Vec::new(), vec![assign, mark]);
+        Ok(Code::If { arms, otherwise })
+    }
+
+    /// The record variable that an expression is.
+    fn record_named(&self, expr: &Expr) -> Option<usize> {
+        let Expr::Identifier(name) = expr else {
+            return None;
+        };
+        match self.scopes.resolve(&vec![crate::bind::ident(name)])? {
+            (Variable::Record(record), _) => Some(record),
+            _ => None,
+        }
     }
 
     /// A query whose row is the value's.

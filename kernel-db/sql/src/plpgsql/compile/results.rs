@@ -13,6 +13,19 @@ use kernel_base::error::{Error, Result};
 
 impl Compiler<'_> {
     pub(super) fn assign(&mut self, target: &Name, value: &Fragment) -> Result<Code> {
+        // A trigger function may serve several tables, with a branch for each.
+        if let [record, field] = &target[..]
+            && self.scopes.is_trigger
+            && self.scopes.resolve(target).is_none()
+            && matches!(
+                self.scopes.resolve(&vec![record.clone()]),
+                Some((Variable::Record(_), _))
+            )
+        {
+            self.deferred = true;
+            let message = format!("record \"{record}\" has no field \"{field}\"");
+            return Err(Error::new("42703", message));
+        }
         let slot = match self.scopes.target(target)? {
             Variable::Scalar(slot) => slot,
             Variable::Record(record) => return self.assign_record(record, value),

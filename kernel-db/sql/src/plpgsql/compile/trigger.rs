@@ -17,6 +17,7 @@ impl Compiler<'_> {
             data_type: def.data_type,
         };
         let columns: Vec<Column> = definitions.iter().map(column).collect();
+        let mut records = Vec::new();
         for (name, is_present) in [("new", call.has_new()), ("old", call.has_old())] {
             let record = self.scopes.declare_record(name)?;
             for (slot, def) in self
@@ -28,9 +29,18 @@ impl Compiler<'_> {
                 self.scopes.slots[slot].max_len = def.max_len;
             }
             self.scopes.fix(record);
-            self.scopes.set_absent(record, !is_present);
+            records.push((record, is_present));
         }
         self.inputs = self.scopes.slots.len();
+        self.scopes.is_trigger = true;
+        for (record, is_present) in records {
+            let slot = self.scopes.track_null(record)?;
+            self.constants.push((slot, Value::Bool(is_present)));
+        }
+        self.declare_trigger_variables(call)
+    }
+
+    fn declare_trigger_variables(&mut self, call: &TriggerCall) -> Result<()> {
         let (table, trigger) = (&call.table, &call.trigger);
         let arguments = trigger
             .arguments
