@@ -45,6 +45,7 @@ pub fn command(statement: &Statement) -> Result<(SessionCommand, Vec<Column>)> {
                 name: (name != "all").then_some(name),
             }
         }
+        Statement::Execute { .. } => return Err(Error::unsupported("EXECUTE within a statement")),
         Statement::Copy { .. } => {
             return Err(Error::unsupported("COPY")
                 .hint("use INSERT with several rows, or pipelined inserts"));
