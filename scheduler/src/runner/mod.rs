@@ -4,7 +4,7 @@
 //! when the task's first process ends, when the worker's socket closes, and when the worker's lease
 //! runs out. A worker that is killed or suspended therefore leaves no task running.
 //!
-//! * [`serve`] is the body of a runner process.
+//! * [`serve()`] is the body of a runner process.
 //! * [`Runners`] is the worker's side: it starts runners and reuses idle ones.
 //!
 //! Left out: without a cgroup, a process that has left its session survives if its runner is

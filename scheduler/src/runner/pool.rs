@@ -58,7 +58,7 @@ pub struct Link {
 }
 
 impl Runners {
-    /// `program` with `args` must call [`serve`](super::serve), as `dbos runner` does.
+    /// `program` with `args` must call [`serve`](super::serve()), as `dbos runner` does.
     pub fn new(program: PathBuf, args: Vec<OsString>, cgroup: Option<Delegation>) -> Self {
         Self {
             program,
