@@ -194,8 +194,13 @@ fn parses_every_procedure_of_the_services() {
             .join("../..")
             .join(service)
             .join("sql");
-        for entry in std::fs::read_dir(folder).unwrap() {
-            let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
+        let mut pending = vec![folder];
+        while let Some(path) = pending.pop() {
+            if let Ok(entries) = std::fs::read_dir(&path) {
+                pending.extend(entries.map(|entry| entry.unwrap().path()));
+                continue;
+            }
+            let text = std::fs::read_to_string(path).unwrap();
             let mut rest = text.as_str();
             while let Some((head, tail)) = rest.split_once("$$") {
                 let (body, after) = tail.split_once("$$").unwrap();
