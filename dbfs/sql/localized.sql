@@ -7,18 +7,13 @@ CREATE OR REPLACE FUNCTION dbfs_write(in_home int8, in_user text, in_parent text
 DECLARE
     f     record;
     other record;
-    done  int4 := 0;
     total int4 := octet_length(in_data);
     start int8;
-    block int8;
-    at    int4;  -- offset in the block
-    n     int4;  -- bytes of this block that are written
-    old   bytea;
 BEGIN
     UPDATE directory SET size = greatest(size, coalesce(in_offset, size) + total), version = version + 1,
                          modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind = 1 AND total > 0
-        RETURNING file_id, size, block_size INTO f;
+        RETURNING file_id, size, block_size, revision INTO f;
     IF NOT FOUND THEN
         SELECT kind, size, block_size INTO other FROM directory
             WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
@@ -38,6 +33,9 @@ BEGIN
         END IF;
         RETURN NULL;
     END IF;
+    IF f.revision IS NOT NULL THEN
+        PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
+    END IF;
     start := coalesce(in_offset, f.size - total);
     -- One whole block, as most writes are.
     IF total = f.block_size AND start % total = 0 THEN
@@ -45,31 +43,7 @@ BEGIN
             ON CONFLICT (home, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
         RETURN f.size;
     END IF;
-    WHILE done < total LOOP
-        block := (start + done) / f.block_size;
-        at := (start + done) % f.block_size;
-        n := least(f.block_size - at, total - done);
-        IF n = f.block_size THEN
-            INSERT INTO localized_file (home, file_id, block_no, data)
-                VALUES (in_home, f.file_id, block, substring(in_data, done + 1, n))
-                ON CONFLICT (home, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
-        ELSE
-            SELECT data INTO old FROM localized_file WHERE home = in_home AND file_id = f.file_id AND block_no = block;
-            IF NOT FOUND THEN
-                INSERT INTO localized_file (home, file_id, block_no, data)
-                    VALUES (in_home, f.file_id, block,
-                            decode(repeat('00', at), 'hex') || substring(in_data, done + 1, n));
-            ELSE
-                IF octet_length(old) < at THEN
-                    old := old || decode(repeat('00', at - octet_length(old)), 'hex');
-                END IF;
-                UPDATE localized_file
-                    SET data = substring(old, 1, at) || substring(in_data, done + 1, n) || substring(old, at + n + 1)
-                    WHERE home = in_home AND file_id = f.file_id AND block_no = block;
-            END IF;
-        END IF;
-        done := done + n;
-    END LOOP;
+    PERFORM fs.store_localized(in_home, f.file_id, f.block_size, start, in_data);
     RETURN f.size;
 END
 $$;
@@ -125,6 +99,7 @@ BEGIN
     END IF;
     UPDATE directory SET size = in_size, version = version + 1, modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
 END
 $$;
 
@@ -143,7 +118,10 @@ BEGIN
             UPDATE directory SET version = version + 1, modified_at = now()
                 WHERE home = in_home AND user_name = in_user AND parent = folder AND name = file AND kind = 1
                   AND octet_length(in_data[n]) > 0
-                RETURNING file_id, size, block_size::int8 INTO f;  -- int8, as what it is compared with
+                RETURNING file_id, size, block_size::int8, revision INTO f;  -- int8, as what it is compared with
+            IF f.revision IS NOT NULL THEN
+                PERFORM fs.follow_path_write(in_home, in_user, folder, file);
+            END IF;
         END IF;
         -- A whole block within the file changes nothing else.
         IF octet_length(in_data[n]) = f.block_size AND in_offsets[n] % f.block_size = 0

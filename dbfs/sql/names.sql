@@ -40,6 +40,8 @@ BEGIN
         ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'exists already: % in %', in_name, in_parent USING ERRCODE = '58P02';
+    ELSIF in_kind = 0 THEN
+        PERFORM fs.count_subdirectory(in_home, in_user, in_parent, 1);
     END IF;
 END
 $$;
@@ -66,8 +68,6 @@ CREATE OR REPLACE FUNCTION dbfs_rename(in_home int8, in_user text, in_parent tex
 LANGUAGE plpgsql AS $$
 DECLARE
     f        record;
-    below    int8;
-    held     int8 := 0;
     path     text := CASE WHEN in_parent = '/' THEN '/' || in_name ELSE in_parent || '/' || in_name END;
     new_path text := CASE WHEN in_new_parent = '/' THEN '/' || in_new_name ELSE in_new_parent || '/' || in_new_name END;
 BEGIN
@@ -89,19 +89,13 @@ BEGIN
         RAISE EXCEPTION 'exists already: % in %', in_new_name, in_new_parent USING ERRCODE = '58P02';
     END IF;
     IF f.kind = 0 THEN
-        -- Whoever makes something in a directory below holds its row: wait for him first. What he made may be a directory.
-        LOOP
-            PERFORM kind FROM directory
-                WHERE home = in_home AND user_name = in_user AND kind = 0
-                  AND (parent = path OR starts_with(parent, path || '/')) FOR UPDATE;
-            GET DIAGNOSTICS below = ROW_COUNT;
-            EXIT WHEN below = held;
-            held := below;
-        END LOOP;
-        UPDATE directory SET parent = new_path || substring(parent, length(path) + 1)
-            WHERE home = in_home AND user_name = in_user AND (parent = path OR starts_with(parent, path || '/'));
+        PERFORM fs.move_contents(in_home, in_user, path, new_path);
+        PERFORM fs.count_subdirectory(in_home, in_user, in_parent, -1);
+        PERFORM fs.count_subdirectory(in_home, in_user, in_new_parent, 1);
     END IF;
-    UPDATE directory SET parent = in_new_parent, name = in_new_name, modified_at = now()
+    -- An entry with POSIX attributes keeps its modification time.
+    UPDATE directory SET parent = in_new_parent, name = in_new_name,
+                         modified_at = CASE WHEN revision IS NULL THEN now() ELSE modified_at END
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
 END
 $$;
@@ -123,7 +117,7 @@ BEGIN
         IF old.kind = 0 THEN
             RAISE EXCEPTION '% in % is a directory', in_new_name, in_new_parent USING ERRCODE = '42809';
         END IF;
-        UPDATE directory SET name = in_old_name, modified_at = now()
+        UPDATE directory SET name = in_old_name, modified_at = CASE WHEN links > 1 THEN modified_at ELSE now() END
             WHERE home = in_home AND user_name = in_user AND parent = in_new_parent AND name = in_new_name;
     END IF;
     PERFORM dbfs_rename(in_home, in_user, in_parent, in_name, in_up_parent, in_up_name, in_new_parent, in_new_name);
@@ -139,13 +133,15 @@ CREATE OR REPLACE FUNCTION dbfs_give(in_home int8, in_user text, in_parent text,
 DECLARE
     f record;
 BEGIN
-    SELECT kind, file_id INTO f FROM directory
+    SELECT kind, file_id, links, xattrs INTO f FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name FOR UPDATE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such file: % in %', in_name, in_parent USING ERRCODE = '58P01';
     END IF;
     IF f.kind = 0 THEN
         RAISE EXCEPTION '% in % is a directory', in_name, in_parent USING ERRCODE = '42809';
+    ELSIF f.links > 1 THEN
+        RAISE EXCEPTION '% in % has other hard links', in_name, in_parent USING ERRCODE = '42809', HINT = 'copy the file';
     END IF;
     PERFORM dbfs_check_directory(in_to_home, in_to_user, in_up_parent, in_up_name);
     PERFORM kind FROM directory
@@ -154,8 +150,12 @@ BEGIN
         RAISE EXCEPTION 'exists already: % in %', in_new_name, in_new_parent USING ERRCODE = '58P02';
     END IF;
     UPDATE directory SET home = in_to_home, user_name = in_to_user, parent = in_new_parent, name = in_new_name,
-                         modified_at = now()
+                         modified_at = CASE WHEN revision IS NULL THEN now() ELSE modified_at END
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    IF f.xattrs > 0 THEN
+        UPDATE fs.xattr SET home = in_to_home, user_name = in_to_user
+            WHERE home = in_home AND user_name = in_user AND inode = f.file_id;
+    END IF;
     IF f.kind = 1 AND in_to_home <> in_home THEN
         UPDATE localized_file SET home = in_to_home WHERE home = in_home AND file_id = f.file_id;
     END IF;
@@ -170,6 +170,13 @@ DECLARE
     f record;
     path text;
 BEGIN
+    -- Only a tree that the procedures of the schema fs have used can have shared files.
+    PERFORM 1 FROM fs.tree WHERE home = in_home AND user_name = in_user;
+    IF FOUND THEN
+        IF fs.unlink_if_shared(in_home, in_user, in_parent, in_name) THEN
+            RETURN true;
+        END IF;
+    END IF;
     DELETE FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind = 1
           AND size <= 67108864 AND size <= 1024 * block_size::int8
@@ -194,7 +201,7 @@ BEGIN
     IF FOUND THEN
         RAISE EXCEPTION 'directory not empty: %', path USING ERRCODE = '55000';
     END IF;
-    DELETE FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    PERFORM fs.remove_name(in_home, in_user, in_parent, in_name, NULL);
     RETURN true;
 END
 $$;

@@ -10,48 +10,19 @@ $$;
 CREATE OR REPLACE FUNCTION dbfs_write_parallel(in_home int8, in_user text, in_parent text, in_name text, in_offset int8,
                                                in_data bytea) RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
-    f       record;
-    old     bytea;
-    content bytea := in_data;  -- of whole blocks, in the end
-    start   int8;              -- of in_data in the file
-    stop    int8;
-    first   int8;              -- blocks
-    last    int8;
-    head    int4;              -- bytes of the first block before in_data
-    used    int4;              -- bytes of the last block up to the end of in_data, 0 for all
-    edge    int8;              -- key of a block of which a part stays
+    f record;
 BEGIN
     UPDATE directory SET size = greatest(size, coalesce(in_offset, size) + octet_length(in_data)), version = version + 1,
                          modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind = 2
-        RETURNING file_id, size, block_size INTO f;
+        RETURNING file_id, size, block_size, revision INTO f;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such parallel file: % in %', in_name, in_parent USING ERRCODE = '58P01';
     END IF;
-    start := coalesce(in_offset, f.size - octet_length(in_data));
-    stop := start + octet_length(in_data);
-    first := start / f.block_size;
-    last := (stop - 1) / f.block_size;
-    head := start % f.block_size;
-    used := stop % f.block_size;
-    IF head > 0 THEN
-        edge := dbfs_block_key(f.file_id, first);
-        SELECT p.data INTO old FROM parallel_file p
-            WHERE p.block_key = edge AND p.file_id = f.file_id AND p.block_no = first;
-        old := substring(coalesce(old, decode('', 'hex')), 1, head);
-        content := old || decode(repeat('00', head - octet_length(old)), 'hex') || content;
+    IF f.revision IS NOT NULL THEN
+        PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
     END IF;
-    IF used > 0 AND stop < f.size THEN
-        edge := dbfs_block_key(f.file_id, last);
-        SELECT p.data INTO old FROM parallel_file p
-            WHERE p.block_key = edge AND p.file_id = f.file_id AND p.block_no = last;
-        content := content || substring(coalesce(old, decode('', 'hex')), used + 1);
-    END IF;
-    INSERT INTO parallel_file (block_key, file_id, block_no, data)
-        SELECT dbfs_block_key(f.file_id, b.n), f.file_id, b.n,
-               substring(content, ((b.n - first) * f.block_size)::int4 + 1, f.block_size)
-        FROM generate_series(first, last) AS b(n)
-        ON CONFLICT (block_key, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
+    PERFORM fs.store_parallel(f.file_id, f.block_size, f.size, coalesce(in_offset, f.size - octet_length(in_data)), in_data);
     RETURN f.size;
 END
 $$;
@@ -110,6 +81,7 @@ BEGIN
     END IF;
     UPDATE directory SET size = in_size, version = version + 1, modified_at = now(), cut_size = block_size
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
 END
 $$;
 
@@ -117,6 +89,12 @@ $$;
 CREATE OR REPLACE FUNCTION dbfs_delete_parallel(in_home int8, in_user text, in_parent text, in_name text) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
+    PERFORM 1 FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind = 2;
+    IF FOUND THEN
+        IF fs.unlink_if_shared(in_home, in_user, in_parent, in_name) THEN
+            RETURN;
+        END IF;
+    END IF;
     PERFORM dbfs_truncate_parallel(in_home, in_user, in_parent, in_name, 0);
     DELETE FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
 END
@@ -129,15 +107,21 @@ CREATE OR REPLACE FUNCTION dbfs_empty(in_home int8, in_user text, in_parent text
 DECLARE
     f record;
 BEGIN
-    SELECT kind, file_id, size, block_size INTO f FROM directory
+    SELECT kind, file_id, size, block_size, blocks INTO f FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind > 0 FOR UPDATE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such file: % in %', in_name, in_parent USING ERRCODE = '58P01';
     END IF;
-    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size)
-        VALUES (in_home, in_user, in_parent, in_old_name, f.kind, f.file_id, f.size, f.block_size, f.block_size);
     UPDATE directory SET file_id = in_file_id, size = 0, version = version + 1, modified_at = now()
-        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+        WHERE home = in_home AND file_id = f.file_id AND user_name = in_user;
+    PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
+    UPDATE fs.xattr SET inode = in_file_id WHERE home = in_home AND user_name = in_user AND inode = f.file_id;
+    -- The quota refuses a row that is inserted, but not one that stops being an alias.
+    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size, blocks, is_alias, revision)
+        VALUES (in_home, in_user, in_parent, in_old_name, f.kind, f.file_id, f.size, f.block_size, f.block_size, f.blocks,
+                true, 0);
+    UPDATE directory SET is_alias = NULL, revision = 1
+        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_old_name;
 END
 $$;
 
@@ -178,6 +162,7 @@ LANGUAGE plpgsql AS $$
 BEGIN
     UPDATE directory SET size = in_size, version = version + 1, modified_at = now()
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
 END
 $$;
 
@@ -225,6 +210,7 @@ BEGIN
     END IF;
     UPDATE directory SET block_size = in_block_size, cut_size = in_block_size, version = version + 1, modified_at = now()
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
     IF octet_length(content) = 0 THEN
         RETURN;
     ELSIF f.kind = 1 THEN

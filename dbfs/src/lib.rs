@@ -7,6 +7,7 @@
 //! it under one and renames it at the end.
 //!
 //! * [`FileSystem`]: users. [`Tree`]: one user's directories and files.
+//! * [`posix::Volume`]: the same tree by inode number, with modes, owners, links and locks.
 //! * Block size is data: an UPDATE of `fs_user.block_size` holds for files made by trees opened afterwards, one of `directory.block_size` for
 //!   an empty file. For a file with content it is refused (23514): [`Tree::set_block_size`] cuts that anew.
 
@@ -14,28 +15,38 @@ mod cached;
 mod content;
 mod many;
 mod path;
+pub mod posix;
 mod step;
 mod tree;
 
 use dbos_client::{Client, Error, PartitionKey, Result, field, first_field};
 
 pub use content::{PARALLEL_BLOCKS_MAX, WRITE_MAX};
-pub use path::{hidden_name, is_hidden_name};
+pub use path::{NAME_BYTES_MAX, hidden_name, is_hidden_name};
 pub use step::StepHook;
 pub use tree::{Entry, Kind, Stat, Tree};
 
+macro_rules! sql_file {
+    ($name:literal) => {
+        (
+            concat!("dbfs/sql/", $name),
+            include_str!(concat!("../sql/", $name)),
+        )
+    };
+}
+
 /// The service's SQL files, in the order in which they are installed.
-pub const FILES: [(&str, &str); 4] = [
-    (
-        "dbfs/sql/0001_tables.sql",
-        include_str!("../sql/0001_tables.sql"),
-    ),
-    ("dbfs/sql/names.sql", include_str!("../sql/names.sql")),
-    (
-        "dbfs/sql/localized.sql",
-        include_str!("../sql/localized.sql"),
-    ),
-    ("dbfs/sql/parallel.sql", include_str!("../sql/parallel.sql")),
+pub const FILES: [(&str, &str); 10] = [
+    sql_file!("0001_tables.sql"),
+    sql_file!("names.sql"),
+    sql_file!("localized.sql"),
+    sql_file!("parallel.sql"),
+    sql_file!("0003_posix.sql"),
+    sql_file!("entries.sql"),
+    sql_file!("inodes.sql"),
+    sql_file!("blocks.sql"),
+    sql_file!("mounts.sql"),
+    sql_file!("whole_files.sql"),
 ];
 
 /// Block size of a user's new files in bytes, unless said otherwise.
@@ -44,15 +55,23 @@ pub const BLOCK_SIZE_DEFAULT: i32 = 65_536;
 /// The service's migrations and procedures.
 pub const SERVICE: dbos_client::Service = dbos_client::Service {
     name: "files",
-    tables: &["fs_user", "directory", "localized_file", "parallel_file"],
-    migrations: &[
-        FILES[0],
-        (
-            "dbfs/sql/0002_cut_size.sql",
-            include_str!("../sql/0002_cut_size.sql"),
-        ),
+    tables: &[
+        "fs_user",
+        "directory",
+        "localized_file",
+        "parallel_file",
+        "fs.root",
+        "fs.tree",
+        "fs.xattr",
+        "fs.mount",
+        "fs.handle",
+        "fs.file_lock",
+        "fs.quota",
     ],
-    procedures: &[FILES[1], FILES[2], FILES[3]],
+    migrations: &[FILES[0], sql_file!("0002_cut_size.sql"), FILES[4]],
+    procedures: &[
+        FILES[1], FILES[2], FILES[3], FILES[5], FILES[6], FILES[7], FILES[8], FILES[9],
+    ],
     replaceable: &[],
 };
 

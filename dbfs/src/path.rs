@@ -3,7 +3,7 @@
 use dbos_client::{Error, Result};
 
 /// Longest name of a file or directory, in bytes, as in POSIX systems.
-const NAME_BYTES_MAX: usize = 255;
+pub const NAME_BYTES_MAX: usize = 255;
 /// Longest path, in bytes.
 const PATH_BYTES_MAX: usize = 4096;
 
@@ -78,7 +78,7 @@ pub fn check_name(name: &str) -> Result<()> {
     if name.is_empty() || name == "." || name == ".." {
         return Err(bad(name, "names are not empty, '.' or '..'"));
     }
-    if name.len() > NAME_BYTES_MAX {
+    if name.len() > NAME_BYTES_MAX && crate::posix::name::decode(name).len() > NAME_BYTES_MAX {
         return Err(bad(name, "longer than 255 bytes"));
     }
     if name.contains(['/', '\0']) {

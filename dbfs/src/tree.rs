@@ -101,6 +101,15 @@ impl Tree {
         self.home
     }
 
+    pub fn user(&self) -> &str {
+        &self.user
+    }
+
+    /// The block size of the user's new files, in bytes.
+    pub fn block_size(&self) -> i32 {
+        self.block_size
+    }
+
     pub async fn mkdir(&self, path: &str) -> Result<()> {
         self.make(path, Kind::Directory, self.block_size).await
     }
@@ -325,6 +334,17 @@ pub(crate) fn cut_at_once(block_size: i32) -> i64 {
 }
 
 impl Kind {
+    pub(crate) fn of_number(number: i32) -> Result<Self> {
+        match number {
+            0 => Ok(Self::Directory),
+            1 => Ok(Self::Localized),
+            2 => Ok(Self::Parallel),
+            other => Err(Error::request(format!(
+                "a directory row has the unknown kind {other}"
+            ))),
+        }
+    }
+
     fn number(self) -> i32 {
         match self {
             Self::Directory => 0,
@@ -345,14 +365,7 @@ impl fmt::Display for Kind {
 }
 
 pub(crate) fn kind_of(row: &Row, column: usize) -> Result<Kind> {
-    match field::<i32>(row, column)? {
-        0 => Ok(Kind::Directory),
-        1 => Ok(Kind::Localized),
-        2 => Ok(Kind::Parallel),
-        other => Err(Error::request(format!(
-            "a directory row has the unknown kind {other}"
-        ))),
-    }
+    Kind::of_number(field(row, column)?)
 }
 
 pub(crate) fn missing(parent: &str, name: &str) -> Error {
@@ -360,7 +373,7 @@ pub(crate) fn missing(parent: &str, name: &str) -> Error {
 }
 
 /// A fresh random number for a file.
-fn fresh_id() -> i64 {
+pub(crate) fn fresh_id() -> i64 {
     // A uuid's fixed bits are at other places in its two halves. Halving keeps the number positive.
     let (high, low) = uuid::Uuid::new_v4().as_u64_pair();
     ((high ^ low) >> 1) as i64

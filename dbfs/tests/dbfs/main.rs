@@ -4,4 +4,5 @@ mod at_once;
 mod cached;
 mod files;
 mod migrations;
+mod posix;
 mod stopped_client;

@@ -1,6 +1,5 @@
 //! The command line: every command and flag, with the help that users see.
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -9,6 +8,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::cluster::{ClusterCommand, DownArgs, UpArgs};
 use crate::exit;
+use crate::fs::args::FsCommand;
 use crate::jobs::args::{CronCommand, JobCommand, PoolArgs, RunArgs, ServiceCommand};
 use crate::jobs::replay::TraceArgs;
 use crate::worker::WorkerArgs;
@@ -98,7 +98,7 @@ pub enum Command {
     /// Supervise tasks for a worker, which uses this internally
     #[command(hide = true)]
     Runner,
-    /// Store and read files and directories
+    /// Store, read and mount files and directories
     Fs {
         #[command(subcommand)]
         command: FsCommand,
@@ -287,126 +287,6 @@ pub enum Placement {
     LeastLoaded,
     /// The first worker with a free slot that holds the shard (sched_locality)
     Locality,
-}
-
-/// The path of what may be a directory: with or without a slash at its end.
-fn directory(path: &str) -> Result<String, Infallible> {
-    Ok(match path.trim_end_matches('/') {
-        "" => path.into(),
-        trimmed => trimmed.into(),
-    })
-}
-
-#[derive(Subcommand)]
-pub enum FsCommand {
-    /// Create the file system's tables and procedures, and the user
-    Install,
-    /// Create a directory
-    Mkdir {
-        /// Absolute path of the new directory; its parent must exist
-        #[arg(value_parser = directory)]
-        path: String,
-    },
-    /// Copy a local file into the file system
-    ///
-    /// The data goes to a partial file, .NAME.ID.part, which is renamed at the end. `ls --all`
-    /// shows partial files. Ctrl-C removes the partial file. If `put` is killed, the next `put`
-    /// into this directory removes partial files older than an hour.
-    Put(PutArgs),
-    /// Append a local file to a file
-    ///
-    /// Up to 4 MiB (at most 1,023 blocks of a parallel file) are appended atomically. Larger input
-    /// is appended in pieces of that size. An interrupted command keeps the pieces already written.
-    Append {
-        /// The local file to read; - is standard input
-        local: PathBuf,
-        /// Absolute path of the file to append to, which must exist
-        path: String,
-    },
-    /// Print a file
-    Cat {
-        /// Absolute path of the file
-        path: String,
-        /// Start at this byte, counted from 0
-        #[arg(long, default_value_t = 0)]
-        offset: u64,
-        /// Print at most this many bytes
-        #[arg(long)]
-        length: Option<u64>,
-    },
-    /// List a directory
-    Ls {
-        /// Absolute path of a directory or a file
-        #[arg(default_value = "/", value_parser = directory)]
-        path: String,
-        /// Include names that start with a dot
-        #[arg(short = 'a', long)]
-        all: bool,
-        /// Print one JSON object per entry
-        #[arg(long)]
-        json: bool,
-    },
-    /// Show the kind, size and times of a file or a directory
-    Stat {
-        /// Absolute path of the file or directory
-        #[arg(value_parser = directory)]
-        path: String,
-        /// Print one line of JSON
-        #[arg(long)]
-        json: bool,
-    },
-    /// Rename a file or a directory
-    Mv {
-        /// Absolute path of the file or directory
-        #[arg(value_parser = directory)]
-        from: String,
-        /// The new absolute path, including the name
-        to: String,
-        /// Move the file to this user's tree; TO is a path in that tree
-        #[arg(long)]
-        to_user: Option<String>,
-        /// If TO is an existing file, replace it atomically
-        #[arg(long, conflicts_with = "to_user")]
-        force: bool,
-    },
-    /// Change the block size of a file
-    Reblock {
-        /// Absolute path of the file
-        path: String,
-        /// The new block size in bytes
-        #[arg(long, value_parser = clap::value_parser!(i32).range(1..=dbfs::WRITE_MAX as i64))]
-        block_size: i32,
-    },
-    /// Shorten or extend a file
-    Truncate {
-        /// Absolute path of the file
-        path: String,
-        /// The new size in bytes
-        size: u64,
-    },
-    /// Delete a file or an empty directory
-    Rm {
-        /// Absolute path of the file or directory
-        #[arg(value_parser = directory)]
-        path: String,
-    },
-}
-
-#[derive(Args)]
-pub struct PutArgs {
-    /// The local file to read; - is standard input
-    pub local: PathBuf,
-    /// Absolute path of the new file, including its name, such as /data/input.csv
-    pub path: String,
-    /// Create a parallel file, whose blocks are spread over all partitions
-    #[arg(long)]
-    pub parallel: bool,
-    /// Block size in bytes [default: the user's block size, initially 65536]
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(i32).range(1..=dbfs::WRITE_MAX as i64))]
-    pub block_size: Option<i32>,
-    /// If PATH is an existing file, replace it atomically when the copy is complete
-    #[arg(long)]
-    pub force: bool,
 }
 
 #[derive(Subcommand)]

@@ -11,11 +11,15 @@ pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to 
 
 /// A client of the command's target.
 pub async fn client(target: &TargetArgs) -> Result<Client> {
-    let urls = db::urls(target)?.join(",").parse().map_err(failure)?;
     let options = Options {
         application_name: "dbos".into(),
         ..Options::default()
     };
+    client_with(target, options).await
+}
+
+pub async fn client_with(target: &TargetArgs, options: Options) -> Result<Client> {
+    let urls = db::urls(target)?.join(",").parse().map_err(failure)?;
     let connected = Client::connect_with(&urls, options).await;
     connected.map_err(|error| match error.class() {
         Class::Environment => db::unanswered(failure(error), target),

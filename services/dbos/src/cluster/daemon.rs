@@ -181,7 +181,7 @@ impl Daemon {
 }
 
 #[allow(unsafe_code, reason = "stable Rust has no safe way to start a session")]
-fn in_new_session(command: &mut Command) {
+pub fn in_new_session(command: &mut Command) {
     // SAFETY: the closure runs between fork and exec. It makes one async-signal-safe system call,
     // and neither allocates nor takes a lock.
     unsafe { command.pre_exec(|| setsid().map(drop).map_err(Into::into)) };

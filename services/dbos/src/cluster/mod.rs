@@ -6,7 +6,7 @@ mod args;
 mod background;
 mod commands;
 mod confirm;
-mod daemon;
+pub mod daemon;
 mod environment;
 mod home;
 mod lock;

@@ -24,8 +24,11 @@ fn a_file_is_replaced_where_that_is_asked_for() {
     assert_eq!(run("fs cat /a").unwrap(), passwd);
 
     run("fs mkdir /d/").unwrap();
+    run("fs mkdir /d/a").unwrap();
     run("fs mv --force /a /d").unwrap_err();
-    run("fs put --force /etc/group /d").unwrap_err();
+    run("fs rm /d/a").unwrap();
+    run("fs put --force /etc/group /d").unwrap();
+    run("fs rm /d/group").unwrap();
     run("fs mv /d/ /e").unwrap();
     run("fs rm /e/").unwrap();
     let left = run("fs ls --all --json").unwrap();

@@ -120,7 +120,7 @@ fn file_commands_say_what_is_wrong() {
         (&["fs", "cat", "relative"], 1, "not absolute"),
         (&["fs", "ls", "/none"], 4, "no such file or directory"),
         (&["fs", "mv", "/a", "/b"], 1, "exists already"),
-        (&["fs", "mv", "/a", "/d"], 1, "exists already"),
+        (&["fs", "mv", "/a", "/d/x"], 1, "exists already"),
         (&["fs", "mv", "/a", "/none/a"], 4, "no such directory"),
         (&["fs", "mv", "/none", "/c"], 4, "no such file"),
         (&["fs", "put", "/etc/passwd", "/a"], 1, "exists already"),

@@ -1,0 +1,93 @@
+//! The writes to one file that are not stored yet.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use dbfs::posix::{Inode, Write};
+
+/// One transaction rewrites blocks of at most this many bytes, and at most `BLOCKS_MAX` blocks.
+const BLOCK_BYTES_MAX: usize = 8 << 20;
+const BLOCKS_MAX: usize = 1024;
+
+/// Writes in their order. One transaction stores all of them.
+#[derive(Default)]
+pub(crate) struct Buffer {
+    pub writes: Vec<Write>,
+    pub bytes: usize,
+    /// The time of the last write, in whole microseconds as it will be stored.
+    pub modified: Option<SystemTime>,
+}
+
+impl Buffer {
+    /// Adds bytes at an offset, or at the end of the file.
+    pub fn push(&mut self, offset: Option<i64>, data: &[u8]) {
+        let end = |write: &Write| write.offset.map(|start| start + write.data.len() as i64);
+        match self.writes.last_mut() {
+            Some(last) if end(last) == offset => last.data.extend_from_slice(data),
+            _ => self.writes.push(Write {
+                offset,
+                data: data.to_vec(),
+            }),
+        }
+        self.bytes += data.len();
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        self.modified = Some(UNIX_EPOCH + Duration::from_micros(now.as_micros() as u64));
+    }
+
+    /// True if the buffer must be stored before it takes `more` bytes.
+    pub fn is_full(&self, more: usize, block_size: i32) -> bool {
+        let block = block_size as usize;
+        // Each write may touch a block beyond its length.
+        let blocks = (self.bytes + more) / block + self.writes.len() + 1;
+        let too_much = self.bytes + more > Write::bytes_max(block_size)
+            || blocks > BLOCKS_MAX
+            || (blocks * block > BLOCK_BYTES_MAX && self.writes.len() > 1);
+        too_much && self.bytes > 0
+    }
+
+    /// Changes stored attributes to what they will be after these writes.
+    pub fn apply_to(&self, inode: &mut Inode) {
+        for write in &self.writes {
+            let end = write.offset.unwrap_or(inode.size) + write.data.len() as i64;
+            inode.size = inode.size.max(end);
+        }
+        if let Some(modified) = self.modified {
+            inode.stored_bytes = inode.size.min(inode.stored_bytes + self.bytes as i64);
+            inode.modified = modified;
+            inode.changed = inode.changed.max(modified);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adjacent_writes_merge_and_scattered_ones_fill_the_buffer() {
+        let mut buffer = Buffer::default();
+        for (offset, data) in [
+            (Some(0), "ab"),
+            (Some(2), "c"),
+            (None, "d"),
+            (None, "e"),
+            (Some(3), "f"),
+        ] {
+            buffer.push(offset, data.as_bytes());
+        }
+        let writes: Vec<_> = buffer
+            .writes
+            .iter()
+            .map(|w| (w.offset, &w.data[..]))
+            .collect();
+        assert_eq!(
+            writes,
+            [(Some(0), &b"abc"[..]), (None, b"de"), (Some(3), b"f")]
+        );
+        assert!(!buffer.is_full(1 << 20, 65_536));
+        assert!(buffer.is_full(4 << 20, 65_536));
+        (0..128).for_each(|n| buffer.push(Some(n << 16), b"x"));
+        assert!(buffer.is_full(1, 65_536));
+    }
+}

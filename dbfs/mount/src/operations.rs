@@ -1,0 +1,574 @@
+//! Translates FUSE requests into calls on the mount's state, and the results into replies.
+//!
+//! Linux checks permissions and most argument errors itself (`default_permissions`).
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use dbfs::posix::{Changes, FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, fresh_number};
+use fuser::asynchronous::{
+    AsyncFilesystem, AttrResponse, DirEntList, DirEntListBuilder, EntryResponse, LockResponse,
+    OpenResponse, ReadResponse, RequestContext, Result, SetAttr, StatfsResponse, WriteData,
+};
+use fuser::{
+    Errno, FallocateFlags, FileHandle, FileType, FopenFlags, Forget, INodeNo, InitFlags,
+    KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, TimeOrNow, WriteFlags,
+    XattrFlags,
+};
+
+use crate::errno::errno;
+use crate::lock;
+use crate::reply::{number, statfs, stored_name, type_bits};
+use crate::state::State;
+
+pub(crate) struct Operations(pub Arc<State>);
+
+impl AsyncFilesystem for Operations {
+    async fn init(&self, config: &mut KernelConfig) -> io::Result<()> {
+        let mut wanted = InitFlags::FUSE_AUTO_INVAL_DATA | InitFlags::FUSE_PARALLEL_DIROPS;
+        // Nothing changes at an earlier moment, so Linux keeps its locks locally.
+        if !self.0.volume.is_past() {
+            wanted |= InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS;
+        }
+        let lacking = |flags| io::Error::other(format!("this kernel's FUSE lacks {flags:?}"));
+        config.add_capabilities(wanted).map_err(lacking)?;
+        // An error leaves the kernel's own bound in force.
+        let _ = config.set_max_write(1 << 20);
+        Ok(())
+    }
+
+    async fn lookup(
+        &self,
+        _: &RequestContext,
+        parent: INodeNo,
+        name: &OsStr,
+    ) -> Result<EntryResponse> {
+        let inode = self.0.child(number(parent), &stored_name(name)?).await?;
+        self.0.entry(inode).await
+    }
+
+    async fn forget(&self, forgets: &[Forget]) {
+        for forget in forgets {
+            self.0.forget(number(forget.ino()), forget.nlookup());
+        }
+    }
+
+    async fn getattr(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        _: Option<FileHandle>,
+    ) -> Result<AttrResponse> {
+        self.0.attributes(number(ino)).await
+    }
+
+    async fn setattr(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        set: SetAttr,
+        _: Option<FileHandle>,
+        _: bool,
+    ) -> Result<AttrResponse> {
+        let fence = self.0.settle(number(ino)).await;
+        let time = |time| match time {
+            TimeOrNow::SpecificTime(time) => time,
+            TimeOrNow::Now => SystemTime::now(),
+        };
+        let changes = Changes {
+            mode: set.mode.map(|mode| mode.bits().into()),
+            uid: set.uid,
+            gid: set.gid,
+            size: set.size.map(|size| size.min(i64::MAX as u64) as i64),
+            accessed: set.atime.map(time),
+            modified: set.mtime.or(set.size.map(|_| TimeOrNow::Now)).map(time),
+        };
+        self.0
+            .volume
+            .set_attributes(number(ino), changes, fence)
+            .await
+            .map_err(errno)?;
+        self.0.attributes(number(ino)).await
+    }
+
+    async fn readlink(&self, _: &RequestContext, ino: INodeNo) -> Result<PathBuf> {
+        let link = self.0.stored(number(ino)).await?;
+        let target = self
+            .0
+            .volume
+            .read(&link, 0, libc::PATH_MAX as usize - 1)
+            .await;
+        Ok(OsString::from_vec(target.map_err(errno)?).into())
+    }
+
+    async fn mknod(
+        &self,
+        _: &RequestContext,
+        parent: INodeNo,
+        name: &OsStr,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
+        device: u32,
+        owner: Owner,
+    ) -> Result<EntryResponse> {
+        let new = NewInode {
+            device,
+            ..new_inode(kind, mode, owner)
+        };
+        self.0.entry(self.make(parent, name, new).await?).await
+    }
+
+    async fn mkdir(
+        &self,
+        _: &RequestContext,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        _: Mode,
+        owner: Owner,
+    ) -> Result<EntryResponse> {
+        let new = new_inode(FileType::Directory, mode, owner);
+        self.0.entry(self.make(parent, name, new).await?).await
+    }
+
+    async fn symlink(
+        &self,
+        _: &RequestContext,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+    ) -> Result<EntryResponse> {
+        let new = NewInode {
+            data: target.as_os_str().as_bytes(),
+            ..new_inode(FileType::Symlink, Mode::from_bits_truncate(0o777), owner)
+        };
+        self.0.entry(self.make(parent, name, new).await?).await
+    }
+
+    async fn create(
+        &self,
+        _: &RequestContext,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        _: Mode,
+        flags: OpenFlags,
+        _: bool,
+        owner: Owner,
+    ) -> Result<(EntryResponse, OpenResponse)> {
+        let new = new_inode(FileType::RegularFile, mode, owner);
+        let held = self.0.hold(new.number);
+        let inode = match self.make(parent, name, new).await {
+            // Another mount was first. ESTALE makes Linux look the name up again and open that file.
+            Err(Errno::EEXIST) if flags.0 & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
+            made => made?,
+        };
+        let entry = self.0.entry(inode.clone()).await?;
+        Ok((entry, opened(self.0.open(&inode, held, flags.0))))
+    }
+
+    async fn tmpfile(
+        &self,
+        _: &RequestContext,
+        _: INodeNo,
+        mode: Mode,
+        _: Mode,
+        flags: OpenFlags,
+        _: bool,
+        owner: Owner,
+    ) -> Result<(EntryResponse, OpenResponse)> {
+        let new = new_inode(FileType::RegularFile, mode, owner);
+        let held = self.0.hold(new.number);
+        self.0.volume.create(None, new).await.map_err(errno)?;
+        // Linux takes one link off the new inode.
+        let inode = Inode {
+            links: 1,
+            ..self.0.stored(new.number).await?
+        };
+        let entry = self.0.entry(inode.clone()).await?;
+        Ok((entry, opened(self.0.open(&inode, held, flags.0))))
+    }
+
+    async fn unlink(&self, _: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
+        self.0
+            .volume
+            .unlink(number(parent), &stored_name(name)?, false)
+            .await
+            .map_err(errno)
+    }
+
+    async fn rmdir(&self, _: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
+        self.0
+            .volume
+            .unlink(number(parent), &stored_name(name)?, true)
+            .await
+            .map_err(errno)
+    }
+
+    async fn rename(
+        &self,
+        _: &RequestContext,
+        parent: INodeNo,
+        name: &OsStr,
+        new_parent: INodeNo,
+        new_name: &OsStr,
+        flags: RenameFlags,
+        _: Option<Owner>,
+    ) -> Result<()> {
+        let how = match flags.bits() {
+            0 => Rename::Replace,
+            libc::RENAME_NOREPLACE => Rename::Refuse,
+            libc::RENAME_EXCHANGE => Rename::Exchange,
+            _ => return Err(Errno::EINVAL),
+        };
+        let (name, new_name) = (stored_name(name)?, stored_name(new_name)?);
+        // A file that replaces another must not lack the bytes that were written before the rename.
+        if !lock(&self.0.files).is_empty() {
+            self.0
+                .settle(self.0.child(number(parent), &name).await?.number)
+                .await;
+        }
+        let (from, to) = ((number(parent), &*name), (number(new_parent), &*new_name));
+        self.0.volume.rename(from, to, how).await.map_err(errno)
+    }
+
+    async fn link(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        parent: INodeNo,
+        name: &OsStr,
+    ) -> Result<EntryResponse> {
+        self.0.settle(number(ino)).await;
+        self.0
+            .volume
+            .link(number(ino), number(parent), &stored_name(name)?)
+            .await
+            .map_err(errno)?;
+        self.0.entry(self.0.stored(number(ino)).await?).await
+    }
+
+    async fn open(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        flags: OpenFlags,
+        _: bool,
+    ) -> Result<OpenResponse> {
+        let held = self.0.hold(number(ino));
+        let was_open = self.0.open_file(number(ino));
+        let inode = self.0.stored(number(ino)).await?;
+        // The file lost its name after the lookup, and may be deleted at any moment.
+        if inode.parent.starts_with('~') && was_open.is_none() {
+            return Err(Errno::ESTALE);
+        }
+        Ok(opened(self.0.open(&inode, held, flags.0)))
+    }
+
+    async fn release(
+        &self,
+        _: INodeNo,
+        handle: FileHandle,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        _: bool,
+    ) -> Result<()> {
+        self.0.release(handle.0).await
+    }
+
+    async fn read(
+        &self,
+        _: &RequestContext,
+        _: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        size: u32,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+    ) -> Result<ReadResponse> {
+        let descriptor = self.0.descriptor(handle.0)?;
+        self.0
+            .read(&descriptor, offset, size)
+            .await
+            .map(ReadResponse::new)
+    }
+
+    async fn write(
+        &self,
+        _: &RequestContext,
+        _: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        data: WriteData,
+        write_flags: WriteFlags,
+        flags: OpenFlags,
+        _: Option<LockOwner>,
+    ) -> Result<u32> {
+        let descriptor = self.0.descriptor(handle.0)?;
+        let is_mapped = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let append = flags.0 & libc::O_APPEND != 0 && !is_mapped;
+        self.0.write(&descriptor, offset, append, &data).await?;
+        Ok(data.len() as u32)
+    }
+
+    async fn flush(
+        &self,
+        _: &RequestContext,
+        _: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+    ) -> Result<()> {
+        let descriptor = self.0.descriptor(handle.0)?;
+        let synced = self.0.sync(&descriptor, false).await;
+        synced.and(
+            self.0
+                .unlock(&descriptor.file, (false, owner.0 as i64))
+                .await,
+        )
+    }
+
+    async fn fsync(
+        &self,
+        _: &RequestContext,
+        _: INodeNo,
+        handle: FileHandle,
+        _: bool,
+    ) -> Result<()> {
+        let descriptor = self.0.descriptor(handle.0)?;
+        self.0.sync(&descriptor, true).await
+    }
+
+    async fn getlk(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        start: u64,
+        end: u64,
+        kind: LockType,
+    ) -> Result<Option<LockResponse>> {
+        let conflict = self
+            .0
+            .test_lock(handle.0, range_lock(ino, owner, (start, end), kind, 0))
+            .await?;
+        Ok(conflict.map(|other| {
+            let kind = if other.exclusive {
+                LockType::Write
+            } else {
+                LockType::Read
+            };
+            LockResponse::new(other.first as u64, other.last as u64, kind, other.pid)
+        }))
+    }
+
+    async fn setlk(
+        &self,
+        context: &RequestContext,
+        ino: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        start: u64,
+        end: u64,
+        kind: LockType,
+        pid: u32,
+        non_blocking: bool,
+    ) -> Result<()> {
+        let wanted = range_lock(ino, owner, (start, end), kind, pid);
+        self.0
+            .set_lock(context, handle.0, wanted, !non_blocking)
+            .await
+    }
+
+    async fn flock(
+        &self,
+        context: &RequestContext,
+        ino: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        kind: LockType,
+        pid: u32,
+        non_blocking: bool,
+    ) -> Result<()> {
+        let wanted = Lock {
+            is_flock: true,
+            ..range_lock(ino, owner, (0, u64::MAX), kind, pid)
+        };
+        self.0
+            .set_lock(context, handle.0, wanted, !non_blocking)
+            .await
+    }
+
+    async fn opendir(&self, _: &RequestContext, _: INodeNo, _: OpenFlags) -> Result<OpenResponse> {
+        let handle = self.0.next_handle();
+        lock(&self.0.listings).insert(handle, Arc::default());
+        Ok(opened((handle, FopenFlags::empty())))
+    }
+
+    async fn readdir(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        builder: DirEntListBuilder,
+    ) -> Result<DirEntList> {
+        self.0
+            .read_directory((number(ino), handle.0), offset, builder)
+            .await
+    }
+
+    async fn releasedir(&self, _: INodeNo, handle: FileHandle, _: OpenFlags) -> Result<()> {
+        lock(&self.0.listings).remove(&handle.0);
+        Ok(())
+    }
+
+    /// A change of a directory is durable when its call returns.
+    async fn fsyncdir(&self, _: &RequestContext, _: INodeNo, _: FileHandle, _: bool) -> Result<()> {
+        Ok(())
+    }
+
+    async fn statfs(&self, _: &RequestContext, _: INodeNo) -> Result<StatfsResponse> {
+        self.0.space().await.map(statfs)
+    }
+
+    async fn setxattr(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: XattrFlags,
+    ) -> Result<()> {
+        let must_exist = flags.contains(XattrFlags::XATTR_REPLACE);
+        let exists = (!flags.is_empty()).then_some(must_exist);
+        let set = self
+            .0
+            .volume
+            .set_xattr(number(ino), xattr_name(name)?, Some(value), exists);
+        set.await.map_err(errno)
+    }
+
+    async fn getxattr(&self, _: &RequestContext, ino: INodeNo, name: &OsStr) -> Result<Vec<u8>> {
+        let name = xattr_name(name)?;
+        // Linux asks for this one before every write, and must not wait for the previous write.
+        let last = self.0.last_seen(number(ino));
+        if name == b"security.capability" && last.is_some_and(|inode| !inode.has_xattrs) {
+            return Err(Errno::ENODATA);
+        }
+        let mut all = self.xattrs(ino).await?.into_iter();
+        all.find(|(found, _)| found == name)
+            .map(|(_, value)| value)
+            .ok_or(Errno::ENODATA)
+    }
+
+    async fn listxattr(&self, _: &RequestContext, ino: INodeNo) -> Result<Vec<OsString>> {
+        let all = self.xattrs(ino).await?.into_iter();
+        Ok(all.map(|(name, _)| OsString::from_vec(name)).collect())
+    }
+
+    async fn removexattr(&self, _: &RequestContext, ino: INodeNo, name: &OsStr) -> Result<()> {
+        self.0
+            .volume
+            .set_xattr(number(ino), xattr_name(name)?, None, Some(true))
+            .await
+            .map_err(errno)
+    }
+
+    async fn fallocate(
+        &self,
+        _: &RequestContext,
+        ino: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        length: u64,
+        mode: FallocateFlags,
+    ) -> Result<()> {
+        if offset.saturating_add(length) > FILE_SIZE_MAX as u64 {
+            return Err(Errno::EFBIG);
+        }
+        let (inode, stop) = (number(ino), (offset + length) as i64);
+        let (fence, volume) = (self.0.settle(inode).await, &self.0.volume);
+        if mode
+            .intersects(FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE)
+        {
+            volume
+                .punch(inode, offset as i64, stop, fence)
+                .await
+                .map_err(errno)?;
+        }
+        if !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
+            volume.extend(inode, stop).await.map_err(errno)?;
+        }
+        Ok(())
+    }
+}
+
+impl Operations {
+    /// Creates an inode and returns it as stored.
+    async fn make(&self, parent: INodeNo, name: &OsStr, new: NewInode<'_>) -> Result<Inode> {
+        let (parent, name) = (number(parent), stored_name(name)?);
+        self.0
+            .volume
+            .create(Some((parent, &name)), new)
+            .await
+            .map_err(errno)?;
+        self.0.stored(new.number).await
+    }
+
+    async fn xattrs(&self, ino: INodeNo) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        match self.0.stored(number(ino)).await?.has_xattrs {
+            true => self.0.volume.xattrs(number(ino)).await.map_err(errno),
+            false => Ok(Vec::new()),
+        }
+    }
+}
+
+fn new_inode(kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {
+    NewInode {
+        number: fresh_number(),
+        mode: type_bits(kind) | u32::from(mode.bits()),
+        uid: Some(owner.uid),
+        gid: Some(owner.gid),
+        ..NewInode::default()
+    }
+}
+
+fn opened((handle, flags): (u64, FopenFlags)) -> OpenResponse {
+    OpenResponse::new(FileHandle(handle), flags)
+}
+
+fn range_lock(
+    ino: INodeNo,
+    owner: LockOwner,
+    (start, end): (u64, u64),
+    kind: LockType,
+    pid: u32,
+) -> Lock {
+    Lock {
+        inode: number(ino),
+        is_flock: false,
+        mount: 0,
+        owner: owner.0 as i64,
+        first: start.min(i64::MAX as u64) as i64,
+        last: end.min(i64::MAX as u64) as i64,
+        exclusive: (kind != LockType::Unlock).then_some(kind == LockType::Write),
+        pid,
+    }
+}
+
+/// The namespace `system` holds access control lists, which nothing here would enforce.
+fn xattr_name(name: &OsStr) -> Result<&[u8]> {
+    let name = name.as_bytes();
+    let spaces: [&[u8]; 3] = [b"user.", b"trusted.", b"security."];
+    match spaces.iter().any(|space| name.starts_with(space)) {
+        true => Ok(name),
+        false => Err(Errno::EOPNOTSUPP),
+    }
+}

@@ -1,0 +1,389 @@
+-- Names, by the inode number of their directory. Each call is a single-partition transaction.
+-- Besides the errors of names.sql, SQLSTATE FSnnn stands for the Linux error number nnn.
+
+CREATE OR REPLACE FUNCTION fs.child_path(in_parent text, in_name text) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN in_parent = '/' THEN '' ELSE in_parent END || '/' || in_name
+$$;
+
+CREATE OR REPLACE FUNCTION fs.parent_path(in_path text) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT coalesce(nullif(left(in_path, -length(split_part(in_path, '/', -1)) - 1), ''), '/')
+$$;
+
+-- The name under which an inode is detached at an epoch. Names sort by epoch.
+CREATE OR REPLACE FUNCTION fs.detached_name(in_epoch int8, in_inode int8) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT lpad(in_epoch::text, 19, '0') || lpad(in_inode::text, 19, '0')
+$$;
+
+-- Locks the tree and returns its epoch.
+CREATE OR REPLACE FUNCTION fs.lock_tree(in_home int8, in_user text) RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    current int8;
+BEGIN
+    LOOP
+        SELECT epoch INTO current FROM fs.tree WHERE home = in_home AND user_name = in_user FOR UPDATE;
+        EXIT WHEN FOUND;
+        INSERT INTO fs.tree (home, user_name) VALUES (in_home, in_user) ON CONFLICT DO NOTHING;
+        INSERT INTO fs.root (home, user_name) VALUES (in_home, in_user) ON CONFLICT DO NOTHING;
+    END LOOP;
+    RETURN current;
+END
+$$;
+
+-- Locks a directory whose entries are about to change, updates its times, and returns its path.
+CREATE OR REPLACE FUNCTION fs.touch_directory(in_home int8, in_user text, in_inode int8,
+                                              OUT path text, OUT dir_mode int4, OUT dir_gid int8)
+LANGUAGE plpgsql AS $$
+DECLARE
+    dir_kind int4;
+BEGIN
+    IF in_inode = 1 THEN
+        UPDATE fs.root SET modified_at = now(), modified_ns = NULL, changed_at = now()
+            WHERE home = in_home AND user_name = in_user RETURNING '/'::text, mode, gid INTO path, dir_mode, dir_gid;
+        RETURN;
+    END IF;
+    UPDATE directory SET modified_at = now(), modified_ns = NULL, changed_at = now(),
+                         revision = coalesce(revision, 0) + 1
+        WHERE home = in_home AND file_id = in_inode AND user_name = in_user
+        RETURNING fs.child_path(parent, name), mode, gid, kind INTO path, dir_mode, dir_gid, dir_kind;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'no such directory: inode %', in_inode USING ERRCODE = '58P01';
+    ELSIF dir_kind <> 0 THEN
+        RAISE EXCEPTION 'not a directory: %', path USING ERRCODE = 'FS020';
+    END IF;
+END
+$$;
+
+-- Changes the link count of a directory that gains or loses a subdirectory, if it has a count.
+CREATE OR REPLACE FUNCTION fs.count_subdirectory(in_home int8, in_user text, in_path text, in_change int4)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    up_parent text := fs.parent_path(in_path);
+    up_name   text := split_part(in_path, '/', -1);
+BEGIN
+    UPDATE directory SET links = links + in_change
+        WHERE home = in_home AND user_name = in_user AND parent = up_parent AND name = up_name AND links > 0;
+END
+$$;
+
+-- Raises an error unless in_name is a valid name for an entry of in_parent.
+CREATE OR REPLACE FUNCTION fs.check_name(in_parent text, in_name text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF in_name IN ('', '.', '..') OR strpos(in_name, '/') > 0 THEN
+        RAISE EXCEPTION 'bad name "%"', in_name USING ERRCODE = '22023';
+    ELSIF length(in_name) > 255 OR octet_length(in_parent) + octet_length(in_name) > 32768 THEN
+        RAISE EXCEPTION 'file name too long: %', in_name USING ERRCODE = 'FS036';
+    END IF;
+END
+$$;
+
+-- Creates an inode of any type. in_inode is a fresh random number above 1, and in_mode has the type
+-- bits. in_data is the content of a file or the target of a symbolic link. If in_directory is NULL,
+-- the inode is created detached.
+CREATE OR REPLACE FUNCTION fs.create_inode(in_home int8, in_user text, in_directory int8, in_name text,
+                                           in_inode int8, in_mode int4, in_uid int8, in_gid int8, in_device int8,
+                                           in_block_size int4, in_data bytea) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    current  int8 := fs.lock_tree(in_home, in_user);
+    is_dir   bool := in_mode >> 12 = 4;
+    d        record;
+    folder   text := '~';
+    entry    text := in_name;
+    new_mode int4 := in_mode;
+    new_gid  int8 := in_gid;
+    bytes    int8 := coalesce(octet_length(in_data), 0);
+BEGIN
+    IF in_directory IS NULL THEN
+        entry := fs.detached_name(current, in_inode);
+    ELSE
+        SELECT * INTO d FROM fs.touch_directory(in_home, in_user, in_directory);
+        folder := d.path;
+        PERFORM fs.check_name(folder, entry);
+        -- The set-group-ID bit of a directory passes on its group, and itself to subdirectories.
+        IF d.dir_mode & 1024 <> 0 THEN
+            new_gid := d.dir_gid;
+            new_mode := new_mode | (1024 * is_dir::int4);
+        END IF;
+    END IF;
+    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size, mode, uid, gid,
+                           device, links, blocks, changed_at, revision)
+        VALUES (in_home, in_user, folder, entry, 1 - is_dir::int4, in_inode, bytes, in_block_size, in_block_size,
+                new_mode, in_uid, new_gid, in_device, CASE WHEN is_dir THEN 2 WHEN folder = '~' THEN 0 ELSE 1 END,
+                (bytes + in_block_size - 1) / in_block_size, now(), 1)
+        ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'exists already: % in %', entry, folder USING ERRCODE = '58P02';
+    ELSIF is_dir THEN
+        PERFORM fs.count_subdirectory(in_home, in_user, folder, 1);
+    ELSIF bytes > 0 THEN
+        PERFORM fs.store_localized(in_home, in_inode, in_block_size, 0, in_data);
+    END IF;
+END
+$$;
+
+-- Gives a file one more name. A detached file gets its first.
+CREATE OR REPLACE FUNCTION fs.link(in_home int8, in_user text, in_inode int8, in_directory int8, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    folder text;
+    f      record;
+BEGIN
+    PERFORM fs.lock_tree(in_home, in_user);
+    SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
+    PERFORM fs.check_name(folder, in_name);
+    PERFORM 1 FROM directory WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name;
+    IF FOUND THEN
+        RAISE EXCEPTION 'exists already: % in %', in_name, folder USING ERRCODE = '58P02';
+    END IF;
+    UPDATE directory SET links = coalesce(links, 1) + 1, changed_at = now(), revision = coalesce(revision, 0) + 1
+        WHERE home = in_home AND file_id = in_inode AND user_name = in_user;
+    SELECT * INTO f FROM directory WHERE home = in_home AND file_id = in_inode AND user_name = in_user LIMIT 1;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'no such file: inode %', in_inode USING ERRCODE = '58P01';
+    ELSIF f.kind = 0 THEN
+        RAISE EXCEPTION 'a directory cannot have a hard link' USING ERRCODE = 'FS001';
+    ELSIF f.links > 1000 THEN
+        RAISE EXCEPTION 'too many links: a file may have 1000' USING ERRCODE = 'FS031';
+    ELSIF f.parent = '~' THEN
+        UPDATE directory SET parent = folder, name = in_name
+            WHERE home = in_home AND user_name = in_user AND parent = f.parent AND name = f.name;
+        RETURN;
+    END IF;
+    INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, version, created_at,
+                           modified_at, cut_size, mode, uid, gid, device, links, is_alias, blocks, xattrs,
+                           accessed_at, accessed_ns, modified_ns, changed_at, revision)
+        VALUES (in_home, in_user, folder, in_name, f.kind, f.file_id, f.size, f.block_size, f.version, f.created_at,
+                f.modified_at, f.cut_size, f.mode, f.uid, f.gid, f.device, f.links, true, f.blocks, f.xattrs,
+                f.accessed_at, f.accessed_ns, f.modified_ns, f.changed_at, f.revision);
+END
+$$;
+
+-- Removes an existing name, by path. The caller has locked the tree. A file that loses its last name
+-- is detached, and fs.collect deletes it when no mount has it open.
+CREATE OR REPLACE FUNCTION fs.remove_name(in_home int8, in_user text, in_parent text, in_name text, in_epoch int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    f    record;
+    heir record;
+BEGIN
+    SELECT kind, file_id, links, is_alias INTO f FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name FOR UPDATE;
+    IF f.kind <> 0 AND coalesce(f.links, 1) <= 1 THEN
+        UPDATE directory SET parent = '~', name = fs.detached_name(in_epoch, file_id), links = 0, changed_at = now(),
+                             revision = coalesce(revision, 0) + 1
+            WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+        RETURN;
+    END IF;
+    DELETE FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    IF f.kind = 0 THEN
+        DELETE FROM fs.xattr WHERE home = in_home AND user_name = in_user AND inode = f.file_id;
+        PERFORM fs.count_subdirectory(in_home, in_user, in_parent, -1);
+        RETURN;
+    END IF;
+    SELECT parent, name INTO heir FROM directory
+        WHERE home = in_home AND file_id = f.file_id AND user_name = in_user LIMIT 1;
+    UPDATE directory SET links = links - 1, changed_at = now(), revision = revision + 1,
+                         is_alias = is_alias AND (f.is_alias IS TRUE OR parent <> heir.parent OR name <> heir.name)
+        WHERE home = in_home AND file_id = f.file_id AND user_name = in_user;
+END
+$$;
+
+-- Raises an error unless the entry, which is of in_kind, can be removed as a directory or as a file.
+CREATE OR REPLACE FUNCTION fs.check_removable(in_home int8, in_user text, in_path text, in_kind int4,
+                                              in_as_directory bool) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF in_kind = 0 AND NOT in_as_directory THEN
+        RAISE EXCEPTION '% is a directory', in_path USING ERRCODE = 'FS021';
+    ELSIF in_kind <> 0 AND in_as_directory THEN
+        RAISE EXCEPTION 'not a directory: %', in_path USING ERRCODE = 'FS020';
+    ELSIF in_kind = 0 THEN
+        PERFORM name FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_path LIMIT 1;
+        IF FOUND THEN
+            RAISE EXCEPTION 'directory not empty: %', in_path USING ERRCODE = '55000';
+        END IF;
+    END IF;
+END
+$$;
+
+-- unlink, or rmdir.
+CREATE OR REPLACE FUNCTION fs.unlink(in_home int8, in_user text, in_directory int8, in_name text,
+                                     in_as_directory bool) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    current    int8 := fs.lock_tree(in_home, in_user);
+    folder     text;
+    entry_kind int4;
+BEGIN
+    SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
+    SELECT kind INTO entry_kind FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name FOR UPDATE;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'no such file or directory: % in %', in_name, folder USING ERRCODE = '58P01';
+    END IF;
+    PERFORM fs.check_removable(in_home, in_user, fs.child_path(folder, in_name), entry_kind, in_as_directory);
+    PERFORM fs.remove_name(in_home, in_user, folder, in_name, current);
+END
+$$;
+
+-- Moves all rows below the directory in_from to the directory in_to. The cost grows with their number.
+CREATE OR REPLACE FUNCTION fs.move_contents(in_home int8, in_user text, in_from text, in_to text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    -- '0' is the character after '/'.
+    low    text := fs.child_path(in_from, '');
+    high   text := left(low, -1) || '0';
+    below  int8;
+    locked int8 := 0;
+BEGIN
+    -- dbfs_create locks only the directory in which it creates. Lock until no new one appears.
+    LOOP
+        PERFORM 1 FROM directory
+            WHERE home = in_home AND user_name = in_user AND kind = 0
+              AND parent >= in_from COLLATE "C" AND parent < high COLLATE "C" FOR UPDATE;
+        GET DIAGNOSTICS below = ROW_COUNT;
+        EXIT WHEN below = locked;
+        locked := below;
+    END LOOP;
+    UPDATE directory SET parent = in_to WHERE home = in_home AND user_name = in_user AND parent = in_from;
+    UPDATE directory SET parent = fs.child_path(in_to, substring(parent, length(low) + 1))
+        WHERE home = in_home AND user_name = in_user AND parent >= low COLLATE "C" AND parent < high COLLATE "C";
+END
+$$;
+
+-- Moves an existing entry to a free name, by paths.
+CREATE OR REPLACE FUNCTION fs.move_entry(in_home int8, in_user text, in_parent text, in_name text,
+                                         in_new_parent text, in_new_name text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    f record;
+BEGIN
+    UPDATE directory SET parent = in_new_parent, name = in_new_name, changed_at = now(),
+                         revision = coalesce(revision, 0) + 1
+        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
+        RETURNING kind, file_id, links, revision INTO f;
+    IF f.kind = 0 THEN
+        PERFORM fs.move_contents(in_home, in_user, fs.child_path(in_parent, in_name),
+                                 fs.child_path(in_new_parent, in_new_name));
+        PERFORM fs.count_subdirectory(in_home, in_user, in_parent, -1);
+        PERFORM fs.count_subdirectory(in_home, in_user, in_new_parent, 1);
+    ELSIF f.links > 1 THEN
+        UPDATE directory SET changed_at = now(), revision = f.revision
+            WHERE home = in_home AND file_id = f.file_id AND user_name = in_user;
+    END IF;
+END
+$$;
+
+-- in_how says what happens to an entry with the new name: 'replace', 'refuse' or 'exchange'.
+CREATE OR REPLACE FUNCTION fs.rename(in_home int8, in_user text, in_directory int8, in_name text,
+                                     in_new_directory int8, in_new_name text, in_how text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    current    int8 := fs.lock_tree(in_home, in_user);
+    folder     text;
+    new_folder text;
+    old_path   text;
+    new_path   text;
+    source     record;
+    target     record;
+BEGIN
+    IF in_how NOT IN ('replace', 'refuse', 'exchange') THEN
+        RAISE EXCEPTION 'unknown kind of rename "%"', in_how USING ERRCODE = '22023';
+    END IF;
+    SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
+    new_folder := folder;
+    IF in_new_directory <> in_directory THEN
+        SELECT path INTO new_folder FROM fs.touch_directory(in_home, in_user, in_new_directory);
+    END IF;
+    PERFORM fs.check_name(new_folder, in_new_name);
+    old_path := fs.child_path(folder, in_name);
+    new_path := fs.child_path(new_folder, in_new_name);
+    SELECT kind, file_id INTO source FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name FOR UPDATE;
+    SELECT kind, file_id INTO target FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = new_folder AND name = in_new_name FOR UPDATE;
+    IF source.kind IS NULL OR (target.kind IS NULL AND in_how = 'exchange') THEN
+        RAISE EXCEPTION 'no such file or directory: %', CASE WHEN source.kind IS NULL THEN old_path ELSE new_path END
+            USING ERRCODE = '58P01';
+    ELSIF target.kind IS NOT NULL AND in_how = 'refuse' THEN
+        RAISE EXCEPTION 'exists already: %', new_path USING ERRCODE = '58P02';
+    ELSIF starts_with(new_path, old_path || '/') OR (in_how = 'exchange' AND starts_with(old_path, new_path || '/')) THEN
+        RAISE EXCEPTION 'cannot move a directory into itself' USING ERRCODE = '22023';
+    ELSIF source.file_id = target.file_id THEN
+        RETURN;
+    ELSIF in_how = 'exchange' THEN
+        -- No entry has the name '/'.
+        PERFORM fs.move_entry(in_home, in_user, new_folder, in_new_name, new_folder, '/');
+        PERFORM fs.move_entry(in_home, in_user, folder, in_name, new_folder, in_new_name);
+        PERFORM fs.move_entry(in_home, in_user, new_folder, '/', folder, in_name);
+        RETURN;
+    ELSIF target.kind IS NOT NULL THEN
+        PERFORM fs.check_removable(in_home, in_user, new_path, target.kind, source.kind = 0);
+        PERFORM fs.remove_name(in_home, in_user, new_folder, in_new_name, current);
+    END IF;
+    PERFORM fs.move_entry(in_home, in_user, folder, in_name, new_folder, in_new_name);
+END
+$$;
+
+-- Puts a file, or a detached directory with all that is below it, in the place of an entry, whatever
+-- is there. What was there is detached. If in_name is NULL, the contents of the root are replaced.
+CREATE OR REPLACE FUNCTION fs.graft(in_home int8, in_user text, in_inode int8, in_directory int8, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    current int8 := fs.lock_tree(in_home, in_user);
+    folder  text;
+    staged  record;
+    old     record;
+    used    int8;
+    retired text := fs.detached_name(current, in_inode) || '0';
+BEGIN
+    SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
+    SELECT used_bytes INTO used FROM fs.quota WHERE home = in_home AND user_name = in_user;
+    SELECT kind, name INTO staged FROM directory
+        WHERE home = in_home AND file_id = in_inode AND user_name = in_user AND (parent = '~' OR kind <> 0)
+        LIMIT 1 FOR UPDATE;
+    IF NOT FOUND OR (in_name IS NULL AND staged.kind <> 0) THEN
+        RAISE EXCEPTION 'no detached inode %', in_inode USING ERRCODE = 'FS116';
+    END IF;
+    IF in_name IS NULL THEN
+        PERFORM fs.move_contents(in_home, in_user, '/', '~/' || retired);
+        PERFORM fs.move_contents(in_home, in_user, '~/' || staged.name, '/');
+        UPDATE directory SET name = retired
+            WHERE home = in_home AND user_name = in_user AND parent = '~' AND name = staged.name;
+    ELSE
+        SELECT kind, file_id INTO old FROM directory
+            WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name FOR UPDATE;
+        IF old.kind = 0 THEN
+            PERFORM fs.move_entry(in_home, in_user, folder, in_name, '~', fs.detached_name(current, old.file_id));
+        ELSIF old.kind IS NOT NULL THEN
+            PERFORM fs.remove_name(in_home, in_user, folder, in_name, current);
+        END IF;
+        IF staged.kind = 0 THEN
+            PERFORM fs.check_name(folder, in_name);
+            PERFORM fs.move_entry(in_home, in_user, '~', staged.name, folder, in_name);
+        ELSE
+            PERFORM fs.link(in_home, in_user, in_inode, in_directory, in_name);
+        END IF;
+    END IF;
+    PERFORM 1 FROM fs.quota
+        WHERE home = in_home AND user_name = in_user AND used_bytes > greatest(limit_bytes, used);
+    IF FOUND THEN
+        RAISE EXCEPTION 'disk quota exceeded for user %', in_user USING ERRCODE = 'FS122';
+    END IF;
+END
+$$;
+
+-- For the dbfs_* procedures that delete a file. If the file has other names or may be open, this
+-- removes only its name and returns true. Otherwise the caller deletes the row and the blocks.
+CREATE OR REPLACE FUNCTION fs.unlink_if_shared(in_home int8, in_user text, in_parent text, in_name text)
+RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    t record;
+    f record;
+BEGIN
+    SELECT epoch, mounted_until INTO t FROM fs.tree WHERE home = in_home AND user_name = in_user FOR UPDATE;
+    SELECT links, xattrs INTO f FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind <> 0 FOR UPDATE;
+    IF FOUND AND (f.links > 1 OR f.xattrs > 0 OR t.mounted_until > now()) THEN
+        PERFORM fs.remove_name(in_home, in_user, in_parent, in_name, coalesce(t.epoch, 0));
+        RETURN true;
+    END IF;
+    RETURN false;
+END
+$$;

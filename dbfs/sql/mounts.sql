@@ -1,0 +1,197 @@
+-- Mounts, their open files and locks, and the deletion of detached inodes. Each call is a
+-- single-partition transaction.
+--
+-- Opening a file writes nothing. Each heartbeat lists the files that are open instead, with the
+-- epoch that the previous heartbeat returned. The list is younger than that epoch, so it shows
+-- whether the mount holds an inode that was detached earlier. An inode is deleted only when every
+-- mount has sent such a list and none names it.
+
+-- Registers a mount and returns the epoch. in_mount is a fresh random number.
+CREATE OR REPLACE FUNCTION fs.join_mount(in_home int8, in_user text, in_mount int8, in_description text)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    current int8 := fs.lock_tree(in_home, in_user);
+BEGIN
+    -- A mount that returns after it has expired may hold inodes of any epoch.
+    INSERT INTO fs.mount (home, user_name, mount_id, description, confirmed)
+        VALUES (in_home, in_user, in_mount, in_description, 0);
+    UPDATE fs.tree SET mounted_until = now() + interval '30 seconds' WHERE home = in_home AND user_name = in_user;
+    RETURN current;
+END
+$$;
+
+-- Removes a mount with its handles and locks.
+CREATE OR REPLACE FUNCTION fs.leave_mount(in_home int8, in_user text, in_mount int8) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM fs.lock_tree(in_home, in_user);
+    DELETE FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
+    DELETE FROM fs.handle WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
+    DELETE FROM fs.file_lock WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
+    PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user LIMIT 1;
+    IF NOT FOUND THEN
+        UPDATE fs.tree SET mounted_until = NULL WHERE home = in_home AND user_name = in_user;
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION fs.expire_mounts(in_home int8, in_user text, in_silence interval)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    m record;
+BEGIN
+    FOR m IN SELECT mount_id FROM fs.mount
+             WHERE home = in_home AND user_name = in_user AND last_seen < now() - in_silence
+    LOOP
+        PERFORM fs.leave_mount(in_home, in_user, m.mount_id);
+    END LOOP;
+END
+$$;
+
+-- Records that a mount is alive and has the inodes in_open open. in_epoch is the last epoch that the
+-- mount was told. Returns the new epoch, or NULL if the mount has expired.
+CREATE OR REPLACE FUNCTION fs.heartbeat(in_home int8, in_user text, in_mount int8, in_epoch int8, in_open int8[])
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    current int8 := fs.lock_tree(in_home, in_user) + 1;
+    steady  timestamptz;
+BEGIN
+    UPDATE fs.mount SET confirmed = in_epoch, last_seen = now(),
+                        steady_since = CASE WHEN last_seen < now() - interval '4 seconds' THEN now() ELSE steady_since END
+        WHERE home = in_home AND user_name = in_user AND mount_id = in_mount RETURNING steady_since INTO steady;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    UPDATE fs.tree SET epoch = current, mounted_until = now() + interval '30 seconds'
+        WHERE home = in_home AND user_name = in_user;
+    DELETE FROM fs.handle WHERE home = in_home AND user_name = in_user AND mount_id = in_mount
+                            AND inode NOT IN (SELECT unnest(in_open));
+    FOR n IN 1 .. cardinality(in_open) LOOP
+        INSERT INTO fs.handle (home, user_name, inode, mount_id) VALUES (in_home, in_user, in_open[n], in_mount)
+            ON CONFLICT DO NOTHING;
+    END LOOP;
+    -- After an outage all mounts look dead. They get time to return before one expires the others.
+    IF steady < now() - interval '5 seconds' THEN
+        PERFORM fs.expire_mounts(in_home, in_user, interval '10 seconds');
+    END IF;
+    RETURN current;
+END
+$$;
+
+-- Deletes some of the detached inodes that nobody has open, and returns a row for each that it worked
+-- on. The caller must empty a file with fs.shrink if `is_large`, and repeat until no row is returned.
+CREATE OR REPLACE FUNCTION fs.collect(in_home int8, in_user text)
+RETURNS TABLE (inode int8, is_large bool) LANGUAGE plpgsql AS $$
+DECLARE
+    current int8 := fs.lock_tree(in_home, in_user);
+    horizon text;
+    budget  int8 := 256;  -- blocks and rows
+    path    text;
+    o       record;
+    e       record;
+BEGIN
+    PERFORM 1 FROM fs.tree t WHERE t.home = in_home AND t.user_name = in_user AND t.mounted_until < now();
+    IF FOUND THEN
+        PERFORM fs.expire_mounts(in_home, in_user, interval '30 seconds');
+    END IF;
+    SELECT fs.detached_name(coalesce(min(m.confirmed), current + 1), 0) INTO horizon FROM fs.mount m
+        WHERE m.home = in_home AND m.user_name = in_user;
+    FOR o IN SELECT d.name, d.kind, d.file_id, d.size, (d.size + d.block_size - 1) / d.block_size AS span FROM directory d
+             WHERE d.home = in_home AND d.user_name = in_user AND d.parent = '~' AND d.name < horizon
+               AND NOT EXISTS (SELECT 1 FROM fs.handle h
+                               WHERE h.home = in_home AND h.user_name = in_user AND h.inode = d.file_id)
+             ORDER BY d.name LIMIT 128
+    LOOP
+        EXIT WHEN budget <= 0;
+        inode := o.file_id;
+        is_large := o.size > 0 AND (o.kind = 2 OR o.size > 4194304 OR o.span > 1024);
+        RETURN NEXT;
+        CONTINUE WHEN is_large;
+        IF o.kind = 0 THEN
+            path := '~/' || o.name;
+            FOR e IN SELECT d.parent, d.name FROM directory d
+                     WHERE d.home = in_home AND d.user_name = in_user
+                       AND d.parent >= path COLLATE "C" AND d.parent < (path || '0') COLLATE "C" LIMIT 256
+            LOOP
+                PERFORM fs.remove_name(in_home, in_user, e.parent, e.name, current);
+            END LOOP;
+            EXIT WHEN FOUND;
+        END IF;
+        budget := budget - 1 - greatest(o.span, o.size / 65536);
+        DELETE FROM localized_file l WHERE l.home = in_home AND l.file_id = o.file_id;
+        DELETE FROM fs.xattr x WHERE x.home = in_home AND x.user_name = in_user AND x.inode = o.file_id;
+        DELETE FROM directory d WHERE d.home = in_home AND d.user_name = in_user AND d.parent = '~' AND d.name = o.name;
+    END LOOP;
+END
+$$;
+
+-- Returns a lock of another owner that conflicts with the given one.
+CREATE OR REPLACE FUNCTION fs.lock_conflict(in_home int8, in_user text, in_inode int8, in_is_flock bool, in_mount int8,
+                                            in_owner int8, in_first int8, in_last int8, in_exclusive bool)
+RETURNS TABLE (first_byte int8, last_byte int8, is_exclusive bool, pid int8, mount_id int8) LANGUAGE sql AS $$
+    SELECT l.first_byte, l.last_byte, l.is_exclusive, l.pid, l.mount_id FROM fs.file_lock l
+        WHERE l.home = in_home AND l.user_name = in_user AND l.inode = in_inode AND l.is_flock = in_is_flock
+          AND (l.mount_id <> in_mount OR l.owner <> in_owner) AND (l.is_exclusive OR in_exclusive)
+          AND l.first_byte <= in_last AND l.last_byte >= in_first
+        LIMIT 1
+$$;
+
+-- Locks a range of bytes for an owner, or unlocks it if in_exclusive is NULL. Waits up to in_wait_s
+-- seconds for conflicting locks, and returns NULL if one is left. Otherwise it returns whether the
+-- owner now holds any lock of this kind on the inode.
+CREATE OR REPLACE FUNCTION fs.set_lock(in_home int8, in_user text, in_inode int8, in_is_flock bool, in_mount int8,
+                                       in_owner int8, in_first int8, in_last int8, in_exclusive bool, in_pid int8,
+                                       in_wait_s float8) RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    low  int8 := in_first;
+    high int8 := in_last;
+    l    record;
+BEGIN
+    WHILE in_exclusive IS NOT NULL AND in_wait_s > 0 LOOP
+        PERFORM 1 FROM fs.lock_conflict(in_home, in_user, in_inode, in_is_flock, in_mount, in_owner, low, high, in_exclusive);
+        EXIT WHEN NOT FOUND;
+        IF NOT wait_for_change(in_wait_s) THEN
+            RETURN NULL;
+        END IF;
+    END LOOP;
+    PERFORM fs.lock_tree(in_home, in_user);
+    IF in_exclusive IS NOT NULL THEN
+        PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
+        IF NOT FOUND THEN
+            RAISE EXCEPTION 'mount % has expired', in_mount USING ERRCODE = 'FS005';
+        END IF;
+        PERFORM 1 FROM fs.lock_conflict(in_home, in_user, in_inode, in_is_flock, in_mount, in_owner, low, high, in_exclusive);
+        IF FOUND THEN
+            RETURN NULL;
+        END IF;
+    END IF;
+    -- The owner's ranges that touch the new one are merged with it, or cut back.
+    FOR l IN SELECT first_byte, last_byte, is_exclusive, pid FROM fs.file_lock
+             WHERE home = in_home AND user_name = in_user AND inode = in_inode AND is_flock = in_is_flock
+               AND mount_id = in_mount AND owner = in_owner AND first_byte - 1 <= in_last AND last_byte >= in_first - 1
+    LOOP
+        DELETE FROM fs.file_lock
+            WHERE home = in_home AND user_name = in_user AND inode = in_inode AND is_flock = in_is_flock
+              AND mount_id = in_mount AND owner = in_owner AND first_byte = l.first_byte;
+        IF l.is_exclusive = in_exclusive THEN
+            low := least(low, l.first_byte);
+            high := greatest(high, l.last_byte);
+            CONTINUE;
+        END IF;
+        IF l.first_byte < in_first THEN
+            INSERT INTO fs.file_lock VALUES (in_home, in_user, in_inode, in_is_flock, in_mount, in_owner,
+                                             l.first_byte, in_first - 1, l.is_exclusive, l.pid);
+        END IF;
+        IF l.last_byte > in_last THEN
+            INSERT INTO fs.file_lock VALUES (in_home, in_user, in_inode, in_is_flock, in_mount, in_owner,
+                                             in_last + 1, l.last_byte, l.is_exclusive, l.pid);
+        END IF;
+    END LOOP;
+    IF in_exclusive IS NOT NULL THEN
+        INSERT INTO fs.file_lock VALUES (in_home, in_user, in_inode, in_is_flock, in_mount, in_owner,
+                                         low, high, in_exclusive, in_pid);
+    END IF;
+    RETURN EXISTS (SELECT 1 FROM fs.file_lock
+                   WHERE home = in_home AND user_name = in_user AND inode = in_inode AND is_flock = in_is_flock
+                     AND mount_id = in_mount AND owner = in_owner);
+END
+$$;

@@ -1,0 +1,182 @@
+//! Reading and writing the content of a file by its inode.
+
+use std::time::SystemTime;
+
+use dbos_client::{Error, Result, Row, field, first_field};
+use futures::future::try_join_all;
+
+use super::{Inode, Volume};
+use crate::content::copy_overlap;
+use crate::{Kind, PARALLEL_BLOCKS_MAX, WRITE_MAX};
+
+/// 16 TiB.
+pub const FILE_SIZE_MAX: i64 = 1 << 44;
+/// Up to this many blocks of a parallel file are each read from their partition's leader.
+const BLOCKS_BY_KEY_MAX: i64 = 64;
+
+/// Bytes to write at an offset, or at the end of the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Write {
+    pub offset: Option<i64>,
+    pub data: Vec<u8>,
+}
+
+impl Write {
+    /// The most bytes that one transaction should write to a file with this block size.
+    pub fn bytes_max(block_size: i32) -> usize {
+        WRITE_MAX.min((PARALLEL_BLOCKS_MAX as usize - 1) * block_size as usize)
+    }
+}
+
+pub(super) fn check_size(size: i64) -> Result<()> {
+    match size > FILE_SIZE_MAX {
+        true => Err(Error::request("a file may have at most 16 TiB").sqlstate_is("FS027")),
+        false => Ok(()),
+    }
+}
+
+/// As `dbfs_block_key`.
+fn block_key(file: &Inode, block: i64) -> i64 {
+    file.number % (1 << 30) + block
+}
+
+impl Volume {
+    /// Reads up to `length` bytes from `offset`, within the size that `file` has. A concurrent write
+    /// may be seen in part.
+    pub async fn read(&self, file: &Inode, offset: i64, length: usize) -> Result<Vec<u8>> {
+        let length = (file.size - offset).clamp(0, length as i64);
+        let mut data = vec![0; length as usize];
+        if length > 0
+            && !self.fill(file, offset, &mut data).await?
+            // Blocks are also missing if the file has become parallel since it was looked up.
+            && file.kind == Kind::Localized
+            && let Some(now) = self.refresh(file).await?
+            && now.kind == Kind::Parallel
+        {
+            self.fill(&now, offset, &mut data).await?;
+        }
+        Ok(data)
+    }
+
+    /// Copies the stored blocks into `data`. Returns false if a block is missing.
+    async fn fill(&self, file: &Inode, offset: i64, data: &mut [u8]) -> Result<bool> {
+        let block_size = i64::from(file.block_size);
+        let (first, last) = (
+            offset / block_size,
+            (offset + data.len() as i64 - 1) / block_size,
+        );
+        let rows = match file.kind == Kind::Parallel && last - first < BLOCKS_BY_KEY_MAX {
+            true => self.blocks_by_key(file, first, last).await?,
+            false => {
+                self.blocks_in_range(file, "block_no, data", (first, last), "")
+                    .await?
+            }
+        };
+        for row in &rows {
+            let (block, content): (i64, &[u8]) = (field(row, 0)?, field(row, 1)?);
+            copy_overlap(data, offset, content, block * block_size);
+        }
+        Ok(rows.len() as i64 > last - first)
+    }
+
+    async fn blocks_by_key(&self, file: &Inode, first: i64, last: i64) -> Result<Vec<Row>> {
+        let sql = &format!(
+            "SELECT block_no, data FROM parallel_file {} \
+             WHERE block_key = $1 AND file_id = $2 AND block_no = $3",
+            self.as_of
+        );
+        let reads = (first..=last).map(|block| async move {
+            let key = block_key(file, block);
+            self.tree
+                .client
+                .read(key, sql, &[&key, &file.number, &block])
+                .await
+        });
+        Ok(try_join_all(reads).await?.into_iter().flatten().collect())
+    }
+
+    async fn blocks_in_range(
+        &self,
+        file: &Inode,
+        columns: &str,
+        (first, last): (i64, i64),
+        limit: &str,
+    ) -> Result<Vec<Row>> {
+        let (client, home, as_of) = (&self.tree.client, self.tree.home, &self.as_of);
+        if file.kind == Kind::Parallel {
+            let sql = format!(
+                "SELECT {columns} FROM parallel_file {as_of} \
+                 WHERE block_key BETWEEN $1 AND $2 AND file_id = $3 ORDER BY block_key {limit}"
+            );
+            let (first, last) = (block_key(file, first), block_key(file, last));
+            return client.read_all(&sql, &[&first, &last, &file.number]).await;
+        }
+        let sql = format!(
+            "SELECT {columns} FROM localized_file {as_of} \
+             WHERE home = $1 AND file_id = $2 AND block_no BETWEEN $3 AND $4 ORDER BY block_no {limit}"
+        );
+        client
+            .read(home, &sql, &[&home, &file.number, &first, &last])
+            .await
+    }
+
+    /// Reads the next piece of a file from `offset` on, and skips holes. Returns the piece's offset
+    /// and bytes, or `None` if only zeros are left.
+    pub async fn next_data(&self, file: &Inode, mut offset: i64) -> Result<Option<(i64, Vec<u8>)>> {
+        let block_size = i64::from(file.block_size);
+        while offset < file.size {
+            let data = self
+                .read(file, offset, Write::bytes_max(file.block_size))
+                .await?;
+            if data.iter().any(|byte| *byte != 0) {
+                return Ok(Some((offset, data)));
+            }
+            offset += data.len() as i64;
+            if file.stored_bytes < file.size && offset < file.size {
+                let rest = (offset / block_size, file.size / block_size);
+                let next = self
+                    .blocks_in_range(file, "block_no", rest, "LIMIT 1")
+                    .await?;
+                offset = match next.first() {
+                    Some(row) => offset.max(field::<i64>(row, 0)? * block_size),
+                    None => file.size,
+                };
+            }
+        }
+        Ok(None)
+    }
+
+    /// Makes the writes in their order, in one transaction. `kind` is the file's last known kind, and
+    /// the result is its kind afterwards. `fence` is as for [`Volume::set_attributes`].
+    pub async fn write(
+        &self,
+        (inode, kind): (i64, Kind),
+        writes: &[Write],
+        modified: SystemTime,
+        fence: Option<i64>,
+    ) -> Result<Kind> {
+        let offsets: Vec<Option<i64>> = writes.iter().map(|write| write.offset).collect();
+        let data: Vec<&[u8]> = writes.iter().map(|write| &write.data[..]).collect();
+        let args: dbos_client::Params<'_> = &[&inode, &fence, &offsets, &data, &modified];
+        if kind == Kind::Localized && first_field(&self.call("write", args).await?)? {
+            return Ok(Kind::Localized);
+        }
+        self.call("write_parallel", args).await?;
+        Ok(Kind::Parallel)
+    }
+
+    /// Shortens a file from its end, in as many transactions as that takes.
+    pub(super) async fn shrink(&self, inode: i64, size: i64, fence: Option<i64>) -> Result<()> {
+        while !first_field::<bool>(&self.call("shrink", &[&inode, &fence, &size]).await?)? {}
+        Ok(())
+    }
+
+    /// Makes the bytes from `start` up to `stop` zeros, and frees their blocks.
+    pub async fn punch(&self, inode: i64, start: i64, stop: i64, fence: Option<i64>) -> Result<()> {
+        let mut next = Some(start);
+        while let Some(start) = next {
+            next = first_field(&self.call("punch", &[&inode, &fence, &start, &stop]).await?)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,126 @@
+//! Listing, creating, renaming and removing the entries of directories.
+
+use dbos_client::{Error, Result};
+
+use super::Volume;
+use super::inode::{COLUMNS, Inode};
+
+/// What a new inode gets.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NewInode<'a> {
+    /// From [`fresh_number`](super::fresh_number).
+    pub number: i64,
+    /// As `st_mode`: the type and the permissions.
+    pub mode: u32,
+    pub uid: Option<u32>,
+    pub gid: Option<u32>,
+    pub device: u32,
+    /// The user's block size if `None`.
+    pub block_size: Option<i32>,
+    /// The start of a file's content, or the target of a symbolic link.
+    pub data: &'a [u8],
+}
+
+/// What a rename does if the new name is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rename {
+    Replace,
+    Refuse,
+    Exchange,
+}
+
+impl Volume {
+    /// The most entries that [`Volume::list`] returns at once.
+    pub const PAGE: usize = 1024;
+
+    /// The next entries of a directory by name, from the first name above `after`.
+    pub async fn list(&self, directory: &Inode, after: &str) -> Result<Vec<Inode>> {
+        let sql = format!(
+            "SELECT {COLUMNS} FROM directory {} \
+             WHERE home = $1 AND user_name = $2 AND parent = $3 AND name > $4 ORDER BY name LIMIT {}",
+            self.as_of,
+            Self::PAGE
+        );
+        let rows = self.query(&sql, &[&directory.path(), &after]).await?;
+        rows.iter().map(Inode::of).collect()
+    }
+
+    /// All entries of a directory by name.
+    pub async fn list_all(&self, directory: &Inode) -> Result<Vec<Inode>> {
+        let mut entries: Vec<Inode> = Vec::new();
+        loop {
+            let after = entries.last().map_or("", |entry| &entry.name);
+            let page = self.list(directory, after).await?;
+            let is_last = page.len() < Self::PAGE;
+            entries.extend(page);
+            if is_last {
+                return Ok(entries);
+            }
+        }
+    }
+
+    /// Creates an inode under a name in a directory. Without one the inode is detached, and is
+    /// deleted unless a [`Handle`](super::Handle) holds it.
+    pub async fn create(&self, entry: Option<(i64, &str)>, new: NewInode<'_>) -> Result<()> {
+        let (directory, name) = entry.unzip();
+        check_length(name.unwrap_or_default())?;
+        let (uid, gid) = (new.uid.map(i64::from), new.gid.map(i64::from));
+        let (mode, device) = (new.mode as i32, i64::from(new.device));
+        let block_size = new.block_size.unwrap_or(self.tree.block_size());
+        let args: dbos_client::Params<'_> = &[
+            &directory,
+            &name,
+            &new.number,
+            &mode,
+            &uid,
+            &gid,
+            &device,
+            &block_size,
+            &new.data,
+        ];
+        self.call("create_inode", args).await.map(drop)
+    }
+
+    /// Gives a file one more name.
+    pub async fn link(&self, inode: i64, directory: i64, name: &str) -> Result<()> {
+        check_length(name)?;
+        self.call("link", &[&inode, &directory, &name])
+            .await
+            .map(drop)
+    }
+
+    /// Removes the name of a file, or an empty directory.
+    pub async fn unlink(&self, directory: i64, name: &str, as_directory: bool) -> Result<()> {
+        self.call("unlink", &[&directory, &name, &as_directory])
+            .await
+            .map(drop)
+    }
+
+    /// `from` and `to` are each a directory and a name.
+    pub async fn rename(&self, from: (i64, &str), to: (i64, &str), how: Rename) -> Result<()> {
+        check_length(to.1)?;
+        let how = match how {
+            Rename::Replace => "replace",
+            Rename::Refuse => "refuse",
+            Rename::Exchange => "exchange",
+        };
+        self.call("rename", &[&from.0, &from.1, &to.0, &to.1, &how])
+            .await
+            .map(drop)
+    }
+
+    /// Puts a file or a detached tree in the place of an entry, in one transaction. Whatever was there
+    /// is removed. Without a name, the contents of the root are replaced.
+    pub async fn graft(&self, inode: i64, directory: i64, name: Option<&str>) -> Result<()> {
+        self.call("graft", &[&inode, &directory, &name])
+            .await
+            .map(drop)
+    }
+}
+
+fn check_length(name: &str) -> Result<()> {
+    match super::name::decode(name).len() > crate::NAME_BYTES_MAX {
+        true => Err(Error::request(format!("file name too long: {name}")).sqlstate_is("FS036")),
+        false => Ok(()),
+    }
+}

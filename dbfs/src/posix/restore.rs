@@ -1,0 +1,135 @@
+//! Brings back an earlier state of a file or a tree.
+//!
+//! A transaction that writes cannot read the past. So the earlier state is first copied into a
+//! detached inode, which nobody sees, and one transaction then puts that in place. If the client
+//! dies before, the copy is deleted like any detached inode.
+
+use std::collections::HashMap;
+
+use dbos_client::Result;
+
+use super::{Changes, Inode, NewInode, ROOT, Session, Volume, Write, fresh_number};
+use crate::Kind;
+use crate::path::Place;
+
+struct Copier<'a> {
+    past: &'a Volume,
+    present: &'a Volume,
+    /// The copies of files with several names, by their earlier inode number.
+    linked: HashMap<i64, i64>,
+    progress: &'a (dyn Fn(i64) + Sync),
+}
+
+impl Volume {
+    /// Replaces `path` with what it was in `past`, and returns the number of entries restored.
+    /// `progress` is told the bytes of each piece that was copied.
+    pub async fn restore(
+        &self,
+        past: &Volume,
+        path: &str,
+        progress: &(dyn Fn(i64) + Sync),
+    ) -> Result<u64> {
+        let top = past.resolve(path).await?;
+        let (directory, name) = match path {
+            "/" => (ROOT, None),
+            _ => {
+                let place = Place::parse(path)?;
+                (self.resolve(place.parent).await?.number, Some(place.name))
+            }
+        };
+        let session = Session::join(self.clone(), format!("restore of {path}")).await?;
+        let staged = fresh_number();
+        let _handle = session.hold(staged);
+        let mut copier = Copier {
+            past,
+            present: self,
+            linked: HashMap::new(),
+            progress,
+        };
+        let restored = async {
+            let entries = copier.tree(top, staged).await?;
+            self.graft(staged, directory, name).await?;
+            Ok(entries)
+        };
+        let restored = restored.await;
+        // If this fails, the session expires and the next collection does the same.
+        let _ = session.leave().await;
+        restored
+    }
+}
+
+impl Copier<'_> {
+    async fn tree(&mut self, top: Inode, staged: i64) -> Result<u64> {
+        self.inode(&top, None, staged).await?;
+        let mut entries = 1;
+        let mut directories = Vec::from_iter(top.is_directory().then_some((top, staged)));
+        while let Some((directory, copy)) = directories.pop() {
+            for entry in self.past.list_all(&directory).await? {
+                entries += 1;
+                if let Some(first) = self.linked.get(&entry.number) {
+                    self.present.link(*first, copy, &entry.name).await?;
+                    continue;
+                }
+                let number = fresh_number();
+                self.inode(&entry, Some((copy, &entry.name)), number)
+                    .await?;
+                if entry.is_directory() {
+                    directories.push((entry, number));
+                } else if entry.links > 1 {
+                    self.linked.insert(entry.number, number);
+                }
+            }
+            self.attributes(&directory, copy).await?;
+        }
+        Ok(entries)
+    }
+
+    async fn inode(&self, old: &Inode, entry: Option<(i64, &str)>, number: i64) -> Result<()> {
+        let new = NewInode {
+            number,
+            mode: old.mode,
+            uid: old.uid,
+            gid: old.gid,
+            device: old.device,
+            block_size: Some(old.block_size),
+            data: &[],
+        };
+        self.present.create(entry, new).await?;
+        if old.has_xattrs {
+            for (name, value) in self.past.xattrs(old.number).await? {
+                self.present
+                    .set_xattr(number, &name, Some(&value), None)
+                    .await?;
+            }
+        }
+        if old.is_directory() {
+            return Ok(());
+        }
+        let (mut kind, mut next): (Kind, i64) = (old.kind, 0);
+        while let Some((offset, data)) = self.past.next_data(old, next).await? {
+            next = offset + data.len() as i64;
+            let write = Write {
+                offset: Some(offset),
+                data,
+            };
+            kind = self
+                .present
+                .write((number, kind), &[write], old.modified, None)
+                .await?;
+            (self.progress)(next - offset);
+        }
+        self.attributes(old, number).await
+    }
+
+    async fn attributes(&self, old: &Inode, number: i64) -> Result<()> {
+        let changes = Changes {
+            mode: Some(old.mode),
+            gid: old.gid,
+            size: (!old.is_directory()).then_some(old.size),
+            accessed: Some(old.accessed),
+            modified: Some(old.modified),
+            ..Changes::default()
+        };
+        self.present.set_attributes(number, changes, None).await
+    }
+}

@@ -1,0 +1,166 @@
+//! A client's row in `fs.mount`. `sql/mounts.sql` describes the protocol.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use dbos_client::{Result, field, first_field};
+use tokio::task::JoinHandle;
+
+use super::{Volume, fresh_number};
+
+const HEARTBEAT: Duration = Duration::from_secs(1);
+
+/// Keeps a client's open files and locks alive, and deletes the tree's detached inodes.
+pub struct Session {
+    state: Arc<State>,
+    tasks: [JoinHandle<()>; 2],
+}
+
+struct State {
+    volume: Volume,
+    description: String,
+    mount: AtomicI64,
+    /// How many handles each inode has.
+    open: Mutex<HashMap<i64, usize>>,
+}
+
+/// While a handle exists, its inode survives the loss of its last name.
+pub struct Handle {
+    state: Arc<State>,
+    inode: i64,
+}
+
+impl Session {
+    /// `description` tells a reader of `fs.mount` who the client is.
+    pub async fn join(volume: Volume, description: String) -> Result<Self> {
+        let state = Arc::new(State {
+            volume,
+            description,
+            mount: AtomicI64::new(0),
+            open: Mutex::default(),
+        });
+        let epoch = state.join().await?;
+        let tasks = [
+            tokio::spawn(state.clone().beat(epoch)),
+            tokio::spawn(state.clone().collect()),
+        ];
+        Ok(Self { state, tasks })
+    }
+
+    /// The id in `fs.mount`. It changes if the session expires and joins again.
+    pub fn mount(&self) -> i64 {
+        self.state.mount.load(Ordering::SeqCst)
+    }
+
+    /// Holds an inode. The caller must afterwards create it, or check that it still has a name.
+    pub fn hold(&self, inode: i64) -> Handle {
+        *self.state.open().entry(inode).or_default() += 1;
+        let state = self.state.clone();
+        Handle { state, inode }
+    }
+
+    /// Releases the session's files and locks, and deletes what nobody else holds.
+    pub async fn leave(&self) -> Result<()> {
+        self.tasks.iter().for_each(JoinHandle::abort);
+        let volume = &self.state.volume;
+        volume.call("leave_mount", &[&self.mount()]).await?;
+        volume.collect().await
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.tasks.iter().for_each(JoinHandle::abort);
+    }
+}
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        let mut open = self.state.open();
+        match open.get_mut(&self.inode) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(open.remove(&self.inode)),
+        }
+    }
+}
+
+impl State {
+    fn open(&self) -> MutexGuard<'_, HashMap<i64, usize>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Registers under a fresh id, and returns the epoch.
+    async fn join(&self) -> Result<i64> {
+        let mount = fresh_number();
+        let rows = self
+            .volume
+            .call("join_mount", &[&mount, &self.description])
+            .await?;
+        self.mount.store(mount, Ordering::SeqCst);
+        first_field(&rows)
+    }
+
+    async fn beat(self: Arc<Self>, mut epoch: i64) {
+        loop {
+            match self.heartbeat(epoch).await {
+                Ok(next) => epoch = next,
+                Err(error) => tracing::warn!(%error, "a heartbeat failed"),
+            }
+            tokio::time::sleep(HEARTBEAT).await;
+        }
+    }
+
+    async fn heartbeat(&self, epoch: i64) -> Result<i64> {
+        let open: Vec<i64> = self.open().keys().copied().collect();
+        let mount = self.mount.load(Ordering::SeqCst);
+        let rows = self
+            .volume
+            .call("heartbeat", &[&mount, &epoch, &open])
+            .await?;
+        match first_field(&rows)? {
+            Some(next) => Ok(next),
+            None => {
+                tracing::warn!("the mount was silent for too long and has lost its locks");
+                self.join().await
+            }
+        }
+    }
+
+    async fn collect(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(HEARTBEAT).await;
+            if let Err(error) = self.volume.collect().await {
+                tracing::warn!(%error, "deleted files could not be freed");
+            }
+        }
+    }
+}
+
+impl Volume {
+    /// Deletes the detached inodes that no session holds.
+    pub async fn collect(&self) -> Result<()> {
+        let any =
+            "SELECT 1 FROM directory WHERE home = $1 AND user_name = $2 AND parent = '~' LIMIT 1";
+        if self.query(any, &[]).await?.is_empty() {
+            return Ok(());
+        }
+        loop {
+            let rows = self.call("collect", &[]).await?;
+            if rows.is_empty() {
+                return Ok(());
+            }
+            for row in &rows {
+                if !field::<bool>(row, 1)? {
+                    continue;
+                }
+                match self.shrink(field(row, 0)?, 0, None).await {
+                    // Another client has deleted it.
+                    Err(error) if error.sqlstate() == Some("FS116") => {}
+                    result => result?,
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! `dbos fs mount` and `unmount`.
+
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use dbfs_mount::Mount;
+use serde_json::json;
+
+use super::args::MountArgs;
+use crate::args::TargetArgs;
+use crate::cluster::daemon::in_new_session;
+use crate::escape;
+use crate::exit::{Failure, Result, written};
+use crate::interrupts::Interrupts;
+use crate::service::{client_with, failure};
+
+pub async fn mount(args: &MountArgs, target: &TargetArgs, user: &str) -> Result<()> {
+    if args.background {
+        return start_in_background();
+    }
+    // A background mount's standard error is closed, which must not be fatal.
+    let log = tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .log_internal_errors(false);
+    let _ = log
+        .with_env_filter("dbfs=warn,dbfs_mount=warn")
+        .with_ansi(false)
+        .try_init();
+    let client = client_with(target, dbfs_mount::client_options()).await?;
+    let mut volume = super::volume(client, user).await?;
+    if let Some(time) = &args.as_of {
+        volume = volume.as_of(time).await.map_err(failure)?;
+    }
+    let mut interrupts = Interrupts::listen()?;
+    let mount = Mount::start(volume, &args.directory, args.allow_other).await;
+    let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;
+    // The process must not keep its starter's directory busy.
+    let _ = std::env::set_current_dir("/");
+    let (path, pid) = (mount.path().to_owned(), std::process::id());
+    let ready = match args.json {
+        true => json!({"directory": path.to_string_lossy(), "pid": pid}).to_string(),
+        false => format!(
+            "user {} is mounted at {} (process {pid})",
+            escape::line(user),
+            escape::path(&path)
+        ),
+    };
+    // The mount is of use even if nobody reads this.
+    let _ = writeln!(std::io::stdout(), "{ready}");
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let served = mount.serve(async { drop(stopped.await) });
+    let twice = async {
+        interrupts.recv().await;
+        drop(stop);
+        interrupts.recv().await;
+    };
+    tokio::select! {
+        served = served => served.map_err(|error| Failure::of_file(&path, &error)),
+        () = twice => Err(Failure::interrupted()),
+    }
+}
+
+/// Runs the same command without `--background` in a session of its own, until it is ready.
+fn start_in_background() -> Result<()> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(
+        std::env::args_os()
+            .skip(1)
+            .filter(|arg| arg != "--background"),
+    );
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    in_new_session(&mut command);
+    let mut child = command.spawn()?;
+    let mut ready = String::new();
+    if let Some(output) = child.stdout.take() {
+        BufReader::new(output).read_line(&mut ready)?;
+    }
+    if !ready.is_empty() {
+        return written(std::io::stdout().write_all(ready.as_bytes()));
+    }
+    let output = child.wait_with_output()?;
+    let message = String::from_utf8_lossy(&output.stderr);
+    let code = output
+        .status
+        .code()
+        .and_then(|code| u8::try_from(code).ok());
+    let message = message
+        .trim()
+        .strip_prefix("dbos: ")
+        .unwrap_or("the mount process ended");
+    Err(Failure::with_code(code.unwrap_or(1), message))
+}
+
+pub fn unmount(directory: &Path) -> Result<()> {
+    dbfs_mount::unmount(directory).map_err(|error| {
+        let failure = Failure::of_file(directory, &error);
+        match error.to_string().contains("busy") {
+            true => failure.hint(
+                "close its files and leave its directories; `fuser -vm DIR` lists the programs",
+            ),
+            false => failure,
+        }
+    })
+}
