@@ -56,9 +56,9 @@ SELECT count(*),
        count(*) FILTER (WHERE w.status = 'SUCCESS' AND w.owner_xid IS NULL
                           AND w.recovery_attempts = 1 AND o.output = w.workflow_uuid)
 FROM workflow_status w LEFT JOIN workflow_output o ON o.workflow_uuid = w.workflow_uuid
-WHERE w.application_name = $1::text AND w.created_at > 1710000000000;
+WHERE w.application_name = $1::text AND w.created_at > $2::bigint;
 
 -- name: count_steps
 SELECT count(*) FROM operation_outputs
 WHERE application_name = $1::text AND output = function_id::text
-  AND retention_timestamp > 1710000000000;
+  AND retention_timestamp > $2::bigint;

@@ -31,6 +31,8 @@ const STEPS: u64 = 3;
 pub(crate) const CONNECTIONS_MAX: u32 = 256;
 /// How often the library looks for delayed and overdue workflows.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Covers the setup of a run, and a server's clock that is behind.
+const CLOCK_SLACK_MS: i64 = 60_000;
 
 /// What one operation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +79,8 @@ struct Application {
     spec: Spec,
     /// Unique to the run. It also names the application's queue and version.
     name: String,
+    /// The run's rows are newer than this, so its check need not read those of earlier runs.
+    since_ms: i64,
     idle: RefCell<Vec<Client>>,
     /// One permit for each idle client.
     available: Semaphore,
@@ -109,6 +113,7 @@ pub(crate) async fn prepare(
     let application = Rc::new(Application {
         spec,
         name,
+        since_ms: execution::now_ms() - CLOCK_SLACK_MS,
         idle: RefCell::new(clients),
         available: Semaphore::new(connections),
         dispatcher: Dispatcher::new(Session::connect(url, schema).await?),
@@ -172,10 +177,11 @@ impl Application {
             Shape::Step => (clients.len() as u64, acknowledged),
             Shape::Direct | Shape::Queue => (acknowledged, acknowledged * STEPS),
         };
-        let counts = admin.one("count_workflows", &[&self.name]).await?;
+        let run: dbos_client::Params<'_> = &[&self.name, &self.since_ms];
+        let counts = admin.one("count_workflows", run).await?;
         expect_equal("workflows", counts.try_get(0)?, workflows)?;
         expect_equal("finished workflows", counts.try_get(1)?, workflows)?;
-        let counts = admin.one("count_steps", &[&self.name]).await?;
+        let counts = admin.one("count_steps", run).await?;
         expect_equal("steps", counts.try_get(0)?, steps)
     }
 }
