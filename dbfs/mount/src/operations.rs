@@ -264,8 +264,9 @@ impl AsyncFilesystem for Operations {
         let held = self.0.hold(number(ino));
         let was_open = self.0.open_file(number(ino));
         let inode = self.0.stored(number(ino)).await?;
-        // The file lost its name after the lookup, and may be deleted at any moment.
-        if inode.parent.starts_with('~') && was_open.is_none() {
+        // ESTALE makes Linux look the name up again.
+        let session = self.0.session.as_ref();
+        if was_open.is_none() && session.is_some_and(|session| !session.protects(&inode)) {
             return Err(Errno::ESTALE);
         }
         Ok(opened(self.0.open(&inode, held, flags.0)))
@@ -314,6 +315,9 @@ impl AsyncFilesystem for Operations {
         let is_mapped = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let append = flags.0 & libc::O_APPEND != 0 && !is_mapped;
         self.0.write(&descriptor, offset, append, &data).await?;
+        if flags.0 & libc::O_DSYNC != 0 {
+            self.0.sync(&descriptor, true).await?;
+        }
         Ok(data.len() as u32)
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use dbos_client::{Result, field, first_field};
 use tokio::task::JoinHandle;
 
-use super::{Volume, fresh_number};
+use super::{Inode, Volume, fresh_number};
 
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
@@ -22,6 +22,8 @@ struct State {
     volume: Volume,
     description: String,
     mount: AtomicI64,
+    /// The last epoch that a heartbeat has confirmed, or is about to.
+    confirmed: AtomicI64,
     /// How many handles each inode has.
     open: Mutex<HashMap<i64, usize>>,
 }
@@ -39,6 +41,7 @@ impl Session {
             volume,
             description,
             mount: AtomicI64::new(0),
+            confirmed: AtomicI64::new(0),
             open: Mutex::default(),
         });
         let epoch = state.join().await?;
@@ -54,11 +57,22 @@ impl Session {
         self.state.mount.load(Ordering::SeqCst)
     }
 
-    /// Holds an inode. The caller must afterwards create it, or check that it still has a name.
+    /// Holds an inode. The caller must afterwards create it, or read it and ask
+    /// [`Session::protects`].
     pub fn hold(&self, inode: i64) -> Handle {
         *self.state.open().entry(inode).or_default() += 1;
         let state = self.state.clone();
         Handle { state, inode }
+    }
+
+    /// True if a new handle keeps this inode alive. That is not so if the inode was detached before
+    /// a heartbeat that has reported it as closed.
+    pub fn protects(&self, inode: &Inode) -> bool {
+        let epoch = inode
+            .name
+            .get(..19)
+            .and_then(|digits| digits.parse::<i64>().ok());
+        inode.parent != "~" || epoch >= Some(self.state.confirmed.load(Ordering::SeqCst))
     }
 
     /// Releases the session's files and locks, and deletes what nobody else holds.
@@ -113,6 +127,7 @@ impl State {
     }
 
     async fn heartbeat(&self, epoch: i64) -> Result<i64> {
+        self.confirmed.store(epoch, Ordering::SeqCst);
         let open: Vec<i64> = self.open().keys().copied().collect();
         let mount = self.mount.load(Ordering::SeqCst);
         let rows = self
