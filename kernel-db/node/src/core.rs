@@ -5,6 +5,7 @@
 //! together share a batch, and carries the outputs out: messages of all groups for one node leave in one frame.
 
 mod members;
+mod shrink;
 
 use members::Leaving;
 

@@ -7,6 +7,7 @@
 //! * [`protocol`] holds the messages between nodes.
 //! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
 //! * `upkeep` does what is due by the clock.
+//! * `reclaim` returns disk space.
 //!
 //! * `placement` knows the nodes and where every replica is; `arrivals` fetches checkpoints.
 //! * `admin` asks a running node to change the nodes.
@@ -30,6 +31,7 @@ mod open;
 mod peers;
 mod placement;
 pub mod protocol;
+mod reclaim;
 mod run;
 mod scratch;
 mod server;

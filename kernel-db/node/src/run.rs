@@ -20,7 +20,7 @@ use super::metrics::Metrics;
 use super::open::{open, open_log, shared};
 use super::server::{Calls, PeerServer};
 use super::upkeep::{self, Upkeep};
-use super::{NodeConfig, do_without_huge_pages, logging};
+use super::{NodeConfig, do_without_huge_pages, logging, reclaim};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{self as pg, Backend};
 use kernel_replication::partition::Unsent;
@@ -115,6 +115,7 @@ where
     let upkeep = Upkeep::new(Rc::clone(&config), Rc::clone(&core), Rc::clone(&links));
     tokio::task::spawn_local(Rc::clone(&upkeep).tick());
     tokio::task::spawn_local(Rc::clone(&upkeep).run());
+    tokio::task::spawn_local(reclaim::run(config, Rc::clone(&core), Rc::clone(&gateway)));
     let stop = CancellationToken::new();
     let backend = gateway as Rc<dyn Backend>;
     let serving = tokio::task::spawn_local(pg::serve(clients, backend, limits, stop.clone()));

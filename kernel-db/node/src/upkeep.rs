@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::clock::wall_us;
 use super::core::{Core, fatal};
 use super::peers::Peers;
 use super::placement::Placement;
@@ -312,12 +313,16 @@ impl Upkeep {
         }
     }
 
+    /// Expires history by the clock, so that it also expires in an idle partition. The watermark
+    /// never passes the last commit, because a fresh snapshot reads at that timestamp.
     fn forget(&self) {
+        let now = u64::try_from(wall_us()).unwrap_or(0);
         let window_us = self.config.history_kept().as_micros() as u64;
         for group in self.core.groups().values() {
             let store = Arc::clone(&group.store);
             tokio::task::spawn_blocking(move || {
-                let before = store.meta().last_ts.saturating_sub(window_us);
+                let last_ts = store.meta().last_ts;
+                let before = now.max(last_ts).saturating_sub(window_us).min(last_ts);
                 if before > 0
                     && let Err(error) = store.drop_history(before)
                 {

@@ -8,8 +8,11 @@
 //!
 //! raft-engine panics when fdatasync fails, on purpose: what the log then holds is unknown, and the node must stop.
 
+mod shrink;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crossbeam::atomic::AtomicCell;
 use raft::eraftpb::{Entry, HardState};
@@ -17,6 +20,7 @@ use raft_engine::env::FileSystem;
 use raft_engine::internals::{FileNameExt, FilePipeLog};
 use raft_engine::{Command, Config, Engine, LogBatch, MessageExt, ReadableSize};
 
+use self::shrink::Shrink;
 use super::files::{remove_file, sync_dir};
 use super::filled::{self, FilledFiles, Filler};
 use super::format::{Identity, io_error, open_directory, storage_error};
@@ -24,6 +28,7 @@ use super::log::{LogStore, LogWrite, check_contiguous};
 use super::log_file::{self, QUEUES};
 use super::memory_log::missing_entries;
 use super::recovery::recover;
+use super::spare_files;
 use super::synced::{self, Synced, SyncedFiles};
 use kernel_base::error::Result;
 
@@ -67,6 +72,7 @@ pub struct EngineLog<F: FileSystem = FilledFiles> {
     filler: Option<Arc<Filler>>,
     /// The last append's, empty: its buffer, of which raft-engine keeps 8 MiB, need not grow again for each large entry.
     batch: AtomicCell<Option<LogBatch>>,
+    shrink: Shrink,
 }
 
 struct Entries;
@@ -139,6 +145,7 @@ impl<F: FileSystem> EngineLog<F> {
             synced: Arc::clone(&synced),
         });
         recover(&files, &files_dir)?;
+        spare_files::recover(&files_dir)?;
         let engine = Engine::open_with_file_system(config, files).map_err(engine_error)?;
         // raft-engine does not sync the name of the first file of a queue.
         sync_dir(&files_dir)?;
@@ -153,12 +160,21 @@ impl<F: FileSystem> EngineLog<F> {
             orphans,
             filler: None,
             batch: AtomicCell::default(),
+            shrink: Shrink::new(files_dir, options),
         })
     }
 
     /// The sequence number of the oldest file of each queue. Only a purge changes it.
     fn oldest_files(&self) -> [u64; 2] {
         QUEUES.map(|queue| self.engine.file_span(queue).0)
+    }
+
+    fn note_appended(&self, bytes: usize) {
+        let appended = &self.shrink.appended_bytes;
+        appended.fetch_add(bytes as u64, Ordering::Relaxed);
+        if let Some(filler) = &self.filler {
+            filler.wrote(bytes);
+        }
     }
 
     fn bounds(&self, group: u32) -> (u64, u64) {
@@ -175,6 +191,7 @@ impl<F: FileSystem> EngineLog<F> {
 
 impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
     fn append(&self, writes: Vec<LogWrite>, sync: bool) -> Result<()> {
+        let _appending = self.shrink.begin_append();
         let mut batch = self.batch.take().unwrap_or_default();
         let mut bounds = std::collections::BTreeMap::new();
         let mut members = std::collections::BTreeMap::new();
@@ -189,6 +206,7 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
             if write.reset {
                 // The hard state goes with it: a reset must carry one.
                 batch.add_command(region, Command::Clean);
+                self.shrink.note_freed();
                 *held = (1, 0);
                 if !members.contains_key(&write.group)
                     && let Some(member) = self.member(write.group)?
@@ -227,9 +245,7 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
         }
         let bytes = self.engine.write(&mut batch, sync).map_err(engine_error)?;
         self.batch.store(Some(batch));
-        if let Some(filler) = &self.filler {
-            filler.wrote(bytes);
-        }
+        self.note_appended(bytes);
         Ok(())
     }
 
@@ -284,6 +300,7 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
         let (first, last) = self.bounds(group);
         let index = index.min(last);
         if index > first {
+            let _truncating = self.shrink.begin_truncation();
             self.engine.compact_to(u64::from(group), index);
             self.engine.purge_expired_files().map_err(engine_error)?;
         }
@@ -292,6 +309,14 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
 
     fn size_bytes(&self) -> u64 {
         self.engine.get_used_size() as u64
+    }
+
+    fn appended_bytes(&self) -> u64 {
+        self.shrink.appended_bytes.load(Ordering::Relaxed)
+    }
+
+    fn shrink(&self, live_bytes: u64) -> Result<()> {
+        self.shrink_files(live_bytes)
     }
 
     fn remove_orphans(&self) -> Result<()> {

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use super::format::io_error;
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 
 /// Where [`replace_text`] writes before it renames. A crash can leave this file with any content.
 /// Readers ignore it, and the next write replaces it.
@@ -60,6 +60,18 @@ pub fn remove_file(path: &Path) -> Result<()> {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", path, &error)),
         _ => Ok(()),
     }
+}
+
+/// 53100 unless the file system of `dir` has `bytes` available.
+pub fn require_free_bytes(dir: &Path, bytes: u64) -> Result<()> {
+    let stats = rustix::fs::statvfs(dir).map_err(|error| io_error("read", dir, &error.into()))?;
+    let free = stats.f_bavail.saturating_mul(stats.f_frsize);
+    if free >= bytes {
+        return Ok(());
+    }
+    let dir = dir.display();
+    let message = format!("rewriting {dir} needs {bytes} bytes, but only {free} are free");
+    Err(Error::new("53100", message).hint("free some space on this disk"))
 }
 
 /// The directories in `dir`, which may be absent.

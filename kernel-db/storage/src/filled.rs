@@ -86,7 +86,15 @@ impl Filler {
         }
     }
 
-    #[cfg(test)]
+    /// Removes the filled file, if there is one. Another is filled after half a file of appends.
+    pub fn discard(&self) -> kernel_base::error::Result<()> {
+        self.shared.written.store(0, Ordering::Relaxed);
+        match self.shared.ready.swap(false, Ordering::Acquire) {
+            true => super::files::remove_file(&self.shared.path),
+            false => Ok(()),
+        }
+    }
+
     pub fn is_ready(&self) -> bool {
         self.shared.ready.load(Ordering::Acquire)
     }

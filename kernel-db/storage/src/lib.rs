@@ -26,6 +26,9 @@ pub mod replaceable;
 #[cfg(test)]
 mod replaceable_tests;
 pub mod rocks;
+#[cfg(test)]
+mod shrink_tests;
+mod spare_files;
 mod state;
 mod synced;
 #[cfg(test)]

@@ -32,6 +32,16 @@ pub trait LogStore: Send + Sync + 'static {
     fn truncate(&self, group: u32, index: u64) -> Result<()>;
     /// Bytes on disk held by all groups.
     fn size_bytes(&self) -> u64;
+    /// Bytes appended since the log was opened, if the store counts them.
+    fn appended_bytes(&self) -> u64 {
+        0
+    }
+    /// Returns the disk space of truncated entries and spare files. `live_bytes` is the size of the
+    /// entries that all groups still hold. Appends may wait while those are copied, so call it only
+    /// while there are few. 53100 if the disk has no room for the copy.
+    fn shrink(&self, _live_bytes: u64) -> Result<()> {
+        Ok(())
+    }
     /// Removes files that an earlier process left and that are no longer part of the log. Call it
     /// after the replicas have opened: if one misses entries, these files may be needed for repair.
     fn remove_orphans(&self) -> Result<()> {

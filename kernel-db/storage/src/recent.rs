@@ -60,6 +60,26 @@ pub(super) struct Past {
     pub(super) row: Versioned,
 }
 
+/// The rows in RocksDB that changes have overwritten or deleted.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Superseded {
+    /// The size of the rows that were read for the history.
+    pub(super) bytes: u64,
+    /// The number of the other rows, whose size is unknown.
+    pub(super) unread_rows: u64,
+    /// The size of the largest row written, which bounds that of an unread row.
+    pub(super) largest_row_bytes: u64,
+}
+
+impl Superseded {
+    fn add(&mut self, key: &[u8], old: &Versioned, was_read: bool) {
+        match was_read {
+            true => self.bytes += (key.len() + old.value.len()) as u64,
+            false => self.unread_rows += 1,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     current: BTreeMap<SortKey, Slot>,
@@ -67,6 +87,7 @@ pub(super) struct Recent {
     /// By session and place in its ring.
     sessions: HashMap<(u128, u64), (u64, Bytes)>,
     bytes: usize,
+    superseded: Superseded,
     /// Of these rows over RocksDB's. Readers add to them, which is why they have a lock.
     gaps: Mutex<Gaps>,
 }
@@ -80,6 +101,10 @@ impl Recent {
     /// bytes that were not.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(super) fn superseded(&self) -> Superseded {
+        self.superseded
     }
 
     /// Records have more than so many bytes in the mean.
@@ -123,6 +148,9 @@ impl Recent {
             Entry::Occupied(mut slot) => std::mem::replace(&mut slot.get_mut().row, row),
             Entry::Vacant(slot) => {
                 let Some(old) = stored else { return false };
+                if let Some(old) = &old {
+                    self.superseded.add(key, old, history && has_history(key));
+                }
                 let absent = old.is_none();
                 if row.is_some() || !absent {
                     slot.insert(Slot { row, absent });
@@ -131,7 +159,9 @@ impl Recent {
                 old
             }
         };
-        self.bytes += key.len() + value.map_or(0, Bytes::len);
+        let row_bytes = key.len() + value.map_or(0, Bytes::len);
+        self.bytes += row_bytes;
+        self.superseded.largest_row_bytes = self.superseded.largest_row_bytes.max(row_bytes as u64);
         let gaps = self.gaps.get_mut().unwrap_or_else(PoisonError::into_inner);
         match value {
             Some(_) => gaps.note_put(key),

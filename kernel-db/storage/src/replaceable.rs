@@ -158,6 +158,7 @@ impl ReplaceableState {
         remove_dir(&aside)?;
         // First: whoever writes behind the rename fails, and is to know why.
         let _ = self.doomed.0.set(aside.clone());
+        self.cancel_reclaim();
         fs::rename(&self.dir, &aside).map_err(|error| io_error("rename", &self.dir, &error))?;
         self.dir.parent().map_or(Ok(()), sync_dir)
     }
@@ -176,6 +177,16 @@ impl ReplaceableState {
     /// leftover directory is the only sign that the log is stale.
     pub fn remove_dropped(dir: &Path) -> Result<()> {
         remove_dir(&dropped_dir(dir))
+    }
+
+    /// See [`RocksState::reclaim`].
+    pub fn reclaim(&self) -> Result<bool> {
+        self.held().state.reclaim()
+    }
+
+    /// See [`RocksState::cancel_reclaim`].
+    pub fn cancel_reclaim(&self) {
+        self.held().state.cancel_reclaim();
     }
 
     /// Stops offering checkpoints.

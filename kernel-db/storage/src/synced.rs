@@ -298,8 +298,19 @@ impl<F: FileSystem> FileSystem for SyncedFiles<F> {
         self.files.delete(path)
     }
 
+    /// raft-engine renames only spare files, which `spare_files::release` may have deleted. A new
+    /// file then takes the place of one that is needed for the log.
     fn rename<P: AsRef<Path>>(&self, from: P, to: P) -> io::Result<()> {
-        self.files.rename(from, to)
+        let to = to.as_ref();
+        match self.files.rename(from.as_ref(), to) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                match to.extension().is_some_and(|e| e == "raftlog") {
+                    true => self.files.create(to).map(drop),
+                    false => Ok(()),
+                }
+            }
+            renamed => renamed,
+        }
     }
 
     fn new_reader(&self, handle: Arc<Self::Handle>) -> io::Result<Self::Reader> {

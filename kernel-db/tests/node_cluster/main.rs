@@ -24,6 +24,7 @@ mod retries;
 mod rollback;
 mod schema;
 mod snapshots;
+mod space;
 mod strangers;
 mod users;
 mod waits;

@@ -237,7 +237,7 @@ impl Gateway {
         self.txns.promised(groups, ts, deadline.into_std()).await
     }
 
-    pub(super) async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
+    pub(crate) async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
         let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
         let (node, promise) = self.ask_leader(group, body, deadline).await?;
         let here = (self.core.group(group)).filter(|_| node == self.config.node_id);

@@ -14,9 +14,13 @@
 //! walks what stopped being current since, which is short for the fresh snapshots that statements use.
 
 mod copy;
+mod garbage;
 mod history;
 mod keys;
 mod past;
+mod reclaim;
+#[cfg(test)]
+mod reclaim_tests;
 mod rows;
 mod sessions;
 mod shared;
@@ -37,6 +41,7 @@ use self::keys::{
     rocks_error, session_key,
 };
 use self::past::AsOf;
+use self::reclaim::Reclaim;
 use self::rows::{Merged, ended, read_row, scan};
 use self::sessions::{complete_newest, note, read_newest};
 use self::shared::BLOB_BYTES_MIN;
@@ -80,6 +85,7 @@ pub struct RocksState {
     forgetful: AtomicBool,
     /// The last timestamp whose changes left no history.
     forgotten: AtomicU64,
+    reclaim: Reclaim,
 }
 
 #[derive(Default)]
@@ -135,6 +141,7 @@ impl RocksState {
             watermark: AtomicU64::new(watermark),
             forgetful: AtomicBool::new(false),
             forgotten: AtomicU64::new(0),
+            reclaim: Reclaim::new(),
         };
         if forgetful {
             state.drop_history(last_ts)?;
@@ -182,6 +189,7 @@ impl RocksState {
         drop(recent);
         // Freed behind the lock: readers on the core would wait for it.
         let spilled = std::mem::take(&mut *self.write_recent());
+        self.reclaim.estimate().add_spill(spilled.superseded());
         drop(spilled);
         self.count(writer, 0);
         Ok(())
@@ -378,6 +386,7 @@ impl StateStore for RocksState {
             self.spill(&mut writer)?;
             self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
             apply_rare(&self.db, &new, &meta)?;
+            self.reclaim.estimate().add_entries(&new);
             // These rows bypass the recent changes, so gaps that were found meanwhile may be wrong.
             *self.write_recent().gaps() = Gaps::default();
             self.spilled.store(meta.applied_index, Ordering::SeqCst);
@@ -393,6 +402,7 @@ impl StateStore for RocksState {
         *self.lock_meta() = meta;
         writer.broken = false;
         let own = self.read_recent().bytes();
+        self.reclaim.wrote(own.saturating_sub(writer.counted));
         let all = self.count(&mut writer, own);
         let bound = self.shared.buffer_bytes;
         let own_max = (RECENT_BYTES_MAX - writer.head_start).min(bound);
@@ -502,10 +512,9 @@ impl StateStore for RocksState {
     }
 
     fn size_bytes(&self) -> u64 {
-        let property = |name: &str| self.db.property_int_value(name).ok().flatten().unwrap_or(0);
-        property("rocksdb.total-sst-files-size")
-            + property("rocksdb.total-blob-file-size")
-            + property("rocksdb.cur-size-all-mem-tables")
+        self.property("rocksdb.total-sst-files-size")
+            + self.property("rocksdb.total-blob-file-size")
+            + self.property("rocksdb.cur-size-all-mem-tables")
             + self.read_recent().bytes() as u64
     }
 }

@@ -21,6 +21,8 @@ const FILES_MERGED: usize = 8;
 const MERGES_APART: usize = 4;
 /// Values of this size or more go to blob files, so that compactions do not copy them each time.
 pub(crate) const BLOB_BYTES_MIN: u64 = 4 << 10;
+/// The share of the blob files, oldest first, whose live values an automatic compaction copies.
+pub(crate) const BLOB_GC_AGE_CUTOFF: f64 = 0.25;
 /// What RocksDB leaves to the page cache before it asks for it to be written.
 const WRITE_BEHIND_BYTES: u64 = 512 << 10;
 /// Threads in each of RocksDB's two pools, for compactions and for flushes. All databases of the
@@ -116,6 +118,7 @@ impl RocksShared {
         options.set_enable_blob_files(true);
         options.set_min_blob_size(BLOB_BYTES_MIN);
         options.set_enable_blob_gc(true);
+        options.set_blob_gc_age_cutoff(BLOB_GC_AGE_CUTOFF);
         // One compaction and one flush per database, so that none occupies a whole pool.
         options.set_max_background_jobs(2);
         // Files go to the disk as they are written: all at once they would keep the log's fdatasyncs waiting.

@@ -1,0 +1,38 @@
+//! The event loop's part in shrinking the log.
+
+use std::sync::Arc;
+
+use super::{Core, fatal};
+use kernel_base::error::{Error, Result};
+
+impl Core {
+    /// Bytes appended to the log since the node started.
+    pub fn log_appended_bytes(&self) -> u64 {
+        self.log.appended_bytes()
+    }
+
+    /// Runs `LogStore::shrink` on another thread.
+    pub async fn shrink_log(&self) -> Result<()> {
+        let groups = self.groups();
+        let statuses = groups.keys().filter_map(|group| self.status(*group));
+        let live_bytes = statuses.map(|status| status.log_bytes).sum();
+        // A dropped replica must not stay open during the wait.
+        drop(groups);
+        let log = Arc::clone(&self.log);
+        // Appends may have to wait, so the log writer must take them over from the event loop.
+        let busy = self.threads.borrow().log_busy();
+        let work = tokio::task::spawn_blocking(move || {
+            let _busy = busy;
+            log.shrink(live_bytes)
+        });
+        match work.await {
+            Ok(result) => result,
+            // The log engine panics when it cannot sync, and the log's contents are then unknown.
+            Err(error) if error.is_panic() => fatal(&Error::new(
+                "58030",
+                format!("shrinking the log panicked: {error}"),
+            )),
+            Err(_) => Ok(()),
+        }
+    }
+}
