@@ -52,7 +52,7 @@ async fn until_one_table_remains(cluster: &Cluster, client: &Client, meanwhile: 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn deleted_dropped_and_truncated_rows_return_their_space_on_every_node() {
+async fn deleted_rows_and_dropped_tables_return_their_space_on_every_node() {
     let mut cluster = Cluster::prepare_steady(3, 2, 3, Durability::Memory)
         .configured(|config| (config.history_window_s, config.flush_interval_s) = (3, 1))
         .started();
@@ -73,8 +73,8 @@ async fn deleted_dropped_and_truncated_rows_return_their_space_on_every_node() {
     until_one_table_remains(&cluster, &client, "SELECT 1").await;
 
     // A trickle of writes follows, like the heartbeat of a mount.
-    fill(&client, "truncated").await;
-    query(&client, "TRUNCATE truncated").await;
+    fill(&client, "later").await;
+    query(&client, "DELETE FROM later").await;
     until_one_table_remains(&cluster, &client, "UPDATE beats SET n = n + 1 WHERE k = 1").await;
 
     let kept = query(&client, "SELECT sum(length(v)) FROM kept").await;

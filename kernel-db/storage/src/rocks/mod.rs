@@ -26,6 +26,7 @@ mod sessions;
 mod shared;
 #[cfg(test)]
 mod tests;
+mod torn_blobs;
 pub(crate) mod write;
 
 use std::path::{Path, PathBuf};
@@ -112,7 +113,9 @@ impl RocksState {
 
     /// As `open`, but of the database's own directory.
     pub(crate) fn open_database(path: &Path, shared: &RocksShared) -> Result<Self> {
+        let torn = torn_blobs::find(path);
         let db = shared.open(path)?;
+        torn_blobs::remove(&db, &torn)?;
         let spill_path = path.with_extension("spill");
         // Left by a crash before RocksDB ingested it.
         crate::files::remove_file(&spill_path)?;

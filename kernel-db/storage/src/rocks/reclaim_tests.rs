@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::{RocksShared, RocksState};
+use super::{RocksShared, RocksState, torn_blobs};
 use crate::spare_files::allocated_bytes;
 use crate::twin_tests::{IDENTITY, copy_dir};
 use crate::{AppliedEntry, Op, StateSnapshot, StateStore};
@@ -200,4 +200,21 @@ fn a_cancelled_store_is_not_compacted() {
     store.drop_table(2);
     store.state.cancel_reclaim();
     assert!(!store.reclaim());
+}
+
+#[test]
+fn an_unfinished_blob_file_is_removed_unless_rows_are_in_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), LARGE);
+    store.fill(&[1]);
+    let files = store.blob_files();
+    let unfinished = store.state.path().join("000900.blob");
+    drop(store);
+    std::fs::write(&unfinished, [7; 100]).unwrap();
+    assert_eq!(torn_blobs::find(unfinished.parent().unwrap()), [unfinished]);
+
+    let store = Store::open(dir.path(), LARGE);
+    assert_eq!(store.blob_files(), files);
+    torn_blobs::remove(&store.state.db, &Vec::from_iter(files)).unwrap();
+    store.assert_only_first_table_remains();
 }
