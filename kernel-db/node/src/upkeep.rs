@@ -203,6 +203,15 @@ impl Upkeep {
             .borrow_mut()
             .insert(number, (Instant::now(), durable));
         if store.meta().applied_index <= durable {
+            // RocksDB may have flushed by itself or for a compaction, which no apply has reported.
+            if self
+                .core
+                .status(number)
+                .is_some_and(|s| s.durable < durable)
+            {
+                self.core
+                    .send(number, Input::Applied(flush_report(&*store)));
+            }
             return;
         }
         group.unflushed_bytes.set(0);
