@@ -12,6 +12,8 @@ const ROW_BYTES: u64 = 64 << 10;
 const ROWS_PER_INSERT: u64 = 16;
 /// The size of each table.
 const TABLE_BYTES: u64 = 20 << 20;
+/// The log's two queues each allocate their files in steps of 2 MiB.
+const LOG_BYTES: u64 = 4 << 20;
 
 /// The size of the files under `path`. A file that is deleted meanwhile counts as empty.
 fn disk_bytes(path: &Path) -> u64 {
@@ -37,12 +39,16 @@ async fn fill(client: &Client, table: &str) {
     }
 }
 
-/// Waits until each node is at most a fifth larger than one table. Runs `meanwhile` once a second.
+/// Waits until each node holds only its log and a fifth more than one table. Runs `meanwhile` once
+/// a second.
 async fn until_one_table_remains(cluster: &Cluster, client: &Client, meanwhile: &str) {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let bytes = node_bytes(cluster);
-        if bytes.iter().all(|bytes| *bytes < TABLE_BYTES * 6 / 5) {
+        if bytes
+            .iter()
+            .all(|bytes| *bytes < TABLE_BYTES * 6 / 5 + LOG_BYTES)
+        {
             return;
         }
         assert!(Instant::now() < deadline, "the nodes hold {bytes:?} bytes");
