@@ -78,25 +78,29 @@ $$;
 
 -- Creates an inode of any type. in_inode is a fresh random number above 1, and in_mode has the type
 -- bits. in_data is the content of a file or the target of a symbolic link. If in_directory is NULL,
--- the inode is created detached.
+-- the inode is created detached. Returns the attributes that the caller cannot know.
 CREATE OR REPLACE FUNCTION fs.create_inode(in_home int8, in_user text, in_directory int8, in_name text,
                                            in_inode int8, in_mode int4, in_uid int8, in_gid int8, in_device int8,
-                                           in_block_size int4, in_data bytea) RETURNS void LANGUAGE plpgsql AS $$
+                                           in_block_size int4, in_data bytea)
+RETURNS TABLE (folder text, entry text, new_mode int4, new_gid int8, new_links int4, created timestamptz)
+LANGUAGE plpgsql AS $$
 DECLARE
     current  int8 := fs.lock_tree(in_home, in_user);
     is_dir   bool := in_mode >> 12 = 4;
     d        record;
-    folder   text := '~';
-    entry    text := in_name;
-    new_mode int4 := in_mode;
-    new_gid  int8 := in_gid;
     bytes    int8 := coalesce(octet_length(in_data), 0);
 BEGIN
+    new_mode := in_mode;
+    new_gid := in_gid;
+    new_links := CASE WHEN is_dir THEN 2 WHEN in_directory IS NULL THEN 0 ELSE 1 END;
+    created := now();
     IF in_directory IS NULL THEN
+        folder := '~';
         entry := fs.detached_name(current, in_inode);
     ELSE
         SELECT * INTO d FROM fs.touch_directory(in_home, in_user, in_directory);
         folder := d.path;
+        entry := in_name;
         PERFORM fs.check_name(folder, entry);
         -- The set-group-ID bit of a directory passes on its group, and itself to subdirectories.
         IF d.dir_mode & 1024 <> 0 THEN
@@ -107,8 +111,7 @@ BEGIN
     INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, cut_size, mode, uid, gid,
                            device, links, blocks, changed_at, revision)
         VALUES (in_home, in_user, folder, entry, 1 - is_dir::int4, in_inode, bytes, in_block_size, in_block_size,
-                new_mode, in_uid, new_gid, in_device, CASE WHEN is_dir THEN 2 WHEN folder = '~' THEN 0 ELSE 1 END,
-                (bytes + in_block_size - 1) / in_block_size, now(), 1)
+                new_mode, in_uid, new_gid, in_device, new_links, (bytes + in_block_size - 1) / in_block_size, now(), 1)
         ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'exists already: % in %', entry, folder USING ERRCODE = '58P02';
@@ -117,6 +120,7 @@ BEGIN
     ELSIF bytes > 0 THEN
         PERFORM fs.store_localized(in_home, in_inode, in_block_size, 0, in_data);
     END IF;
+    RETURN NEXT;
 END
 $$;
 

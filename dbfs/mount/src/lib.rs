@@ -16,6 +16,7 @@ mod mountpoint;
 mod operations;
 mod read_ahead;
 mod reply;
+mod shortcut;
 mod state;
 
 use std::io;
@@ -24,7 +25,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use dbfs::posix::{Session, Volume};
-use fuser::asynchronous::AsyncAdapter;
 use fuser::{Config, MountOption, SessionACL};
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -67,8 +67,7 @@ impl Mount {
             ),
         };
         let state = Arc::new(State::new(volume, session));
-        let operations = operations::Operations(state.clone());
-        let adapter = AsyncAdapter::with_runtime(operations, tokio::runtime::Handle::current());
+        let adapter = shortcut::Shortcut::new(state.clone());
         let at = path.clone();
         let fuse = match spawn_blocking(move || fuser::Session::new(adapter, at, &config)).await? {
             Ok(fuse) => fuse,

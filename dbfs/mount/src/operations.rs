@@ -15,9 +15,8 @@ use fuser::asynchronous::{
     OpenResponse, ReadResponse, RequestContext, Result, SetAttr, StatfsResponse, WriteData,
 };
 use fuser::{
-    Errno, FallocateFlags, FileHandle, FileType, FopenFlags, Forget, INodeNo, InitFlags,
-    KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, TimeOrNow, WriteFlags,
-    XattrFlags,
+    Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, InitFlags, KernelConfig,
+    LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, TimeOrNow, WriteFlags, XattrFlags,
 };
 
 use crate::errno::errno;
@@ -47,14 +46,7 @@ impl AsyncFilesystem for Operations {
         parent: INodeNo,
         name: &OsStr,
     ) -> Result<EntryResponse> {
-        let inode = self.0.child(number(parent), &stored_name(name)?).await?;
-        self.0.entry(inode).await
-    }
-
-    async fn forget(&self, forgets: &[Forget]) {
-        for forget in forgets {
-            self.0.forget(number(forget.ino()), forget.nlookup());
-        }
+        self.0.look_up(number(parent), &stored_name(name)?).await
     }
 
     async fn getattr(
@@ -120,7 +112,7 @@ impl AsyncFilesystem for Operations {
             device,
             ..new_inode(kind, mode, owner)
         };
-        self.0.entry(self.make(parent, name, new).await?).await
+        Ok(self.0.entry(&self.make(parent, name, new).await?))
     }
 
     async fn mkdir(
@@ -133,7 +125,7 @@ impl AsyncFilesystem for Operations {
         owner: Owner,
     ) -> Result<EntryResponse> {
         let new = new_inode(FileType::Directory, mode, owner);
-        self.0.entry(self.make(parent, name, new).await?).await
+        Ok(self.0.entry(&self.make(parent, name, new).await?))
     }
 
     async fn symlink(
@@ -148,7 +140,7 @@ impl AsyncFilesystem for Operations {
             data: target.as_os_str().as_bytes(),
             ..new_inode(FileType::Symlink, Mode::from_bits_truncate(0o777), owner)
         };
-        self.0.entry(self.make(parent, name, new).await?).await
+        Ok(self.0.entry(&self.make(parent, name, new).await?))
     }
 
     async fn create(
@@ -169,7 +161,7 @@ impl AsyncFilesystem for Operations {
             Err(Errno::EEXIST) if flags.0 & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
             made => made?,
         };
-        let entry = self.0.entry(inode.clone()).await?;
+        let entry = self.0.entry(&inode);
         Ok((entry, opened(self.0.open(&inode, held, flags.0))))
     }
 
@@ -185,13 +177,10 @@ impl AsyncFilesystem for Operations {
     ) -> Result<(EntryResponse, OpenResponse)> {
         let new = new_inode(FileType::RegularFile, mode, owner);
         let held = self.0.hold(new.number);
-        self.0.volume.create(None, new).await.map_err(errno)?;
+        let inode = self.0.volume.create(None, new).await.map_err(errno)?;
         // Linux takes one link off the new inode.
-        let inode = Inode {
-            links: 1,
-            ..self.0.stored(new.number).await?
-        };
-        let entry = self.0.entry(inode.clone()).await?;
+        let inode = Inode { links: 1, ..inode };
+        let entry = self.0.entry(&inode);
         Ok((entry, opened(self.0.open(&inode, held, flags.0))))
     }
 
@@ -251,7 +240,7 @@ impl AsyncFilesystem for Operations {
             .link(number(ino), number(parent), &stored_name(name)?)
             .await
             .map_err(errno)?;
-        self.0.entry(self.0.stored(number(ino)).await?).await
+        Ok(self.0.entry(&self.0.current(number(ino)).await?))
     }
 
     async fn open(
@@ -461,11 +450,6 @@ impl AsyncFilesystem for Operations {
 
     async fn getxattr(&self, _: &RequestContext, ino: INodeNo, name: &OsStr) -> Result<Vec<u8>> {
         let name = xattr_name(name)?;
-        // Linux asks for this one before every write, and must not wait for the previous write.
-        let last = self.0.last_seen(number(ino));
-        if name == b"security.capability" && last.is_some_and(|inode| !inode.has_xattrs) {
-            return Err(Errno::ENODATA);
-        }
         let mut all = self.xattrs(ino).await?.into_iter();
         all.find(|(found, _)| found == name)
             .map(|(_, value)| value)
@@ -517,13 +501,8 @@ impl AsyncFilesystem for Operations {
 impl Operations {
     /// Creates an inode and returns it as stored.
     async fn make(&self, parent: INodeNo, name: &OsStr, new: NewInode<'_>) -> Result<Inode> {
-        let (parent, name) = (number(parent), stored_name(name)?);
-        self.0
-            .volume
-            .create(Some((parent, &name)), new)
-            .await
-            .map_err(errno)?;
-        self.0.stored(new.number).await
+        let entry = (number(parent), &*stored_name(name)?);
+        self.0.volume.create(Some(entry), new).await.map_err(errno)
     }
 
     async fn xattrs(&self, ino: INodeNo) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {

@@ -65,14 +65,25 @@ impl State {
     }
 
     /// The reply that gives Linux a reference to an inode.
-    pub async fn entry(&self, stored: Inode) -> Result<EntryResponse> {
-        let attributes = match self.open_file(stored.number) {
-            Some(_) => file_attributes(&self.current(stored.number).await?),
-            None => file_attributes(&stored),
-        };
-        self.remember(&stored);
+    pub fn entry(&self, inode: &Inode) -> EntryResponse {
+        self.remember(inode);
         let ttl = self.time_to_live();
-        Ok(EntryResponse::new(ttl, ttl, attributes, Generation(0)))
+        EntryResponse::new(ttl, ttl, file_attributes(inode), Generation(0))
+    }
+
+    pub async fn look_up(&self, directory: i64, name: &str) -> Result<EntryResponse> {
+        let stored = self.child(directory, name).await?;
+        if stored.file_type() != Inode::FILE || self.volume.is_past() {
+            return Ok(self.entry(&stored));
+        }
+        // The row may lack writes that were buffered when it was read.
+        self.remember(&stored);
+        let entry = self
+            .current(stored.number)
+            .await
+            .map(|inode| self.entry(&inode));
+        self.forget(stored.number, 1);
+        entry
     }
 
     pub async fn attributes(&self, number: i64) -> Result<AttrResponse> {
@@ -81,7 +92,7 @@ impl State {
     }
 }
 
-fn file_attributes(inode: &Inode) -> FileAttr {
+pub(crate) fn file_attributes(inode: &Inode) -> FileAttr {
     FileAttr {
         ino: INodeNo(inode.number as u64),
         size: inode.size as u64,

@@ -1,9 +1,10 @@
 //! Listing, creating, renaming and removing the entries of directories.
 
-use dbos_client::{Error, Result};
+use dbos_client::{Error, Result, field, first_row};
 
 use super::Volume;
-use super::inode::{COLUMNS, Inode};
+use super::inode::{COLUMNS, Inode, TYPE_BITS};
+use crate::Kind;
 
 /// What a new inode gets.
 #[derive(Clone, Copy, Debug, Default)]
@@ -61,7 +62,7 @@ impl Volume {
 
     /// Creates an inode under a name in a directory. Without one the inode is detached, and is
     /// deleted unless a [`Handle`](super::Handle) holds it.
-    pub async fn create(&self, entry: Option<(i64, &str)>, new: NewInode<'_>) -> Result<()> {
+    pub async fn create(&self, entry: Option<(i64, &str)>, new: NewInode<'_>) -> Result<Inode> {
         let (directory, name) = entry.unzip();
         check_length(name.unwrap_or_default())?;
         let (uid, gid) = (new.uid.map(i64::from), new.gid.map(i64::from));
@@ -78,7 +79,33 @@ impl Volume {
             &block_size,
             &new.data,
         ];
-        self.call("create_inode", args).await.map(drop)
+        let rows = self.call("create_inode", args).await?;
+        let row = first_row(&rows)?;
+        let (size, now) = (new.data.len() as i64, field(row, 5)?);
+        Ok(Inode {
+            number: new.number,
+            kind: if new.mode & TYPE_BITS == Inode::DIRECTORY {
+                Kind::Directory
+            } else {
+                Kind::Localized
+            },
+            parent: field(row, 0)?,
+            name: field(row, 1)?,
+            size,
+            block_size,
+            version: 0,
+            mode: field::<i32>(row, 2)? as u32,
+            uid: new.uid,
+            gid: field::<Option<i64>>(row, 3)?.map(|gid| gid as u32),
+            device: new.device,
+            links: field::<i32>(row, 4)? as u32,
+            stored_bytes: size,
+            has_xattrs: false,
+            created: now,
+            accessed: now,
+            modified: now,
+            changed: now,
+        })
     }
 
     /// Gives a file one more name.

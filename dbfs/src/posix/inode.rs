@@ -16,7 +16,7 @@ pub(super) const COLUMNS: &str = "file_id, kind, parent, name, size, block_size,
 const ROOT_COLUMNS: &str = "1::int8 AS a, 0 AS b, ''::text AS c, ''::text AS d, 0::int8 AS e, 65536 AS f, \
     0::int8 AS g, mode, uid, gid, 0::int8 AS h, 1 AS i, 0::int8 AS j, xattrs, created_at, accessed_at, \
     accessed_ns, modified_at, modified_ns, changed_at";
-const TYPE_BITS: u32 = 0o170_000;
+pub(super) const TYPE_BITS: u32 = 0o170_000;
 /// Times are clamped to the range of ext4, the years 1901 to 2446.
 const SECONDS_BEFORE_MAX: u64 = 1 << 31;
 const SECONDS_AFTER_MAX: u64 = (1 << 34) - (1 << 31) - 1;
@@ -59,6 +59,25 @@ pub struct Changes {
     pub size: Option<i64>,
     pub accessed: Option<SystemTime>,
     pub modified: Option<SystemTime>,
+}
+
+/// The texts of the two queries that read an inode by its key.
+#[derive(Debug)]
+pub(super) struct Lookups {
+    root: String,
+    entry: String,
+}
+
+impl Lookups {
+    pub fn new(as_of: &str) -> Self {
+        let owner = "WHERE home = $1 AND user_name = $2";
+        Self {
+            root: format!("SELECT {ROOT_COLUMNS} FROM fs.root {as_of} {owner}"),
+            entry: format!(
+                "SELECT {COLUMNS} FROM directory {as_of} {owner} AND parent = $3 AND name = $4"
+            ),
+        }
+    }
 }
 
 /// A row from the server or from the client's cache.
@@ -158,24 +177,22 @@ impl Inode {
 
 impl Volume {
     pub async fn root(&self) -> Result<Inode> {
-        let sql = format!(
-            "SELECT {ROOT_COLUMNS} FROM fs.root {} WHERE home = $1 AND user_name = $2",
-            self.as_of
-        );
-        Ok(self
-            .leased(&sql, &[])
-            .await?
-            .unwrap_or_else(Inode::default_root))
+        let root = self.leased(&self.lookups.root, &[]).await?;
+        Ok(root.unwrap_or_else(Inode::default_root))
     }
 
     /// The entry `name` of the directory with the path `parent`.
     pub async fn lookup(&self, parent: &str, name: &str) -> Result<Option<Inode>> {
-        let sql = format!(
-            "SELECT {COLUMNS} FROM directory {} \
-             WHERE home = $1 AND user_name = $2 AND parent = $3 AND name = $4",
-            self.as_of
-        );
-        self.leased(&sql, &[parent, name]).await
+        self.leased(&self.lookups.entry, &[parent, name]).await
+    }
+
+    /// What [`Volume::lookup`] would find, if the client's cache has it. Nothing is sent.
+    pub fn cached(&self, parent: &str, name: &str) -> Option<Inode> {
+        self.cached_row(&self.lookups.entry, &[parent, name])
+    }
+
+    pub fn cached_root(&self) -> Option<Inode> {
+        self.cached_row(&self.lookups.root, &[])
     }
 
     /// The inode at an absolute path. Symbolic links are not followed.
@@ -221,11 +238,27 @@ impl Volume {
 
     /// Reads one row by its key, under a lease if the client has a cache.
     async fn leased(&self, sql: &str, key: &[&str]) -> Result<Option<Inode>> {
-        let tree = &self.tree;
-        let mut params = vec![PartitionKey::Int(tree.home), PartitionKey::Text(&tree.user)];
-        params.extend(key.iter().map(|text| PartitionKey::Text(text)));
-        let rows = tree.client.read_cached(sql, &params).await?;
+        let rows = self.tree.client.read_cached(sql, &self.key(key)).await?;
         (!rows.is_empty()).then(|| Inode::of(&*rows)).transpose()
+    }
+
+    fn cached_row(&self, sql: &str, key: &[&str]) -> Option<Inode> {
+        let rows = self
+            .tree
+            .client
+            .kept(|cache| cache.rows(sql, &self.key(key)))?;
+        Inode::of(&*rows).ok()
+    }
+
+    fn key<'a>(&'a self, rest: &[&'a str]) -> Vec<PartitionKey<'a>> {
+        let owner = [
+            PartitionKey::Int(self.tree.home),
+            PartitionKey::Text(&self.tree.user),
+        ];
+        owner
+            .into_iter()
+            .chain(rest.iter().map(|text| PartitionKey::Text(text)))
+            .collect()
     }
 
     /// Shortening a large file takes several transactions. If `fence` names a mount, they fail once

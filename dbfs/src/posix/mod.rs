@@ -14,6 +14,8 @@ mod restore;
 mod session;
 mod space;
 
+use std::sync::Arc;
+
 use dbos_client::{Error, Params, Result, Row, ServerKind, ToSql, first_field};
 
 use crate::Tree;
@@ -30,13 +32,20 @@ pub struct Volume {
     tree: Tree,
     /// The `AS OF SYSTEM TIME` clause of every read, or nothing.
     as_of: String,
+    lookups: Arc<inode::Lookups>,
 }
 
 impl Volume {
     pub fn new(tree: Tree) -> Self {
+        Self::reading(tree, String::new())
+    }
+
+    fn reading(tree: Tree, as_of: String) -> Self {
+        let lookups = Arc::new(inode::Lookups::new(&as_of));
         Self {
             tree,
-            as_of: String::new(),
+            as_of,
+            lookups,
         }
     }
 
@@ -57,10 +66,7 @@ impl Volume {
                 first_field::<i64>(&self.tree.client.read_all(&sql, &[&time]).await?)?.to_string()
             }
         };
-        let past = Self {
-            tree: self.tree.clone(),
-            as_of: format!("AS OF SYSTEM TIME {stamp}"),
-        };
+        let past = Self::reading(self.tree.clone(), format!("AS OF SYSTEM TIME {stamp}"));
         // The server refuses a moment that is in the future or outside the history window.
         past.lookup("/", "/").await?;
         Ok(past)

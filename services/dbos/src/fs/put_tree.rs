@@ -135,7 +135,7 @@ impl Copier<'_> {
             None => {
                 let new = self.new_inode(item);
                 let created = self.volume.create(Some((item.directory, &item.name)), new);
-                created.await.map(|()| new.number).map_err(failure)
+                created.await.map(|inode| inode.number).map_err(failure)
             }
         }
     }

@@ -1,0 +1,179 @@
+//! Answers the most frequent requests on the thread that reads them, if the lease cache can.
+//!
+//! Linux sends a lookup and a getattr for each part of every path. Handing one to the Tokio runtime
+//! costs more than answering it. All other requests go to [`Operations`].
+
+use std::ffi::OsStr;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use dbfs::posix::{Inode, ROOT};
+use fuser::asynchronous::AsyncAdapter;
+use fuser::*;
+
+use crate::lock;
+use crate::operations::Operations;
+use crate::reply::{file_attributes, number, stored_name};
+use crate::state::State;
+
+pub(crate) struct Shortcut {
+    state: Arc<State>,
+    rest: AsyncAdapter<Operations>,
+}
+
+impl Shortcut {
+    /// The current Tokio runtime runs the requests that need the database.
+    pub fn new(state: Arc<State>) -> Self {
+        let runtime = tokio::runtime::Handle::current();
+        let rest = AsyncAdapter::with_runtime(Operations(state.clone()), runtime);
+        Self { state, rest }
+    }
+
+    /// As `State::stored`.
+    fn stored(&self, number: i64) -> Option<Inode> {
+        if number == ROOT {
+            return self.state.volume.cached_root();
+        }
+        let known = self.state.last_seen(number)?;
+        let found = self.state.volume.cached(&known.parent, &known.name);
+        found.filter(|inode| inode.number == number)
+    }
+
+    /// As `State::current`. `read` finds the stored inode.
+    fn current(&self, number: i64, read: impl Fn() -> Option<Inode>) -> Option<Inode> {
+        let Some(file) = self.state.open_file(number) else {
+            return read();
+        };
+        let _settled = file.storing.try_read().ok()?;
+        let mut inode = read()?;
+        lock(&file.buffer).apply_to(&mut inode);
+        Some(inode)
+    }
+
+    /// As `State::look_up`.
+    fn child(&self, parent: i64, name: &OsStr) -> Option<Inode> {
+        let (path, name) = (self.stored(parent)?.path(), stored_name(name).ok()?);
+        let read = || self.state.volume.cached(&path, &name);
+        let stored = read()?;
+        let inode = self.current(stored.number, || {
+            read().filter(|again| again.number == stored.number)
+        })?;
+        (self.stored(parent)?.path() == path).then(|| {
+            self.state.remember(&stored);
+            inode
+        })
+    }
+}
+
+macro_rules! pass_on {
+    ($($name:ident($($argument:ident: $kind:ty),*);)*) => {$(
+        fn $name(&self, request: &Request, $($argument: $kind),*) {
+            self.rest.$name(request, $($argument),*);
+        }
+    )*};
+}
+
+impl Filesystem for Shortcut {
+    fn init(&mut self, request: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        self.rest.init(request, config)
+    }
+
+    fn destroy(&self) {
+        self.rest.destroy();
+    }
+
+    fn interrupt(&self, request: &Request, id: RequestId) -> Result<(), Errno> {
+        self.rest.interrupt(request, id)
+    }
+
+    fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        match self.child(number(parent), name) {
+            Some(inode) => reply.entry(&Duration::ZERO, &file_attributes(&inode), Generation(0)),
+            None => self.rest.lookup(request, parent, name, reply),
+        }
+    }
+
+    fn forget(&self, _: &Request, ino: INodeNo, lookups: u64) {
+        self.state.forget(number(ino), lookups);
+    }
+
+    fn getattr(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: Option<FileHandle>,
+        reply: ReplyAttr,
+    ) {
+        match self.current(number(ino), || self.stored(number(ino))) {
+            Some(inode) => reply.attr(&Duration::ZERO, &file_attributes(&inode)),
+            None => self.rest.getattr(request, ino, handle, reply),
+        }
+    }
+
+    fn getxattr(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        size: u32,
+        reply: ReplyXattr,
+    ) {
+        // Linux asks for this one before every write, which must not wait for the previous write.
+        let lacks_xattrs = || {
+            self.state
+                .last_seen(number(ino))
+                .is_some_and(|inode| !inode.has_xattrs)
+        };
+        match name == "security.capability" && lacks_xattrs() {
+            true => reply.error(Errno::ENODATA),
+            false => self.rest.getxattr(request, ino, name, size, reply),
+        }
+    }
+
+    pass_on! {
+        setattr(ino: INodeNo, mode: Option<u32>, uid: Option<u32>, gid: Option<u32>, size: Option<u64>,
+            atime: Option<TimeOrNow>, mtime: Option<TimeOrNow>, ctime: Option<SystemTime>,
+            handle: Option<FileHandle>, crtime: Option<SystemTime>, chgtime: Option<SystemTime>,
+            bkuptime: Option<SystemTime>, flags: Option<BsdFileFlags>, kill: bool, reply: ReplyAttr);
+        readlink(ino: INodeNo, reply: ReplyData);
+        mknod(parent: INodeNo, name: &OsStr, mode: u32, umask: u32, device: u32, owner: Owner,
+            reply: ReplyEntry);
+        mkdir(parent: INodeNo, name: &OsStr, mode: u32, umask: u32, owner: Owner, reply: ReplyEntry);
+        symlink(parent: INodeNo, name: &OsStr, target: &Path, owner: Owner, reply: ReplyEntry);
+        create(parent: INodeNo, name: &OsStr, mode: u32, umask: u32, flags: i32, kill: bool,
+            owner: Owner, reply: ReplyCreate);
+        tmpfile(parent: INodeNo, mode: u32, umask: u32, flags: i32, kill: bool, owner: Owner,
+            reply: ReplyCreate);
+        unlink(parent: INodeNo, name: &OsStr, reply: ReplyEmpty);
+        rmdir(parent: INodeNo, name: &OsStr, reply: ReplyEmpty);
+        rename(parent: INodeNo, name: &OsStr, new_parent: INodeNo, new_name: &OsStr,
+            flags: RenameFlags, owner: Option<Owner>, reply: ReplyEmpty);
+        link(ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry);
+        open(ino: INodeNo, flags: OpenFlags, kill: bool, reply: ReplyOpen);
+        release(ino: INodeNo, handle: FileHandle, flags: OpenFlags, owner: Option<LockOwner>,
+            flush: bool, reply: ReplyEmpty);
+        read(ino: INodeNo, handle: FileHandle, offset: u64, size: u32, flags: OpenFlags,
+            owner: Option<LockOwner>, reply: ReplyData);
+        write(ino: INodeNo, handle: FileHandle, offset: u64, data: &[u8], write_flags: WriteFlags,
+            flags: OpenFlags, owner: Option<LockOwner>, reply: ReplyWrite);
+        flush(ino: INodeNo, handle: FileHandle, owner: LockOwner, reply: ReplyEmpty);
+        fsync(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
+        getlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: i32,
+            pid: u32, reply: ReplyLock);
+        setlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: i32,
+            pid: u32, waits: bool, reply: ReplyEmpty);
+        flock(ino: INodeNo, handle: FileHandle, owner: LockOwner, kind: i32, pid: u32, waits: bool,
+            reply: ReplyEmpty);
+        opendir(ino: INodeNo, flags: OpenFlags, reply: ReplyOpen);
+        readdir(ino: INodeNo, handle: FileHandle, offset: u64, reply: ReplyDirectory);
+        releasedir(ino: INodeNo, handle: FileHandle, flags: OpenFlags, reply: ReplyEmpty);
+        fsyncdir(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
+        statfs(ino: INodeNo, reply: ReplyStatfs);
+        setxattr(ino: INodeNo, name: &OsStr, value: &[u8], flags: i32, position: u32, reply: ReplyEmpty);
+        listxattr(ino: INodeNo, size: u32, reply: ReplyXattr);
+        removexattr(ino: INodeNo, name: &OsStr, reply: ReplyEmpty);
+        fallocate(ino: INodeNo, handle: FileHandle, offset: u64, length: u64, mode: i32, reply: ReplyEmpty);
+    }
+}
