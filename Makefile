@@ -10,7 +10,7 @@
 #   make check       format, clippy, rustdoc, ruff, mypy, ESLint, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug
-#   make test-long   seed searches, torture, all clients and the report's smoke run [MINUTES=10]
+#   make test-long   seed searches, torture, all clients, file system suites and the report's smoke run [MINUTES=10]
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -21,6 +21,7 @@
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes]
 #   make bench       run the micro-benchmarks and the engine benchmark
 #   make bench-compare BASE=rev   compare the micro-benchmarks of the working tree with a revision
+#   make bench-mount   as root, compare the mount with MooseFS, SeaweedFS and ext4 [ARGS=--help]
 
 CARGO ?= cargo
 MINUTES ?= 10
@@ -43,11 +44,13 @@ SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 CLIENTS = $(CARGO_TARGET_DIR)/clients
 ESLINT = NODE_PATH="$(CLIENTS)/eslint/node_modules" "$(CLIENTS)/eslint/node_modules/.bin/eslint" \
   --config kernel-db/tests/clients/eslint/config.cjs
+# pjdfstest and fsx for the mount's long tests, and the peers of its benchmark.
+MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
 # The test of DBOS Transact for Rust is a crate outside the workspace. The library needs Rust 1.95.
 TRANSACT_MANIFEST = --manifest-path kernel-db/tests/clients/transact_rust/Cargo.toml
 TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 
-.PHONY: build demo example-workflows install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
+.PHONY: build demo example-workflows install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -66,6 +69,7 @@ setup-test:
 setup-long:
 	@scripts/setup.sh long
 	@scripts/clients.sh long "$(CLIENTS)"
+	@scripts/mount-tools.sh tests "$(MOUNT_TOOLS)"
 	$(CARGO) build $(TRANSACT_CRATE)
 
 rocksdb: setup
@@ -129,9 +133,9 @@ repro-publish:
 
 check: setup-check rocksdb
 	$(CARGO) fmt --all --check
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/workflows
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/workflows
-	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/workflows scripts/mount-bench
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/workflows scripts/mount-bench
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples scripts/mount-bench
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
 	if [ "$$(rustc --version | cut -d. -f2)" -ge 95 ]; then $(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings; \
@@ -151,6 +155,11 @@ bench: rocksdb
 bench-compare: rocksdb
 	@[ -n "$(BASE)" ] || { echo "usage: make bench-compare BASE=revision [FILTER=name]" >&2; exit 2; }
 	@scripts/bench-compare.sh "$(BASE)" "$(FILTER)"
+
+bench-mount: build
+	@scripts/setup.sh bench-mount
+	@scripts/mount-tools.sh peers "$(MOUNT_TOOLS)"
+	@python3 -B scripts/mount-bench/run.py $(ARGS)
 
 # Seeds SEED to SEED + RUNS - 1; MUTATION plants a fault, HISTORY_ONLY=1 looks at nothing but what clients see, TRANSCRIPT
 # names a file for a failing seed's whole transcript.

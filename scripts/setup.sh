@@ -2,9 +2,9 @@
 # Checks the Rust toolchain and installs the packages that a build, or the tests, lack.
 # On Debian and Ubuntu by apt (with sudo when not root); on another system it names what is missing and stops.
 #
-# usage: setup.sh build|check|test|long|dist
+# usage: setup.sh build|check|test|long|dist|bench-mount
 set -euo pipefail
-goal=${1:?usage: setup.sh build|check|test|long|dist}
+goal=${1:?usage: setup.sh build|check|test|long|dist|bench-mount}
 here=$(cd "$(dirname "$0")/.." && pwd)
 
 needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/Cargo.toml")
@@ -49,11 +49,18 @@ has_libclang || missing+=(libclang-dev)
 # The checks run ESLint.
 [[ $goal != @(check|long) ]] || command -v npm >/dev/null || missing+=(npm)
 if [ "$goal" = long ]; then
+  # The mount's long tests run these programs, and pjdfstest links libacl.
+  for program in git rsync sqlite3; do
+    command -v $program >/dev/null || missing+=("$program")
+  done
+  [ -e /usr/include/sys/acl.h ] || missing+=(libacl1-dev)
   command -v javac >/dev/null || missing+=(default-jdk-headless)
   [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)
 fi
+[[ $goal != @(test|long|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
+[ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)
 # dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
-[[ $goal == @(build|check) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+[[ $goal == @(build|check|bench-mount) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get >/dev/null; then

@@ -1,0 +1,279 @@
+"""Starts, mounts and stops the file systems that the benchmark compares.
+
+Each one has one server and one copy of the data. The caller provides a private network namespace,
+so the ports are free and no server can reach another host.
+"""
+
+import os
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self
+
+# MooseFS refuses addresses in 127.0.0.0/8. The namespace's loopback device also gets this one.
+MOOSEFS_ADDRESS = "10.0.0.1"
+TIMEOUT_S = 120
+
+Word = str | Path
+
+
+class BenchError(Exception):
+    """A failure that ends the benchmark with a message."""
+
+
+def run(*words: Word, stdin: str = "", env: dict[str, str] | None = None) -> str:
+    """Runs a command that must succeed, and returns its standard output."""
+    done = subprocess.run(words, input=stdin, env=env, capture_output=True, text=True)
+    if done.returncode != 0:
+        raise BenchError(f"{' '.join(map(str, words))}: {done.stderr.strip()}")
+    return done.stdout
+
+
+@dataclass(frozen=True)
+class Programs:
+    """Where the programs are."""
+
+    dbos: Path
+    peers: Path
+
+    def find(self, name: str) -> str | None:
+        folders = ("moosefs/usr/sbin", "moosefs/usr/bin", "seaweedfs/bin")
+        path = [str(self.peers / folder) for folder in folders] + os.get_exec_path()
+        return shutil.which(name, path=os.pathsep.join(path))
+
+
+class System:
+    """A file system in a new folder. As a context manager, it runs and is mounted at `root`."""
+
+    needs: tuple[str, ...] = ()
+
+    def __init__(self, programs: Programs, folder: Path, port: int) -> None:
+        self.programs = programs
+        self.folder = folder
+        self.port = port
+        self.root = folder / "mount"
+        self.data = folder / "data"
+        self.log = folder / "log"
+        self.env = dict(os.environ)
+        self.servers: list[subprocess.Popen[bytes]] = []
+        self.client: subprocess.Popen[bytes] | None = None
+
+    def __enter__(self) -> Self:
+        self.root.mkdir(parents=True)
+        self.data.mkdir()
+        try:
+            self.start()
+            self.mount()
+            self.warm_up()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for process in filter(None, [self.client, *self.servers]):
+            process.kill()
+            process.wait()
+        # After its client has died, a mount point fails `ismount`. The result does not matter.
+        subprocess.run(["umount", "--lazy", self.root], capture_output=True)
+        self.stop()
+        shutil.rmtree(self.folder)
+        os.sync()
+
+    def start(self) -> None:
+        """Starts the servers."""
+
+    def stop(self) -> None:
+        """Stops the servers that are not in `servers`."""
+
+    def mount_command(self) -> list[Word]:
+        """The command of a client that stays in the foreground."""
+        raise NotImplementedError
+
+    def spawn(self, program: Word, *args: Word) -> subprocess.Popen[bytes]:
+        with self.log.open("ab") as log:
+            return subprocess.Popen(
+                [self.programs.find(str(program)) or program, *args],
+                cwd=self.folder,
+                env=self.env,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+
+    def wait_for(self, what: str, condition: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not condition():
+            processes = filter(None, [self.client, *self.servers])
+            if time.monotonic() > deadline or any(p.poll() is not None for p in processes):
+                log = self.log.read_text(errors="replace")[-3000:]
+                raise BenchError(f"{type(self).__name__}: gave up waiting for {what}:\n{log}")
+            time.sleep(0.05)
+
+    def wait_for_port(self, port: int) -> None:
+        self.wait_for(f"port {port}", lambda: bool(run("ss", "-Hltn", f"sport = :{port}")))
+
+    def mount(self) -> None:
+        self.client = self.spawn(*self.mount_command())
+        self.wait_for("the mount", lambda: os.path.ismount(self.root))
+
+    def unmount(self) -> None:
+        run("umount", self.root)
+        if self.client:
+            self.client.wait(TIMEOUT_S)
+            self.client = None
+
+    def warm_up(self) -> None:
+        """Writes a few files. A new SeaweedFS delays one of its first writes by 15 s."""
+        for number in range(10):
+            with (self.root / f"warm-up-{number}").open("wb", buffering=0) as file:
+                file.write(b"x" * 4096)
+                os.fsync(file.fileno())
+
+    def drop_caches(self) -> None:
+        """Restarts the client, and evicts the server's files from the page cache.
+
+        The server keeps its own caches.
+        """
+        self.unmount()
+        os.sync()
+        for folder, _, names in os.walk(self.folder):
+            for name in names:
+                evict(Path(folder, name))
+        self.mount()
+
+
+def evict(path: Path) -> None:
+    """Evicts a regular file's clean pages from the page cache."""
+    try:
+        if path.is_file():
+            with path.open("rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    except FileNotFoundError:
+        pass  # A server has deleted the file.
+
+
+class Local(System):
+    """The file system that holds the other systems' data. It keeps its cached metadata."""
+
+    def mount(self) -> None:
+        pass
+
+    def unmount(self) -> None:
+        pass
+
+
+class Dbos(System):
+    """One node with the default settings, which sync each commit."""
+
+    def dbos(self, *args: Word) -> str:
+        return run(self.programs.dbos, *args, env=self.env)
+
+    def start(self) -> None:
+        self.env["XDG_DATA_HOME"] = str(self.data)
+        self.dbos("cluster", "up", "--nodes", "1", "--port", str(self.port))
+        self.dbos("fs", "install")
+
+    def stop(self) -> None:
+        self.dbos("cluster", "destroy", "--all", "--yes")
+
+    def mount_command(self) -> list[Word]:
+        return [self.programs.dbos, "fs", "mount", self.root]
+
+
+class MooseFs(System):
+    """The master syncs each change, and the chunk server syncs a chunk when it closes it."""
+
+    needs = ("mfsmaster", "mfschunkserver", "mfsmount", "mfssetgoal")
+    synced = True
+
+    def serve(self, program: str, **settings: object) -> None:
+        state = self.data / program
+        state.mkdir(exist_ok=True)
+        # By default the servers raise their priority above that of the benchmark.
+        settings.update(WORKING_USER="root", WORKING_GROUP="root", NICE_LEVEL=0)
+        settings.update(DISABLE_OOM_KILLER=0, DATA_PATH=state)
+        config = self.folder / f"{program}.cfg"
+        config.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
+        self.servers.append(self.spawn(program, "-f", "-c", config))
+
+    def start(self) -> None:
+        self.env["LD_LIBRARY_PATH"] = os.pathsep.join(
+            map(str, self.programs.peers.glob("moosefs/usr/lib/*-linux-gnu"))
+        )
+        exports, disks = self.folder / "exports.cfg", self.folder / "disks.cfg"
+        exports.write_text("* / rw,alldirs,admin,maproot=0:0\n")
+        disks.write_text(f"{self.data / 'chunks'}\n")
+        (self.data / "chunks").mkdir()
+        (self.data / "mfsmaster").mkdir()
+        (self.data / "mfsmaster/metadata.mfs").write_text("MFSM NEW")
+        self.serve(
+            "mfsmaster",
+            EXPORTS_FILENAME=exports,
+            CHANGELOG_SAVE_MODE=2 if self.synced else 0,
+            MATOCL_LISTEN_PORT=self.port,
+            MATOCS_LISTEN_PORT=self.port + 1,
+            MATOML_LISTEN_PORT=self.port + 2,
+        )
+        self.wait_for_port(self.port)
+        self.serve(
+            "mfschunkserver",
+            HDD_CONF_FILENAME=disks,
+            HDD_FSYNC_BEFORE_CLOSE=int(self.synced),
+            MASTER_HOST=MOOSEFS_ADDRESS,
+            MASTER_PORT=self.port + 1,
+            CSSERV_LISTEN_PORT=self.port + 3,
+        )
+
+    def mount_command(self) -> list[Word]:
+        master = ["-H", MOOSEFS_ADDRESS, "-P", str(self.port)]
+        options = "mfsnice=0,mfsallowoomkiller,mfsentrycacheto=1"
+        return ["mfsmount", "-f", *master, "-o", options, self.root]
+
+    def warm_up(self) -> None:
+        run(self.programs.find("mfssetgoal") or "mfssetgoal", "1", self.root)
+        self.wait_for("the chunk server", lambda: os.statvfs(self.root).f_bavail > 0)
+        super().warm_up()
+
+
+class MooseFsUnsynced(MooseFs):
+    """MooseFS with its default durability: neither server syncs before it responds."""
+
+    synced = False
+
+
+class SeaweedFs(System):
+    """Master, volume server and filer in one process. Its embedded filer store does not sync."""
+
+    needs = ("weed",)
+
+    def start(self) -> None:
+        flags = [f"-dir={self.data}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-filer"]
+        flags += ["-master.telemetry=false", "-master.peers=none"]
+        flags += [f"-filer.localSocket={self.folder}/filer.sock"]
+        for offset, part in enumerate(("filer", "master", "volume")):
+            flags += [f"-{part}.port={self.port + offset}"]
+            flags += [f"-{part}.port.grpc={self.port + 10 + offset}"]
+        self.servers.append(self.spawn("weed", "server", *flags))
+        self.wait_for_port(self.port)
+        self.wait_for_port(self.port + 10)
+
+    def mount_command(self) -> list[Word]:
+        cache = self.folder / "cache"
+        shutil.rmtree(cache, ignore_errors=True)
+        cache.mkdir()
+        flags = [f"-filer=127.0.0.1:{self.port}.{self.port + 10}", f"-dir={self.root}"]
+        flags += [f"-cacheDir={cache}", f"-localSocket={self.folder}/mount.sock"]
+        return ["weed", "mount", *flags]
+
+
+SYSTEMS: dict[str, type[System]] = {
+    "dbos": Dbos,
+    "moosefs": MooseFs,
+    "moosefs-unsynced": MooseFsUnsynced,
+    "seaweedfs": SeaweedFs,
+    "local": Local,
+}

@@ -1,0 +1,103 @@
+//! The commands that follow cp, mv, rm and mkdir. These tests need no mount.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::os::unix::ffi::OsStrExt;
+
+use crate::harness::{FileSystem, MIB, pattern, public_dir, read, succeed, text};
+use crate::tree;
+
+const PATHS: &str = "SELECT path FROM fs.files WHERE path <> '/' ORDER BY path";
+
+#[test]
+fn a_tree_comes_back_with_its_modes_times_and_links() {
+    let system = FileSystem::start(1);
+    let local = public_dir();
+    let [source, copy] = ["source", "copy"].map(|name| local.path().join(name));
+    tree::create(&source);
+    let refusal = system.refuse(&["put", text(&source), "/t"]);
+    assert!(refusal.contains("-r"), "{refusal}");
+    system.run(&["put", "-r", text(&source), "/t"]);
+    let refusal = system.refuse(&["get", "/t", text(&copy)]);
+    assert!(refusal.contains("-r"), "{refusal}");
+    system.run(&["get", "-r", "/t", text(&copy)]);
+    assert_eq!(tree::describe(&copy), tree::describe(&source));
+    system.check();
+
+    system.refuse(&["rm", "/t"]);
+    system.run(&["rm", "-r", "/t"]);
+    assert!(system.sql(PATHS).is_empty());
+    system.check();
+}
+
+#[test]
+fn a_directory_as_destination_receives_the_file() {
+    let system = FileSystem::start(1);
+    let local = public_dir();
+    let file = local.path().join("f");
+    fs::write(&file, "stored").unwrap();
+    system.refuse(&["mkdir", "/x/y"]);
+    system.run(&["mkdir", "-p", "/x/y"]);
+    system.run(&["mkdir", "-p", "/x/y"]);
+    system.run(&["put", text(&file), "/x"]);
+    system.refuse(&["put", text(&file), "/x/"]);
+    system.refuse(&["mkdir", "-p", "/x/f/z"]);
+    system.run(&["mv", "/x/f", "/x/y"]);
+    system.run(&["put", text(&file), "/x/"]);
+    assert_eq!(system.sql(PATHS), ["/x", "/x/f", "/x/y", "/x/y/f"]);
+
+    fs::write(&file, "local").unwrap();
+    let refusal = system.refuse(&["get", "/x/f", text(local.path())]);
+    assert!(refusal.contains("--force"), "{refusal}");
+    assert_eq!(read(&file), "local");
+    system.run(&["get", "--force", "/x/f", text(local.path())]);
+    assert_eq!(read(&file), "stored");
+}
+
+#[test]
+fn cat_reports_a_full_disk() {
+    let system = FileSystem::start(1);
+    system.put("/abc", b"abc");
+    let full = File::options().write(true).open("/dev/full").unwrap();
+    let output = system.command(&["cat", "/abc"]).stdout(full).output();
+    let output = output.unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("No space left on device"), "{stderr}");
+}
+
+#[test]
+fn names_that_are_not_utf8_are_copied() {
+    let system = FileSystem::start(1);
+    let local = public_dir();
+    let [source, copy] = ["source", "copy"].map(|name| local.path().join(name));
+    let file = source.join(OsStr::from_bytes(b"R\xe9sa"));
+    fs::create_dir(&source).unwrap();
+    fs::write(&file, "x").unwrap();
+    let mut put = system.command(&["put"]);
+    put.arg(&file).arg("/plain");
+    succeed(put);
+    assert_eq!(system.run(&["cat", "/plain"]), "x");
+
+    system.run(&["put", "-r", text(&source), "/t"]);
+    system.run(&["get", "-r", "/t", text(&copy)]);
+    assert_eq!(tree::describe(&copy), tree::describe(&source));
+    assert_eq!(system.run(&["ls", "/t", "--json"]).lines().count(), 1);
+    assert_eq!(system.sql(PATHS).len(), 3);
+}
+
+#[test]
+fn a_put_beyond_the_quota_leaves_nothing() {
+    let system = FileSystem::start(1);
+    let local = public_dir();
+    let file = local.path().join("f");
+    fs::write(&file, pattern(2 * MIB)).unwrap();
+    system.run(&["quota", &MIB.to_string()]);
+    let refusal = system.refuse(&["put", text(&file), "/f"]);
+    assert!(refusal.contains("quota"), "{refusal}");
+    assert!(system.sql(PATHS).is_empty());
+    system.check();
+    system.refuse(&["quota", "plenty"]);
+    system.run(&["quota", "none"]);
+    system.run(&["put", text(&file), "/f"]);
+}

@@ -1,0 +1,15 @@
+//! `dbos fs mount`, used through system calls and by real programs, and the commands that copy trees.
+//!
+//! A test that needs a mount says so on standard error and passes where FUSE cannot be used.
+//! `make test-long` runs `suites` and `programs`.
+
+mod coherence;
+mod commands;
+mod failures;
+mod harness;
+mod history;
+mod locks;
+mod posix;
+mod programs;
+mod suites;
+mod tree;
