@@ -4,6 +4,8 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
 
+use serde_json::Value;
+
 use crate::harness::{FileSystem, MIB, pattern, public_dir, read, succeed, text};
 use crate::tree;
 
@@ -92,7 +94,7 @@ fn a_put_beyond_the_quota_leaves_nothing() {
     let local = public_dir();
     let file = local.path().join("f");
     fs::write(&file, pattern(2 * MIB)).unwrap();
-    system.run(&["quota", &MIB.to_string()]);
+    system.run(&["quota", "1MiB"]);
     let refusal = system.refuse(&["put", text(&file), "/f"]);
     assert!(refusal.contains("quota"), "{refusal}");
     assert!(system.sql(PATHS).is_empty());
@@ -100,4 +102,27 @@ fn a_put_beyond_the_quota_leaves_nothing() {
     system.refuse(&["quota", "plenty"]);
     system.run(&["quota", "none"]);
     system.run(&["put", text(&file), "/f"]);
+}
+
+#[test]
+fn du_df_and_check_report_on_the_tables() {
+    let system = FileSystem::start(1);
+    let json = |args: &[&str]| serde_json::from_str::<Value>(&system.run(args)).unwrap();
+    system.run(&["mkdir", "-p", "/d/e"]);
+    for (path, length) in [("/a", 1), ("/d/b", 20), ("/d/e/c", 300)] {
+        system.put(path, &pattern(length));
+    }
+    assert_eq!(json(&["du", "/d", "--json"])["bytes"], 320);
+    assert_eq!(json(&["du", "--json"])["bytes"], 321);
+    system.run(&["quota", "1MiB"]);
+    let space = json(&["df", "--json"]);
+    assert_eq!(space["used_bytes"], 321);
+    assert_eq!(space["quota_bytes"], MIB);
+
+    system.check();
+    system.sql("DELETE FROM directory WHERE name = 'e'");
+    let output = system.command(&["check", "--json"]).output().unwrap();
+    let problems = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(problems.contains("/d/e/c"), "{problems}");
 }

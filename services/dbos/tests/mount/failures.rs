@@ -105,7 +105,7 @@ fn a_full_quota_is_edquot_and_leaves_a_prefix() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
-    system.run(&["quota", &(2 * MIB).to_string()]);
+    system.run(&["quota", "2MiB"]);
     let mount = system.mount();
     let content = pattern(LARGE);
     let mut file = File::create(mount.join("f")).unwrap();

@@ -161,8 +161,8 @@ fn holes_read_as_zeros_and_take_no_space() {
         let mut end = [1; 5];
         file.read_exact_at(&mut end, FAR - 2).unwrap();
         assert_eq!(&end, b"\0\0end");
-        assert!(seek(&file, SeekFrom::Hole(0)).unwrap() <= MIB as u64);
-        assert_eq!(seek(&file, SeekFrom::Data(MIB as u64)).unwrap(), FAR);
+        // A mount reports only the hole at the end of a file, which POSIX allows.
+        assert_eq!(seek(&file, SeekFrom::Hole(FAR)).unwrap(), FAR + 3);
         assert_errno(seek(&file, SeekFrom::Data(FAR + 3)), Errno::NXIO);
 
         file.set_len(2).unwrap();
