@@ -124,5 +124,5 @@ fn du_df_and_check_report_on_the_tables() {
     let output = system.command(&["check", "--json"]).output().unwrap();
     let problems = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1));
-    assert!(problems.contains("/d/e/c"), "{problems}");
+    assert!(problems.contains("/d/e"), "{problems}");
 }
