@@ -160,7 +160,7 @@ def print_table(samples: Samples, heading: str, base: str) -> None:
         for name, rates in sides.items():
             ratio = ""
             if name != base and base in sides:
-                ratio = spread([a / b for a, b in zip(sides[base], rates, strict=True)], ".2f")
+                ratio = spread([a / b for a, b in zip(sides[base], rates, strict=True)], "#.3g")
             print(f"| {measure} | {name} | {spread(rates, ',.0f')} | {ratio} |")
     print()
 

@@ -133,6 +133,11 @@ class System:
                 file.write(b"x" * 4096)
                 os.fsync(file.fileno())
 
+    def add_entries(self, numbers: range) -> None:
+        """Creates the empty files `directory/entry-NUMBER`. This is not measured."""
+        for number in numbers:
+            (self.root / f"directory/entry-{number}").touch()
+
     def drop_caches(self) -> None:
         """Restarts the client, and evicts the server's files from the page cache.
 
@@ -182,6 +187,18 @@ class Dbos(System):
 
     def mount_command(self) -> list[Word]:
         return [self.programs.dbos, "fs", "mount", self.root]
+
+    def add_entries(self, numbers: range) -> None:
+        """Inserts the rows that `fs.create_inode` would, in one statement."""
+        self.dbos(
+            "sql",
+            "-c",
+            f"""INSERT INTO directory (home, user_name, parent, name, kind, file_id, cut_size,
+                                       mode, uid, gid, device, links, blocks, changed_at, revision)
+                SELECT home, user_name, '/directory', 'entry-' || n, 1, 2 + (random() * 4e18)::int8,
+                       block_size, {0o100644}, 0, 0, 0, 1, 0, now(), 1
+                FROM fs_user, generate_series({numbers[0]}, {numbers[-1]}) AS n""",
+        )
 
 
 class MooseFs(System):

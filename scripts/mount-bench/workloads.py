@@ -16,6 +16,7 @@ MIB = 1 << 20
 SMALL_FILE = random.Random(0).randbytes(4096)
 FILES_PER_FOLDER = 25
 CACHED_PASSES = 5
+FILL_BATCH = 10_000
 
 Rates = dict[str, float]
 
@@ -149,22 +150,19 @@ def cached(system: System, count: int, mib: int) -> Rates:
     }
 
 
-def entry(system: System, number: int) -> str:
-    return f"{system.root}/directory/entry-{number}"
-
-
 def fill_directory(system: System, entries: int) -> None:
     (system.root / "directory").mkdir()
-    for number in range(entries):
-        create(entry(system, number))
-        if (number + 1) % 50_000 == 0:
-            print(f"  {number + 1:,} of {entries:,} entries", file=sys.stderr)
+    for start in range(0, entries, FILL_BATCH):
+        stop = min(start + FILL_BATCH, entries)
+        system.add_entries(range(start, stop))
+        if stop % 100_000 == 0:
+            print(f"  {stop:,} of {entries:,} entries", file=sys.stderr)
 
 
 def directory(system: System, entries: int, count: int, turn: int) -> Rates:
     """Looks up random entries through a new client, and creates entries between them."""
     numbers = random.Random(turn).sample(range(entries), min(count, entries))
-    paths = [entry(system, number) for number in numbers]
+    paths = [f"{system.root}/directory/entry-{number}" for number in numbers]
     system.unmount()
     system.mount()
     return {
