@@ -71,7 +71,7 @@ impl Copier<'_> {
         while let Some((directory, local)) = directories.get(next).cloned() {
             // A symbolic link to a directory would lead the copy out of the destination.
             let exists = fs::symlink_metadata(&local).is_ok_and(|found| found.is_dir());
-            if !exists && !(next == 0 && local.is_dir()) {
+            if !(exists || (next == 0 && local.is_dir())) {
                 fs::create_dir(&local).map_err(of_file(&local))?;
             }
             let (mut files, mut links) = (Vec::new(), Vec::new());
