@@ -120,7 +120,12 @@ fn relative_links_and_anchors_resolve() {
 
 #[test]
 fn the_service_reference_names_every_table_and_procedure() {
-    let pages = ["docs/services.md", "docs/scheduler.md"];
+    let pages = [
+        "docs/services.md",
+        "docs/scheduler.md",
+        "docs/files.md",
+        "docs/files-sql.md",
+    ];
     let reference = pages.map(|page| read(&root().join(page))).concat();
     let documented = |name: &str| {
         reference.contains(&format!("`{name}`")) || reference.contains(&format!("`{name}("))
@@ -138,7 +143,7 @@ fn the_service_reference_names_every_table_and_procedure() {
     }
     assert!(
         missing.is_empty(),
-        "describe these in docs/services.md or docs/scheduler.md:\n{}",
+        "describe these in one of {pages:?}:\n{}",
         missing.join("\n")
     );
 }
