@@ -24,7 +24,18 @@ ALTER TABLE directory
 
 CREATE INDEX IF NOT EXISTS directory_by_inode ON directory (home, user_name, file_id);
 
--- The attributes of a user's root directory, which is inode 1.
+CREATE OR REPLACE FUNCTION fs.fresh_number() RETURNS int8 LANGUAGE sql AS $$
+    SELECT hashtextextended(gen_random_uuid()::text, 0) & 9223372036854775807
+$$;
+
+-- A directory has no blocks, so a caller could give it any file_id. An inode number must be unique.
+UPDATE directory d SET file_id = fs.fresh_number()
+    WHERE kind = 0 AND (file_id < 0 OR EXISTS (
+        SELECT 1 FROM directory o
+        WHERE o.home = d.home AND o.user_name = d.user_name AND o.file_id = d.file_id
+          AND (o.parent <> d.parent OR o.name <> d.name)));
+
+-- The attributes of a user's root directory, which is inode -1.
 CREATE TABLE IF NOT EXISTS fs.root (
     home        int8        NOT NULL,
     user_name   text        NOT NULL,
@@ -135,9 +146,9 @@ BEGIN
     END IF;
     UPDATE fs.quota SET used_bytes = used_bytes + change
         WHERE home = NEW.home AND user_name = NEW.user_name RETURNING used_bytes, limit_bytes INTO q;
-    -- A file that is open but deleted is not charged, but may grow only into the free space.
+    -- A detached file is not charged, because it may be about to replace another. It must fit alone.
     IF growth > 0 AND NEW.is_alias IS NOT TRUE
-       AND q.used_bytes + stored * (NEW.parent = '~')::int4 > q.limit_bytes THEN
+       AND (CASE WHEN starts_with(NEW.parent, '~') THEN stored ELSE q.used_bytes END) > q.limit_bytes THEN
         RAISE EXCEPTION 'disk quota exceeded: user % may store % bytes', NEW.user_name, q.limit_bytes
             USING ERRCODE = 'FS122', HINT = 'delete files, or raise the limit with `dbos fs quota`';
     END IF;
@@ -159,9 +170,11 @@ $$;
 
 CREATE OR REPLACE TRIGGER charge_insert AFTER INSERT ON directory
     FOR EACH ROW WHEN (NEW.size > 0) EXECUTE FUNCTION fs.charge();
-CREATE OR REPLACE TRIGGER charge_update AFTER UPDATE ON directory FOR EACH ROW
-    WHEN (NEW.size <> OLD.size OR NEW.user_name <> OLD.user_name OR NEW.parent <> OLD.parent
-          OR NEW.revision IS DISTINCT FROM OLD.revision)
+CREATE OR REPLACE TRIGGER charge_update
+    AFTER UPDATE OF size, blocks, is_alias, parent, user_name ON directory FOR EACH ROW
+    WHEN (NEW.size <> OLD.size OR NEW.user_name <> OLD.user_name
+          OR starts_with(NEW.parent, '~') <> starts_with(OLD.parent, '~')
+          OR NEW.blocks IS DISTINCT FROM OLD.blocks OR NEW.is_alias IS DISTINCT FROM OLD.is_alias)
     EXECUTE FUNCTION fs.charge();
 CREATE OR REPLACE TRIGGER credit_delete AFTER DELETE ON directory
     FOR EACH ROW WHEN (OLD.size > 0) EXECUTE FUNCTION fs.credit();

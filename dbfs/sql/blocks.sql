@@ -42,12 +42,7 @@ CREATE OR REPLACE FUNCTION fs.lock_content(in_home int8, in_user text, in_inode 
 RETURNS TABLE (kind int4, size int8, block_size int4, blocks int8, mode int4, parent text, name text)
 LANGUAGE plpgsql AS $$
 BEGIN
-    IF in_mount IS NOT NULL THEN
-        PERFORM 1 FROM fs.mount m WHERE m.home = in_home AND m.user_name = in_user AND m.mount_id = in_mount FOR KEY SHARE;
-        IF NOT FOUND THEN
-            RAISE EXCEPTION 'the locks of mount % have expired', in_mount USING ERRCODE = 'FS005';
-        END IF;
-    END IF;
+    PERFORM fs.check_mount(in_home, in_user, in_mount);
     SELECT d.kind, d.size, d.block_size, CASE WHEN d.size = 0 THEN 0 ELSE d.blocks END, d.mode, d.parent, d.name
         INTO kind, size, block_size, blocks, mode, parent, name FROM directory d
         WHERE d.home = in_home AND d.file_id = in_inode AND d.user_name = in_user LIMIT 1 FOR UPDATE;
@@ -67,9 +62,11 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     f record;
 BEGIN
-    SELECT file_id, size, block_size, version INTO f FROM directory
+    SELECT file_id, size, block_size, version, mode INTO f FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND revision IS NOT NULL;
-    IF FOUND THEN
+    IF f.mode >> 12 <> 8 THEN
+        RAISE EXCEPTION '% in % is not a regular file', in_name, in_parent USING ERRCODE = '42809';
+    ELSIF FOUND THEN
         UPDATE directory SET size = f.size, block_size = f.block_size, cut_size = f.block_size, version = f.version,
                              modified_at = now(), modified_ns = NULL, changed_at = now(), blocks = NULL,
                              revision = revision + 1
@@ -273,6 +270,7 @@ DECLARE
     edge   int8;
     at     int4;
     zeros  bytea;
+    last_key int8;
 BEGIN
     SELECT * INTO f FROM fs.lock_content(in_home, in_user, in_inode, in_mount);
     stop := least(in_stop, f.size);
@@ -284,6 +282,18 @@ BEGIN
     IF at = 0 AND stop - in_start >= f.block_size THEN
         next := least(stop / f.block_size, first + fs.blocks_per_step(f.block_size)) * f.block_size;
         erased := fs.erase_blocks(in_home, in_inode, f.kind, first, next / f.block_size - 1);
+        IF erased = 0 THEN  -- a hole: go to the next stored block at once
+            edge := dbfs_block_key(in_inode, first);
+            last_key := dbfs_block_key(in_inode, stop / f.block_size);
+            IF f.kind = 1 THEN
+                SELECT block_no INTO first FROM localized_file
+                    WHERE home = in_home AND file_id = in_inode AND block_no > first ORDER BY block_no LIMIT 1;
+            ELSE
+                SELECT block_no INTO first FROM parallel_file
+                    WHERE block_key BETWEEN edge AND last_key AND file_id = in_inode ORDER BY block_key LIMIT 1;
+            END IF;
+            next := least(stop, first * f.block_size);
+        END IF;
     ELSE
         next := least(stop, (first + 1) * f.block_size);
         zeros := decode(repeat('00', (next - in_start)::int4), 'hex');

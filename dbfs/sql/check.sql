@@ -15,7 +15,7 @@ WITH inode AS (
     SELECT home, user_name, parent AS path, count(*) FILTER (WHERE kind = 0) AS subdirectories
     FROM directory WHERE starts_with(parent, '/') GROUP BY home, user_name, parent
 ), attributes AS (
-    SELECT home, user_name, inode, count(*) AS entries FROM fs.xattr WHERE inode <> 1 GROUP BY home, user_name, inode
+    SELECT home, user_name, inode, count(*) AS entries FROM fs.xattr WHERE inode <> -1 GROUP BY home, user_name, inode
 ), used AS (
     SELECT user_name, sum(used_bytes) AS bytes FROM fs.files GROUP BY user_name
 )

@@ -36,7 +36,7 @@ LANGUAGE plpgsql AS $$
 DECLARE
     dir_kind int4;
 BEGIN
-    IF in_inode = 1 THEN
+    IF in_inode = -1 THEN
         UPDATE fs.root SET modified_at = now(), modified_ns = NULL, changed_at = now()
             WHERE home = in_home AND user_name = in_user RETURNING '/'::text, mode, gid INTO path, dir_mode, dir_gid;
         RETURN;
@@ -45,7 +45,8 @@ BEGIN
                          revision = coalesce(revision, 0) + 1
         WHERE home = in_home AND file_id = in_inode AND user_name = in_user
         RETURNING fs.child_path(parent, name), mode, gid, kind INTO path, dir_mode, dir_gid, dir_kind;
-    IF NOT FOUND THEN
+    -- What is created in a tree that fs.graft has replaced would be lost.
+    IF NOT FOUND OR (starts_with(path, '~') AND right(split_part(path, '/', 2), 1) = 'r') THEN
         RAISE EXCEPTION 'no such directory: inode %', in_inode USING ERRCODE = '58P01';
     ELSIF dir_kind <> 0 THEN
         RAISE EXCEPTION 'not a directory: %', path USING ERRCODE = 'FS020';
@@ -61,7 +62,8 @@ DECLARE
     up_name   text := split_part(in_path, '/', -1);
 BEGIN
     UPDATE directory SET links = links + in_change
-        WHERE home = in_home AND user_name = in_user AND parent = up_parent AND name = up_name AND links > 0;
+        WHERE home = in_home AND user_name = in_user AND parent = up_parent AND name = up_name AND links > 0
+          AND in_path <> '~';
 END
 $$;
 
@@ -76,7 +78,7 @@ BEGIN
 END
 $$;
 
--- Creates an inode of any type. in_inode is a fresh random number above 1, and in_mode has the type
+-- Creates an inode of any type. in_inode is a fresh random positive number, and in_mode has the type
 -- bits. in_data is the content of a file or the target of a symbolic link. If in_directory is NULL,
 -- the inode is created detached. Returns the attributes that the caller cannot know.
 CREATE OR REPLACE FUNCTION fs.create_inode(in_home int8, in_user text, in_directory int8, in_name text,
@@ -124,14 +126,16 @@ BEGIN
 END
 $$;
 
--- Gives a file one more name. A detached file gets its first.
-CREATE OR REPLACE FUNCTION fs.link(in_home int8, in_user text, in_inode int8, in_directory int8, in_name text)
-RETURNS void LANGUAGE plpgsql AS $$
+-- Gives a file one more name. A detached file gets its first. It is whole only if in_mount, which has
+-- held it, has not expired.
+CREATE OR REPLACE FUNCTION fs.link(in_home int8, in_user text, in_inode int8, in_mount int8, in_directory int8,
+                                   in_name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     folder text;
     f      record;
 BEGIN
     PERFORM fs.lock_tree(in_home, in_user);
+    PERFORM fs.check_mount(in_home, in_user, in_mount);
     SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
     PERFORM fs.check_name(folder, in_name);
     PERFORM 1 FROM directory WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name;
@@ -150,6 +154,10 @@ BEGIN
     ELSIF f.parent = '~' THEN
         UPDATE directory SET parent = folder, name = in_name
             WHERE home = in_home AND user_name = in_user AND parent = f.parent AND name = f.name;
+        PERFORM 1 FROM fs.quota WHERE home = in_home AND user_name = in_user AND used_bytes > limit_bytes;
+        IF FOUND AND f.size > 0 THEN
+            RAISE EXCEPTION 'disk quota exceeded for user %', in_user USING ERRCODE = 'FS122';
+        END IF;
         RETURN;
     END IF;
     INSERT INTO directory (home, user_name, parent, name, kind, file_id, size, block_size, version, created_at,
@@ -327,17 +335,18 @@ $$;
 
 -- Puts a file, or a detached directory with all that is below it, in the place of an entry, whatever
 -- is there. What was there is detached. If in_name is NULL, the contents of the root are replaced.
-CREATE OR REPLACE FUNCTION fs.graft(in_home int8, in_user text, in_inode int8, in_directory int8, in_name text)
-RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION fs.graft(in_home int8, in_user text, in_inode int8, in_mount int8, in_directory int8,
+                                    in_name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     current int8 := fs.lock_tree(in_home, in_user);
     folder  text;
     staged  record;
     old     record;
     used    int8;
-    retired text := fs.detached_name(current, in_inode) || '0';
+    retired text := fs.detached_name(current, in_inode) || 'r';
 BEGIN
     SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
+    PERFORM fs.check_mount(in_home, in_user, in_mount);
     SELECT used_bytes INTO used FROM fs.quota WHERE home = in_home AND user_name = in_user;
     SELECT kind, name INTO staged FROM directory
         WHERE home = in_home AND file_id = in_inode AND user_name = in_user AND (parent = '~' OR kind <> 0)
@@ -354,7 +363,7 @@ BEGIN
         SELECT kind, file_id INTO old FROM directory
             WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name FOR UPDATE;
         IF old.kind = 0 THEN
-            PERFORM fs.move_entry(in_home, in_user, folder, in_name, '~', fs.detached_name(current, old.file_id));
+            PERFORM fs.move_entry(in_home, in_user, folder, in_name, '~', retired);
         ELSIF old.kind IS NOT NULL THEN
             PERFORM fs.remove_name(in_home, in_user, folder, in_name, current);
         END IF;
@@ -362,7 +371,7 @@ BEGIN
             PERFORM fs.check_name(folder, in_name);
             PERFORM fs.move_entry(in_home, in_user, '~', staged.name, folder, in_name);
         ELSE
-            PERFORM fs.link(in_home, in_user, in_inode, in_directory, in_name);
+            PERFORM fs.link(in_home, in_user, in_inode, NULL, in_directory, in_name);
         END IF;
     END IF;
     PERFORM 1 FROM fs.quota
@@ -373,8 +382,9 @@ BEGIN
 END
 $$;
 
--- For the dbfs_* procedures that delete a file. If the file has other names or may be open, this
--- removes only its name and returns true. Otherwise the caller deletes the row and the blocks.
+-- For the dbfs_* procedures that delete a file. If the file has other names, may be open, or has what
+-- they do not know of, this removes only its name and returns true.
+-- Otherwise the caller deletes the row and the blocks.
 CREATE OR REPLACE FUNCTION fs.unlink_if_shared(in_home int8, in_user text, in_parent text, in_name text)
 RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
@@ -382,9 +392,9 @@ DECLARE
     f record;
 BEGIN
     SELECT epoch, mounted_until INTO t FROM fs.tree WHERE home = in_home AND user_name = in_user FOR UPDATE;
-    SELECT links, xattrs INTO f FROM directory
+    SELECT links, xattrs, fs.stored_bytes(size, blocks, block_size) < size AS has_holes INTO f FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind <> 0 FOR UPDATE;
-    IF FOUND AND (f.links > 1 OR f.xattrs > 0 OR t.mounted_until > now()) THEN
+    IF FOUND AND (f.links > 1 OR f.xattrs > 0 OR f.has_holes OR t.mounted_until > now()) THEN
         PERFORM fs.remove_name(in_home, in_user, in_parent, in_name, coalesce(t.epoch, 0));
         RETURN true;
     END IF;

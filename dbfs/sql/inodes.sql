@@ -9,7 +9,7 @@ RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
     f record;
 BEGIN
-    IF in_inode = 1 THEN
+    IF in_inode = -1 THEN
         PERFORM fs.lock_tree(in_home, in_user);
         UPDATE fs.root
             SET mode = coalesce(16384 | (in_mode & 4095), mode), uid = coalesce(in_uid, uid), gid = coalesce(in_gid, gid),
@@ -61,7 +61,7 @@ BEGIN
         WHERE home = in_home AND user_name = in_user AND inode = in_inode;
     IF total.entries > 250 OR total.bytes > 262144 THEN
         RAISE EXCEPTION 'an inode may have 250 extended attributes of 256 KiB in all' USING ERRCODE = 'FS028';
-    ELSIF in_inode = 1 THEN
+    ELSIF in_inode = -1 THEN
         UPDATE fs.root SET xattrs = total.entries, changed_at = now() WHERE home = in_home AND user_name = in_user;
         RETURN;
     END IF;

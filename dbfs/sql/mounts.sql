@@ -15,8 +15,21 @@ BEGIN
     -- A mount that returns after it has expired may hold inodes of any epoch.
     INSERT INTO fs.mount (home, user_name, mount_id, description, confirmed)
         VALUES (in_home, in_user, in_mount, in_description, 0);
-    UPDATE fs.tree SET mounted_until = now() + interval '30 seconds' WHERE home = in_home AND user_name = in_user;
+    UPDATE fs.tree SET mounted_until = now() + interval '5 minutes' WHERE home = in_home AND user_name = in_user;
     RETURN current;
+END
+$$;
+
+-- Raises an error if a mount has expired, and so has lost its locks and its detached inodes.
+CREATE OR REPLACE FUNCTION fs.check_mount(in_home int8, in_user text, in_mount int8) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF in_mount IS NOT NULL THEN
+        PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount FOR KEY SHARE;
+        IF NOT FOUND THEN
+            RAISE EXCEPTION 'this client was silent for too long, and has lost its locks and unfinished files'
+                USING ERRCODE = 'FS005';
+        END IF;
+    END IF;
 END
 $$;
 
@@ -61,7 +74,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    UPDATE fs.tree SET epoch = current, mounted_until = now() + interval '30 seconds'
+    UPDATE fs.tree SET epoch = current, mounted_until = now() + interval '5 minutes'
         WHERE home = in_home AND user_name = in_user;
     DELETE FROM fs.handle WHERE home = in_home AND user_name = in_user AND mount_id = in_mount
                             AND inode NOT IN (SELECT unnest(in_open));
@@ -89,9 +102,11 @@ DECLARE
     o       record;
     e       record;
 BEGIN
+    -- Without a live mount as witness, silence may be an outage or a long transaction that held the
+    -- tree's lock. So this waits as long as a mount waits for the database.
     PERFORM 1 FROM fs.tree t WHERE t.home = in_home AND t.user_name = in_user AND t.mounted_until < now();
     IF FOUND THEN
-        PERFORM fs.expire_mounts(in_home, in_user, interval '30 seconds');
+        PERFORM fs.expire_mounts(in_home, in_user, interval '5 minutes');
     END IF;
     SELECT fs.detached_name(coalesce(min(m.confirmed), current + 1), 0) INTO horizon FROM fs.mount m
         WHERE m.home = in_home AND m.user_name = in_user;
@@ -155,10 +170,7 @@ BEGIN
     END LOOP;
     PERFORM fs.lock_tree(in_home, in_user);
     IF in_exclusive IS NOT NULL THEN
-        PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
-        IF NOT FOUND THEN
-            RAISE EXCEPTION 'mount % has expired', in_mount USING ERRCODE = 'FS005';
-        END IF;
+        PERFORM fs.check_mount(in_home, in_user, in_mount);
         PERFORM 1 FROM fs.lock_conflict(in_home, in_user, in_inode, in_is_flock, in_mount, in_owner, low, high, in_exclusive);
         IF FOUND THEN
             RETURN NULL;

@@ -35,6 +35,12 @@ BEGIN
     IF in_up_name IS DISTINCT FROM '' THEN  -- not in the root
         PERFORM dbfs_check_directory(in_home, in_user, in_up_parent, in_up_name);
     END IF;
+    IF in_kind = 0 THEN  -- an inode number must be unique
+        PERFORM 1 FROM directory WHERE home = in_home AND user_name = in_user AND file_id = in_file_id LIMIT 1;
+        IF FOUND OR in_file_id < 0 THEN
+            in_file_id := fs.fresh_number();
+        END IF;
+    END IF;
     INSERT INTO directory (home, user_name, parent, name, kind, file_id, block_size)
         VALUES (in_home, in_user, in_parent, in_name, in_kind, in_file_id, in_block_size)
         ON CONFLICT DO NOTHING;

@@ -208,6 +208,7 @@ BEGIN
         END LOOP;
         DELETE FROM parallel_file WHERE block_key BETWEEN from_key AND to_key AND file_id = f.file_id;
     END IF;
+    UPDATE directory SET blocks = NULL WHERE home = in_home AND user_name = in_user AND file_id = f.file_id AND blocks >= 0;
     UPDATE directory SET block_size = in_block_size, cut_size = in_block_size, version = version + 1, modified_at = now()
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
     PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);

@@ -7,6 +7,7 @@ DECLARE
     folder    text := fs.parent_path(in_path);
     entry     text := split_part(in_path, '/', -1);
     inode     int8;
+    old_mode  int4;
 BEGIN
     SELECT home, block_size INTO u FROM fs_user WHERE user_name = in_user;
     IF NOT FOUND THEN
@@ -17,13 +18,15 @@ BEGIN
         RAISE EXCEPTION 'the content of % is NULL', in_path USING ERRCODE = '22004';
     END IF;
     PERFORM fs.check_name(folder, entry);
-    SELECT file_id INTO inode FROM directory
+    SELECT file_id, mode INTO inode, old_mode FROM directory
         WHERE home = u.home AND user_name = in_user AND parent = folder AND name = entry FOR UPDATE;
-    IF FOUND THEN
+    IF old_mode >> 12 <> 8 THEN
+        RAISE EXCEPTION '% is not a regular file', in_path USING ERRCODE = '42809';
+    ELSIF FOUND THEN
         WHILE NOT fs.shrink(u.home, in_user, inode, NULL, 0) LOOP
         END LOOP;
     ELSE
-        inode := (hashtextextended(gen_random_uuid()::text, 0) & 9223372036854775807) | 2;
+        inode := fs.fresh_number();
         PERFORM dbfs_create(u.home, in_user, fs.parent_path(folder), split_part(folder, '/', -1), folder, entry,
                             1, inode, u.block_size);
     END IF;
@@ -43,12 +46,12 @@ DECLARE
     from_key  int8;
     to_key    int8;
 BEGIN
-    SELECT kind, file_id, size, block_size INTO f FROM directory
+    SELECT kind, file_id, size, block_size, mode INTO f FROM directory
         WHERE home = user_home AND user_name = in_user AND parent = folder AND name = entry;
     IF NOT FOUND OR NOT starts_with(in_path, '/') THEN
         RAISE EXCEPTION 'no such file: %', in_path USING ERRCODE = '58P01';
-    ELSIF f.kind = 0 THEN
-        RAISE EXCEPTION '% is a directory', in_path USING ERRCODE = 'FS021';
+    ELSIF f.kind = 0 OR f.mode >> 12 <> 8 THEN
+        RAISE EXCEPTION '% is not a regular file', in_path USING ERRCODE = '42809';
     ELSIF f.size > 16777216 THEN
         RAISE EXCEPTION '% has % bytes, more than 16 MiB', in_path, f.size
             USING ERRCODE = '54000', HINT = 'read it in ranges with dbfs_read';

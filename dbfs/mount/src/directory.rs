@@ -7,11 +7,11 @@ use std::os::unix::ffi::OsStrExt;
 
 use dbfs::posix::{Inode, ROOT, Volume, name};
 use fuser::asynchronous::{DirEntList, DirEntListBuilder, Result};
-use fuser::{Errno, FileType, INodeNo};
+use fuser::{Errno, FileType};
 
 use crate::errno::errno;
 use crate::lock;
-use crate::reply::file_type;
+use crate::reply::{file_type, ino};
 use crate::state::State;
 
 const DOTS: u64 = 2;
@@ -44,12 +44,7 @@ impl State {
                 0 => (".", number),
                 _ => ("..", self.parent_of(number).await?),
             };
-            let added = builder.add(
-                position + 1,
-                name,
-                INodeNo(inode as u64),
-                FileType::Directory,
-            );
+            let added = builder.add(position + 1, name, ino(inode), FileType::Directory);
             if added.is_err() {
                 return Ok(builder.build());
             }
@@ -59,7 +54,7 @@ impl State {
         let entries = self.page(number, &mut listing, page).await?;
         for (next, entry) in (offset.max(DOTS) + 1..).zip(entries.iter().skip(skipped)) {
             let name = name::decode(&entry.name);
-            let inode = INodeNo(entry.number as u64);
+            let inode = ino(entry.number);
             if builder
                 .add(next, OsStr::from_bytes(&name), inode, file_type(entry.mode))
                 .is_err()

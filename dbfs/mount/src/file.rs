@@ -32,6 +32,8 @@ pub(crate) struct OpenFile {
     kind: Mutex<Kind>,
     /// How many transactions have failed, and the error of the last.
     failures: Mutex<(u64, Errno)>,
+    /// How many of them an fsync has reported.
+    failures_reported: AtomicU64,
     _handle: Option<Handle>,
 }
 
@@ -84,6 +86,7 @@ impl State {
                     block_size: inode.block_size,
                     kind: Mutex::new(inode.kind),
                     failures: Mutex::new((0, Errno::EIO)),
+                    failures_reported: AtomicU64::new(0),
                     _handle: held,
                 };
                 (Arc::new(file), 0)
@@ -231,6 +234,19 @@ impl State {
         lock(&file.locks).fence()
     }
 
+    /// Flushes an inode before it gets a new name. Fails if it lacks writes and no fsync has said so.
+    pub async fn settle_whole(&self, number: i64) -> Result<()> {
+        let Some(file) = self.open_file(number) else {
+            return Ok(());
+        };
+        self.flush(&file).await;
+        let (count, error) = *lock(&file.failures);
+        match count > file.failures_reported.load(Ordering::SeqCst) {
+            true => Err(error),
+            false => Ok(()),
+        }
+    }
+
     /// For close and fsync. Only an fsync clears a failure: the close may be that of a child process
     /// which has inherited the descriptor and ignores the error.
     pub async fn sync(&self, descriptor: &Descriptor, clears: bool) -> Result<()> {
@@ -239,6 +255,10 @@ impl State {
         if clears {
             let failures = lock(&descriptor.file.failures).0;
             descriptor.failures_seen.store(failures, Ordering::SeqCst);
+            descriptor
+                .file
+                .failures_reported
+                .store(failures, Ordering::SeqCst);
         }
         result
     }

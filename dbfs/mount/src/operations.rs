@@ -219,9 +219,8 @@ impl AsyncFilesystem for Operations {
         let (name, new_name) = (stored_name(name)?, stored_name(new_name)?);
         // A file that replaces another must not lack the bytes that were written before the rename.
         if !lock(&self.0.files).is_empty() {
-            self.0
-                .settle(self.0.child(number(parent), &name).await?.number)
-                .await;
+            let source = self.0.child(number(parent), &name).await?;
+            self.0.settle_whole(source.number).await?;
         }
         let (from, to) = ((number(parent), &*name), (number(new_parent), &*new_name));
         self.0.volume.rename(from, to, how).await.map_err(errno)
@@ -234,10 +233,10 @@ impl AsyncFilesystem for Operations {
         parent: INodeNo,
         name: &OsStr,
     ) -> Result<EntryResponse> {
-        self.0.settle(number(ino)).await;
+        self.0.settle_whole(number(ino)).await?;
         self.0
             .volume
-            .link(number(ino), number(parent), &stored_name(name)?)
+            .link(number(ino), number(parent), &stored_name(name)?, None)
             .await
             .map_err(errno)?;
         Ok(self.0.entry(&self.0.current(number(ino)).await?))

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
-use dbfs::posix::{Inode, Space, name};
+use dbfs::posix::{Inode, ROOT, Space, name};
 use fuser::asynchronous::{AttrResponse, EntryResponse, Result, StatfsResponse};
 use fuser::{Errno, FileAttr, FileType, Generation, INodeNo};
 
@@ -23,8 +23,24 @@ const TYPES: [(FileType, u32); 7] = [
 const UNKNOWN_FREE_BYTES: i64 = 1 << 50;
 const STATFS_BLOCK: u32 = 4096;
 
+/// FUSE calls the root 1 and has no inode 0, but a caller of `dbfs_create` may have chosen both
+/// numbers. This exchanges them with two others, in either direction.
+fn exchange(number: i64) -> i64 {
+    match number {
+        ROOT => 1,
+        1 => ROOT,
+        0 => i64::MIN,
+        i64::MIN => 0,
+        other => other,
+    }
+}
+
 pub(crate) fn number(ino: INodeNo) -> i64 {
-    ino.0 as i64
+    exchange(ino.0 as i64)
+}
+
+pub(crate) fn ino(number: i64) -> INodeNo {
+    INodeNo(exchange(number) as u64)
 }
 
 pub(crate) fn stored_name(name: &OsStr) -> Result<String> {
@@ -94,7 +110,7 @@ impl State {
 
 pub(crate) fn file_attributes(inode: &Inode) -> FileAttr {
     FileAttr {
-        ino: INodeNo(inode.number as u64),
+        ino: ino(inode.number),
         size: inode.size as u64,
         blocks: (inode.stored_bytes as u64).div_ceil(512),
         atime: inode.accessed,

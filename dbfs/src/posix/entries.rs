@@ -108,10 +108,17 @@ impl Volume {
         })
     }
 
-    /// Gives a file one more name.
-    pub async fn link(&self, inode: i64, directory: i64, name: &str) -> Result<()> {
+    /// Gives a file one more name. For a detached file, `holder` is the mount id under which the
+    /// caller began to hold it. The call fails if that mount has expired.
+    pub async fn link(
+        &self,
+        inode: i64,
+        directory: i64,
+        name: &str,
+        holder: Option<i64>,
+    ) -> Result<()> {
         check_length(name)?;
-        self.call("link", &[&inode, &directory, &name])
+        self.call("link", &[&inode, &holder, &directory, &name])
             .await
             .map(drop)
     }
@@ -137,9 +144,16 @@ impl Volume {
     }
 
     /// Puts a file or a detached tree in the place of an entry, in one transaction. Whatever was there
-    /// is removed. Without a name, the contents of the root are replaced.
-    pub async fn graft(&self, inode: i64, directory: i64, name: Option<&str>) -> Result<()> {
-        self.call("graft", &[&inode, &directory, &name])
+    /// is removed. Without a name, the contents of the root are replaced. `holder` is as for
+    /// [`Volume::link`].
+    pub async fn graft(
+        &self,
+        inode: i64,
+        directory: i64,
+        name: Option<&str>,
+        holder: i64,
+    ) -> Result<()> {
+        self.call("graft", &[&inode, &holder, &directory, &name])
             .await
             .map(drop)
     }

@@ -9,11 +9,11 @@ use super::content::check_size;
 use crate::Kind;
 
 /// The inode number of the root directory.
-pub const ROOT: i64 = 1;
+pub const ROOT: i64 = -1;
 
 pub(super) const COLUMNS: &str = "file_id, kind, parent, name, size, block_size, version, mode, uid, gid, \
     device, links, blocks, xattrs, created_at, accessed_at, accessed_ns, modified_at, modified_ns, changed_at";
-const ROOT_COLUMNS: &str = "1::int8 AS a, 0 AS b, ''::text AS c, ''::text AS d, 0::int8 AS e, 65536 AS f, \
+const ROOT_COLUMNS: &str = "(-1)::int8 AS a, 0 AS b, ''::text AS c, ''::text AS d, 0::int8 AS e, 65536 AS f, \
     0::int8 AS g, mode, uid, gid, 0::int8 AS h, 1 AS i, 0::int8 AS j, xattrs, created_at, accessed_at, \
     accessed_ns, modified_at, modified_ns, changed_at";
 pub(super) const TYPE_BITS: u32 = 0o170_000;

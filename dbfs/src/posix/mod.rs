@@ -108,5 +108,5 @@ fn call_text(procedure: &str, args: usize) -> String {
 
 /// A fresh random number for an inode or a mount. It is never [`ROOT`].
 pub fn fresh_number() -> i64 {
-    crate::tree::fresh_id() | 2
+    crate::tree::fresh_id()
 }

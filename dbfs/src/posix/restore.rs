@@ -38,7 +38,7 @@ impl Volume {
             }
         };
         let session = Session::join(self.clone(), format!("restore of {path}")).await?;
-        let staged = fresh_number();
+        let (staged, holder) = (fresh_number(), session.mount());
         let _handle = session.hold(staged);
         let mut copier = Copier {
             past,
@@ -48,7 +48,7 @@ impl Volume {
         };
         let restored = async {
             let entries = copier.tree(top, staged).await?;
-            self.graft(staged, directory, name).await?;
+            self.graft(staged, directory, name, holder).await?;
             Ok(entries)
         };
         let restored = restored.await;
@@ -67,7 +67,7 @@ impl Copier<'_> {
             for entry in self.past.list_all(&directory).await? {
                 entries += 1;
                 if let Some(first) = self.linked.get(&entry.number) {
-                    self.present.link(*first, copy, &entry.name).await?;
+                    self.present.link(*first, copy, &entry.name, None).await?;
                     continue;
                 }
                 let number = fresh_number();

@@ -141,7 +141,7 @@ async fn hard_links_stay_one_file_under_the_procedures_by_path() {
             .await
             .unwrap();
         for name in ["b", "c"] {
-            volume.link(file, ROOT, name).await.unwrap();
+            volume.link(file, ROOT, name, None).await.unwrap();
         }
         tree.append("/b", b" two").await.unwrap();
         tree.write_many(&[("/c", 0, b"ONE")]).await.unwrap();
@@ -322,7 +322,7 @@ async fn a_quota_refuses_growth_by_every_route() {
         write(&volume, (file, Kind::Localized), Some(0), b"x")
             .await
             .unwrap();
-        volume.link(file, ROOT, "g").await.unwrap();
+        volume.link(file, ROOT, "g", None).await.unwrap();
         volume
             .rename((ROOT, "f"), (ROOT, "h"), Rename::Replace)
             .await
@@ -383,7 +383,7 @@ async fn a_restore_replaces_a_file_a_tree_or_the_root() {
     volume.set_quota(Some(1 << 40)).await.unwrap();
     let directory = make(&volume, ROOT, "d", None).await;
     let file = make(&volume, directory, "f", Some(b"old")).await;
-    volume.link(file, directory, "g").await.unwrap();
+    volume.link(file, directory, "g", None).await.unwrap();
     write(&volume, (file, Kind::Localized), Some(1 << 36), b"far")
         .await
         .unwrap();
@@ -429,6 +429,94 @@ async fn a_restore_replaces_a_file_a_tree_or_the_root() {
         assert_sound(&volume).await;
     }
     assert_eq!(query(&sql, "SELECT count(*) FROM directory").await, "3");
+    // A session keeps the replaced tree from being deleted at once.
+    let _session = Session::join(volume.clone(), "mount".into()).await.unwrap();
+    let replaced = volume.resolve("/d").await.unwrap().number;
+    volume.restore(&past, "/d", &|_| {}).await.unwrap();
+    assert_eq!(code(volume.unlink(replaced, "f", false).await), "58P01");
+    let late = NewInode {
+        number: fresh_number(),
+        mode: Inode::FILE,
+        ..NewInode::default()
+    };
+    assert_eq!(
+        code(volume.create(Some((replaced, "late")), late).await),
+        "58P01"
+    );
     assert_eq!(code(past.unlink(ROOT, "d", true).await), "FS030");
     assert_eq!(code(volume.as_of("2999-01-01").await), "22023");
+}
+
+#[tokio::test]
+async fn a_staged_file_needs_a_live_holder_and_may_replace_what_fills_the_quota() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let volume = volume(&engine).await;
+        make(&volume, ROOT, "f", Some(&[1; 80])).await;
+        volume.set_quota(Some(100)).await.unwrap();
+        let expired = Session::join(volume.clone(), "expired".into())
+            .await
+            .unwrap();
+        expired.leave().await.unwrap();
+        let live = Session::join(volume.clone(), "live".into()).await.unwrap();
+        let new = NewInode {
+            number: fresh_number(),
+            mode: Inode::FILE,
+            data: &[2; 90],
+            ..NewInode::default()
+        };
+        let _handle = live.hold(new.number);
+        volume.create(None, new).await.unwrap();
+        let link = |holder: &Session| volume.link(new.number, ROOT, "g", Some(holder.mount()));
+        let graft = |holder: &Session| volume.graft(new.number, ROOT, Some("f"), holder.mount());
+        assert_eq!(code(link(&expired).await), "FS005");
+        assert_eq!(code(graft(&expired).await), "FS005");
+        assert_eq!(code(link(&live).await), "FS122");
+        graft(&live).await.unwrap();
+        assert_eq!(volume.tree().read_all("/f").await.unwrap(), &[2; 90][..]);
+        assert_sound(&volume).await;
+    }
+}
+
+#[tokio::test]
+async fn the_procedures_by_path_respect_links_holes_and_odd_numbers() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let (volume, sql) = (volume(&engine).await, engine.connect().await.unwrap());
+        let link = NewInode {
+            number: fresh_number(),
+            mode: Inode::SYMLINK,
+            data: b"to",
+            ..NewInode::default()
+        };
+        volume.create(Some((ROOT, "link")), link).await.unwrap();
+        assert_eq!(code(volume.tree().append("/link", b"x").await), "42809");
+        assert_eq!(
+            state(&sql, "SELECT fs.write_file('u', '/link', 'x')").await,
+            "42809"
+        );
+        volume.set_quota(Some(1000)).await.unwrap();
+        let sparse = make(&volume, ROOT, "sparse", Some(b"a")).await;
+        write(&volume, (sparse, Kind::Localized), Some(1 << 40), b"z")
+            .await
+            .unwrap();
+        volume.punch(sparse, 0, 1 << 40, None).await.unwrap();
+        assert_eq!(
+            volume.inode(sparse).await.unwrap().unwrap().stored_bytes,
+            16
+        );
+        volume.tree().delete("/sparse").await.unwrap();
+        for (name, kind, id) in [("one", 1, 1), ("a", 0, 0), ("b", 0, 0), ("c", 0, -1)] {
+            let create = format!(
+                "SELECT dbfs_create(home, 'u', '', '', '/', '{name}', {kind}, {id}, 16) FROM fs_user"
+            );
+            query(&sql, &create).await;
+        }
+        assert_eq!(volume.inode(1).await.unwrap().unwrap().name, "one");
+        assert_sound(&volume).await;
+        query(&sql, "UPDATE directory SET file_id = 1 WHERE kind = 0").await;
+        query(&sql, "DELETE FROM service_migration WHERE version = 3").await;
+        dbfs::install(volume.tree().client()).await.unwrap();
+        assert_sound(&volume).await;
+    }
 }

@@ -26,12 +26,20 @@ use crate::interrupts::Interrupts;
 use crate::service::failure;
 
 pub async fn get(volume: &Volume, args: &GetArgs) -> Result<()> {
-    let top = volume.resolve(&args.path).await.map_err(failure)?;
+    // `DIR/.` stands for the contents of DIR.
+    let contents = args
+        .path
+        .strip_suffix("/.")
+        .map(|path| if path.is_empty() { "/" } else { path });
+    let top = volume
+        .resolve(contents.unwrap_or(&args.path))
+        .await
+        .map_err(failure)?;
     if top.is_directory() && !args.recursive {
         let message = format!("{} is a directory", shown(&args.path));
         return Err(Failure::new(message).hint("`dbos fs get -r` copies a tree"));
     }
-    let local = match args.local.is_dir() && args.path != "/" {
+    let local = match args.local.is_dir() && args.path != "/" && contents.is_none() {
         true => inside(&args.local, &top)?,
         false => args.local.clone(),
     };

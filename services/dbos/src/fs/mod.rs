@@ -10,16 +10,23 @@ mod put_tree;
 mod show;
 mod space;
 
-use dbfs::posix::Volume;
+use std::time::{Duration, SystemTime};
+
+use dbfs::posix::{Changes, Volume};
 use dbfs::{FileSystem, NewUser};
-use dbos_client::Client;
+use dbos_client::{Client, Options, first_field};
 
 use crate::args::TargetArgs;
 use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::output::late_spinner;
-use crate::service::{client, failure};
+use crate::service::{client_with, failure};
 use args::FsCommand;
+
+/// Of the body of `dbfs_delete` at commit 46ffae7.
+const RELEASED_DELETE_MD5: &str = "2b4d4dd6ad447c55b88d34876dbebbab";
+/// Longer than a node's default `statement_timeout`.
+const LONG_STATEMENT: Duration = Duration::from_secs(60);
 
 pub async fn run(command: FsCommand, target: &TargetArgs, user: &str) -> Result<()> {
     match &command {
@@ -27,7 +34,17 @@ pub async fn run(command: FsCommand, target: &TargetArgs, user: &str) -> Result<
         FsCommand::Unmount { directory } => return mount::unmount(directory),
         _ => {}
     }
-    let client = client(target).await?;
+    let mut options = Options {
+        application_name: "dbos".into(),
+        ..Options::default()
+    };
+    // These have a statement whose time grows with the tree. A write is resent with its request id.
+    if let FsCommand::Mv { .. } | FsCommand::Restore { .. } | FsCommand::Quota { .. } = command {
+        options.deadline = LONG_STATEMENT;
+    } else if let FsCommand::Check { .. } | FsCommand::Du { .. } | FsCommand::Df { .. } = command {
+        (options.deadline, options.attempt_timeout) = (LONG_STATEMENT, LONG_STATEMENT);
+    }
+    let client = client_with(target, options).await?;
     match command {
         FsCommand::Install => install(client, user).await,
         FsCommand::Check { json } => {
@@ -55,8 +72,8 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
             offset,
             length,
         } => show::cat(tree, &path, offset, length).await,
-        FsCommand::Ls { path, all, json } => show::list(tree, &path, all, json).await,
-        FsCommand::Stat { path, json } => show::stat(tree, &path, json).await,
+        FsCommand::Ls { path, all, json } => show::list(volume, &path, all, json).await,
+        FsCommand::Stat { path, json } => show::stat(volume, &path, json).await,
         FsCommand::Mv {
             from,
             to,
@@ -71,7 +88,9 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
         }
         FsCommand::Truncate { path, size } => {
             let _progress = late_spinner("changing blocks");
-            tree.truncate(&path, signed(size)?).await.map_err(failure)
+            truncate(volume, &path, signed(size)?)
+                .await
+                .map_err(failure)
         }
         FsCommand::Rm { path, recursive } => names::remove(volume, &path, recursive).await,
         FsCommand::Du { path, json } => space::du(volume, &path, json).await,
@@ -83,6 +102,21 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
             space::df(volume, json).await
         }
         FsCommand::Restore { path, to, json } => names::restore(volume, &path, &to, json).await,
+    }
+}
+
+async fn truncate(volume: &Volume, path: &str, size: i64) -> dbos_client::Result<()> {
+    match volume.find(path).await? {
+        // The procedure by path would count the holes as stored.
+        Some(file) if file.stored_bytes < file.size => {
+            let changes = Changes {
+                size: Some(size),
+                modified: Some(SystemTime::now()),
+                ..Changes::default()
+            };
+            volume.set_attributes(file.number, changes, None).await
+        }
+        _ => volume.tree().truncate(path, size).await,
     }
 }
 
@@ -108,20 +142,24 @@ async fn volume(client: Client, user: &str) -> Result<Volume> {
     tree.map(Volume::new).map_err(failure)
 }
 
-/// Migrates a file system that an earlier release has installed.
+/// Migrates a file system that an earlier release has installed. Also restores the procedures if that
+/// release's `dbos fs install` has put its own back: they would delete the blocks of a hard link.
 async fn upgrade(client: &Client) -> Result<()> {
-    let probe = "SELECT revision FROM directory WHERE home = $1 LIMIT 0";
-    match client.read(0_i64, probe, &[&0_i64]).await {
-        Err(error) if error.sqlstate() == Some("42703") => {
-            let _progress = late_spinner("migrating the file system");
-            dbfs::SERVICE
-                .migrate(client)
-                .await
-                .map(drop)
-                .map_err(failure)
+    let probe = "SELECT count(*) FROM pg_proc WHERE proname = 'dbfs_delete' AND md5(prosrc) = $1 \
+                 AND NOT EXISTS (SELECT revision FROM directory WHERE home = 0 LIMIT 0)";
+    let is_outdated = match client.read_all(probe, &[&RELEASED_DELETE_MD5]).await {
+        Err(error) if error.sqlstate() == Some("42703") => true,
+        rows => {
+            rows.and_then(|rows| first_field::<i64>(&rows))
+                .map_err(failure)?
+                > 0
         }
-        result => result.map(drop).map_err(failure),
+    };
+    if is_outdated {
+        let _progress = late_spinner("migrating the file system");
+        dbfs::install(client).await.map_err(failure)?;
     }
+    Ok(())
 }
 
 /// A stored name or path as one line for a terminal.

@@ -49,6 +49,7 @@ pub async fn put(volume: &Volume, args: &PutArgs) -> Result<()> {
     let copier = Copier {
         volume,
         session: &session,
+        holder: session.mount(),
         args,
         progress: &progress,
     };
@@ -63,6 +64,8 @@ pub async fn put(volume: &Volume, args: &PutArgs) -> Result<()> {
 struct Copier<'a> {
     volume: &'a Volume,
     session: &'a Session,
+    /// The session's first mount id. If it expires, unfinished files may have been deleted in part.
+    holder: i64,
     args: &'a PutArgs,
     progress: &'a Progress,
 }
@@ -165,10 +168,14 @@ impl Copier<'_> {
         let named = match replaces {
             true => {
                 self.volume
-                    .graft(number, item.directory, Some(&item.name))
+                    .graft(number, item.directory, Some(&item.name), self.holder)
                     .await
             }
-            false => self.volume.link(number, item.directory, &item.name).await,
+            false => {
+                self.volume
+                    .link(number, item.directory, &item.name, Some(self.holder))
+                    .await
+            }
         };
         named.map_err(failure)
     }

@@ -3,7 +3,8 @@
 use std::io::Write;
 use std::time::SystemTime;
 
-use dbfs::{Entry, Kind, Tree};
+use dbfs::Tree;
+use dbfs::posix::{Inode, Volume};
 use serde_json::json;
 
 use super::{shown, signed};
@@ -47,36 +48,38 @@ fn utc(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-/// What is at `path`: a directory's entries, or the file itself.
-async fn entries(tree: &Tree, path: &str) -> Result<Vec<Entry>> {
-    let entries = tree.list(path).await.map_err(failure)?;
-    if !entries.is_empty() || path == "/" {
-        return Ok(entries);
+/// How a regular file is stored, or the type of anything else.
+fn kind(inode: &Inode) -> String {
+    match inode.file_type() {
+        Inode::FILE | Inode::DIRECTORY => inode.kind.to_string(),
+        Inode::SYMLINK => "symlink".into(),
+        _ => "special".into(),
     }
-    let stat = tree.stat(path).await.map_err(failure)?;
-    if stat.kind == Kind::Directory {
-        return Ok(entries);
-    }
-    Ok(vec![Entry {
-        name: path.to_owned(),
-        kind: stat.kind,
-        size: stat.size,
-        block_size: stat.block_size,
-        modified_at: stat.modified_at,
-    }])
 }
 
-pub async fn list(tree: &Tree, path: &str, all: bool, json: bool) -> Result<()> {
-    let mut entries = entries(tree, path).await?;
+/// Lists a directory's entries, or the file itself.
+pub async fn list(volume: &Volume, path: &str, all: bool, json: bool) -> Result<()> {
+    let top = volume.resolve(path).await.map_err(failure)?;
+    let mut entries = match top.is_directory() {
+        true => volume.list_all(&top).await.map_err(failure)?,
+        false => vec![Inode {
+            name: path.to_owned(),
+            ..top
+        }],
+    };
     entries.retain(|entry| all || !entry.name.starts_with('.'));
-    let row = |entry: Entry| {
+    let row = |entry: Inode| {
         let cells = [
             // A table would spread a name with a line feed over two rows.
-            if json { entry.name } else { shown(&entry.name) },
-            entry.kind.to_string(),
+            if json {
+                entry.name.clone()
+            } else {
+                shown(&entry.name)
+            },
+            kind(&entry),
             entry.size.to_string(),
             entry.block_size.to_string(),
-            utc(entry.modified_at),
+            utc(entry.modified),
         ];
         cells.map(Some).to_vec()
     };
@@ -90,7 +93,7 @@ pub async fn list(tree: &Tree, path: &str, all: bool, json: bool) -> Result<()> 
     Rows::new(&columns, entries.into_iter().map(row).collect()).print(json)
 }
 
-pub async fn stat(tree: &Tree, path: &str, as_json: bool) -> Result<()> {
+pub async fn stat(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
     if path == "/" {
         // The root has no row of its own.
         match as_json {
@@ -99,16 +102,18 @@ pub async fn stat(tree: &Tree, path: &str, as_json: bool) -> Result<()> {
         }
         return Ok(());
     }
-    let stat = tree.stat(path).await.map_err(failure)?;
+    let stat = volume.resolve(path).await.map_err(failure)?;
     if as_json {
         let line = json!({
             "path": path,
-            "kind": stat.kind.to_string(),
+            "kind": kind(&stat),
             "size": stat.size,
             "block_size": stat.block_size,
             "version": stat.version,
-            "created_at": utc(stat.created_at),
-            "modified_at": utc(stat.modified_at),
+            "mode": stat.mode & 0o7777,
+            "links": stat.links,
+            "created_at": utc(stat.created),
+            "modified_at": utc(stat.modified),
         });
         println!("{line}");
         return Ok(());
@@ -116,12 +121,12 @@ pub async fn stat(tree: &Tree, path: &str, as_json: bool) -> Result<()> {
     println!(
         "{}: {}, {} bytes in blocks of {}, version {}, created {}, modified {}",
         shown(path),
-        stat.kind,
+        kind(&stat),
         stat.size,
         stat.block_size,
         stat.version,
-        utc(stat.created_at),
-        utc(stat.modified_at)
+        utc(stat.created),
+        utc(stat.modified)
     );
     Ok(())
 }

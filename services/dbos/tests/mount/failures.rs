@@ -132,3 +132,20 @@ fn a_full_quota_is_edquot_and_leaves_a_prefix() {
     store("h", LARGE).unwrap();
     system.check();
 }
+
+#[test]
+fn a_file_that_lost_a_write_replaces_no_other() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    system.put("/config", b"good");
+    system.run(&["quota", "1KiB"]);
+    let mount = system.mount();
+    let mut file = File::create(mount.join("new")).unwrap();
+    file.write_all(&pattern(2000)).unwrap();
+    assert_errno(
+        fs::rename(mount.join("new"), mount.join("config")),
+        Errno::DQUOT,
+    );
+    assert_eq!(fs::read(mount.join("config")).unwrap(), b"good");
+}

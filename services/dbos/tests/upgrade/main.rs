@@ -167,3 +167,21 @@ fn a_cluster_of_release_46ffae7_opens_whole_and_its_services_answer() {
     assert_eq!(value(&home, "SELECT name FROM item WHERE k = 7"), "seven");
     assert_eq!(home.dbos(&["fs", "cat", "/late"]), "late\n");
 }
+
+#[test]
+fn a_file_command_migrates_and_replaces_the_procedures_of_release_46ffae7() {
+    let home = unpack("46ffae7.tar.gz");
+    home.dbos(&["cluster", "up"]);
+    let source = "SELECT prosrc FROM pg_proc WHERE proname = 'dbfs_delete'";
+    let released = value(&home, source);
+    let put_back = format!(
+        "CREATE OR REPLACE FUNCTION dbfs_delete(in_home int8, in_user text, in_parent text, \
+         in_name text) RETURNS bool LANGUAGE plpgsql AS $${}$$",
+        released.as_str().unwrap()
+    );
+    for _ in 0..2 {
+        home.dbos(&["fs", "check"]);
+        assert_ne!(value(&home, source), released);
+        home.dbos(&["sql", "-c", &put_back]);
+    }
+}
