@@ -9,8 +9,8 @@ use rustix::mount::UnmountFlags;
 
 /// The source and the FUSE subtype in the mount table.
 pub(crate) const SOURCE: &str = "dbfs";
-const INSTALL: &str = "install the package fuse3, and load the kernel module fuse or pass \
-    /dev/fuse to the container";
+const INSTALL: &str = "install the package fuse3, and make /dev/fuse accessible: load the kernel \
+    module fuse, or pass the device to the container";
 
 /// Returns the absolute path. A mount that a killed process has left there is removed.
 pub(crate) fn prepare(directory: &Path) -> io::Result<PathBuf> {
@@ -35,6 +35,10 @@ pub(crate) fn prepare(directory: &Path) -> io::Result<PathBuf> {
 /// Adds the remedy to an error of mounting.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     match error.kind() {
+        // This message of fusermount3 names its own remedy.
+        _ if error.to_string().contains("user_allow_other") => {
+            io::Error::other(error.to_string().trim())
+        }
         ErrorKind::NotFound | ErrorKind::PermissionDenied => {
             io::Error::other(format!("FUSE is not usable ({error}): {INSTALL}"))
         }

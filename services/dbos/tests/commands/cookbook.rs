@@ -24,7 +24,7 @@ const ANSWERS: [&str; 20] = [
     "\n1,t,",
     "\nlocalized_file,",
     "\"SELECT pid, application_name",
-    "\nfiles,2,",
+    "\nfiles,3,",
     "\n0,2",
 ];
 

@@ -51,10 +51,28 @@ fn local_files_may_have_any_name(cluster: &LocalCluster) {
     );
 
     let mut put = cluster.command(&["fs", "put", "/dev/null"]);
-    let refused = put.arg(OsStr::from_bytes(b"/R\xe9sa")).output().unwrap();
+    assert!(
+        put.arg(OsStr::from_bytes(b"/R\xe9sa"))
+            .status()
+            .unwrap()
+            .success()
+    );
+    let listing = cluster.dbos(&["fs", "ls"]).unwrap();
+    assert!(listing.contains(r"R\xE9sa"), "{listing}");
+    let mut remove = cluster.command(&["fs", "rm"]);
+    assert!(
+        remove
+            .arg(OsStr::from_bytes(b"/R\xe9sa"))
+            .status()
+            .unwrap()
+            .success()
+    );
+
+    let mut list = cluster.command(&["fs", "ls", "--user"]);
+    let refused = list.arg(OsStr::from_bytes(b"R\xe9sa")).output().unwrap();
     let stderr = String::from_utf8(refused.stderr).unwrap();
     assert_eq!(refused.status.code(), Some(2), "{stderr}");
-    assert!(stderr.contains(r"not UTF-8: /R\xe9sa"), "{stderr}");
+    assert!(stderr.contains(r"not UTF-8: R\xe9sa"), "{stderr}");
 
     std::fs::write(&local, "SELECT 1 AS a").unwrap();
     let script = cluster
