@@ -256,13 +256,13 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Result<Value, String> {
-        parse(text, Path::new("/work")).map(|spec| spec.to_json())
+        parse(text, Path::new("/home")).map(|spec| spec.to_json())
     }
 
     #[test]
     fn toml_and_json_give_the_same_sorted_graph() {
         let expected = json!({"memory": 1 << 30, "tasks": [
-            {"name": "a", "command": ["echo", "x y"], "after": [], "cwd": "/work/in"},
+            {"name": "a", "command": ["echo", "x y"], "after": [], "cwd": "/home/in"},
             {"name": "b", "command": ["true"], "after": ["a"], "env": {"N": "1"}, "time_limit_s": 90.0},
         ]});
         let list = "memory = '1G'\n[[task]]\nname = 'b'\ncommand = ['true']\nafter = 'a'\n\
