@@ -35,18 +35,24 @@ macro_rules! sql_file {
     };
 }
 
-/// The service's SQL files, in the order in which they are installed.
-pub const FILES: [(&str, &str); 10] = [
+/// The service's SQL, in the order in which it is installed. The length is part of the released
+/// interface, so the last entry holds several files.
+pub const FILES: [(&str, &str); 4] = [
     sql_file!("0001_tables.sql"),
     sql_file!("names.sql"),
     sql_file!("localized.sql"),
-    sql_file!("parallel.sql"),
-    sql_file!("0003_posix.sql"),
-    sql_file!("entries.sql"),
-    sql_file!("inodes.sql"),
-    sql_file!("blocks.sql"),
-    sql_file!("mounts.sql"),
-    sql_file!("whole_files.sql"),
+    (
+        "dbfs/sql/parallel.sql",
+        concat!(
+            include_str!("../sql/parallel.sql"),
+            include_str!("../sql/0003_posix.sql"),
+            include_str!("../sql/entries.sql"),
+            include_str!("../sql/inodes.sql"),
+            include_str!("../sql/blocks.sql"),
+            include_str!("../sql/mounts.sql"),
+            include_str!("../sql/whole_files.sql"),
+        ),
+    ),
 ];
 
 /// Block size of a user's new files in bytes, unless said otherwise.
@@ -68,9 +74,20 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         "fs.file_lock",
         "fs.quota",
     ],
-    migrations: &[FILES[0], sql_file!("0002_cut_size.sql"), FILES[4]],
+    migrations: &[
+        FILES[0],
+        sql_file!("0002_cut_size.sql"),
+        sql_file!("0003_posix.sql"),
+    ],
     procedures: &[
-        FILES[1], FILES[2], FILES[3], FILES[5], FILES[6], FILES[7], FILES[8], FILES[9],
+        FILES[1],
+        FILES[2],
+        sql_file!("parallel.sql"),
+        sql_file!("entries.sql"),
+        sql_file!("inodes.sql"),
+        sql_file!("blocks.sql"),
+        sql_file!("mounts.sql"),
+        sql_file!("whole_files.sql"),
     ],
     replaceable: &[],
 };

@@ -79,11 +79,8 @@ impl AsyncFilesystem for Operations {
             accessed: set.atime.map(time),
             modified: set.mtime.or(set.size.map(|_| TimeOrNow::Now)).map(time),
         };
-        self.0
-            .volume
-            .set_attributes(number(ino), changes, fence)
-            .await
-            .map_err(errno)?;
+        let change = self.0.volume.set_attributes(number(ino), changes, fence);
+        self.0.changing(number(ino), None, change).await?;
         self.0.attributes(number(ino)).await
     }
 
@@ -185,19 +182,11 @@ impl AsyncFilesystem for Operations {
     }
 
     async fn unlink(&self, _: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
-        self.0
-            .volume
-            .unlink(number(parent), &stored_name(name)?, false)
-            .await
-            .map_err(errno)
+        self.remove(parent, name, false).await
     }
 
     async fn rmdir(&self, _: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
-        self.0
-            .volume
-            .unlink(number(parent), &stored_name(name)?, true)
-            .await
-            .map_err(errno)
+        self.remove(parent, name, true).await
     }
 
     async fn rename(
@@ -223,7 +212,8 @@ impl AsyncFilesystem for Operations {
             self.0.settle_whole(source.number).await?;
         }
         let (from, to) = ((number(parent), &*name), (number(new_parent), &*new_name));
-        self.0.volume.rename(from, to, how).await.map_err(errno)
+        let change = self.0.volume.rename(from, to, how);
+        self.0.changing(from.0, Some(from.1), change).await
     }
 
     async fn link(
@@ -501,7 +491,14 @@ impl Operations {
     /// Creates an inode and returns it as stored.
     async fn make(&self, parent: INodeNo, name: &OsStr, new: NewInode<'_>) -> Result<Inode> {
         let entry = (number(parent), &*stored_name(name)?);
-        self.0.volume.create(Some(entry), new).await.map_err(errno)
+        let change = self.0.volume.create(Some(entry), new);
+        self.0.changing(entry.0, None, change).await
+    }
+
+    async fn remove(&self, parent: INodeNo, name: &OsStr, as_directory: bool) -> Result<()> {
+        let (parent, name) = (number(parent), stored_name(name)?);
+        let change = self.0.volume.unlink(parent, &name, as_directory);
+        self.0.changing(parent, Some(&name), change).await
     }
 
     async fn xattrs(&self, ino: INodeNo) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {

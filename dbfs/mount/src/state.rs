@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use dbfs::posix::{Inode, ROOT, Session, Space, Volume};
 use fuser::Errno;
 use fuser::asynchronous::Result;
+use futures::future::{join, join_all};
 use tokio::sync::Semaphore;
 
 use crate::directory::Listing;
@@ -125,6 +126,24 @@ impl State {
         let mut inode = self.stored(number).await?;
         lock(&file.buffer).apply_to(&mut inode);
         Ok(inode)
+    }
+
+    /// Runs a change of an inode, or of its entry `name`, and meanwhile gives back this mount's
+    /// leases on both.
+    pub async fn changing<T>(
+        &self,
+        number: i64,
+        name: Option<&str>,
+        change: impl Future<Output = dbos_client::Result<T>>,
+    ) -> Result<T> {
+        let inode = match number {
+            ROOT => self.volume.cached_root(),
+            _ => self.last_seen(number),
+        };
+        let entry = inode.as_ref().zip(name);
+        let entry = entry.and_then(|(inode, name)| self.volume.cached(&inode.path(), name));
+        let evictions = inode.iter().chain(&entry).map(|row| self.volume.evict(row));
+        join(join_all(evictions), change).await.1.map_err(errno)
     }
 
     /// Looks up an entry of a directory.

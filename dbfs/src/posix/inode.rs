@@ -195,6 +195,15 @@ impl Volume {
         self.cached_row(&self.lookups.root, &[])
     }
 
+    /// Gives back the lease on an inode that this client is about to change.
+    pub async fn evict(&self, inode: &Inode) {
+        let (sql, key) = match inode.number {
+            ROOT => (&self.lookups.root, self.key(&[])),
+            _ => (&self.lookups.entry, self.key(&[&inode.parent, &inode.name])),
+        };
+        self.tree.client.evict(sql, &key).await;
+    }
+
     /// The inode at an absolute path. Symbolic links are not followed.
     pub async fn find(&self, path: &str) -> Result<Option<Inode>> {
         if path == "/" {

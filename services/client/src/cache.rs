@@ -225,6 +225,16 @@ impl Cache {
         }
     }
 
+    /// Removes the entry of a read, and returns its lease for the caller to give back.
+    pub fn evict(&self, sql: &str, params: &[PartitionKey<'_>]) -> Option<i64> {
+        let mut key = Vec::new();
+        put_key(&mut key, sql, params);
+        let mut entries = lock(&self.entries);
+        let old = entries.entries.pop(key.as_slice())?;
+        entries.dropped(&old);
+        Some(old.lease.1)
+    }
+
     /// What to ask a partition with, whose recalls are listened to. None: there is nothing to listen for any more.
     pub fn question(&self, partition: u32) -> Option<Question> {
         let mut entries = lock(&self.entries);

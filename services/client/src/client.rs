@@ -272,6 +272,23 @@ impl Client {
         Ok(rows)
     }
 
+    /// Drops what [`Client::read_cached`] keeps for this read, and gives its lease back. A client
+    /// that is about to change the row saves the wait for a recall that way.
+    pub async fn evict(&self, sql: &str, params: &[PartitionKey<'_>]) {
+        let Some(cache) = &self.inner.cache else {
+            return;
+        };
+        let (Some(key), Some(lease)) = (params.first(), cache.evict(sql, params)) else {
+            return;
+        };
+        let mut all = of_keys(params);
+        all.extend_from_slice(&[&cache.holder, &lease, &0_f64]);
+        // After an error, the lease is recalled or expires.
+        let _ = self
+            .read(*key, &recalls::statement(sql, params.len()), &all)
+            .await;
+    }
+
     /// What `look` finds in this client's memory of what [`Client::read_cached`] has read, all of it as of one moment: later
     /// than every call acknowledged before. Nothing is sent, and nobody waits; `None` without a cache. Reads count as hits
     /// if `look` ends with `Some`.

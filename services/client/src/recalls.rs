@@ -38,15 +38,7 @@ async fn until_nothing_is_left(lane: Lane, cache: Weak<Cache>, holder: i64, part
         let Some(question) = &question else {
             return;
         };
-        let count = question.params.len();
-        // What was read once leads to its partition; the call itself reads nothing that it waits for.
-        let sql = format!(
-            "SELECT lease_recalls(${}, ${}, ${}) FROM (SELECT count(*) FROM ({}) q) c",
-            count + 1,
-            count + 2,
-            count + 3,
-            question.sql
-        );
+        let sql = statement(&question.sql, question.params.len());
         let keys: Vec<_> = question.params.iter().map(OwnedKey::borrowed).collect();
         let seconds = LISTEN.as_secs_f64();
         let mut params: Vec<&(dyn tokio_postgres::types::ToSql + Sync)> = Vec::new();
@@ -76,4 +68,15 @@ async fn until_nothing_is_left(lane: Lane, cache: Weak<Cache>, holder: i64, part
             }
         }
     }
+}
+
+/// Calls `lease_recalls` in the partition of `read`, which has `count` parameters. The function's
+/// arguments follow them.
+pub fn statement(read: &str, count: usize) -> String {
+    format!(
+        "SELECT lease_recalls(${}, ${}, ${}) FROM (SELECT count(*) FROM ({read}) q) c",
+        count + 1,
+        count + 2,
+        count + 3
+    )
 }

@@ -143,14 +143,18 @@ pub fn decode_wanted(
     values: &mut Vec<Value>,
 ) -> Result<()> {
     let mut rest: &[u8] = row;
+    let end = values.len() + wanted.len();
     values.reserve(wanted.len());
-    for data_type in wanted {
+    // The fields after the last wanted one are not parsed.
+    let parsed = wanted.iter().rposition(Option::is_some);
+    for data_type in &wanted[..parsed.map_or(0, |last| last + 1)] {
         values.push(match data_type {
-            _ if rest.is_empty() => Value::Null,
+            _ if rest.is_empty() => break,
             Some(data_type) => decode_column(row, &mut rest, *data_type)?,
             None => skip_field(&mut rest).map(|()| Value::Null)?,
         });
     }
+    values.resize_with(end, || Value::Null);
     Ok(())
 }
 
