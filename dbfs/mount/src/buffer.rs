@@ -7,6 +7,7 @@ use dbfs::posix::{Inode, Write};
 /// One transaction rewrites blocks of at most this many bytes, and at most `BLOCKS_MAX` blocks.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
 const BLOCKS_MAX: usize = 1024;
+const LONG_RUN_BYTES: usize = 512 << 10;
 
 /// Writes in their order. One transaction stores all of them.
 #[derive(Default)]
@@ -22,7 +23,14 @@ impl Buffer {
     pub fn push(&mut self, offset: Option<i64>, data: &[u8]) {
         let end = |write: &Write| write.offset.map(|start| start + write.data.len() as i64);
         match self.writes.last_mut() {
-            Some(last) if end(last) == offset => last.data.extend_from_slice(data),
+            Some(last) if end(last) == offset => {
+                // A long run gets the room for a whole transaction, so that it is moved only once.
+                if last.data.len() + data.len() > LONG_RUN_BYTES {
+                    let room = dbfs::WRITE_MAX.saturating_sub(last.data.len());
+                    last.data.reserve_exact(room);
+                }
+                last.data.extend_from_slice(data);
+            }
             _ => self.writes.push(Write {
                 offset,
                 data: data.to_vec(),

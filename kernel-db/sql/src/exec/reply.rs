@@ -10,7 +10,10 @@ use crate::codec::value::{put_all, put_bytes, put_len, take_all, take_count, tak
 use kernel_base::error::{Error, Result};
 
 pub fn encode(outcomes: &[Outcome]) -> Bytes {
-    let mut out = Vec::with_capacity(32);
+    // Growing the buffer would copy large values again.
+    let rows = outcomes.iter().flat_map(|outcome| &outcome.rows);
+    let value_bytes: usize = rows.flatten().map(|value| value.bytes() + 4).sum();
+    let mut out = Vec::with_capacity(32 + value_bytes);
     put_len(&mut out, outcomes.len() as u64);
     for outcome in outcomes {
         put_bytes(&mut out, outcome.tag.as_bytes());
