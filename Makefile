@@ -133,9 +133,9 @@ repro-publish:
 
 check: setup-check rocksdb
 	$(CARGO) fmt --all --check
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/workflows scripts/mount-bench
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/workflows scripts/mount-bench
-	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples scripts/mount-bench
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/workflows scripts/mount-bench ipc/examples
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/workflows scripts/mount-bench ipc/examples
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples scripts/mount-bench ipc/examples
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
 	if [ "$$(rustc --version | cut -d. -f2)" -ge 95 ]; then $(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings; \

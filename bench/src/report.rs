@@ -26,7 +26,7 @@ pub struct Report {
     pub outstanding: Option<u32>,
     /// Of each message, or participants.
     pub receivers: Option<u32>,
-    /// Finished workflows that were stored before the run.
+    /// Finished workflows, or messages, that were stored before the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored: Option<u32>,
     pub connections: u32,

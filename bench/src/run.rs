@@ -10,15 +10,16 @@ use dbos_client::{CacheStats, Client};
 
 use hdrhistogram::Histogram;
 
-use crate::load::{self, BySource, Load, Measured, Source};
+use crate::load::{self, BySource, Load, Source};
 use crate::peers::Background;
 use crate::peers::bindfs::Bindfs;
-use crate::peers::{etcd, ext4, slurm};
+use crate::peers::{etcd, ext4, jetstream, slurm};
 use crate::processors::Watch;
-use crate::report::{BeforeAfter, Cache, Latency, Report, Timed};
+use crate::report::{Cache, Report, Timed};
+use crate::summary::report;
 use crate::target::Peer;
 use crate::target::Target;
-use crate::{files, messages, sched, transfers, workflow};
+use crate::{files, messages, queues, sched, transfers, workflow};
 
 /// Operations in flight that are tried when none are named.
 pub const IN_FLIGHT_TRIED: [u32; 4] = [1, 4, 16, 64];
@@ -55,6 +56,8 @@ pub enum Kind {
     Read { accounts: u32 },
     /// One durable workflow, or one step of it.
     Workflow(workflow::Spec),
+    /// One batch through a queue, or one message to waiting consumers.
+    Queue(queues::Spec),
 }
 
 #[derive(Clone, Debug)]
@@ -186,6 +189,7 @@ pub async fn run(
 ) -> anyhow::Result<Report> {
     let most = match &options.kind {
         Kind::Ipc(spec) if spec.shape != messages::Shape::SendReceive => spec.rounds_max(),
+        Kind::Queue(_) => 64,
         _ => OPEN_LOOP_IN_FLIGHT,
     };
     let tried: Vec<u32> = match (options.in_flight, options.rate) {
@@ -385,6 +389,12 @@ async fn prepare(
         (Kind::Workflow(spec), Some(_), _) => {
             workflow::prepare(&target.urls, *spec, load.in_flight, progress).await
         }
+        (Kind::Queue(spec), Some(client), _) => {
+            queues::prepare(client, *spec, load.in_flight, progress).await
+        }
+        (Kind::Queue(spec), None, Some(Peer::JetStream { nats, .. })) => {
+            jetstream::prepare(&nats.url, *spec, load.in_flight).await
+        }
         _ => Err(does_not()),
     }
 }
@@ -439,89 +449,6 @@ async fn measure_threads(
         latency: measured.latency,
         timeline: measured.timeline,
     })
-}
-
-/// Bytes of a message or block, messages before their answers, and receivers, where that matters.
-fn sizes(kind: &Kind) -> (Option<usize>, Option<u32>, Option<u32>) {
-    use messages::Shape;
-    match kind {
-        Kind::Ipc(spec) => {
-            let (batch, many) = (
-                spec.shape == Shape::Batch,
-                matches!(spec.shape, Shape::FanOut | Shape::AllToAll),
-            );
-            (
-                Some(spec.size),
-                batch.then_some(spec.outstanding),
-                many.then_some(spec.receivers),
-            )
-        }
-        Kind::Fs { shape, layout, .. } if shape.has_blocks() => (Some(layout.block), None, None),
-        _ => (None, None, None),
-    }
-}
-
-fn report(target: &Target, options: &Options, load: &Load, measured: &Measured) -> Report {
-    fn name<T: PartialEq>(known: &[(&'static str, T)], value: &T) -> Option<String> {
-        let found = known.iter().find(|(_, known)| known == value);
-        found.map(|(name, _)| name.to_string())
-    }
-    let (bench, policy, shape) = match &options.kind {
-        Kind::Sched(spec) => ("sched", name(&sched::Policy::ALL, &spec.policy), None),
-        Kind::Ipc(spec) => ("ipc", None, name(&messages::Shape::ALL, &spec.shape)),
-        Kind::Fs { shape, .. } => ("fs", None, name(&files::Shape::ALL, shape)),
-        Kind::Txn { hot, .. } => {
-            let accounts = if *hot { "hot" } else { "uniform" };
-            ("txn", None, Some(accounts.to_string()))
-        }
-        Kind::Read { .. } => ("read", None, Some("point".to_string())),
-        Kind::Workflow(spec) => ("workflow", None, name(&workflow::Shape::ALL, &spec.shape)),
-    };
-    let (connections, stored) = match options.kind {
-        Kind::Workflow(spec) => (
-            load.in_flight.min(workflow::CONNECTIONS_MAX),
-            Some(spec.stored),
-        ),
-        _ => (options.connections, None),
-    };
-    let multi_partition = match options.kind {
-        Kind::Txn {
-            multi_partition, ..
-        } => Some(multi_partition),
-        _ => None,
-    };
-    let (size, outstanding, receivers) = sizes(&options.kind);
-    Report {
-        bench,
-        target: target.name.clone(),
-        target_version: String::new(),
-        policy,
-        shape,
-        multi_partition,
-        size,
-        outstanding,
-        receivers,
-        stored,
-        connections,
-        in_flight: load.in_flight,
-        rate: load.rate,
-        duration_s: load.duration.as_secs_f64(),
-        throughput_per_s: measured.throughput_per_s(),
-        per_minute_per_s: Some(measured.per_minute(load))
-            .filter(|minutes| minutes.len() > 1)
-            .unwrap_or_default(),
-        latency_us: Latency::from(&measured.latency),
-        errors: measured.errors,
-        retries: None,
-        cache: None,
-        processors: None,
-        nodes: target.nodes,
-        replicas: target.replicas,
-        partitions: target.partitions,
-        durability: target.durability.clone(),
-        fdatasync_p50_us: BeforeAfter::default(),
-        fdatasync_p99_us: BeforeAfter::default(),
-    }
 }
 
 /// Fails with both numbers unless they are equal.

@@ -16,12 +16,14 @@ use crate::peers::redis::Redis;
 use crate::peers::slurm::Slurm;
 
 /// Targets that are no database, as users name them.
-pub const PEERS: [&str; 12] = [
+pub const PEERS: [&str; 14] = [
     "grpc",
     "grpc-stream",
     "tcp",
     "redis",
     "nats",
+    "jetstream",
+    "jetstream-nosync",
     "etcd",
     "etcd-one",
     "slurm",
@@ -40,6 +42,7 @@ pub(crate) enum Peer {
     Requests(Requests),
     Redis(Redis),
     Nats(Nats),
+    JetStream { nats: Nats, syncs: bool },
     Etcd(Etcd),
     Slurm(Box<Slurm>),
     Ext4(Folder),
@@ -82,7 +85,7 @@ impl Peer {
             Self::Requests(Requests::Tcp) => "TCP, TCP_NODELAY, loopback".into(),
             Self::Requests(_) => "gRPC, tonic 0.14, loopback".into(),
             Self::Redis(redis) => redis.version.clone(),
-            Self::Nats(nats) => nats.version.clone(),
+            Self::Nats(nats) | Self::JetStream { nats, .. } => nats.version.clone(),
             Self::Etcd(etcd) => etcd.version.clone(),
             Self::Slurm(slurm) => slurm.version.clone(),
             Self::Ext4(_) => "system calls".into(),
@@ -98,6 +101,7 @@ impl Peer {
         match self {
             Self::Requests(_) | Self::Ext4(_) | Self::Bindfs(_) => (None, None),
             Self::Redis(_) | Self::Nats(_) => (Some(1), Some("none")),
+            Self::JetStream { syncs, .. } => (Some(1), Some(if *syncs { "fsync" } else { "none" })),
             Self::Etcd(etcd) => (u32::try_from(etcd.servers.len()).ok(), Some("fsync")),
             Self::Slurm(_) => (Some(1), None),
         }
@@ -108,7 +112,9 @@ impl Peer {
             Self::Ext4(folder) => Some(folder.path.clone()),
             Self::Bindfs(bindfs) => Some(bindfs.own()),
             Self::Redis(redis) => Some(redis.server.folder().to_path_buf()),
-            Self::Nats(nats) => Some(nats.server.folder().to_path_buf()),
+            Self::Nats(nats) | Self::JetStream { nats, .. } => {
+                Some(nats.server.folder().to_path_buf())
+            }
             Self::Etcd(etcd) => etcd.servers.first().map(|s| s.folder().to_path_buf()),
             Self::Slurm(_) | Self::Requests(_) => None,
         }
@@ -210,6 +216,11 @@ impl Target {
             "tcp" => Peer::Requests(Requests::Tcp),
             "redis" => Peer::Redis(Redis::start()?),
             "nats" => Peer::Nats(Nats::start()?),
+            "jetstream" | "jetstream-nosync" => {
+                let syncs = name == "jetstream";
+                let nats = Nats::jetstream(syncs)?;
+                Peer::JetStream { nats, syncs }
+            }
             "etcd" => Peer::Etcd(Etcd::start(ETCD_MEMBERS)?),
             "etcd-one" => Peer::Etcd(Etcd::start(1)?),
             "slurm" => Peer::Slurm(Box::new(Slurm::start()?)),

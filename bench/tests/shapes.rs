@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use bench::peers::NotInstalled;
-use bench::{Kind, Options, Target, files, measure, messages, sched};
+use bench::{Kind, Options, Target, files, measure, messages, queues, sched};
 use libtest_mimic::{Arguments, Trial};
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::LocalCluster;
@@ -83,6 +83,15 @@ fn rounds(target: &Target) {
         };
         run(target, Kind::Ipc(spec), 2);
     }
+}
+
+fn on_queues(shape: queues::Shape, stored: u32) -> Kind {
+    Kind::Queue(queues::Spec {
+        shape,
+        size: 256,
+        stored,
+        consumers: 3,
+    })
 }
 
 fn peer(name: &str) -> Target {
@@ -233,6 +242,13 @@ fn every_benchmark(mut target: Target) {
     target.folder = None;
     let target = &target;
     rounds(target);
+    for (_, shape) in queues::Shape::ALL {
+        run(
+            target,
+            on_queues(shape, if shape == queues::Shape::Idle { 0 } else { 300 }),
+            2,
+        );
+    }
     for (_, shape) in files::Shape::ALL {
         run(target, on_files(shape), 2);
     }
@@ -325,6 +341,9 @@ fn main() {
         trial("three_nodes_do_every_benchmark", || on_a_cluster(3)),
         with_server("redis", rounds),
         with_server("nats", rounds),
+        with_server("jetstream-nosync", |target| {
+            run(target, on_queues(queues::Shape::Batch, 0), 2)
+        }),
         with_server("etcd", |target| tasks(target, 4)),
         with_server("slurm", |target| tasks(target, 2)),
         with_peer("bindfs", &bindfs, files_through_fuse),

@@ -2,10 +2,16 @@
 -- then. Whether to try again is the sender's choice.
 CREATE OR REPLACE FUNCTION msg_check_room(in_receiver int8, in_count int4, in_last_id int8, in_limit int8) RETURNS void
 LANGUAGE plpgsql AS $$
+DECLARE
+    oldest  int8;
+    waiting int8 := 0;
 BEGIN
-    -- Messages leave from the oldest on, so that those that wait have ids without gaps: one row tells whether so many do.
-    PERFORM message_id FROM message WHERE receiver_id = in_receiver AND message_id = in_last_id - in_limit;
-    IF FOUND OR in_limit < in_count THEN
+    -- The ids may have gaps, so the messages are counted, but only if the oldest id allows too many.
+    SELECT message_id INTO oldest FROM message WHERE receiver_id = in_receiver ORDER BY message_id LIMIT 1;
+    IF oldest <= in_last_id - in_limit THEN
+        SELECT count(*) INTO waiting FROM message WHERE receiver_id = in_receiver;
+    END IF;
+    IF waiting + in_count > in_limit THEN
         RAISE EXCEPTION 'the mailbox of % is full: it takes % messages', in_receiver, in_limit
             USING ERRCODE = '53400', HINT = 'send again when its receiver has emptied it, or raise mailbox.message_limit';
     END IF;

@@ -1,6 +1,8 @@
 //! Messages between processes: SQL in `sql/`, and this thin client.
 //!
-//! All state is in the tables `mailbox` and `message`, partitioned by receiver; sending and receiving are one transaction
+//! The module [`mq`] has queues and topics. The rest of this crate is the paper's mailboxes.
+//!
+//! Their state is in the tables `mailbox` and `message`, partitioned by receiver; sending and receiving are one transaction
 //! each on the receiver's partition. A receiver's messages come in the order of their ids.
 //!
 //! How often a message arrives: [`Messages::receive`] reads and deletes in one transaction. On a kernel cluster its reply is
@@ -14,12 +16,23 @@
 //! A mailbox holds `mailbox.message_limit` messages; a send past it is refused with 53400, of class `Retry`: at
 //! once, because the client does not know whether anybody empties it. A sender that does may try again.
 
+pub mod mq;
+
 use std::time::{Duration, Instant, SystemTime};
 
 use dbos_client::{Client, Error, Params, Result, Row, ToSql, field, first_field, first_row};
 use futures::future::{join_all, try_join_all};
 
-/// The service's SQL files, in the order in which they are installed.
+macro_rules! sql_file {
+    ($name:literal) => {
+        (
+            concat!("ipc/sql/", $name),
+            include_str!(concat!("../sql/", $name)),
+        )
+    };
+}
+
+/// The SQL files of the mailboxes, in the order in which they are installed.
 pub const FILES: [(&str, &str); 4] = [
     dbos_client::WAIT_FOR_CHANGE,
     (
@@ -39,9 +52,33 @@ const WAIT_STEP: Duration = Duration::from_secs(5);
 /// The service's migrations and procedures.
 pub const SERVICE: dbos_client::Service = dbos_client::Service {
     name: "messages",
-    tables: &["mailbox", "message"],
-    migrations: &[FILES[1]],
-    procedures: &[FILES[0], FILES[2], FILES[3]],
+    tables: &[
+        "mailbox",
+        "message",
+        "mq.shard",
+        "mq.message",
+        "mq.dead_letter",
+        "mq.dedup",
+        "mq.pending_reply",
+        "mq.stream",
+        "mq.topic",
+        "mq.publication",
+        "mq.topic_cursor",
+    ],
+    migrations: &[FILES[1], sql_file!("0002_queues.sql")],
+    procedures: &[
+        FILES[0],
+        FILES[2],
+        FILES[3],
+        sql_file!("queues/checks.sql"),
+        sql_file!("queues/shards.sql"),
+        sql_file!("queues/manage.sql"),
+        sql_file!("queues/send.sql"),
+        sql_file!("queues/topics.sql"),
+        sql_file!("queues/subscriptions.sql"),
+        sql_file!("queues/receive.sql"),
+        sql_file!("queues/requests.sql"),
+    ],
     replaceable: &[],
 };
 

@@ -9,6 +9,7 @@
 pub(crate) mod bindfs;
 pub(crate) mod etcd;
 pub(crate) mod ext4;
+pub(crate) mod jetstream;
 pub(crate) mod nats;
 pub(crate) mod redis;
 pub(crate) mod rpc;

@@ -22,12 +22,30 @@ pub(crate) struct Nats {
 
 impl Nats {
     pub fn start() -> anyhow::Result<Self> {
+        Self::start_with(None)
+    }
+
+    /// With JetStream on files. It syncs each write if `syncs`, and otherwise every two minutes.
+    pub fn jetstream(syncs: bool) -> anyhow::Result<Self> {
+        let started = Self::start_with(Some(if syncs { "sync_interval: always" } else { "" }));
+        started.context("starting JetStream, which syncs each write from nats-server 2.10 on")
+    }
+
+    fn start_with(jetstream: Option<&str>) -> anyhow::Result<Self> {
         let binary = program("nats-server")?;
         let address = free_addresses(1)[0];
         let folder = server_folder("nats")?;
         let mut start = command(&binary);
         start.args(["-a", "127.0.0.1", "-p"]);
         start.arg(address.port().to_string());
+        if let Some(settings) = jetstream {
+            let (config, store) = (folder.path().join("nats.conf"), folder.path());
+            std::fs::write(
+                &config,
+                format!("jetstream {{\nstore_dir: {store:?}\n{settings}\n}}\n"),
+            )?;
+            start.arg("--config").arg(config);
+        }
         let mut server = Server::start("nats-server", start, folder)?;
         server.wait_for(address)?;
         Ok(Self {

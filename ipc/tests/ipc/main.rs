@@ -2,3 +2,4 @@
 
 mod leaders;
 mod messages;
+mod mq;

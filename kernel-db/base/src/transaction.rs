@@ -376,9 +376,28 @@ pub struct Wait {
     pub waited_us: u64,
     /// Set by a transaction that wants to wait until it has waited so long.
     pub until_us: Option<u64>,
+    /// Set by a transaction that waits in a line.
+    pub line: Option<Line>,
+}
+
+/// A line of interchangeable waiters. A change wakes only the first, and the next one runs when the
+/// first has stopped waiting.
+#[derive(Clone, Debug)]
+pub struct Line {
+    pub name: Bytes,
+    /// The first waiter also runs again when it has waited this long in all.
+    pub wake_us: u64,
 }
 
 impl Wait {
+    /// For a request that has waited `waited_us` microseconds so far.
+    pub fn after(waited_us: u64) -> Self {
+        Self {
+            waited_us,
+            ..Self::default()
+        }
+    }
+
     /// Waits until `until_us` microseconds are over: an error that ends the run, whatever the transaction makes of it. False
     /// once they are.
     pub fn until(&mut self, until_us: u64) -> Result<bool> {

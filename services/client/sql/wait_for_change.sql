@@ -12,3 +12,15 @@ BEGIN
     RETURN true;
 END
 $$;
+
+-- The kernel has this function built in too. Here every waiter polls, so it needs no line and no timer.
+CREATE OR REPLACE FUNCTION wait_in_line(in_line text, in_wait_s float8, in_wake_at timestamptz)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    IF (extract(epoch FROM clock_timestamp() - statement_timestamp()) < in_wait_s) IS NOT TRUE THEN
+        RETURN false;
+    END IF;
+    PERFORM pg_sleep(0.01);
+    RETURN true;
+END
+$$;

@@ -11,6 +11,8 @@ use crate::exit;
 use crate::fs::args::FsCommand;
 use crate::jobs::args::{CronCommand, JobCommand, PoolArgs, RunArgs, ServiceCommand};
 use crate::jobs::replay::TraceArgs;
+use crate::mq::args::{Common, QueueCommand, TopicCommand};
+use crate::msg::MsgCommand;
 use crate::worker::WorkerArgs;
 use crate::workflow::args::WorkflowArgs;
 
@@ -108,7 +110,21 @@ pub enum Command {
         #[arg(long, global = true, default_value = "dbos")]
         user: String,
     },
-    /// Send and receive messages through numbered mailboxes
+    /// Send messages to queues, and share them among consumers
+    Queue {
+        #[command(subcommand)]
+        command: Box<QueueCommand>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Publish messages to topics, subscribe to them, and replay them
+    Topic {
+        #[command(subcommand)]
+        command: Box<TopicCommand>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Use the paper's numbered mailboxes; for real work, use `dbos queue` and `dbos topic`
     Msg {
         #[command(subcommand)]
         command: MsgCommand,
@@ -289,56 +305,6 @@ pub enum Placement {
     Locality,
 }
 
-#[derive(Subcommand)]
-pub enum MsgCommand {
-    /// Create the message table and procedures
-    Install,
-    /// Send a message to one or more receivers
-    ///
-    /// Either all receivers get it or none does. The exit code is 6 if a mailbox is full.
-    Send {
-        /// The sender's id, an integer
-        #[arg(long, default_value_t = 0)]
-        from: i64,
-        /// The receivers' ids: integers, separated by commas
-        #[arg(long, required = true, value_delimiter = ',')]
-        to: Vec<i64>,
-        /// The text of the message
-        text: String,
-        /// Print one JSON object per message: message_id and receiver_id
-        #[arg(long)]
-        json: bool,
-    },
-    /// Print a receiver's messages, then remove them
-    ///
-    /// Messages that cannot be printed stay in the mailbox. Two commands that receive at the same
-    /// time may both get the same message.
-    ///
-    /// Each message is one line. Binary data is printed as \x and hex digits. Text with line breaks
-    /// or other control characters is printed as an SQL escape string, such as E'one\ntwo'. So is
-    /// text that starts with \x or E'. Use --json for the exact text.
-    #[command(alias = "recv")]
-    Receive {
-        /// The receiver's id, an integer
-        receiver: i64,
-        /// Receive at most this many messages
-        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(i32).range(1..))]
-        limit: i32,
-        /// If the mailbox is empty, wait up to this long for a message, such as 500ms or 10s
-        #[arg(long, value_parser = crate::bench::duration)]
-        wait: Option<std::time::Duration>,
-        /// Print one JSON object per message: message_id, sender_id, and text (hex for binary data)
-        #[arg(long)]
-        json: bool,
-    },
-    /// Count the unread messages of each receiver
-    Unread {
-        /// Print one JSON object per receiver
-        #[arg(long)]
-        json: bool,
-    },
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum BenchKind {
     /// Scheduling; an operation is one call of the scheduling procedure
@@ -353,6 +319,8 @@ pub enum BenchKind {
     Read,
     /// Durable workflows; an operation replays the SQL of DBOS Transact for a workflow or a step
     Workflow,
+    /// Queues; an operation sends, receives and acknowledges 100 messages, or one in the shape idle
+    Queue,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -369,6 +337,8 @@ pub struct BenchArgs {
     ///
     /// For ipc: grpc, grpc-stream, tcp, redis, nats.
     ///
+    /// For queue: jetstream (syncs each write; nats-server 2.10 or newer), jetstream-nosync.
+    ///
     /// For sched: etcd, etcd-one, slurm.
     ///
     /// For fs: ext4:DIR, ext4-fsync:DIR, and through a FUSE mount bindfs:DIR, bindfs-fsync:DIR.
@@ -383,7 +353,7 @@ pub struct BenchArgs {
     /// For sched on a database: keep the tasks in the tables until the next sched benchmark
     #[arg(long)]
     pub keep_rows: bool,
-    /// For ipc, fs and workflow, the access pattern; --help lists them
+    /// For ipc, fs, workflow and queue, the access pattern; --help lists them
     ///
     /// For ipc: ping-pong (default), batch, fan-out, all-to-all, send-receive.
     ///
@@ -392,10 +362,13 @@ pub struct BenchArgs {
     /// aggregate.
     ///
     /// For workflow: direct (default), queue (a workflow of three steps); step (one step).
+    ///
+    /// For queue: batch (default); delayed (the stored messages are delayed); idle (one message to
+    /// waiting consumers).
     #[arg(long)]
     pub shape: Option<String>,
-    /// For ipc, the message size in bytes [default: 64]. For fs shapes that read or write, the
-    /// block size in bytes [default: depends on the shape]
+    /// The message size in bytes [default: 64 for ipc, 256 for queue]. For fs shapes that read or
+    /// write, the block size in bytes [default: depends on the shape]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=16 << 20))]
     pub size: Option<u32>,
     /// For fs on a cluster: read through a client cache of this size [without a value: 268435456]
@@ -411,7 +384,8 @@ pub struct BenchArgs {
     /// --in-flight)
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub pairs: Option<u32>,
-    /// For ipc: receivers of fan-out [default: 40], or participants of all-to-all [default: 8]
+    /// For ipc: receivers of fan-out [default: 40], or participants of all-to-all [default: 8].
+    /// For the queue shape idle: waiting consumers [default: 10]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub receivers: Option<u32>,
     /// For txn: the fraction of transfers that span two partitions, from 0 to 1 [default: 0]
@@ -423,9 +397,9 @@ pub struct BenchArgs {
     /// For txn: make one account take part in every transfer
     #[arg(long)]
     pub hot: bool,
-    /// For workflow: store this many finished workflows first [default: 0]
+    /// For workflow and queue: store this many finished workflows or messages first [default: 0]
     ///
-    /// They stay in the schema bench_workflow_stored, and a later run with the same number reuses
+    /// Workflows stay in the schema bench_workflow_stored, and a later run with the same number reuses
     /// them. A million take a few gigabytes.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=100_000_000))]
     pub stored: Option<u32>,

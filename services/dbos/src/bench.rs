@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bench::peers::NotInstalled;
-use bench::{Kind, Options, Target, files, messages, sched, workflow};
+use bench::{Kind, Options, Target, files, messages, queues, sched, workflow};
 use dbos_client::Class;
 
 use crate::args::{BenchArgs, BenchKind, TargetArgs};
@@ -100,6 +100,26 @@ fn transfers(args: &BenchArgs) -> Result<Kind> {
     })
 }
 
+fn queue(args: &BenchArgs, shape: &str) -> Result<Kind> {
+    let (shape, size) = (parsed(shape)?, args.size.unwrap_or(256) as usize);
+    if size > queues::SIZE_MAX {
+        return Err(Failure::usage(format!(
+            "--size must be from 1 to {} bytes for queues",
+            queues::SIZE_MAX
+        )));
+    }
+    Ok(Kind::Queue(queues::Spec {
+        shape,
+        size,
+        stored: args.stored.unwrap_or(if shape == queues::Shape::Delayed {
+            100_000
+        } else {
+            0
+        }),
+        consumers: args.receivers.unwrap_or(10),
+    }))
+}
+
 fn kind(args: &BenchArgs) -> Result<Kind> {
     let one_of = |flag: &str, given: &Option<String>, known: &[&str]| {
         let chosen = given.as_deref().unwrap_or(known[0]);
@@ -119,6 +139,10 @@ fn kind(args: &BenchArgs) -> Result<Kind> {
     }
     let kind = match args.kind {
         BenchKind::Txn => transfers(args)?,
+        BenchKind::Queue => queue(
+            args,
+            &one_of("shape", &args.shape, &names(&queues::Shape::ALL))?,
+        )?,
         BenchKind::Read => Kind::Read {
             accounts: args.accounts.unwrap_or(ACCOUNTS),
         },
@@ -169,6 +193,7 @@ fn refuse_other_peer(args: &BenchArgs) -> Result<()> {
     let target = args.target.as_deref().unwrap_or_default();
     let (does, name) = match target.split(':').next().unwrap_or_default() {
         "grpc" | "grpc-stream" | "tcp" | "redis" | "nats" => (BenchKind::Ipc, "ipc"),
+        "jetstream" | "jetstream-nosync" => (BenchKind::Queue, "queue"),
         "etcd" | "etcd-one" | "slurm" => (BenchKind::Sched, "sched"),
         "ext4" | "ext4-fsync" | "bindfs" | "bindfs-fsync" => (BenchKind::Fs, "fs"),
         _ => return Ok(()),
@@ -204,17 +229,19 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
     let (ipc, fs) = (round.is_some(), args.kind == BenchKind::Fs);
     let txn = args.kind == BenchKind::Txn;
     let workflow = args.kind == BenchKind::Workflow;
+    let queue = args.kind == BenchKind::Queue;
+    let idle = matches!(kind, Kind::Queue(spec) if spec.shape == queues::Shape::Idle);
     let peer = args.target.as_deref().filter(|name| !is_database(name));
     let database = peer.is_none();
     let has_effect = |flag: &str| match flag {
         "policy" | "workers" | "keep-rows" => args.kind == BenchKind::Sched && database,
-        "shape" => ipc || fs || workflow,
-        "stored" => workflow,
-        "size" => ipc || blocks,
+        "shape" => ipc || fs || workflow || queue,
+        "stored" => workflow || (queue && !idle),
+        "size" => ipc || blocks || queue,
         "cache" => reads && database,
         "outstanding" => round == Some(Shape::Batch),
         "pairs" => ipc && round != Some(Shape::SendReceive),
-        "receivers" => matches!(round, Some(Shape::FanOut | Shape::AllToAll)),
+        "receivers" => idle || matches!(round, Some(Shape::FanOut | Shape::AllToAll)),
         "accounts" => txn || args.kind == BenchKind::Read,
         "connections" => !workflow && peer.is_none_or(|name| name.starts_with("etcd")),
         _ => txn,

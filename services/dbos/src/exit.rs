@@ -14,9 +14,9 @@ pub const CODES: &str = "Exit codes:
   1    failure: the message gives the cause
   2    invalid arguments
   3    a benchmark or the demo finished with errors
-  4    no such cluster, job, task, service, workflow, file or node
+  4    no such cluster, job, task, service, workflow, queue, topic, file or node
   5    outcome unknown: the change may or may not have been made
-  6    nothing was changed, and a retry may succeed (full mailbox, busy cluster, conflict)
+  6    nothing was changed, and a retry may succeed (full queue, busy cluster, conflict)
   70   a node stopped itself, for example on a full or failing disk: see its log
   130  interrupted by Ctrl-C, SIGTERM or SIGHUP
   141  standard output was closed by its reader (broken pipe)

@@ -13,6 +13,7 @@ mod install;
 mod interrupts;
 mod jobs;
 mod machine;
+mod mq;
 mod msg;
 mod node;
 mod output;
@@ -78,6 +79,8 @@ fn run(command: Command) -> Result<()> {
             target,
             user,
         } => block_on(fs::run(command, &target, &user)),
+        Command::Queue { command, common } => block_on(mq::queue::run(*command, &common)),
+        Command::Topic { command, common } => block_on(mq::topic::run(*command, &common)),
         Command::Msg { command, target } => block_on(msg::run(command, &target)),
         Command::Bench(args) => block_on(bench::run(args)),
         Command::Demo { json } => block_on(demo::run(json)),

@@ -48,7 +48,7 @@ pub fn failure(error: Error) -> Failure {
     let failure = Failure::with_code(code, text);
     match (error.sqlstate(), error.get_hint()) {
         // Undefined table, undefined function: the server's own hint is about SQL that the user did not write.
-        (Some("42P01" | "42883"), _) => failure.hint(NOT_INSTALLED),
+        (Some("42P01" | "42883" | "3F000"), _) => failure.hint(NOT_INSTALLED),
         (_, Some(hint)) => failure.hint(hint),
         _ => failure,
     }

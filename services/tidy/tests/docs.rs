@@ -123,6 +123,7 @@ fn the_service_reference_names_every_table_and_procedure() {
     let pages = [
         "docs/services.md",
         "docs/scheduler.md",
+        "docs/messages.md",
         "docs/files.md",
         "docs/files-sql.md",
     ];
@@ -134,8 +135,9 @@ fn the_service_reference_names_every_table_and_procedure() {
     for folder in SERVICE_SQL {
         let scripts = files(&root().join(folder), "sql");
         let sql: String = scripts.iter().map(|path| read(path)).collect();
-        // The manual names the job scheduler's public functions, and calls all others internal.
+        // The manual names the public functions of jobs and queues, and calls all others internal.
         let sql = sql.replace("CREATE OR REPLACE FUNCTION sched.", "");
+        let sql = sql.replace("CREATE OR REPLACE FUNCTION mq.", "");
         let objects = created_objects(&sql);
         assert!(!objects.is_empty(), "found no object in {folder}");
         let undocumented = objects.into_iter().filter(|name| !documented(name));

@@ -309,6 +309,7 @@ impl<S: StateStore> Executor<S> {
         // A request that waits for the next batch keeps its turn.
         if self.queue.front().is_none_or(|next| next.id != id) {
             self.queues.ran(id);
+            self.waits.ran(id);
         }
         self.requeue_woken();
     }

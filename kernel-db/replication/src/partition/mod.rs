@@ -16,6 +16,7 @@ mod executor;
 mod fence;
 mod in_doubt;
 mod leases;
+mod lines;
 mod locks;
 mod named;
 mod pipelines;

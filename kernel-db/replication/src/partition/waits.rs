@@ -6,6 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kernel_base::transaction::Line;
+
+use super::lines::Lines;
 use super::replica::Request;
 use super::watches::Watches;
 use crate::txn::messages::Span;
@@ -35,6 +38,7 @@ struct Watching {
 pub struct Waits {
     watching: BTreeMap<u64, Watching>,
     watches: Watches,
+    lines: Lines,
     arrivals: u64,
 }
 
@@ -48,12 +52,20 @@ impl Waits {
     pub fn park_for_change(
         &mut self,
         mut request: Request,
-        spans: Vec<Span>,
+        mut spans: Vec<Span>,
         now_us: u64,
-        until_us: u64,
+        mut until_us: u64,
+        line: Option<Line>,
     ) {
         request.waited.parked = true;
         self.arrivals += 1;
+        match line {
+            Some(line) if self.lines.join(&line.name, request.id, self.arrivals) => {
+                until_us = until_us.min(line.wake_us);
+            }
+            Some(_) => spans.clear(),
+            None => {}
+        }
         for span in &spans {
             self.watches.watch(self.arrivals, span);
         }
@@ -64,6 +76,21 @@ impl Waits {
             until_us,
         };
         self.watching.insert(self.arrivals, watching);
+    }
+
+    /// A request has run. Unless it is parked again, it leaves its line.
+    pub fn ran(&mut self, id: u64) {
+        self.lines.leave_unless_parked(id);
+    }
+
+    /// The waiters that have become the first of their lines. They must run.
+    pub fn promoted(&mut self, now_us: u64) -> Vec<Request> {
+        let mut promoted = Vec::new();
+        while let Some(arrival) = self.lines.promote() {
+            let waiter = self.stop_watching(arrival);
+            promoted.extend(waiter.map(|waiter| waiter.waited_until(now_us).0));
+        }
+        promoted
     }
 
     /// True if anybody waits for a change.
@@ -107,7 +134,10 @@ impl Waits {
         for watching in due.into_iter().filter_map(|n| self.stop_watching(n)) {
             match watching.waited_until(now_us) {
                 (request, true) => over.push(request),
-                (request, false) => again.push(request),
+                (request, false) => {
+                    self.lines.leave_unless_parked(request.id);
+                    again.push(request);
+                }
             }
         }
         (over, again)
@@ -126,11 +156,16 @@ impl Waits {
     fn take(&mut self, which: impl Fn(&Request) -> bool) -> Vec<Request> {
         let chosen = numbers(&self.watching, |w| which(&w.request)).into_iter();
         let taken = chosen.filter_map(|n| self.stop_watching(n));
-        taken.map(|watching| watching.request).collect()
+        let taken: Vec<Request> = taken.map(|watching| watching.request).collect();
+        for request in &taken {
+            self.lines.leave_unless_parked(request.id);
+        }
+        taken
     }
 
     fn stop_watching(&mut self, number: u64) -> Option<Watching> {
         let watching = self.watching.remove(&number)?;
+        self.lines.unpark(watching.request.id, number);
         for span in &watching.spans {
             self.watches.forget(number, span);
         }

@@ -274,6 +274,7 @@ impl Script {
         let work = Await {
             counter: arg(numbers, 2, command)?,
             until_us: arg(numbers, 3, command)? * 1000,
+            in_line: words.contains(&"line"),
         };
         let request = Request {
             id,

@@ -19,8 +19,8 @@
 //! snapshot timestamp), `staged`, `waits` (for prepared readers), `held TERM` (locks were taken), `stay NUMBER` (in which stay), `guard COUNTER=VALUE`, `deadline MS` from now (10000 if not given).
 //!
 //! `take N ID COUNTER [nowait|skip]` is a transaction of the partition that asks for a row as FOR UPDATE does, then adds.
-//! `await N ID COUNTER MS [SESSION NUMBER] [remote]` is one that takes 1 from a counter; while that is 0 it waits for a
-//! change. `remote`: from another node, so that nobody tells when its client is gone.
+//! `await N ID COUNTER MS [SESSION NUMBER] [line] [remote]` is one that takes 1 from a counter; while that is 0 it waits for a
+//! change. `line`: as `wait_in_line`. `remote`: from another node, so that nobody tells when its client is gone.
 
 use std::str::FromStr;
 
@@ -335,6 +335,8 @@ pub fn stamp(reply: &Bytes) -> Option<u64> {
 pub struct Await {
     pub counter: u64,
     pub until_us: u64,
+    /// Waits in the line of its counter.
+    pub in_line: bool,
 }
 
 impl Transaction for Await {
@@ -344,7 +346,13 @@ impl Transaction for Await {
         let value = value.and_then(|value| value.first_chunk::<8>().copied());
         let value = value.map_or(0, u64::from_be_bytes);
         match &mut env.wait {
-            Some(wait) if value == 0 => drop(wait.until(self.until_us)?),
+            Some(wait) if value == 0 => {
+                wait.line = self.in_line.then_some(kernel_base::transaction::Line {
+                    name: key,
+                    wake_us: u64::MAX,
+                });
+                wait.until(self.until_us)?;
+            }
             _ => {
                 let next = value.saturating_sub(1).to_be_bytes();
                 store.put(key, Bytes::copy_from_slice(&next))?;

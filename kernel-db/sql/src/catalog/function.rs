@@ -90,6 +90,12 @@ pub trait Procedure: Debug + Send + Sync {
     }
     /// Index among the *input* arguments of the one that every statement routes by.
     fn partition_param(&self) -> Option<usize>;
+    /// The expression over the input arguments that keys the only table access or call of the body.
+    fn partition_key(&self) -> Option<&Expr> {
+        None
+    }
+    /// True if a call may need another partition than that of its key, depending on the data.
+    fn may_leave(&self) -> bool;
     /// True if no statement reads or writes a table.
     fn touches_no_table(&self) -> bool;
     /// True if a call may write.

@@ -391,6 +391,9 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
             Returned::One(Value::Null)
         });
     }
+    if (compiled.as_ref()).is_ok_and(|made| call.computes(made.partition_param())) {
+        ctx.leave_partition()?;
+    }
     enter(def, compiled, args, ctx)
 }
 

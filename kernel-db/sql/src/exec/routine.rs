@@ -174,10 +174,7 @@ fn check_result(def: &FunctionDef, returns: &[DataType], last: Option<&Prepared>
 /// The input that every statement touching a table routes by.
 fn common_param(statements: &[Prepared]) -> Option<usize> {
     let mut found = None;
-    for statement in statements
-        .iter()
-        .filter(|s| !matches!(s.routing(), Routing::Nothing))
-    {
+    for statement in statements.iter().filter(|s| !s.routing().is_free()) {
         let param = statement.routing().single_param()?;
         if found.is_some_and(|f| f != param) {
             return None;
@@ -229,6 +226,17 @@ impl Procedure for SqlFunction {
 
     fn partition_param(&self) -> Option<usize> {
         self.partition_param
+    }
+
+    fn partition_key(&self) -> Option<&Expr> {
+        match &self.statements[..] {
+            [only] => only.routing().single_key(),
+            _ => None,
+        }
+    }
+
+    fn may_leave(&self) -> bool {
+        self.statements.iter().any(Prepared::may_leave_route)
     }
 
     fn touches_no_table(&self) -> bool {

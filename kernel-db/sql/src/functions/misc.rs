@@ -2,15 +2,16 @@
 
 use super::overload::{ANY, Overload, f};
 use super::{FnCtx, Function, Volatility, mismatch};
-use crate::DataType::{Bool, Float8, Int4, Int8, Text, Uuid};
+use crate::DataType::{Bool, Float8, Int4, Int8, Text, Timestamptz, Uuid};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{LEASE_US_MAX, LeaseAsk};
+use kernel_base::transaction::{LEASE_US_MAX, LeaseAsk, Line};
 
 #[rustfmt::skip]
 pub(super) static FUNCTIONS: &[Overload] = &[
     f("gen_random_uuid", &[], Uuid, gen_random_uuid).volatile(),
     f("wait_for_change", &[Float8], Bool, wait_for_change).volatile(),
+    f("wait_in_line", &[Text, Float8, Timestamptz], Bool, wait_in_line).volatile().accepts_null(),
     f("lease_reads", &[Int8, Int4], Int8, lease_reads).volatile(),
     f("lease_recalls", &[Int8, Int8, Float8], Int8, lease_recalls).volatile(),
     f("version", &[], Text, version).stable(),
@@ -27,6 +28,7 @@ pub const VERSION: &str = concat!(
 
 /// More than any statement may take.
 const WAIT_SECONDS_MAX: f64 = 1e9;
+const LINE_BYTES_MAX: usize = 1024;
 
 /// A random UUID of version 4. Its bits follow from the transaction's seed, so that a replay makes the same.
 pub(super) fn gen_random_uuid(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
@@ -53,6 +55,34 @@ pub(super) fn wait_for_change(args: &[Value], context: &mut FnCtx<'_>) -> Result
         )
         .hint("send the statement on its own, and keep a read short and to one partition key")),
     }
+}
+
+/// `wait_in_line(line, seconds, wake_at)`: as `wait_for_change`, but only the first waiter of a line
+/// is woken, by a change or at the time `wake_at`.
+fn wait_in_line(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
+    let (name, wake_at) = match args {
+        [_, Value::Null, _] => return Ok(Value::Bool(false)),
+        [Value::Text(name), _, wake_at] if name.len() <= LINE_BYTES_MAX => (name, wake_at),
+        _ => {
+            return Err(Error::new(
+                "22023",
+                "a line needs a name of at most 1024 bytes",
+            ));
+        }
+    };
+    let wake_in_us = match wake_at {
+        Value::Timestamptz(at) => at.saturating_sub(context.wall_us).max(1).unsigned_abs(),
+        _ => u64::MAX,
+    };
+    let database = context.context.as_ref().map_or(0, |c| c.database_id);
+    let waited = wait_for_change(&args[1..2], context);
+    if let Some(wait) = context.wait.as_mut().filter(|_| waited.is_err()) {
+        wait.line = Some(Line {
+            name: format!("{database} {name}").into(),
+            wake_us: wait.waited_us.saturating_add(wake_in_us),
+        });
+    }
+    waited
 }
 
 /// `lease_reads(holder, milliseconds)`: what this transaction has read is not changed for so long, and `holder` may go on

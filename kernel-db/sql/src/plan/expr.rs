@@ -187,6 +187,14 @@ pub struct RoutineCall {
     pub args: Vec<Expr>,
 }
 
+impl RoutineCall {
+    /// True if a subquery gives the argument `param`.
+    pub fn computes(&self, param: Option<usize>) -> bool {
+        let arg = param.and_then(|param| self.args.get(param));
+        matches!(arg, Some(Expr::Subquery { .. }))
+    }
+}
+
 /// An aggregate call of a grouped query.
 #[derive(Clone, Debug)]
 pub struct AggregateCall {

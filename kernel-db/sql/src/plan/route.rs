@@ -40,12 +40,10 @@ impl Routing {
     }
 
     /// The one parameter every access is keyed by, if that is how it routes: what makes a procedure single-partition.
+    /// Computed keys do not count: see [`Routing::may_leave`].
     pub fn single_param(&self) -> Option<usize> {
-        let Self::Sites(sites) = self else {
-            return None;
-        };
         let mut found = None;
-        for site in sites {
+        for site in self.fixed_sites() {
             let Site::Key(Expr::Param(param)) = site else {
                 return None;
             };
@@ -55,6 +53,28 @@ impl Routing {
             found = Some(*param);
         }
         found
+    }
+
+    /// The expression that keys the only access, apart from computed keys.
+    pub fn single_key(&self) -> Option<&Expr> {
+        let mut sites = self.fixed_sites();
+        match (sites.next(), sites.next()) {
+            (Some(Site::Key(key)), None) => Some(key),
+            _ => None,
+        }
+    }
+
+    /// True if no table is touched, except by computed keys.
+    pub fn is_free(&self) -> bool {
+        self.fixed_sites().next().is_none()
+    }
+
+    fn fixed_sites(&self) -> impl Iterator<Item = &Site> {
+        let sites = match self {
+            Self::Nothing => &[][..],
+            Self::Sites(sites) => sites,
+        };
+        sites.iter().filter(|site| !matches!(site, Site::Computed))
     }
 
     fn has(&self, is_wanted: fn(&Site) -> bool) -> bool {

@@ -21,6 +21,9 @@ fn table_is_scattered(table: &Table) -> bool {
     scattered_indexes(table).next().is_some()
 }
 
+/// The largest key expression that is derived from a function. Nested functions could double it.
+const KEY_NODES_MAX: usize = 128;
+
 pub struct Found<'a> {
     catalog: &'a Arc<Catalog>,
     sites: Vec<Site>,
@@ -375,9 +378,25 @@ impl<'a> Found<'a> {
             return;
         };
         match param.and_then(|i| call.args.get(i)) {
+            Some(_) if call.computes(param) => self.sites.push(Site::Computed),
             Some(arg) => self.key_site(arg),
-            None => self.sites.push(Site::Unknown),
+            None => self
+                .sites
+                .push(self.key_of_body(call).map_or(Site::Unknown, Site::Key)),
         }
+    }
+
+    /// The partition key of a function's only access, with the call's arguments put in.
+    fn key_of_body(&self, call: &RoutineCall) -> Option<Expr> {
+        if call.def.compiling() || !call.def.options.settings.is_empty() {
+            return None;
+        }
+        let compiled = call.def.compiled(self.catalog).ok()?;
+        let mut key = compiled.partition_key()?.clone();
+        let (mut is_known, mut nodes) = (true, 0);
+        substitute(&mut key, &call.args, &mut is_known);
+        key.walk(&mut |_| nodes += 1);
+        (is_known && nodes <= KEY_NODES_MAX).then_some(key)
     }
 
     /// None if the function touches no table. Otherwise the parameter that it routes by, if any.
@@ -391,7 +410,21 @@ impl<'a> Found<'a> {
         // If it does not compile, the call will fail; where it does so does not matter.
         let compiled = def.compiled(self.catalog).ok()?;
         self.writes |= compiled.writes();
+        if compiled.may_leave() {
+            self.sites.push(Site::Computed);
+        }
         (!compiled.touches_no_table()).then(|| compiled.partition_param())
+    }
+}
+
+/// Replaces the parameters of `expr`. `is_known` becomes false if an argument depends on a row.
+fn substitute(expr: &mut Expr, args: &[Expr], is_known: &mut bool) {
+    let Expr::Param(i) = *expr else {
+        return expr.children_mut(&mut |e| substitute(e, args, is_known));
+    };
+    match args.get(i).filter(|arg| arg.is_pure()) {
+        Some(arg) => *expr = arg.clone(),
+        None => *is_known = false,
     }
 }
 

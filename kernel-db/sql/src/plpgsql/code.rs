@@ -23,6 +23,7 @@ pub struct Program {
     /// In the place of `body`, for a procedure that is compiled as it runs.
     pub late: Option<Box<LateProgram>>,
     pub partition_param: Option<usize>,
+    pub may_leave: bool,
     pub touches_tables: bool,
     pub writes: bool,
 }

@@ -46,7 +46,7 @@ pub fn cell(name: &str, value: &Value) -> String {
         }
         Value::String(text) => text.clone(),
         Value::Number(number) if name.ends_with("memory") => bytes(number.as_f64().unwrap_or(0.0)),
-        Value::Number(number) if name == "cpu_s" => {
+        Value::Number(number) if ["cpu_s", "oldest_age_s"].contains(&name) => {
             format!("{:.2}", number.as_f64().unwrap_or(0.0))
         }
         Value::Array(words) if name == "command" => {

@@ -11,6 +11,7 @@ mod jobs;
 mod lifecycle;
 mod lost_disk;
 mod members;
+mod messages;
 mod output;
 mod package;
 mod services;

@@ -44,10 +44,7 @@ impl Gateway {
             let mut env = gateway.env(Some(txn.context()));
             env.partition = home.saturating_sub(1);
             env.clock = env.clock.for_retries();
-            env.wait = Some(Wait {
-                waited_us: txn.waited_us(),
-                until_us: None,
-            });
+            env.wait = Some(Wait::after(txn.waited_us()));
             let system = gateway.view_with(&system_tables(&txn.plans)).await;
             let statements = txn.work.statements.iter();
             let scope = gateway.scope(statements.map(|(p, params)| (&**p, &params[..])), &env)?;

@@ -93,6 +93,7 @@ impl<S: StateStore> Executor<S> {
                     None if asked.waited_us < until_us => Err(Stopped::Waits {
                         spans: vec![recall_span(holder)],
                         until_us,
+                        line: None,
                     }),
                     None => Ok(Leased::Reply(reply, false)),
                 }

@@ -14,7 +14,7 @@ use crate::partition::waits::Parked;
 use crate::planted::{Mutation, Planted};
 use crate::txn::messages::{Requester, Span};
 use kernel_base::error::{Error, Result, caught};
-use kernel_base::transaction::{Budget, Store, Transaction, TxnEnv, WAITS, Wait};
+use kernel_base::transaction::{Budget, Line, Store, Transaction, TxnEnv, WAITS, Wait};
 use kernel_storage::StateStore;
 
 /// Keys and ranges that one waiting transaction may have read.
@@ -25,7 +25,11 @@ pub(super) enum Stopped {
     /// With the client's connection, or 0.
     Blocked(Blocked, i32),
     /// It waits for a change in these spans until it has waited so long, all in all.
-    Waits { spans: Vec<Span>, until_us: u64 },
+    Waits {
+        spans: Vec<Span>,
+        until_us: u64,
+        line: Option<Line>,
+    },
 }
 
 impl<S: StateStore> Executor<S> {
@@ -56,7 +60,12 @@ impl<S: StateStore> Executor<S> {
                 view.rollback();
                 return Err(Stopped::Blocked(blocked, env.context.map_or(0, |c| c.pid)));
             }
-            if let Some(until_us) = env.wait.and_then(|wait| wait.until_us) {
+            if let Some(Wait {
+                until_us: Some(until_us),
+                line,
+                ..
+            }) = env.wait
+            {
                 let spans = view.take_reads();
                 view.rollback();
                 if !noted {
@@ -66,7 +75,11 @@ impl<S: StateStore> Executor<S> {
                 }
                 return match self.watched_too_much(&spans) {
                     Some(error) => Ok((Err(error), false)),
-                    None => Err(Stopped::Waits { spans, until_us }),
+                    None => Err(Stopped::Waits {
+                        spans,
+                        until_us,
+                        line,
+                    }),
                 };
             }
             let asked = env.lease.and_then(|lease| lease.asked);
@@ -120,8 +133,12 @@ impl<S: StateStore> Executor<S> {
                 self.queues.park(request, wait, now.mono_us);
             }
             Stopped::Blocked(Blocked::Batch, _) => self.batch_first(request),
-            Stopped::Waits { spans, until_us } => {
-                (self.waits).park_for_change(request, spans, now.mono_us, until_us);
+            Stopped::Waits {
+                spans,
+                until_us,
+                line,
+            } => {
+                (self.waits).park_for_change(request, spans, now.mono_us, until_us, line);
             }
         }
     }
@@ -158,6 +175,7 @@ impl<S: StateStore> Executor<S> {
             }
             self.queue.extend(self.waits.changed(&written, now.mono_us));
         }
+        self.queue.extend(self.waits.promoted(now.mono_us));
         self.tip.watched = self.waits.watching();
     }
 
@@ -178,6 +196,7 @@ impl<S: StateStore> Executor<S> {
     pub(super) fn end_parks(&mut self, now: Now, out: &mut Vec<Output>) {
         let (over, again) = self.waits.due(now.mono_us);
         self.queue.extend(over);
+        self.queue.extend(self.waits.promoted(now.mono_us));
         for request in again {
             self.requests -= 1;
             let (id, result) = (request.id, Err(still_waiting()));
@@ -243,10 +262,7 @@ fn environment(config: &ReplicaConfig, now: Now, seed: u64, waited_us: u64, pass
         partition: config.partition,
         partitions: config.partitions,
         budget: Budget::new(config.run_limit_steps).with_results(config.result_bytes_max),
-        wait: Some(Wait {
-            waited_us,
-            until_us: None,
-        }),
+        wait: Some(Wait::after(waited_us)),
         lease: Some(pass.lease()),
         clock: config.clock.clone(),
         context: None,

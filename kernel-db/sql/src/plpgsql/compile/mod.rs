@@ -93,6 +93,8 @@ struct Compiler<'a> {
     /// Depth of exception handlers around the statement being compiled.
     handling: usize,
     sites: Sites,
+    /// A statement has a computed partition key.
+    may_leave: bool,
     writes: bool,
     /// The error under way is one that PostgreSQL finds only when it runs the statement.
     deferred: bool,
@@ -113,6 +115,7 @@ impl<'a> Compiler<'a> {
             targets: 0,
             handling: 0,
             sites: Sites::None,
+            may_leave: false,
             writes: false,
             deferred: false,
         }
@@ -188,7 +191,8 @@ impl<'a> Compiler<'a> {
             body,
             late: None,
             partition_param,
-            touches_tables: self.sites != Sites::None,
+            may_leave: self.may_leave,
+            touches_tables: self.sites != Sites::None || self.may_leave,
             writes: self.writes,
         }
     }
@@ -196,10 +200,11 @@ impl<'a> Compiler<'a> {
     /// Takes note of what a piece of SQL touches.
     fn note(&mut self, routing: &Routing, writes: bool) {
         self.writes |= writes;
-        let site = match (routing, routing.single_param()) {
-            (Routing::Nothing, _) => return,
-            (_, Some(slot)) => Sites::Slot(slot),
-            (_, None) => Sites::Many,
+        self.may_leave |= routing.may_leave();
+        let site = match routing.single_param() {
+            _ if routing.is_free() => return,
+            Some(slot) => Sites::Slot(slot),
+            None => Sites::Many,
         };
         self.sites = match self.sites {
             Sites::None => site,

@@ -85,6 +85,10 @@ impl Procedure for Program {
         self.partition_param
     }
 
+    fn may_leave(&self) -> bool {
+        self.may_leave
+    }
+
     fn touches_no_table(&self) -> bool {
         !self.touches_tables
     }

@@ -1,0 +1,117 @@
+-- Sending to queues.
+
+-- Sends a batch to the shard in_home. A duplicate gets the id of the first message with its key.
+CREATE OR REPLACE FUNCTION mq.send_at(in_home text, in_payloads bytea[], in_headers jsonb, in_key text,
+                                      in_dedup_keys text[], in_delay_s float8, in_ttl_s float8)
+RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql AS $$
+DECLARE
+    extra   int4 := mq.check_batch(in_payloads, in_headers, in_key, in_dedup_keys);
+    s       record;
+    t       timestamptz;
+    due     timestamptz;
+    expiry  timestamptz;
+    payload bytea;
+    first   int8;
+    n       int4 := 0;
+    added   int4 := 0;
+    total   int8 := 0;
+BEGIN
+    PERFORM mq.check_range('the delay in seconds', in_delay_s, 0, 1e9);
+    PERFORM mq.check_range('the time to live in seconds', in_ttl_s, 0.001, 1e9);
+    SELECT q.sent, q.number, q.shards, q.dedup_window_s INTO s FROM mq.shard q
+        WHERE q.home = in_home AND q.shard = in_home FOR UPDATE;
+    IF NOT FOUND THEN
+        PERFORM mq.no_such_queue(in_home);
+    END IF;
+    t := clock_timestamp();
+    due := mq.after(t, coalesce(in_delay_s, 0));
+    expiry := mq.after(due, in_ttl_s);
+    FOREACH payload IN ARRAY in_payloads LOOP
+        n := n + 1;
+        id := (s.sent + added) * s.shards + s.number + 1;
+        IF s.shards > 1 AND mq.shard_number(coalesce(in_key, in_dedup_keys[n]), s.shards) <> s.number THEN
+            RAISE EXCEPTION 'the key of a message belongs to another shard than %', in_home USING ERRCODE = '55000';
+        END IF;
+        first := CASE WHEN in_dedup_keys[n] IS NOT NULL
+                      THEN mq.deduplicate(in_home, in_home, in_dedup_keys[n], id, s.dedup_window_s) END;
+        duplicate := first IS NOT NULL;
+        IF duplicate THEN
+            id := first;
+        ELSE
+            PERFORM mq.store(in_home, in_home, id, in_key, octet_length(payload) + extra, t, due, expiry, NULL,
+                             in_headers, payload);
+            added := added + 1;
+            total := total + octet_length(payload) + extra;
+        END IF;
+        RETURN NEXT;
+    END LOOP;
+    IF added > 0 THEN
+        PERFORM mq.admit(in_home, added, total);
+    END IF;
+END
+$$;
+
+-- Counts new messages, and refuses them if the shard has no room after a sweep.
+CREATE OR REPLACE FUNCTION mq.admit(in_home text, in_messages int4, in_bytes int8) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    s record;
+BEGIN
+    UPDATE mq.shard SET sent = sent + in_messages, messages = messages + in_messages, bytes = bytes + in_bytes
+        WHERE home = in_home AND shard = in_home;
+    LOOP
+        SELECT queue, shards, dead, max_messages, max_bytes, (messages + dead - 1) * shards >= max_messages AS too_many,
+               (bytes - 1) * shards >= max_bytes AS too_large INTO s
+            FROM mq.shard WHERE home = in_home AND shard = in_home;
+        EXIT WHEN NOT (s.too_many OR s.too_large);
+        CONTINUE WHEN mq.sweep(in_home, in_home) > 0;
+        RAISE EXCEPTION 'queue % is full: it takes %', s.queue,
+            CASE WHEN s.too_many THEN s.max_messages::text || ' messages' ELSE s.max_bytes::text || ' bytes' END
+            || CASE WHEN s.shards > 1 THEN ', an equal share in each shard' ELSE '' END
+            || CASE WHEN s.dead > 0 THEN ', and its dead letters count' ELSE '' END
+            USING ERRCODE = '53400',
+                  HINT = 'send again when consumers have made room, or raise the limit with `dbos queue create`';
+    END LOOP;
+END
+$$;
+
+-- Sends several messages with the same options in one transaction. Returns a row for each.
+CREATE OR REPLACE FUNCTION mq.send_batch(in_queue text, in_payloads bytea[], in_headers jsonb DEFAULT NULL,
+                                         in_key text DEFAULT NULL, in_dedup_keys text[] DEFAULT NULL,
+                                         in_delay_s float8 DEFAULT NULL, in_ttl_s float8 DEFAULT NULL)
+RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql AS $$
+DECLARE
+    count  int4;
+    chosen int4;
+BEGIN
+    IF starts_with(in_queue, 'sub:') THEN
+        RAISE EXCEPTION '% is a subscription: publish to its topic instead', in_queue USING ERRCODE = '42809';
+    END IF;
+    SELECT s.shards INTO count FROM mq.shard s WHERE s.home = in_queue AND s.shard = in_queue AND s.number = 0;
+    IF NOT FOUND THEN
+        PERFORM mq.no_such_queue(in_queue);
+    ELSIF count = 1 THEN
+        RETURN QUERY SELECT * FROM mq.send_at(in_queue, in_payloads, in_headers, in_key, in_dedup_keys, in_delay_s, in_ttl_s);
+        RETURN;
+    END IF;
+    -- A shard's name is a subquery below, so that a queue of one shard stays in its partition.
+    chosen := coalesce(mq.shard_number(in_key, count), floor(random() * count)::int4);
+    IF in_key IS NOT NULL OR in_dedup_keys IS NULL THEN
+        RETURN QUERY SELECT * FROM mq.send_at((SELECT mq.shard_name(in_queue, chosen)), in_payloads, in_headers, in_key,
+                                              in_dedup_keys, in_delay_s, in_ttl_s);
+        RETURN;
+    END IF;
+    PERFORM mq.check_batch(in_payloads, in_headers, in_key, in_dedup_keys);
+    FOR n IN 1 .. cardinality(in_payloads) LOOP
+        RETURN QUERY SELECT * FROM mq.send_at(
+            (SELECT mq.shard_name(in_queue, coalesce(mq.shard_number(in_dedup_keys[n], count), chosen))),
+            ARRAY[in_payloads[n]], in_headers, NULL, ARRAY[in_dedup_keys[n]], in_delay_s, in_ttl_s);
+    END LOOP;
+END
+$$;
+
+-- Sends one message and returns its id.
+CREATE OR REPLACE FUNCTION mq.send(in_queue text, in_payload bytea, in_headers jsonb DEFAULT NULL, in_key text DEFAULT NULL,
+                                   in_dedup_key text DEFAULT NULL, in_delay_s float8 DEFAULT NULL,
+                                   in_ttl_s float8 DEFAULT NULL) RETURNS int8 LANGUAGE sql AS $$
+    SELECT id FROM mq.send_batch(in_queue, ARRAY[in_payload], in_headers, in_key, ARRAY[in_dedup_key], in_delay_s, in_ttl_s)
+$$;
