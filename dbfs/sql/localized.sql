@@ -142,10 +142,32 @@ CREATE OR REPLACE FUNCTION dbfs_read_many(in_home int8, in_user text, in_parents
                                           in_offsets int8[], in_length int8)
 RETURNS TABLE (kind int4, file_size int8, block_size int4, version int8, block_no int8, data bytea, place int4)
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    folder text;
+    file   text;
+    id     int8;
+    start  int8;
 BEGIN
+    block_no := -1;
     FOR n IN 1 .. cardinality(in_names) LOOP
-        RETURN QUERY SELECT r.kind, r.file_size, r.block_size, r.version, r.block_no, r.data, n
-            FROM dbfs_read(in_home, in_user, in_parents[n], in_names[n], in_offsets[n], in_length) r;
+        IF (in_names[n] = file AND in_parents[n] = folder) IS NOT TRUE THEN
+            folder := in_parents[n];
+            file := in_names[n];
+            SELECT d.kind, d.size, d.block_size, d.version, d.file_id INTO kind, file_size, block_size, version, id
+                FROM directory d WHERE d.home = in_home AND d.user_name = in_user AND d.parent = folder AND d.name = file;
+            IF NOT FOUND OR kind = 0 THEN
+                -- It raises the error.
+                PERFORM 1 FROM dbfs_read(in_home, in_user, folder, file, 0, 0);
+            END IF;
+        END IF;
+        place := n;
+        RETURN NEXT;
+        CONTINUE WHEN kind <> 1;
+        start := in_offsets[n];
+        RETURN QUERY SELECT kind, file_size, block_size, version, l.block_no, l.data, n FROM localized_file l
+            WHERE l.home = in_home AND l.file_id = id
+              AND l.block_no BETWEEN start / block_size AND (start + in_length - 1) / block_size
+            ORDER BY l.block_no;
     END LOOP;
 END
 $$;

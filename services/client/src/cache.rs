@@ -339,6 +339,16 @@ mod tests {
     }
 
     #[test]
+    fn an_evicted_entry_is_gone_and_gives_its_lease_once() {
+        let cache = Cache::new(1 << 20, Duration::from_secs(10));
+        read(&cache, 1, 11);
+        let evict = || cache.evict("q", &[PartitionKey::Int(1)]);
+        assert_eq!((evict(), evict()), (Some(11), None));
+        assert!(!hit(&cache, 1));
+        assert_eq!(cache.stats().bytes, 0);
+    }
+
+    #[test]
     fn what_was_under_way_when_an_unknown_lease_was_recalled_is_not_kept() {
         let cache = Cache::new(1 << 20, Duration::from_secs(10));
         let Err(miss) = cache.look_up("q", &[PartitionKey::Int(1)]) else {

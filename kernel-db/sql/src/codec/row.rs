@@ -159,6 +159,7 @@ pub fn decode_wanted(
 }
 
 /// Removes one stored field from the front, whatever its type.
+#[inline(always)]
 pub fn skip_field(rest: &mut &[u8]) -> Result<()> {
     let [tag] = take::<1>(rest)?;
     let length = match tag {
