@@ -131,7 +131,8 @@ impl Waits {
         };
         let due = numbers(&self.watching, is_due);
         let (mut over, mut again) = (Vec::new(), Vec::new());
-        for watching in due.into_iter().filter_map(|n| self.stop_watching(n)) {
+        let due = due.into_iter().filter_map(|n| self.stop_watching(n));
+        for watching in due.collect::<Vec<_>>() {
             match watching.waited_until(now_us) {
                 (request, true) => over.push(request),
                 (request, false) => {
