@@ -22,6 +22,7 @@ mod past;
 mod pipeline;
 mod retries;
 mod rollback;
+mod routes;
 mod schema;
 mod snapshots;
 mod space;

@@ -60,7 +60,10 @@ fn examples(spec: &ClusterSpec) -> [String; 3] {
             "echo hello | dbos fs put{flag} --force - /dbos-hello.txt && \
              dbos fs cat{flag} /dbos-hello.txt"
         ),
-        format!("dbos msg send{flag} --to 4242 hello && dbos msg receive{flag} 4242"),
+        format!(
+            "dbos queue create{flag} hello && dbos queue send{flag} hello hi && \
+             dbos queue receive{flag} --ack hello"
+        ),
     ]
 }
 

@@ -58,7 +58,7 @@ fn a_queue_is_used_by_hand() {
 #[test]
 fn a_consumer_acknowledges_retries_extends_and_takes_its_command_along() {
     let sh = Shell::new(1);
-    sh.ok("dbos queue create q --max-deliveries 2 --backoff 0s --shards 2; printf 'good\\nbad' | dbos queue send q --lines");
+    sh.ok("dbos queue create q --max-deliveries 2 --backoff 0s --shards 2; printf 'good\\nbad\\n' | dbos queue send q --lines");
     sh.fails(
         "dbos queue consume q -- ./missing",
         1,
