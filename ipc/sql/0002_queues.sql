@@ -3,6 +3,10 @@
 -- A queue has one or more shards, named `orders`, `orders/1` and so on. A subscription is a queue
 -- with the one shard `sub:NAME`. The partition key `home` is the name of a shard up to its colon, so
 -- all subscriptions are in the partition of `sub`. All topics are there too.
+--
+-- A queue is often empty when PostgreSQL plans its statements, and every plan then looks cheap. The
+-- procedures therefore turn sequential scans off. The indexes are partial, so that a lookup by the
+-- primary key cannot choose them.
 
 CREATE SCHEMA IF NOT EXISTS mq;
 
@@ -57,7 +61,7 @@ CREATE TABLE IF NOT EXISTS mq.message (
     payload      bytea       NOT NULL,
     PRIMARY KEY (home, shard, id)
 );
-CREATE INDEX IF NOT EXISTS message_by_due ON mq.message (home, shard, due_at, id);
+CREATE INDEX IF NOT EXISTS message_by_due ON mq.message (home, shard, due_at, id) WHERE due_at IS NOT NULL;
 CREATE INDEX IF NOT EXISTS message_by_key ON mq.message (home, shard, key, id) WHERE key IS NOT NULL;
 CREATE INDEX IF NOT EXISTS message_by_removal ON mq.message (home, shard, remove_at) WHERE remove_at IS NOT NULL;
 
@@ -87,7 +91,7 @@ CREATE TABLE IF NOT EXISTS mq.dedup (
     expires_at timestamptz NOT NULL,
     PRIMARY KEY (home, scope, key)
 );
-CREATE INDEX IF NOT EXISTS dedup_by_expiry ON mq.dedup (home, scope, expires_at);
+CREATE INDEX IF NOT EXISTS dedup_by_expiry ON mq.dedup (home, scope, expires_at) WHERE expires_at IS NOT NULL;
 
 -- A request whose sender waits. Its reply sets the payload.
 CREATE TABLE IF NOT EXISTS mq.pending_reply (
@@ -98,7 +102,7 @@ CREATE TABLE IF NOT EXISTS mq.pending_reply (
     payload    bytea,
     PRIMARY KEY (home, token)
 );
-CREATE INDEX IF NOT EXISTS request_by_expiry ON mq.pending_reply (home, expires_at);
+CREATE INDEX IF NOT EXISTS request_by_expiry ON mq.pending_reply (home, expires_at) WHERE expires_at IS NOT NULL;
 
 -- One row. Its lock makes the offsets of all topics commit in order.
 CREATE TABLE IF NOT EXISTS mq.stream (

@@ -80,7 +80,8 @@ BEGIN
     FOR name IN SELECT * FROM mq.shards_of(in_queue) LOOP
         own := mq.home(name);
         SELECT messages + dead INTO held FROM mq.shard WHERE home = own AND shard = name FOR UPDATE;
-        IF held > 0 AND in_force IS NOT TRUE THEN
+        PERFORM 1 FROM mq.topic_cursor WHERE home = own AND shard = name AND next_offset IS NOT NULL LIMIT 1;
+        IF (held > 0 OR FOUND) AND in_force IS NOT TRUE THEN
             RAISE EXCEPTION 'queue % has messages or dead letters', in_queue USING ERRCODE = '55000',
                 HINT = 'purge it first, or force the removal (--force)';
         END IF;

@@ -1,7 +1,8 @@
 -- Leasing messages, and ending or extending their leases.
 
 -- When a shard may next have work without a change of its rows, or NULL if never.
-CREATE OR REPLACE FUNCTION mq.next_event(in_home text, in_shard text) RETURNS timestamptz LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION mq.next_event(in_home text, in_shard text) RETURNS timestamptz
+LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     due     timestamptz;
     removal timestamptz;
@@ -18,7 +19,7 @@ $$;
 -- A wait undoes the transaction, so a call that has changed anything returns at once, even with no row.
 CREATE OR REPLACE FUNCTION mq.receive_at(in_home text, in_shard text, in_limit int4, in_wait_s float8, in_lease_s float8)
 RETURNS TABLE (id int8, receipt text, payload bytea, headers jsonb, key text, topic text, deliveries int4,
-               sent_at timestamptz) LANGUAGE plpgsql AS $$
+               sent_at timestamptz) LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     s       record;
     d       record;
@@ -68,7 +69,7 @@ BEGIN
             receipt := in_shard || '@' || id::text || '.' || nonce;
             RETURN NEXT;
         END LOOP;
-        EXIT WHEN id IS NOT NULL OR changed OR swept > 0 OR coalesce(in_wait_s, 0) <= 0;
+        EXIT WHEN id IS NOT NULL OR changed OR swept <> 0 OR coalesce(in_wait_s, 0) <= 0;
         wake := least(mq.next_event(in_home, in_shard), s.renew_at);
         -- A message that is due is locked by another transaction, whose rollback changes no row.
         IF wake <= t THEN
@@ -81,7 +82,8 @@ $$;
 
 -- Waits until a shard has work, and leases nothing. A client waits so on all shards of a queue at once.
 -- The next waiter is signalled when this one has received, or after 200 ms.
-CREATE OR REPLACE FUNCTION mq.await_at(in_home text, in_wait_s float8) RETURNS bool LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION mq.await_at(in_home text, in_wait_s float8) RETURNS bool
+LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     t     timestamptz;
     quiet timestamptz;
@@ -117,7 +119,7 @@ $$;
 
 -- `is_empty`: nothing is left to acknowledge. `has_more`: a receive that returned no row has left work.
 CREATE OR REPLACE FUNCTION mq.status_at(in_home text, in_shard text, OUT is_empty bool, OUT has_more bool)
-LANGUAGE plpgsql AS $$
+LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     t      timestamptz := clock_timestamp();
     s      record;
@@ -180,7 +182,8 @@ $$;
 
 -- Removes the messages of receipts of one shard. Returns the receipts that have no lease, or raises
 -- MQ001 for the first of them if in_strict.
-CREATE OR REPLACE FUNCTION mq.ack_at(in_home text, in_receipts text[], in_strict bool) RETURNS text[] LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION mq.ack_at(in_home text, in_receipts text[], in_strict bool) RETURNS text[]
+LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     name    text := split_part(in_receipts[1], '@', 1);
     prefix  text := name || '@';
@@ -222,7 +225,7 @@ BEGIN
         again := again + m.deliveries - 1;
     END LOOP;
     UPDATE mq.shard SET messages = messages - done, bytes = bytes - freed, acked = acked + done,
-                        redelivered = redelivered + again
+                        redelivered = redelivered + again, expires_at = mq.after(t, idle_s)
         WHERE home = in_home AND shard = name AND done > 0;
     RETURN refused;
 END
@@ -240,7 +243,7 @@ $$;
 -- Changes a lease. in_action is 'extend', 'release', 'reject' or 'bury'. Returns true if the message
 -- has become a dead letter.
 CREATE OR REPLACE FUNCTION mq.change_lease(in_home text, in_receipt text, in_action text, in_seconds float8, in_reason text)
-RETURNS bool LANGUAGE plpgsql AS $$
+RETURNS bool LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     name   text := split_part(in_receipt, '@', 1);
     wanted int8 := mq.receipt_id(in_receipt);

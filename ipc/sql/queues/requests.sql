@@ -2,7 +2,7 @@
 
 -- Registers a request, and returns its headers.
 CREATE OR REPLACE FUNCTION mq.open_request(in_home text, in_headers jsonb, in_timeout_s float8)
-RETURNS jsonb LANGUAGE plpgsql AS $$
+RETURNS jsonb LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     t    timestamptz := clock_timestamp();
     name text := in_home || '@' || gen_random_uuid()::text;
@@ -53,11 +53,12 @@ RETURNS text LANGUAGE sql AS $$
 $$;
 
 CREATE OR REPLACE FUNCTION mq.reply_at(in_home text, in_token text, in_payload bytea, in_error text)
-RETURNS bool LANGUAGE plpgsql AS $$
+RETURNS bool LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     PERFORM mq.check_batch(ARRAY[in_payload], NULL, NULL, NULL);
     UPDATE mq.pending_reply SET payload = in_payload, error = left(in_error, 1000)
-        WHERE home = in_home AND token = in_token AND payload IS NULL AND expires_at > clock_timestamp();
+        WHERE home = in_home AND token = in_token AND payload IS NULL
+          AND coalesce(expires_at > clock_timestamp(), false);
     RETURN FOUND;
 END
 $$;
@@ -69,7 +70,7 @@ RETURNS bool LANGUAGE sql AS $$
 $$;
 
 CREATE OR REPLACE FUNCTION mq.await_reply_at(in_home text, in_token text, in_wait_s float8)
-RETURNS TABLE (payload bytea, error text) LANGUAGE plpgsql AS $$
+RETURNS TABLE (payload bytea, error text) LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     LOOP
         RETURN QUERY DELETE FROM mq.pending_reply r WHERE r.home = in_home AND r.token = in_token AND r.payload IS NOT NULL

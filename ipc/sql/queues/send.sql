@@ -3,7 +3,7 @@
 -- Sends a batch to the shard in_home. A duplicate gets the id of the first message with its key.
 CREATE OR REPLACE FUNCTION mq.send_at(in_home text, in_payloads bytea[], in_headers jsonb, in_key text,
                                       in_dedup_keys text[], in_delay_s float8, in_ttl_s float8)
-RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql AS $$
+RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     extra   int4 := mq.check_batch(in_payloads, in_headers, in_key, in_dedup_keys);
     s       record;

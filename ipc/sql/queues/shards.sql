@@ -9,7 +9,8 @@ BEGIN
 END
 $$;
 
--- Stores a message unless its id is taken. The caller has locked the shard, and counts the message.
+-- Stores a message. Returns NULL if its id is taken, and false if it waits behind another with its key.
+-- The caller has locked the shard, and counts the message.
 CREATE OR REPLACE FUNCTION mq.store(in_home text, in_shard text, in_id int8, in_key text, in_size int4,
                                     in_sent_at timestamptz, in_not_before timestamptz, in_expires_at timestamptz,
                                     in_topic text, in_headers jsonb, in_payload bytea)
@@ -28,7 +29,7 @@ BEGIN
         VALUES (in_home, in_shard, in_id, due, in_expires_at, in_key, in_size, in_sent_at, in_not_before,
                 in_expires_at, in_topic, in_headers, in_payload)
         ON CONFLICT DO NOTHING;
-    RETURN FOUND;
+    RETURN CASE WHEN FOUND THEN due IS NOT NULL END;
 END
 $$;
 
@@ -70,15 +71,16 @@ BEGIN
 END
 $$;
 
--- Retires up to 500 messages that have expired or whose last lease has ended. Returns their number.
-CREATE OR REPLACE FUNCTION mq.sweep(in_home text, in_shard text) RETURNS int4 LANGUAGE plpgsql AS $$
+-- Retires up to 500 messages that have expired or whose last lease has ended. Returns their number,
+-- or -1 if it has locked the shard in vain.
+CREATE OR REPLACE FUNCTION mq.sweep(in_home text, in_shard text) RETURNS int4
+LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     t     timestamptz := clock_timestamp();
     m     record;
     swept int4 := 0;
 BEGIN
-    PERFORM id FROM mq.message WHERE home = in_home AND shard = in_shard AND remove_at <= t
-        ORDER BY remove_at LIMIT 1 FOR UPDATE SKIP LOCKED;
+    PERFORM id FROM mq.message WHERE home = in_home AND shard = in_shard AND remove_at <= t ORDER BY remove_at LIMIT 1;
     IF NOT FOUND THEN
         RETURN 0;
     END IF;
@@ -90,7 +92,7 @@ BEGIN
                           m.is_expired);
         swept := swept + 1;
     END LOOP;
-    RETURN swept;
+    RETURN coalesce(nullif(swept, 0), -1);
 END
 $$;
 
@@ -107,8 +109,9 @@ BEGIN
         RAISE EXCEPTION 'the deduplication key has % bytes; the limit is 256', octet_length(in_key)
             USING ERRCODE = '54000';
     END IF;
-    SELECT id INTO first FROM mq.dedup WHERE home = in_home AND scope = in_scope AND key = in_key AND expires_at > t;
-    IF FOUND THEN
+    SELECT CASE WHEN expires_at > t THEN id END INTO first FROM mq.dedup
+        WHERE home = in_home AND scope = in_scope AND key = in_key;
+    IF first IS NOT NULL THEN
         RETURN first;
     END IF;
     -- Each new key removes up to two old ones.
@@ -124,7 +127,7 @@ $$;
 
 -- Deletes up to 500 messages, or dead letters, with ids up to in_last_id. Returns their number.
 CREATE OR REPLACE FUNCTION mq.purge_at(in_home text, in_shard text, in_dead bool, in_last_id int8)
-RETURNS int4 LANGUAGE plpgsql AS $$
+RETURNS int4 LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     m      record;
     purged int4 := 0;
@@ -153,7 +156,7 @@ $$;
 -- Moves up to 500 dead letters with ids from in_first_id to in_last_id back into the queue. They keep
 -- their ids, and lose their delivery counts and time limits. Returns the ids.
 CREATE OR REPLACE FUNCTION mq.redrive_at(in_home text, in_shard text, in_first_id int8, in_last_id int8)
-RETURNS SETOF int8 LANGUAGE plpgsql AS $$
+RETURNS SETOF int8 LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     t      timestamptz := clock_timestamp();
     next   int8;
@@ -166,7 +169,8 @@ BEGIN
                 WHERE home = in_home AND shard = in_shard AND id BETWEEN in_first_id AND in_last_id
                 ORDER BY id LIMIT 500 LOOP
         DELETE FROM mq.dead_letter WHERE home = in_home AND shard = in_shard AND id = next RETURNING * INTO d;
-        stored := mq.store(in_home, in_shard, d.id, d.key, d.size, d.sent_at, t, NULL, d.topic, d.headers, d.payload)::int4;
+        stored := (mq.store(in_home, in_shard, d.id, d.key, d.size, d.sent_at, t, NULL, d.topic, d.headers, d.payload)
+                   IS NOT NULL)::int4;
         UPDATE mq.shard SET dead = dead - 1, messages = messages + stored, bytes = bytes - d.size * (1 - stored)
             WHERE home = in_home AND shard = in_shard;
         RETURN NEXT next;

@@ -1,8 +1,8 @@
 -- Subscriptions. A receive copies messages from the topics into the subscription's shard, where they
 -- are leased and acknowledged like those of a queue. in_home is always 'sub'.
 
--- Copies up to in_limit messages in the order of their offsets, unless the shard has one that is due.
--- Returns true if a cursor has moved.
+-- Copies messages in the order of their offsets until in_limit are deliverable, unless the shard has one
+-- that is due. Returns true if it has locked the shard.
 CREATE OR REPLACE FUNCTION mq.fetch(in_home text, in_shard text, in_limit int4) RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
     t      timestamptz := clock_timestamp();
@@ -12,7 +12,8 @@ DECLARE
     last   int8;  -- all offsets up to this one have committed
     bound  int8;
     oldest timestamptz;
-    wanted int4;
+    is_due bool;
+    ready  int4 := 0;
     copied int4 := 0;
     total  int8 := 0;
     steps  int4 := 0;
@@ -35,12 +36,19 @@ BEGIN
     ELSIF s.room <= 0 OR s.free <= 0 THEN
         RETURN false;
     END IF;
-    wanted := least(in_limit, s.room);
     PERFORM mq.lock_shard(in_home, in_shard);
     SELECT last_offset INTO last FROM mq.stream WHERE home = in_home;
-    WHILE copied < wanted AND total < least(s.free, 2097152) AND steps < 2000 LOOP
+    WHILE ready < in_limit AND copied < s.room AND total < least(s.free, 2097152) AND steps < 2 * in_limit + 500 LOOP
         SELECT topic, next_offset INTO c FROM mq.topic_cursor
-            WHERE home = in_home AND shard = in_shard AND next_offset <= last ORDER BY next_offset LIMIT 1 FOR UPDATE;
+            WHERE home = in_home AND shard = in_shard AND next_offset <= last ORDER BY next_offset LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        -- A publisher locks cursors in another order, so only the first one is waited for.
+        IF steps = 0 THEN
+            PERFORM 1 FROM mq.topic_cursor WHERE home = in_home AND topic = c.topic AND shard = in_shard FOR UPDATE;
+        ELSE
+            PERFORM 1 FROM mq.topic_cursor WHERE home = in_home AND topic = c.topic AND shard = in_shard
+                FOR UPDATE SKIP LOCKED;
+        END IF;
         EXIT WHEN NOT FOUND;
         SELECT next_offset INTO bound FROM mq.topic_cursor
             WHERE home = in_home AND shard = in_shard AND next_offset > c.next_offset ORDER BY next_offset LIMIT 1;
@@ -50,12 +58,14 @@ BEGIN
             steps := steps + 1;
             SELECT * INTO p FROM mq.publication WHERE home = in_home AND topic = c.topic AND id >= c.next_offset
                 ORDER BY id LIMIT 1;
-            EXIT WHEN NOT FOUND OR p.id > bound OR copied = wanted OR total >= least(s.free, 2097152) OR steps > 2000;
-            IF p.sent_at > oldest THEN
-                IF mq.store(in_home, in_shard, p.id, p.key, p.size, p.sent_at, t, NULL, c.topic, p.headers, p.payload) THEN
-                    copied := copied + 1;
-                    total := total + p.size;
-                END IF;
+            EXIT WHEN NOT FOUND OR p.id > bound OR ready = in_limit OR copied = s.room
+                      OR total >= least(s.free, 2097152) OR steps > 2 * in_limit + 500;
+            is_due := CASE WHEN p.sent_at > oldest THEN
+                mq.store(in_home, in_shard, p.id, p.key, p.size, p.sent_at, t, NULL, c.topic, p.headers, p.payload) END;
+            IF is_due IS NOT NULL THEN
+                ready := ready + is_due::int4;
+                copied := copied + 1;
+                total := total + p.size;
             END IF;
             c.next_offset := p.id + 1;
         END LOOP;

@@ -74,7 +74,7 @@ $$;
 
 CREATE OR REPLACE FUNCTION mq.publish_at(in_home text, in_topic text, in_payloads bytea[], in_headers jsonb, in_key text,
                                          in_dedup_keys text[])
-RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql AS $$
+RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     extra   int4 := mq.check_batch(in_payloads, in_headers, in_key, in_dedup_keys);
     last    int8;
@@ -178,7 +178,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.maintain_at(in_home text) RETURNS bool LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION mq.maintain_at(in_home text) RETURNS bool LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     t    timestamptz := clock_timestamp();
     name text;

@@ -18,6 +18,8 @@ pub struct Queue {
     lease: Duration,
     /// Spreads calls over the shards.
     turn: Arc<AtomicUsize>,
+    /// Held by the one receiver that waits on all shards, with a connection to each.
+    pub(super) watch: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Queue {
@@ -27,6 +29,7 @@ impl Queue {
             broker,
             shards: std::iter::once(name.to_owned()).chain(others).collect(),
             lease,
+            watch: Arc::default(),
             turn: Arc::new(AtomicUsize::new(rand::random::<u8>().into())),
         }
     }

@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use dbos_client::{Error, Params, Result, field, first_field, first_row};
+use dbos_client::{Error, Params, Result, ServerKind, field, first_field, first_row};
 use futures::future::select_all;
+use tokio::time::timeout;
 
 use super::{BATCH_MAX, Delivery, Queue, TOPICS_HOME, WAIT_STEP, home, seconds};
 
 /// The SQLSTATE for a receipt whose lease has expired or was ended.
 pub const NO_LEASE: &str = "MQ001";
+
+/// How often a receiver asks PostgreSQL.
+const POLL: Duration = Duration::from_millis(25);
 
 /// How a failed delivery ends.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,10 +37,17 @@ impl Queue {
     ) -> Result<Vec<Delivery>> {
         let (start, mut first) = (Instant::now(), self.next_turn());
         let step = || wait.saturating_sub(start.elapsed()).min(WAIT_STEP);
+        // PostgreSQL would go on with the wait of a client that is gone, and lease a message for it.
+        let polls = self.client().kind() == ServerKind::PostgreSql;
         let is_sharded = self.shards.len() > 1;
+        let mut maintained = start;
         loop {
             for shard in self.shards[first..].iter().chain(&self.shards[..first]) {
-                let step = if is_sharded { Duration::ZERO } else { step() };
+                let step = if is_sharded || polls {
+                    Duration::ZERO
+                } else {
+                    step()
+                };
                 let received = self.receive_at(shard, limit, step, lease).await?;
                 if !received.is_empty() {
                     return Ok(received);
@@ -46,13 +57,17 @@ impl Queue {
                 if !self.status().await?.1 {
                     return Ok(Vec::new());
                 }
-            } else if is_sharded {
+            } else if polls {
+                tokio::time::sleep(POLL.min(step())).await;
+            } else if is_sharded && let Ok(_only) = timeout(step(), self.watch.lock()).await {
                 first = self.await_work(step()).await?;
-            } else if self.name() != home(self.name()) {
+            }
+            if self.name() != home(self.name()) && maintained.elapsed() >= WAIT_STEP {
                 // An idle subscriber does a step of the topics' retention.
                 self.client()
                     .call(TOPICS_HOME, "SELECT mq.maintain()", &[])
                     .await?;
+                maintained = Instant::now();
             }
         }
     }

@@ -94,6 +94,17 @@ struct Inner {
     cache: Option<Arc<Cache>>,
 }
 
+/// Ends the wait of a call whose future is dropped, so that it takes nothing for a caller that is gone.
+struct HangUp<'a>(Option<&'a Lane>);
+
+impl Drop for HangUp<'_> {
+    fn drop(&mut self) {
+        if let Some(lane) = self.0 {
+            lane.hang_up();
+        }
+    }
+}
+
 /// Lanes by partition, several to each.
 struct Lanes {
     partitions: usize,
@@ -191,7 +202,10 @@ impl Client {
             let place = Place::Partition(u32::try_from(partition).unwrap_or(0));
             lane_of_calls(&self.inner.shared, place)
         });
+        let mut unfinished = HangUp(Some(&lane));
         let result = lane.query_waiting(sql, params, Repeatable::No, wait).await;
+        unfinished.0 = None;
+        drop(unfinished);
         lock(&self.inner.waiting).push((partition, lane));
         result
     }

@@ -60,6 +60,7 @@ pub struct Connection {
     /// The number the server will give the next request; `None` when that is not known.
     next: Mutex<Option<u64>>,
     retired: AtomicBool,
+    driver: tokio::task::AbortHandle,
 }
 
 impl Connection {
@@ -76,7 +77,7 @@ impl Connection {
             .await
             .map_err(silent)?
             .map_err(|e| not_connected(endpoint, &e))?;
-        tokio::spawn(async move {
+        let driver = tokio::spawn(async move {
             if let Err(error) = driver.await {
                 tracing::debug!(%error, "connection ended");
             }
@@ -88,6 +89,7 @@ impl Connection {
             statements: Mutex::default(),
             next: Mutex::new(session.map(|s| s.next)),
             retired: AtomicBool::new(false),
+            driver: driver.abort_handle(),
         })
     }
 
@@ -108,6 +110,11 @@ impl Connection {
     /// Takes no new requests; those in flight go on.
     pub fn retire(&self) {
         self.retired.store(true, Ordering::Relaxed);
+    }
+
+    /// Closes the socket at once. A dropped connection stays open until its last response.
+    pub fn hang_up(&self) {
+        self.driver.abort();
     }
 
     pub async fn prepare(&self, sql: &str) -> Result<Arc<Prepared>, Failure> {

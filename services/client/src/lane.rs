@@ -93,6 +93,13 @@ impl Lane {
         }
     }
 
+    /// Closes the lane's connection, which ends a wait in the server.
+    pub fn hang_up(&self) {
+        if let Some(connection) = lock(&self.connection).take() {
+            connection.hang_up();
+        }
+    }
+
     /// Runs one prepared statement to its end, retries included.
     pub async fn query(
         &self,

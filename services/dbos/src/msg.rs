@@ -19,7 +19,7 @@ const UNREAD: &str = "SELECT receiver_id, count(*) AS unread, min(sent_at) AS ol
     GROUP BY receiver_id ORDER BY receiver_id";
 /// The limit of a message from a file.
 const FILE_BYTES_MAX: usize = 4 << 20;
-/// A receiver waits at least this long for another one to finish printing.
+/// A receiver waits this long for another one to finish printing.
 const TURN_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Subcommand)]
@@ -33,7 +33,7 @@ pub enum MsgCommand {
     /// Print a receiver's messages, then remove them
     ///
     /// Messages that cannot be printed stay in the mailbox. Commands that receive at the same time
-    /// take turns, so each message is printed once.
+    /// take turns, so each message is printed once, unless one is stalled for five seconds.
     ///
     /// Each message is one line. Binary data is printed as \x and hex digits. Text with line breaks
     /// or other control characters is printed as an SQL escape string, such as E'one\ntwo'. So is
@@ -188,10 +188,7 @@ async fn receive(target: &TargetArgs, args: &ReceiveArgs) -> Result<()> {
         } else if args.keep {
             return written(show(&found, args));
         }
-        let patience = wait.saturating_sub(start.elapsed()).max(TURN_WAIT);
-        let Some(turn) = Turn::take(target, receiver, patience).await? else {
-            break;
-        };
+        let turn = Turn::take(target, receiver).await?;
         let printed = print_and_remove(&messages, args).await;
         turn.end().await;
         if printed? && !args.follow {
@@ -211,17 +208,22 @@ async fn receive(target: &TargetArgs, args: &ReceiveArgs) -> Result<()> {
 struct Turn(tokio_postgres::Client);
 
 impl Turn {
-    async fn take(target: &TargetArgs, receiver: i64, patience: Duration) -> Result<Option<Self>> {
+    /// Goes on without the lock if its holder is stalled, or if the server is too old to have one.
+    async fn take(target: &TargetArgs, receiver: i64) -> Result<Self> {
         let (connection, start) = (db::connect_to(target).await?, Instant::now());
         let sql = "SELECT pg_try_advisory_lock(hashtextextended('dbos msg receive', $1))";
-        while start.elapsed() < patience {
-            let row = connection.query_one(sql, &[&receiver]).await;
-            if row.map_err(|error| db::failure(&error))?.get(0) {
-                return Ok(Some(Self(connection)));
+        while let Ok(row) = connection.query_one(sql, &[&receiver]).await
+            && !row.get::<_, bool>(0)
+        {
+            if start.elapsed() >= TURN_WAIT {
+                tell(
+                    "warning: another command is stalled on this mailbox, and may print the same messages",
+                );
+                break;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        Ok(None)
+        Ok(Self(connection))
     }
 
     /// After an error, the lock ends with the connection.

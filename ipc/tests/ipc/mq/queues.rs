@@ -369,6 +369,24 @@ async fn competing_consumers_of_a_sharded_queue_keep_the_order_of_each_key() {
 }
 
 #[tokio::test]
+async fn a_receiver_that_has_given_up_takes_nothing() {
+    on_each_engine(async |broker| {
+        let queue = create(broker, "q", QueueSettings::default()).await;
+        assert!(
+            tokio::time::timeout(SHORT * 4, queue.receive(1, LONG, None))
+                .await
+                .is_err()
+        );
+        // The server sees the connection close.
+        sleep(SHORT * 10).await;
+        send(&queue, "a").await;
+        sleep(SHORT * 2).await;
+        assert_eq!(take(&queue, 1).await, "a");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn an_open_transaction_holds_only_its_own_message_and_its_rollback_returns_it() {
     for engine in testkit::engines() {
         let engine = engine.unwrap();

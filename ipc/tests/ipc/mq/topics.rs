@@ -183,6 +183,48 @@ async fn a_group_gets_each_message_of_concurrent_publishers_once() {
 }
 
 #[tokio::test]
+async fn a_busy_key_does_not_hide_the_messages_behind_it() {
+    on_each_engine(async |broker| {
+        let queue = subscribe(broker, "s", "t", Start::New).await;
+        broker
+            .publish("t", &[&b"busy"[..]; 300], &keyed("k"))
+            .await
+            .unwrap();
+        publish(broker, "t", "free").await;
+        assert_eq!(state(broker.remove_queue("sub:s", false).await), "55000");
+        assert_eq!(texts(&queue.receive(1, NOW, None).await.unwrap()), "busy");
+        let next = "SELECT convert_from(payload, 'UTF8') FROM mq.receive('sub:s')";
+        assert_eq!(sql(broker, next).await, "free");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_receive_does_not_deadlock_with_a_transaction_that_publishes_twice() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let broker = Broker::new(engine.client().await.unwrap());
+        ipc::install(broker.client()).await.unwrap();
+        let queue = subscribe(&broker, "s", "w.*", Start::New).await;
+        publish(&broker, "w.a", "1").await;
+        publish(&broker, "w.b", "2").await;
+        let connection = engine.connect().await.unwrap();
+        let begin = "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT mq.publish('w.b', '3')";
+        connection.batch_execute(begin).await.unwrap();
+        let rest = async {
+            sleep(SHORT * 4).await;
+            connection
+                .batch_execute("SELECT mq.publish('w.a', '4'); COMMIT")
+                .await
+                .unwrap();
+        };
+        let (first, ()) = tokio::join!(take(&queue, 9), rest);
+        assert_eq!([first, take(&queue, 9).await].join(" ").trim(), "1 2 3 4");
+        assert_eq!(broker.client().stats().retries, 0, "on {}", engine.name);
+    }
+}
+
+#[tokio::test]
 async fn a_request_gets_its_first_reply_or_times_out() {
     on_each_engine(async |broker| {
         let plain = SendOptions::default();

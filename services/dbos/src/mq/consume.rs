@@ -174,7 +174,6 @@ impl Consumer<'_> {
         let problem = (!status.success()).then(|| format!("the command ended with {status}"));
         let mut outcome = "acknowledged";
         if let Some(token) = delivery.reply_to() {
-            // The requester gets a failure as its reply, and decides whether to ask again.
             let reply = match output.len() > PAYLOAD_BYTES_MAX {
                 true => Reply {
                     payload: Vec::new(),
@@ -185,9 +184,12 @@ impl Consumer<'_> {
                     error: problem.clone(),
                 },
             };
-            self.queue.broker().reply(token, &reply).await?;
-            outcome = "replied";
-        } else if let Some(problem) = &problem {
+            if self.queue.broker().reply(token, &reply).await? {
+                outcome = "replied";
+            }
+        }
+        // A requester that has got the failure as its reply decides whether to ask again.
+        if let Some(problem) = problem.as_ref().filter(|_| outcome != "replied") {
             let how = Rejection {
                 reason: Some(problem),
                 ..Rejection::default()

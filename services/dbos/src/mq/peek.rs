@@ -8,13 +8,18 @@ use serde_json::Value;
 
 use super::print;
 use super::receive::{Format, POLL};
-use crate::exit::{Failure, Result, written};
+use crate::exit::{Failure, Result, tell, written};
 use crate::service::failure;
 
 const PEEK_PAGE: u32 = 16;
 
 /// Prints the oldest messages or dead letters of a queue. Without a limit, it goes on until Ctrl-C.
 pub async fn peek(queue: &Queue, dead: bool, limit: Option<u32>, format: Format) -> Result<()> {
+    if queue.name().starts_with("sub:") && !dead {
+        tell(
+            "this shows only what the subscription has fetched; `dbos topic subscribe` reads its topics",
+        );
+    }
     queue.sweep().await.map_err(failure)?;
     let mut pages: Vec<Page<'_>> = queue
         .shards()

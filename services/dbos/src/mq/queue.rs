@@ -1,6 +1,6 @@
 //! `dbos queue`.
 
-use ipc::mq::{Broker, Queue, Rejection, SendOptions};
+use ipc::mq::{Broker, Queue, Rejection, SendOptions, Start};
 use serde_json::json;
 
 use super::args::{Common, CreateArgs, QueueCommand, ReceiveArgs};
@@ -158,6 +158,20 @@ async fn show(queue: &Queue, as_json: bool) -> Result<()> {
 
 async fn purge(queue: &Queue, dead: bool) -> Result<u64> {
     let progress = late_spinner("deleting");
+    if let Some(group) = queue.name().strip_prefix("sub:").filter(|_| !dead) {
+        // Most messages of a subscription are still in its topics.
+        let sql = "SELECT lag FROM mq.subscriptions WHERE queue = $1";
+        let found = rows(queue.broker(), sql, &[&queue.name()]).await?;
+        queue
+            .broker()
+            .replay(group, Start::New)
+            .await
+            .map_err(failure)?;
+        return Ok(found
+            .first()
+            .and_then(|row| row["lag"].as_u64())
+            .unwrap_or(0));
+    }
     let show = |count| progress.set_message(format!("deleted {count} messages"));
     queue.purge(dead, show).await.map_err(failure)
 }

@@ -122,6 +122,11 @@ fn topics_are_followed_shared_replayed_and_asked() {
         5,
         "no reply within 50ms",
     );
+    sh.fails("dbos topic request upper x --timeout 50ms", 5, "no reply");
+    let unheard =
+        sh.json("dbos topic subscribe upper --group u --limit 1 --json -- sh -c 'exit 1' --");
+    assert_eq!(unheard["outcome"], "retried");
+    assert_eq!(sh.json("dbos queue purge sub:u")["purged"], 1);
     let _responders = [
         sh.start("dbos topic subscribe upper --group u -- tr a-z A-Z"),
         sh.start("dbos queue consume failing -- 'exit 3'"),
