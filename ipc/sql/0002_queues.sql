@@ -173,14 +173,18 @@ FROM mq.shard s, LATERAL (
     FROM mq.messages v WHERE v.home = s.home AND v.shard = s.shard) m;
 
 CREATE OR REPLACE VIEW mq.queues AS
-SELECT queue, sum(depth)::int8 AS depth, sum(ready)::int8 AS ready, sum(leased)::int8 AS leased,
-       sum(delayed)::int8 AS delayed, sum(blocked)::int8 AS blocked, sum(dead)::int8 AS dead,
-       sum(bytes)::int8 AS bytes, extract(epoch FROM now() - min(oldest_at))::float8 AS oldest_age_s,
-       sum(sent)::int8 AS sent, sum(acked)::int8 AS acked, sum(expired)::int8 AS expired,
-       sum(redeliveries)::int8 AS redeliveries, max(shards) AS shards, max(lease_s) AS lease_s,
-       max(max_deliveries) AS max_deliveries, max(backoff_s) AS backoff_s, max(dedup_window_s) AS dedup_window_s,
-       max(max_messages) AS max_messages, max(max_bytes) AS max_bytes, min(created_at) AS created_at
-FROM mq.shards WHERE pattern IS NULL GROUP BY queue;
+SELECT q.queue, t.depth, t.ready, t.leased, t.delayed, t.blocked, t.dead, t.bytes, t.oldest_age_s, t.sent, t.acked,
+       t.expired, t.redeliveries, q.shards, q.lease_s, q.max_deliveries, q.backoff_s, q.dedup_window_s,
+       q.max_messages, q.max_bytes, q.created_at
+FROM mq.shard q, LATERAL (
+    SELECT sum(s.depth)::int8 AS depth, sum(s.ready)::int8 AS ready, sum(s.leased)::int8 AS leased,
+           sum(s.delayed)::int8 AS delayed, sum(s.blocked)::int8 AS blocked, sum(s.dead)::int8 AS dead,
+           sum(s.bytes)::int8 AS bytes, extract(epoch FROM now() - min(s.oldest_at))::float8 AS oldest_age_s,
+           sum(s.sent)::int8 AS sent, sum(s.acked)::int8 AS acked, sum(s.expired)::int8 AS expired,
+           sum(s.redeliveries)::int8 AS redeliveries
+    FROM (SELECT q.queue || coalesce('/' || nullif(n, 0)::text, '') AS name FROM generate_series(0, q.shards - 1) n) own,
+         LATERAL (SELECT * FROM mq.shards WHERE home = own.name AND shard = own.name) s) t
+WHERE q.number = 0 AND q.pattern IS NULL;
 
 CREATE OR REPLACE VIEW mq.publications AS
 SELECT p.topic, p.id, p.sent_at, p.key, p.headers, p.payload

@@ -26,6 +26,18 @@ BEGIN
     t := clock_timestamp();
     due := mq.after(t, coalesce(in_delay_s, 0));
     expiry := mq.after(due, in_ttl_s);
+    IF in_key IS NULL AND in_dedup_keys IS NULL THEN
+        -- No message depends on another, so one statement stores them all.
+        first := (s.sent - 1) * s.shards + s.number + 1;
+        INSERT INTO mq.message (home, shard, id, due_at, remove_at, size, sent_at, not_before, expires_at, headers, payload)
+            SELECT in_home, in_home, first + u.n * s.shards, due, expiry, octet_length(u.content) + extra, t, due, expiry,
+                   in_headers, u.content
+            FROM unnest(in_payloads) WITH ORDINALITY u (content, n);
+        PERFORM mq.admit(in_home, cardinality(in_payloads),
+                         (SELECT coalesce(sum(octet_length(u) + extra), 0) FROM unnest(in_payloads) u));
+        RETURN QUERY SELECT first + u * s.shards, false FROM generate_series(1, cardinality(in_payloads)) u;
+        RETURN;
+    END IF;
     FOREACH payload IN ARRAY in_payloads LOOP
         n := n + 1;
         id := (s.sent + added) * s.shards + s.number + 1;
