@@ -25,6 +25,7 @@ DECLARE
     d       record;
     t       timestamptz;
     until   timestamptz;
+    retry   timestamptz;  -- of a first delivery
     wake    timestamptz;
     nonce   text := right(gen_random_uuid()::text, 12);
     swept   int4;
@@ -53,6 +54,7 @@ BEGIN
         END IF;
         t := clock_timestamp();
         until := mq.after(t, coalesce(in_lease_s, s.lease_s));
+        retry := mq.after(until, s.backoff_s);
         FOR d IN SELECT m.id, m.size FROM mq.message m
                  WHERE m.home = in_home AND m.shard = in_shard AND m.due_at <= t AND (m.remove_at > t) IS NOT FALSE
                  ORDER BY m.due_at, m.id LIMIT in_limit FOR UPDATE SKIP LOCKED LOOP
@@ -60,13 +62,14 @@ BEGIN
             EXIT WHEN total > 4194304;
             UPDATE mq.message m
                 SET deliveries = m.deliveries + 1, token = nonce, leased_until = until,
-                    due_at = mq.after(until, mq.backoff(s.backoff_s, m.deliveries + 1)),
+                    due_at = CASE WHEN m.deliveries = 0 THEN retry
+                                  ELSE mq.after(until, mq.backoff(s.backoff_s, m.deliveries + 1)) END,
                     remove_at = CASE WHEN m.deliveries + 1 >= s.max_deliveries THEN until
                                      WHEN m.expires_at IS NOT NULL THEN greatest(m.expires_at, until) END
                 WHERE m.home = in_home AND m.shard = in_shard AND m.id = d.id
                 RETURNING m.id, m.payload, m.headers, m.key, m.topic, m.deliveries, m.sent_at
                 INTO id, payload, headers, key, topic, deliveries, sent_at;
-            receipt := in_shard || '@' || id::text || '.' || nonce;
+            receipt := concat(in_shard, '@', id, '.', nonce);
             RETURN NEXT;
         END LOOP;
         EXIT WHEN id IS NOT NULL OR changed OR swept <> 0 OR coalesce(in_wait_s, 0) <= 0;
