@@ -335,7 +335,22 @@ async fn competing_consumers_of_a_sharded_queue_keep_the_order_of_each_key() {
             sql(broker, "SELECT count(*) > 2 FROM mq.shards WHERE acked > 0").await,
             "true"
         );
+    })
+    .await;
+}
 
+#[tokio::test]
+async fn plain_sql_reaches_all_shards_of_a_queue() {
+    on_each_engine(async |broker| {
+        let queue = create(
+            broker,
+            "q",
+            QueueSettings {
+                shards: Some(5),
+                ..QueueSettings::default()
+            },
+        )
+        .await;
         let options = SendOptions {
             dedup_keys: ["a", "b", "c", "a"].map(String::from).into(),
             ..SendOptions::default()

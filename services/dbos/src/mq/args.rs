@@ -49,18 +49,7 @@ pub enum QueueCommand {
         force: bool,
     },
     /// Send a message and print its id; the exit code is 6 if the queue is full
-    Send {
-        /// The queue
-        queue: String,
-        #[command(flatten)]
-        batch: BatchArgs,
-        /// Deliver the message no earlier than this from now, such as 30s or 2h
-        #[arg(long, value_parser = duration)]
-        delay: Option<Duration>,
-        /// Drop the message if it is still in the queue this long after the delay
-        #[arg(long, value_parser = units::duration)]
-        ttl: Option<Duration>,
-    },
+    Send(SendArgs),
     /// Lease messages, and print a receipt and the payload of each
     ///
     /// A message that is not acknowledged within its lease is delivered again. The exit code is 6 if
@@ -68,22 +57,7 @@ pub enum QueueCommand {
     #[command(alias = "recv")]
     Receive(ReceiveArgs),
     /// Show the oldest messages without leasing them
-    Peek {
-        /// The queue
-        queue: String,
-        /// Show at most this many messages
-        #[arg(long, default_value_t = 10, value_name = "N", value_parser = value_parser!(u32).range(1..))]
-        limit: u32,
-        /// Show the dead letters instead
-        #[arg(long)]
-        dead: bool,
-        /// Print only the payloads; with a limit above 1, a line feed follows each
-        #[arg(long, conflicts_with = "json")]
-        raw: bool,
-        /// Print all messages, and then look for new ones five times a second
-        #[arg(short, long, conflicts_with_all = ["limit", "dead"])]
-        follow: bool,
-    },
+    Peek(PeekArgs),
     /// Acknowledge deliveries, which removes their messages; a late receipt gives exit code 1
     Ack {
         /// The queue
@@ -93,21 +67,7 @@ pub enum QueueCommand {
         receipts: Vec<String>,
     },
     /// End a failed delivery: the message is retried, or becomes a dead letter after its last one
-    Reject {
-        /// The queue
-        queue: String,
-        /// The receipt, as `receive` prints it
-        receipt: String,
-        /// Retry after this long instead of the queue's back-off
-        #[arg(long, value_parser = duration)]
-        delay: Option<Duration>,
-        /// Make the message a dead letter at once
-        #[arg(long, conflicts_with = "delay")]
-        dead: bool,
-        /// A text to store with the dead letter
-        #[arg(long)]
-        reason: Option<String>,
-    },
+    Reject(RejectArgs),
     /// Extend a lease
     Extend {
         /// The queue
@@ -133,15 +93,7 @@ pub enum QueueCommand {
     ///
     /// The command gets DBOS_QUEUE, DBOS_MESSAGE_ID, DBOS_MESSAGE_KEY, DBOS_MESSAGE_HEADERS,
     /// DBOS_DELIVERY and DBOS_TOPIC. Ctrl-C waits for the running commands; a second one kills them.
-    Consume {
-        /// The queue
-        queue: String,
-        #[command(flatten)]
-        consumer: ConsumerArgs,
-        /// The program and its arguments. A single argument with spaces is a shell command line
-        #[arg(last = true, required = true)]
-        command: Vec<OsString>,
-    },
+    Consume(ConsumeArgs),
     /// Send a request and print its reply; the exit code is 5 after the timeout
     Request {
         /// The queue
@@ -243,6 +195,66 @@ pub struct CreateArgs {
     /// How long a deduplication key is remembered [default: 10m]
     #[arg(long, value_parser = units::duration)]
     pub dedup_window: Option<Duration>,
+}
+
+#[derive(Args)]
+pub struct SendArgs {
+    /// The queue
+    pub queue: String,
+    #[command(flatten)]
+    pub batch: BatchArgs,
+    /// Deliver the message no earlier than this from now, such as 30s or 2h
+    #[arg(long, value_parser = duration)]
+    pub delay: Option<Duration>,
+    /// Drop the message if it is still in the queue this long after the delay
+    #[arg(long, value_parser = units::duration)]
+    pub ttl: Option<Duration>,
+}
+
+#[derive(Args)]
+pub struct PeekArgs {
+    /// The queue
+    pub queue: String,
+    /// Show at most this many messages
+    #[arg(long, default_value_t = 10, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+    pub limit: u32,
+    /// Show the dead letters instead
+    #[arg(long)]
+    pub dead: bool,
+    /// Print only the payloads; with a limit above 1, a line feed follows each
+    #[arg(long, conflicts_with = "json")]
+    pub raw: bool,
+    /// Print all messages, and then look for new ones five times a second
+    #[arg(short, long, conflicts_with_all = ["limit", "dead"])]
+    pub follow: bool,
+}
+
+#[derive(Args)]
+pub struct RejectArgs {
+    /// The queue
+    pub queue: String,
+    /// The receipt, as `receive` prints it
+    pub receipt: String,
+    /// Retry after this long instead of the queue's back-off
+    #[arg(long, value_parser = duration)]
+    pub delay: Option<Duration>,
+    /// Make the message a dead letter at once
+    #[arg(long, conflicts_with = "delay")]
+    pub dead: bool,
+    /// A text to store with the dead letter
+    #[arg(long)]
+    pub reason: Option<String>,
+}
+
+#[derive(Args)]
+pub struct ConsumeArgs {
+    /// The queue
+    pub queue: String,
+    #[command(flatten)]
+    pub consumer: ConsumerArgs,
+    /// The program and its arguments. A single argument with spaces is a shell command line
+    #[arg(last = true, required = true)]
+    pub command: Vec<OsString>,
 }
 
 #[derive(Args)]

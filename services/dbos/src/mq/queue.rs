@@ -1,9 +1,9 @@
 //! `dbos queue`.
 
-use ipc::mq::{Broker, Queue, Rejection, SendOptions, Start};
+use ipc::mq::{Broker, Queue, Rejection, Start};
 use serde_json::json;
 
-use super::args::{Common, CreateArgs, QueueCommand, ReceiveArgs};
+use super::args::{Common, CreateArgs, QueueCommand, ReceiveArgs, RejectArgs};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
 use super::{broker, consume, peek, report, rows};
@@ -48,67 +48,31 @@ pub async fn run(command: QueueCommand, common: &Common) -> Result<()> {
             Ok(())
         }
         C::Rm { queue, force } => remove(&open(&queue).await?, force, as_json).await,
-        C::Send {
-            queue,
-            batch,
-            delay,
-            ttl,
-        } => {
-            let options = SendOptions {
-                delay,
-                ttl,
-                ..batch.message.options()
-            };
-            Destination::Queue(&open(&queue).await?)
-                .send(&batch, options, as_json)
+        C::Send(args) => {
+            let mut options = args.batch.message.options();
+            (options.delay, options.ttl) = (args.delay, args.ttl);
+            let queue = open(&args.queue).await?;
+            Destination::Queue(&queue)
+                .send(&args.batch, options, as_json)
                 .await
         }
         C::Receive(args) => receive(&open(&args.queue).await?, &args, as_json).await,
-        C::Peek {
-            queue,
-            limit,
-            dead,
-            raw,
-            follow,
-        } => {
-            let limit = (!follow).then_some(limit);
-            peek::peek(&open(&queue).await?, dead, limit, Format::of(as_json, raw)).await
+        C::Peek(args) => {
+            let limit = (!args.follow).then_some(args.limit);
+            let format = Format::of(as_json, args.raw);
+            peek::peek(&open(&args.queue).await?, args.dead, limit, format).await
         }
         C::Ack { queue, receipts } => ack(&open(&queue).await?, &receipts, as_json).await,
-        C::Reject {
-            queue,
-            receipt,
-            delay,
-            dead,
-            reason,
-        } => {
-            let how = Rejection {
-                reason: reason.as_deref(),
-                delay,
-                dead,
-            };
-            reject(&open(&queue).await?, &receipt, how, as_json).await
-        }
+        C::Reject(args) => reject(&open(&args.queue).await?, &args, as_json).await,
         C::Extend {
             queue,
             receipt,
             lease,
         } => extend(&open(&queue).await?, &receipt, lease, as_json).await,
         C::Redrive { queue, id } => redrive(&open(&queue).await?, id, as_json).await,
-        C::Consume {
-            queue,
-            consumer,
-            command,
-        } => {
-            let queue = open(&queue).await?;
-            consume::run(
-                &queue,
-                &consumer,
-                &command,
-                as_json,
-                &mut Interrupts::listen()?,
-            )
-            .await
+        C::Consume(args) => {
+            let (queue, interrupts) = (open(&args.queue).await?, &mut Interrupts::listen()?);
+            consume::run(&queue, &args.consumer, &args.command, as_json, interrupts).await
         }
         C::Request { queue, request } => {
             Destination::Queue(&open(&queue).await?)
@@ -235,7 +199,13 @@ async fn ack(queue: &Queue, receipts: &[String], as_json: bool) -> Result<()> {
     }
 }
 
-async fn reject(queue: &Queue, receipt: &str, how: Rejection<'_>, as_json: bool) -> Result<()> {
+async fn reject(queue: &Queue, args: &RejectArgs, as_json: bool) -> Result<()> {
+    let receipt = &args.receipt;
+    let how = Rejection {
+        reason: args.reason.as_deref(),
+        delay: args.delay,
+        dead: args.dead,
+    };
     let dead = queue.reject(receipt.trim(), how).await.map_err(failure)?;
     let text = if dead {
         "the message is a dead letter"
