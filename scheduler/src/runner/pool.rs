@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::cgroup::{Delegation, Group};
 use super::protocol::{Cause, Deadline, Ended, Request, Start, context, encode};
-use super::tree;
+use super::{sys, tree};
 
 /// The name of a runner in process listings.
 pub const RUNNER_NAME: &str = "task-runner";
@@ -115,6 +115,7 @@ impl Runners {
         ours.set_nonblocking(true)?;
         let mut command = Command::new(&self.program);
         command.arg0(RUNNER_NAME).args(&self.args);
+        sys::in_new_session(command.as_std_mut());
         if output == Output::Piped {
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
         }

@@ -7,7 +7,9 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use rustix::process::{Pid, PidfdFlags, Signal, getpid, pidfd_open, set_child_subreaper, setsid};
+use rustix::process::{
+    Pid, PidfdFlags, Signal, getpid, getsid, pidfd_open, set_child_subreaper, setsid,
+};
 
 use super::cgroup::Group;
 use super::protocol::{Cause, Deadline, Ended, Request, Start, encode};
@@ -21,7 +23,10 @@ const POLL: Duration = Duration::from_millis(5);
 
 /// Runs the tasks that arrive on standard input, a socket, until the worker closes it.
 pub fn serve() -> io::Result<()> {
-    setsid()?;
+    // A worker of an older build leaves this to the runner.
+    if getsid(None)? != getpid() {
+        setsid()?;
+    }
     set_child_subreaper(Some(getpid()))?;
     // With another name than the worker's, a runner survives `pkill dbos` and can clean up.
     rustix::thread::set_name(c"task-runner")?;

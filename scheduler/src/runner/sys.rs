@@ -11,7 +11,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, setrlimit, setsid};
 
 /// The result of one `wait4` that does not block.
 pub enum Reaped {
@@ -23,6 +23,14 @@ pub enum Reaped {
     },
     AllRunning,
     NoChildren,
+}
+
+/// Starts a runner in its own session. A Ctrl-C for the worker's process group would otherwise kill a
+/// runner that is still starting.
+pub fn in_new_session(command: &mut Command) {
+    // SAFETY: the closure runs between fork and exec. It makes one async-signal-safe system call,
+    // and neither allocates nor takes a lock.
+    unsafe { command.pre_exec(|| setsid().map(drop).map_err(Into::into)) };
 }
 
 pub fn reap() -> Reaped {
