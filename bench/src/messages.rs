@@ -19,9 +19,9 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dbos_client::{Client, ServerKind};
+use dbos_client::{Client, ServerKind, Transport};
 use futures::future::{try_join, try_join_all};
-use ipc::{BATCH_MAX, Messages};
+use ipc::{BATCH_MAX, Exchanged, Messages};
 
 use crate::peers::nats::NatsPost;
 use crate::peers::redis::RedisPost;
@@ -135,6 +135,10 @@ pub(crate) trait Post {
     }
     /// Takes what there is; 0 if that is nothing, and the caller asks again.
     async fn receive(&self, mailbox: i64) -> anyhow::Result<usize>;
+    /// Sends `count` messages to each of `to`, and meanwhile receives as many in all.
+    async fn exchange(&self, own: i64, to: &[i64], count: usize) -> anyhow::Result<()> {
+        side_by_side(self, own, to, count).await
+    }
 }
 
 /// Rows: a batch is one transaction and one call.
@@ -174,6 +178,26 @@ impl Post for SqlPost {
         let received = self.messages.receive(mailbox, RECEIVE_MAX, self.wait);
         Ok(received.await?.len())
     }
+
+    async fn exchange(&self, own: i64, to: &[i64], count: usize) -> anyhow::Result<()> {
+        let (&[to], ..=BATCH_MAX) = (to, count) else {
+            return Box::pin(side_by_side(self, own, to, count)).await;
+        };
+        let batch = vec![self.data.as_slice(); count];
+        let exchange = (self.messages).exchange(to, own, &batch, RECEIVE_MAX, self.wait);
+        let Exchanged { sent, received } = exchange.await;
+        sent?;
+        collect(self, own, received?.len(), count).await
+    }
+}
+
+async fn side_by_side<P>(post: &P, own: i64, to: &[i64], count: usize) -> anyhow::Result<()>
+where
+    P: Post + ?Sized,
+{
+    let answers = collect(post, own, 0, to.len() * count);
+    try_join(post.send_all(own, to, count), answers).await?;
+    Ok(())
 }
 
 /// Where mailboxes are; each side connects for itself.
@@ -325,23 +349,24 @@ async fn round(post: &dyn Post, spec: &Spec, group: &[i64]) -> anyhow::Result<()
                 let others: Vec<i64> = group.iter().copied().filter(|to| to != from).collect();
                 post.send_all(*from, &others, 1).await
             });
-            let collect = group.iter().map(|own| collect(post, *own, group.len() - 1));
+            let collect = group
+                .iter()
+                .map(|own| collect(post, *own, 0, group.len() - 1));
             try_join(try_join_all(sends), try_join_all(collect)).await?;
             Ok(())
         }
         _ => {
             let count = spec.per_link() as usize;
-            let receivers = &group[1..];
-            let answers = collect(post, sender, receivers.len() * count);
-            try_join(post.send_all(sender, receivers, count), answers).await?;
-            Ok(())
+            post.exchange(sender, &group[1..], count).await
         }
     }
 }
 
-/// Receives until `count` messages are there.
-async fn collect(post: &dyn Post, mailbox: i64, count: usize) -> anyhow::Result<()> {
-    let mut received = 0;
+/// Receives until `count` messages are there, including `received` that already are.
+async fn collect<P>(post: &P, mailbox: i64, mut received: usize, count: usize) -> anyhow::Result<()>
+where
+    P: Post + ?Sized,
+{
     while received < count {
         received += post.receive(mailbox).await?;
         // A receive that finds its answer buffered must not starve the others.
@@ -377,10 +402,9 @@ fn start_responders(
             let answer = move |own: i64| {
                 let post = post.clone();
                 async move {
-                    collect(&*post, own, count).await?;
+                    collect(&*post, own, 0, count).await?;
                     loop {
-                        let answer = post.send(own, sender, count);
-                        try_join(answer, collect(&*post, own, count)).await?;
+                        post.exchange(own, &[sender], count).await?;
                     }
                 }
             };
@@ -399,8 +423,8 @@ fn start_responders(
 /// How a request goes to its receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Requests {
-    Grpc,
-    GrpcStream,
+    Grpc(Transport),
+    GrpcStream(Transport),
     Tcp,
 }
 
@@ -422,19 +446,21 @@ impl Link {
 pub(crate) async fn prepare_requests(kind: Requests, spec: Spec) -> anyhow::Result<Prepared> {
     refuse_send_receive(spec.shape)?;
     let (address, responder) = match kind {
-        Requests::Tcp => tcp::responder()?,
-        Requests::Grpc | Requests::GrpcStream => rpc::responder()?,
+        Requests::Tcp => tcp::responder().map(|(address, task)| (address.to_string(), task))?,
+        Requests::Grpc(transport) | Requests::GrpcStream(transport) => rpc::responder(transport)?,
     };
     let (size, count) = (spec.size, spec.per_link());
     let mut groups = Vec::new();
     for _ in 0..spec.pairs {
         let mut group = Vec::new();
         for _ in 0..spec.links() {
-            let streaming = kind == Requests::GrpcStream;
+            let streaming = matches!(kind, Requests::GrpcStream(_));
             group.push(match kind {
-                Requests::Tcp => Link::Tcp(tcp::Link::connect(address, size, count).await?),
+                Requests::Tcp => {
+                    Link::Tcp(tcp::Link::connect(address.parse()?, size, count).await?)
+                }
                 _ => {
-                    let link = rpc::Link::connect(address, size, count, streaming).await?;
+                    let link = rpc::Link::connect(&address, size, count, streaming).await?;
                     Link::Rpc(Box::new(link))
                 }
             });

@@ -14,6 +14,8 @@ pub struct Report {
     pub bench: &'static str,
     pub target: String,
     pub target_version: String,
+    /// `tcp` or `unix`.
+    pub transport: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -139,7 +141,7 @@ impl fmt::Display for Report {
         };
         writeln!(
             f,
-            "{} {what} on {} ({}): nodes {}, replicas {}, partitions {}, durability {}",
+            "{} {what} on {} ({}): nodes {}, replicas {}, partitions {}, durability {}, transport {}",
             self.bench,
             self.target,
             self.target_version,
@@ -147,6 +149,7 @@ impl fmt::Display for Report {
             or_dash(self.replicas),
             or_dash(self.partitions),
             self.durability.as_deref().unwrap_or("-"),
+            self.transport.as_deref().unwrap_or("-"),
         )?;
         let offered = self.rate.map_or("closed loop".to_string(), |rate| {
             format!("{rate}/s offered")

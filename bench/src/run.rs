@@ -257,6 +257,7 @@ pub async fn measure(
     }
     // Afterwards nobody may be there to say it.
     let version = target.version().await?;
+    let transport = target.transport().await?;
     let before = target.fdatasync(load.duration);
     let retries = client.as_ref().map(|client| client.stats().retries);
     let operation = prepared.operation.clone();
@@ -276,6 +277,7 @@ pub async fn measure(
     report.processors = processors;
     report.set_fdatasync(before, target.fdatasync(load.duration));
     report.target_version = version;
+    report.transport = transport.map(|transport| transport.to_string());
     let cache_after = client.as_ref().and_then(Client::cache_stats);
     measured.by_source.merge(&prepared.filling);
     report.cache = cache

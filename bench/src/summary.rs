@@ -69,6 +69,7 @@ pub(crate) fn report(
         bench,
         target: target.name.clone(),
         target_version: String::new(),
+        transport: None,
         policy,
         shape,
         multi_partition,

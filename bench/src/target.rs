@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use dbos_client::local_postgres::{LocalPostgres, Settings};
-use tokio_postgres::NoTls;
+use dbos_client::{Connected, Transport};
 
 use crate::messages::{Office, Requests};
 use crate::peers::bindfs::Bindfs;
@@ -90,6 +90,17 @@ impl Peer {
             Self::Slurm(slurm) => slurm.version.clone(),
             Self::Ext4(_) => "system calls".into(),
             Self::Bindfs(bindfs) => bindfs.version.clone(),
+        }
+    }
+
+    /// `None` for a file system and for Slurm.
+    fn transport(&self) -> Option<Transport> {
+        match self {
+            Self::Requests(Requests::Grpc(transport) | Requests::GrpcStream(transport)) => {
+                Some(*transport)
+            }
+            Self::Ext4(_) | Self::Bindfs(_) | Self::Slurm(_) => None,
+            _ => Some(Transport::Tcp),
         }
     }
 
@@ -184,9 +195,13 @@ impl Target {
             ..Settings::bench()
         };
         let server = LocalPostgres::start(&settings)?;
+        let url = match local_transport()? {
+            Transport::Tcp => server.url(),
+            _ => server.socket_url(),
+        };
         Ok(Self {
             name: "local-postgres".into(),
-            urls: vec![server.url()],
+            urls: vec![url],
             folder: Some(server.directory().to_path_buf()),
             nodes: Some(1),
             replicas: Some(1),
@@ -211,8 +226,8 @@ impl Target {
         };
         let bindfs = |path, fsync| Bindfs::start(&folder(path)?, fsync).map(Peer::Bindfs);
         let peer = match name {
-            "grpc" => Peer::Requests(Requests::Grpc),
-            "grpc-stream" => Peer::Requests(Requests::GrpcStream),
+            "grpc" => Peer::Requests(Requests::Grpc(local_transport()?)),
+            "grpc-stream" => Peer::Requests(Requests::GrpcStream(local_transport()?)),
             "tcp" => Peer::Requests(Requests::Tcp),
             "redis" => Peer::Redis(Redis::start()?),
             "nats" => Peer::Nats(Nats::start()?),
@@ -262,26 +277,42 @@ impl Target {
         if self.peer.is_some() {
             return Ok(self.own_version());
         }
-        // Any node will do: the first may be down or paused.
-        let attempts = self
-            .urls
-            .iter()
-            .map(|url| tokio_postgres::connect(url, NoTls));
-        let connected = dbos_client::first_success(attempts.collect()).await;
-        let (client, connection) = connected
-            .map_err(|error| error.map_or_else(|| anyhow::anyhow!("no URL given"), Into::into))?;
-        let connection = tokio::spawn(connection);
+        let Connected { client, driver, .. } = self.connect().await?;
         let row = client.query_one("SELECT version()", &[]).await?;
         drop(client);
-        let _ = connection.await;
+        let _ = driver.await;
         let version: String = row.get(0);
         Ok(version.split(" on ").next().unwrap_or(&version).to_string())
+    }
+
+    /// How the benchmark's clients reach it, if they use a socket.
+    pub(crate) async fn transport(&self) -> anyhow::Result<Option<Transport>> {
+        match &self.peer {
+            Some(peer) => Ok(peer.transport()),
+            None => Ok(Some(self.connect().await?.transport)),
+        }
+    }
+
+    async fn connect(&self) -> anyhow::Result<Connected> {
+        // Any node will do: the first may be down or paused.
+        let transport = Transport::selected()?;
+        let attempts = self.urls.iter().map(|url| transport.connect(url));
+        let connected = dbos_client::first_success(attempts.collect()).await;
+        connected.map_err(|error| error.map_or_else(|| anyhow::anyhow!("no URL given"), Into::into))
     }
 
     /// Beside a run of so long.
     pub(crate) fn fdatasync(&self, run: Duration) -> Option<crate::fdatasync::Times> {
         crate::fdatasync::times(self.folder.as_deref()?, run).ok()
     }
+}
+
+/// The transport of a private server that can use either.
+fn local_transport() -> anyhow::Result<Transport> {
+    Ok(match Transport::selected()? {
+        Transport::Tcp => Transport::Tcp,
+        Transport::Auto | Transport::Unix => Transport::Unix,
+    })
 }
 
 /// The URL without its password.

@@ -21,6 +21,7 @@ fn a_report_has_every_field_and_failed_operations_have_an_exit_code() {
         "bench",
         "target",
         "target_version",
+        "transport",
         "shape",
         "size",
         "outstanding",

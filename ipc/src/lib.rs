@@ -20,7 +20,7 @@ pub mod mq;
 
 use std::time::{Duration, Instant, SystemTime};
 
-use dbos_client::{Client, Error, Params, Result, Row, ToSql, field, first_field, first_row};
+use dbos_client::{Call, Client, Error, Params, Result, Row, ToSql, field, first_field, first_row};
 use futures::future::{join_all, try_join_all};
 
 macro_rules! sql_file {
@@ -45,6 +45,10 @@ pub const FILES: [(&str, &str); 4] = [
 
 /// Messages in one batch, which is one transaction.
 pub const BATCH_MAX: usize = 256;
+
+const SEND: &str = "SELECT msg_send($1, $2, $3)";
+const SEND_BATCH: &str = "SELECT msg_send_batch($1, $2, $3)";
+const RECEIVE: &str = "SELECT message_id, sender_id, sent_at, data FROM msg_receive($1, $2, $3)";
 
 /// A longer wait for messages is several calls: a statement may wait for as long as its timeout, 30 s by default.
 const WAIT_STEP: Duration = Duration::from_secs(5);
@@ -97,6 +101,14 @@ pub struct Message {
     pub data: Vec<u8>,
 }
 
+/// The results of [`Messages::exchange`]. Either part may fail alone.
+#[derive(Debug)]
+pub struct Exchanged {
+    /// The ids of the messages that were sent, in order.
+    pub sent: Result<Vec<i64>>,
+    pub received: Result<Vec<Message>>,
+}
+
 /// The procedures, by a client's connections.
 #[derive(Clone, Debug)]
 pub struct Messages {
@@ -116,11 +128,7 @@ impl Messages {
     pub async fn send(&self, receiver: i64, sender: i64, data: &[u8]) -> Result<i64> {
         let rows = self
             .client
-            .call(
-                receiver,
-                "SELECT msg_send($1, $2, $3)",
-                &[&receiver, &sender, &data],
-            )
+            .call(receiver, SEND, &[&receiver, &sender, &data])
             .await?;
         first_field(&rows)
     }
@@ -144,14 +152,9 @@ impl Messages {
         }
         let rows = self
             .client
-            .call(
-                receiver,
-                "SELECT msg_send_batch($1, $2, $3)",
-                &[&receiver, &sender, &batch],
-            )
+            .call(receiver, SEND_BATCH, &[&receiver, &sender, &batch])
             .await?;
-        let last: i64 = first_field(&rows)?;
-        Ok((last - batch.len() as i64 + 1..=last).collect())
+        ids_of(&rows, batch.len())
     }
 
     /// Sends the same data to several receivers in one transaction: to all or to none. Returns receivers and ids, by receiver.
@@ -230,10 +233,50 @@ impl Messages {
     /// Dropping the future while it waits may lose the messages that it was about to return: use [`Messages::receive_ack`]
     /// where that happens.
     pub async fn receive(&self, receiver: i64, limit: i32, wait: Duration) -> Result<Vec<Message>> {
-        let sql = "SELECT message_id, sender_id, sent_at, data FROM msg_receive($1, $2, $3)";
         let seconds = wait.as_secs_f64();
-        self.messages(receiver, sql, &[&receiver, &limit, &seconds], wait)
+        self.messages(receiver, RECEIVE, &[&receiver, &limit, &seconds], wait)
             .await
+    }
+
+    /// Sends a batch as [`Messages::send_batch`] does, and meanwhile receives from the mailbox of
+    /// `sender` as [`Messages::receive`] does. Use it to send a request and wait for the response:
+    /// if one node leads both mailboxes, it takes one round trip.
+    ///
+    /// It returns when the receive has ended, even if the send has failed before.
+    pub async fn exchange(
+        &self,
+        receiver: i64,
+        sender: i64,
+        batch: &[&[u8]],
+        limit: i32,
+        wait: Duration,
+    ) -> Exchanged {
+        let (sql, data): (_, &(dyn ToSql + Sync)) = match batch {
+            [one] => (SEND, one),
+            _ if (2..=BATCH_MAX).contains(&batch.len()) => (SEND_BATCH, &batch),
+            _ => {
+                // An empty batch sends nothing, and an oversized one is refused at once.
+                let sent = self.send_batch(receiver, sender, batch).await;
+                let received = self.receive(sender, limit, wait).await;
+                return Exchanged { sent, received };
+            }
+        };
+        let seconds = wait.as_secs_f64();
+        let send = Call {
+            key: receiver.into(),
+            sql,
+            params: &[&receiver, &sender, data],
+        };
+        let receive = Call {
+            key: sender.into(),
+            sql: RECEIVE,
+            params: &[&sender, &limit, &seconds],
+        };
+        let [sent, received] = self.client.call_and_wait(send, receive, wait).await;
+        Exchanged {
+            sent: sent.and_then(|rows| ids_of(&rows, batch.len())),
+            received: received.and_then(|rows| rows.iter().map(message).collect()),
+        }
     }
 
     /// Deletes messages with ids up to `ack_up_to` (0 for none) and returns up to `limit` of those that follow, without
@@ -309,14 +352,21 @@ impl Messages {
             .client
             .call_waiting(receiver, sql, params, wait)
             .await?;
-        let message = |row: &Row| {
-            Ok(Message {
-                message_id: field(row, 0)?,
-                sender_id: field(row, 1)?,
-                sent_at: field(row, 2)?,
-                data: field(row, 3)?,
-            })
-        };
         rows.iter().map(message).collect()
     }
+}
+
+fn message(row: &Row) -> Result<Message> {
+    Ok(Message {
+        message_id: field(row, 0)?,
+        sender_id: field(row, 1)?,
+        sent_at: field(row, 2)?,
+        data: field(row, 3)?,
+    })
+}
+
+/// The ids of `count` messages, from the last one's.
+fn ids_of(rows: &[Row], count: usize) -> Result<Vec<i64>> {
+    let last: i64 = first_field(rows)?;
+    Ok((last - count as i64 + 1..=last).collect())
 }

@@ -1,13 +1,15 @@
 //! gRPC (tonic): unary calls, or one bidirectional stream whose responder answers after n messages, as in the papers.
 
-use std::net::SocketAddr;
 use std::pin::Pin;
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
+use dbos_client::Transport;
 use futures::channel::mpsc;
 use futures::{Stream, StreamExt};
-use tonic::transport::{Channel, Server};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tonic::transport::server::{Connected, TcpIncoming};
+use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::Background;
@@ -50,23 +52,45 @@ impl Echo for Responder {
     }
 }
 
-/// One server with any number of connections, on a thread of its own.
-pub(crate) fn responder() -> anyhow::Result<(SocketAddr, Background)> {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+/// One server with any number of connections, on a thread of its own. Returns its URI.
+pub(crate) fn responder(transport: Transport) -> anyhow::Result<(String, Background)> {
+    if transport == Transport::Tcp {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+        listener.set_nonblocking(true)?;
+        let uri = format!("http://{}", listener.local_addr()?);
+        let background = Background::start("grpc-responder", move || async move {
+            if let Ok(listener) = tokio::net::TcpListener::from_std(listener) {
+                serve(TcpIncoming::from(listener).with_nodelay(Some(true))).await;
+            }
+        })?;
+        return Ok((uri, background));
+    }
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("grpc");
+    let listener = std::os::unix::net::UnixListener::bind(&path)
+        .with_context(|| format!("listening on {}", path.display()))?;
     listener.set_nonblocking(true)?;
-    let address = listener.local_addr()?;
     let background = Background::start("grpc-responder", move || async move {
-        let Ok(listener) = tokio::net::TcpListener::from_std(listener) else {
-            return;
-        };
-        let incoming =
-            tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
-        let server = Server::builder().add_service(EchoServer::new(Responder));
-        if let Err(error) = server.serve_with_incoming(incoming).await {
-            tracing::warn!(%error, "the gRPC responder ended");
+        let _directory = directory;
+        if let Ok(listener) = tokio::net::UnixListener::from_std(listener) {
+            let accept = |cx: &mut std::task::Context<'_>| {
+                let accepted = listener.poll_accept(cx);
+                accepted.map_ok(|(stream, _)| stream).map(Some)
+            };
+            serve(futures::stream::poll_fn(accept)).await;
         }
     })?;
-    Ok((address, background))
+    Ok((format!("unix://{}", path.display()), background))
+}
+
+async fn serve<S>(incoming: impl Stream<Item = std::io::Result<S>>)
+where
+    S: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+{
+    let server = Server::builder().add_service(EchoServer::new(Responder));
+    if let Err(error) = server.serve_with_incoming(incoming).await {
+        tracing::warn!(%error, "the gRPC responder ended");
+    }
 }
 
 /// A connection to a responder.
@@ -79,12 +103,12 @@ pub(crate) struct Link {
 
 impl Link {
     pub async fn connect(
-        address: SocketAddr,
+        uri: &str,
         size: usize,
         outstanding: u32,
         streaming: bool,
     ) -> anyhow::Result<Self> {
-        let channel = Channel::from_shared(format!("http://{address}"))?;
+        let channel = Endpoint::from_shared(uri.to_owned())?;
         let mut client = EchoClient::new(channel.connect().await?);
         let stream = if streaming {
             let (sender, receiver) = mpsc::channel(QUEUE_MAX);

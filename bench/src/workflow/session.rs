@@ -4,8 +4,9 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use anyhow::{Context, bail};
+use dbos_client::Transport;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, NoTls, Row, Statement};
+use tokio_postgres::{Client, Row, Statement};
 
 const FILES: [&str; 2] = [
     include_str!("../../sql/workflow/replay.sql"),
@@ -30,8 +31,7 @@ fn text(name: &str) -> anyhow::Result<&'static str> {
 
 impl Session {
     pub async fn connect(url: &str, schema: &str) -> anyhow::Result<Self> {
-        let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
-        tokio::spawn(connection);
+        let client = Transport::selected()?.connect(url).await?.client;
         let session = Self {
             client,
             prepared: RefCell::default(),

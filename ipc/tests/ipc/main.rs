@@ -1,5 +1,6 @@
 //! Messages on PostgreSQL and on the kernel.
 
+mod exchange;
 mod leaders;
 mod messages;
 mod mq;

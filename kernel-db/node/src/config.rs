@@ -83,6 +83,10 @@ settings! {
     /// True for a node that is added to a running cluster. It creates no replicas itself, and waits
     /// for the cluster to assign it some.
     join: bool = false;
+    /// Directory of the Unix socket `.s.PGSQL.PORT` that serves clients beside the SQL port. It is
+    /// an absolute path, or `@` and a name in Linux's abstract namespace, which needs no file.
+    /// Empty: TCP only.
+    socket_directory: String = "@dbos".into();
     /// Port on 127.0.0.1 that serves Prometheus metrics (`GET /metrics`). 0: disabled.
     metrics_port: u16 = 0;
     /// Directory for this node's Raft log and tables. Only one node may use it at a time. A

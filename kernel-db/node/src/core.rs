@@ -6,11 +6,14 @@
 
 mod members;
 mod shrink;
+mod waiters;
 
 use members::Leaving;
+pub use waiters::ReplySink;
+use waiters::{Waiter, Waiters};
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::{Rc, Weak};
@@ -83,13 +86,6 @@ pub type Groups = BTreeMap<u32, Rc<Group>>;
 /// Opens or makes the replica of a group that had none here.
 pub type Opener = Box<dyn Fn(u32) -> Result<(Replica<State>, Arc<State>)>>;
 
-enum Waiter {
-    Reply(oneshot::Sender<Result<Bytes>>),
-    Ts(oneshot::Sender<Result<u64>>),
-    Ready(oneshot::Sender<Result<()>>),
-    Members(oneshot::Sender<Result<()>>),
-}
-
 /// All replicas of this node.
 pub struct Core {
     groups: RefCell<Rc<Groups>>,
@@ -98,7 +94,7 @@ pub struct Core {
     /// Requests that the last turn had no time for.
     late: RefCell<Vec<(u32, Input)>>,
     wake: Notify,
-    waiting: RefCell<HashMap<u64, Waiter>>,
+    waiting: RefCell<Waiters>,
     next_id: Cell<u64>,
     /// Waiters for a snapshot.
     snapshots: Cell<usize>,
@@ -301,13 +297,6 @@ impl Core {
         receiver
     }
 
-    fn wait_for(&self, waiter: Waiter) -> u64 {
-        let id = self.next_id.get();
-        self.next_id.set(id + 1);
-        self.waiting.borrow_mut().insert(id, waiter);
-        id
-    }
-
     fn now(&self) -> Now {
         Now {
             mono_us: self.started.elapsed().as_micros() as u64,
@@ -437,8 +426,10 @@ impl Core {
             _ => return,
         };
         let error = Error::retry("DB002", "not leader: no replica of this partition is here");
-        match self.waiting.borrow_mut().remove(&id) {
+        let waiter = self.waiting.borrow_mut().remove(&id);
+        match waiter {
             Some(Waiter::Reply(sender)) => drop(sender.send(Err(error))),
+            Some(Waiter::Sink(sink, tag)) => sink.deliver(tag, Err(error)),
             Some(Waiter::Ts(sender)) => drop(sender.send(Err(error))),
             Some(Waiter::Members(sender)) => drop(sender.send(Err(error))),
             Some(Waiter::Ready(sender)) => {
@@ -512,9 +503,12 @@ impl Core {
             Counters::add(&self.counters.errors, 1);
             Counters::add(&self.counters.busy, busy.into());
         }
-        if let Some(Waiter::Reply(sender)) = self.waiting.borrow_mut().remove(&id) {
+        let waiter = self.waiting.borrow_mut().remove(&id);
+        match waiter {
+            Some(Waiter::Sink(sink, tag)) => sink.deliver(tag, result),
             // A receiver that is gone was given up by its timeout.
-            let _ = sender.send(result);
+            Some(Waiter::Reply(sender)) => drop(sender.send(result)),
+            _ => {}
         }
     }
 

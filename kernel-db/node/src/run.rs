@@ -75,7 +75,8 @@ where
 {
     let own = config.own()?.clone();
     // Ports first: a second start of the same node says so before it touches anything.
-    let clients = bind(own.sql, "sql").await?;
+    let clients = pg::Listener::from(bind(own.sql, "sql").await?);
+    let clients = clients.with_unix_socket(&config.socket_directory)?;
     let peers = bind(own.peer, "peer").await?;
     let metrics = bind_metrics(config.metrics_port).await?;
     let dir = DataDir::open(&config)?;

@@ -132,7 +132,7 @@ pub struct Running {
 pub struct ConnInfo {
     /// Unique among the open connections of the cluster; see [`Backend::pids`].
     pub pid: i32,
-    /// Client address and port.
+    /// Client address and port, or `[local]` on the Unix socket.
     pub peer: String,
     pub user: Arc<str>,
     pub database: String,
@@ -347,6 +347,11 @@ pub trait Backend {
         txn: Vec<Bound>,
         number: Option<(u128, u64)>,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>>;
+
+    /// The connection's short path, if the backend has one. It is valid until `disconnected`.
+    fn direct_calls(&self, _conn: &Rc<ConnInfo>) -> Option<Rc<dyn super::DirectCalls>> {
+        None
+    }
 
     /// Opens a transaction block. Everything the connection submitted before is finished.
     fn begin(&self, conn: &Rc<ConnInfo>, mode: BlockMode) -> Result<Rc<dyn Block>>;

@@ -223,6 +223,7 @@ impl Reader {
                 .queue
                 .min_severity
                 .set(severity_rank(&value).unwrap_or(0)),
+            "dbos.pipeline_flush" => self.queue.flushes_last.set(value == "last"),
             "dbos.pipeline_order" => self.info.ordered.set(value == "connection"),
             _ => {}
         }

@@ -13,8 +13,6 @@ use std::task::Poll;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
 
 use super::backend::ConnInfo;
@@ -22,6 +20,7 @@ use super::frame;
 use super::queue::{Part, Queue, Reply};
 use super::reader::{Next, Reader};
 use super::reply;
+use super::socket::{ReadHalf, Socket, WriteHalf};
 use kernel_base::error::Error;
 
 /// Read buffer to begin with; it grows for large messages.
@@ -33,7 +32,7 @@ const IDLE_BUFFER_BYTES: usize = 64 << 10;
 
 /// Serves a connection whose startup is done, until its end.
 pub async fn run(
-    mut socket: TcpStream,
+    mut socket: Socket,
     input: BytesMut,
     reader: Reader,
     info: Rc<ConnInfo>,
@@ -65,7 +64,7 @@ pub async fn run(
 }
 
 async fn serve(
-    socket: &mut TcpStream,
+    socket: &mut Socket,
     input: BytesMut,
     reader: Reader,
     info: &Rc<ConnInfo>,
@@ -120,6 +119,10 @@ async fn read(
     loop {
         loop {
             if !admitted {
+                if let Some(bytes) = reader.submit_direct(&input, message_bytes_max) {
+                    input.advance(bytes);
+                    continue;
+                }
                 let head = match frame::head(&input, message_bytes_max) {
                     Ok(Some(head)) => head,
                     Ok(None) => break,

@@ -53,10 +53,23 @@ impl Formats {
 }
 
 /// Byte strings from here on, and those of arrays as long, share the memory of the message they came in, which lives as long as the call.
-const SHARED_BYTES_MIN: usize = 16 << 10;
+pub(super) const SHARED_BYTES_MIN: usize = 16 << 10;
 
 /// A parameter's value from its bytes.
 pub fn decode(bytes: &Bytes, data_type: DataType, binary: bool) -> Result<Value> {
+    let is_long = binary && bytes.len() >= SHARED_BYTES_MIN;
+    let shared = |part: &[u8]| Ok(Value::Bytea(bytes.slice_ref(part)));
+    match data_type {
+        DataType::Bytea if is_long => shared(bytes),
+        _ if is_long && data_type == DataType::Bytea.array_of() => {
+            array::from_binary(bytes, DataType::Bytea, shared)
+        }
+        _ => decode_copy(bytes, data_type, binary),
+    }
+}
+
+/// As [`decode`], into memory of its own.
+pub fn decode_copy(bytes: &[u8], data_type: DataType, binary: bool) -> Result<Value> {
     let invalid = || Error::new("22021", "invalid byte sequence for encoding \"UTF8\"");
     let character = matches!(
         data_type,
@@ -66,15 +79,7 @@ pub fn decode(bytes: &Bytes, data_type: DataType, binary: bool) -> Result<Value>
         return Err(invalid());
     }
     if binary {
-        let is_long = bytes.len() >= SHARED_BYTES_MIN;
-        let shared = |part: &[u8]| Ok(Value::Bytea(bytes.slice_ref(part)));
-        return match data_type {
-            DataType::Bytea if is_long => shared(bytes),
-            _ if is_long && data_type == DataType::Bytea.array_of() => {
-                array::from_binary(bytes, DataType::Bytea, shared)
-            }
-            _ => binary::from_binary(bytes, data_type),
-        };
+        return binary::from_binary(bytes, data_type);
     }
     text::from_text(
         std::str::from_utf8(bytes).map_err(|_| invalid())?,
@@ -87,12 +92,20 @@ pub fn encode(out: &mut BytesMut, value: &Value, binary: bool) {
     match value {
         Value::Text(text) => out.extend_from_slice(text.as_bytes()),
         value if binary => binary::to_binary(value, out),
+        Value::Int4(number) => put_decimal(out, i64::from(*number)),
+        Value::Int8(number) => put_decimal(out, *number),
         value => {
             let mut text = String::new();
             text::write_text(value, &mut text);
             out.extend_from_slice(text.as_bytes());
         }
     }
+}
+
+fn put_decimal(out: &mut BytesMut, number: i64) {
+    use std::fmt::Write;
+    // The buffer grows, so the write cannot fail.
+    let _ = write!(out, "{number}");
 }
 
 #[cfg(test)]

@@ -187,6 +187,13 @@ impl<'a> Bind<'a> {
         Fields::of(body).bind().ok_or_else(|| invalid(b'B'))
     }
 
+    /// For a body that has not been checked. `None` if it is malformed in any way.
+    pub fn read_exact(body: &'a [u8]) -> Option<Self> {
+        let mut fields = Fields::of(body);
+        let bind = fields.bind()?;
+        (fields.utf8 && fields.at == body.len()).then_some(bind)
+    }
+
     /// `None`: NULL.
     pub fn next_parameter(&mut self) -> Option<&'a [u8]> {
         self.rest.value().flatten()

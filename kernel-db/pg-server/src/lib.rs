@@ -3,6 +3,7 @@
 //! Messages and their codec are `pgwire`'s; the connection loop is this one, because the crate's own answers a message
 //! before it reads the next. A connection is one task on the core's thread: `reader` collects what comes up to one Sync
 //! into one transaction (`implicit`), hands it to the [`Backend`] and reads on; `queue` sends replies in order as transactions commit.
+//! A plain prepared call takes a shorter path (`direct`).
 //!
 //! Left out: encryption and passwords (listeners are on loopback), FunctionCall.
 
@@ -15,6 +16,7 @@ mod commands;
 mod connection;
 mod context;
 mod copy;
+mod direct;
 mod format;
 mod frame;
 mod implicit;
@@ -25,10 +27,12 @@ mod queue;
 mod reader;
 mod reply;
 mod reshape;
+mod running;
 mod server;
 mod session;
 mod settings;
 mod simple;
+mod socket;
 pub mod split;
 mod startup;
 mod utility;
@@ -40,6 +44,8 @@ pub use backend::{
     Notice, Outcome, Running, Statement,
 };
 pub use budget::Budget;
+pub use direct::{DirectCalls, DirectReply};
 pub use outcome::read as read_outcomes;
 pub use server::{Limits, serve};
 pub use settings::SERVER_VERSION;
+pub use socket::{Listener, Socket};

@@ -51,6 +51,10 @@ impl Portals {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.unnamed.is_none() && self.named.is_empty()
+    }
+
     pub fn clear(&mut self) {
         self.unnamed = None;
         self.named.clear();

@@ -9,12 +9,10 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
-use futures::StreamExt;
 use futures::future::LocalBoxFuture;
-use futures::stream::FuturesOrdered;
 use pgwire::messages::extendedquery::{
     BindComplete, CloseComplete, ParseComplete, PortalSuspended,
 };
@@ -23,9 +21,11 @@ use pgwire::messages::response::{EmptyQueryResponse, TransactionStatus};
 use super::backend::{Column, ConnInfo, Failed, Lane, Notice, Outcome, Statement};
 use super::budget::{Held, Share};
 use super::copy;
+use super::direct::{Call, DirectReply};
 use super::format::Formats;
 use super::outcome;
 use super::reply;
+use super::running::Running;
 use super::settings::severity_rank;
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Drawn, SessionValues};
@@ -192,6 +192,8 @@ pub struct Part {
     /// Statements named after so many of `cursors`: a transaction that fails before takes them back, as PostgreSQL never gets
     /// there.
     pub named: Vec<(usize, String)>,
+    /// A call on the short path, in place of the fields above.
+    pub call: Option<Call>,
     /// Request bytes, for the bound.
     pub bytes: usize,
 }
@@ -239,7 +241,7 @@ type Submitted = LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>>;
 /// The parts that are not answered yet.
 pub struct Queue {
     parts: RefCell<VecDeque<Part>>,
-    running: RefCell<FuturesOrdered<Submitted>>,
+    pub running: Running,
     limit: usize,
     bytes: Cell<usize>,
     /// Memory of all requests of the connection, from when they begin to arrive.
@@ -250,8 +252,10 @@ pub struct Queue {
     writing: Cell<Option<Taken>>,
     /// Bytes of the largest of the latest answers; older ones count for less.
     answer_bytes: Cell<usize>,
-    /// Lane of the submitted transactions that are not finished.
-    lane: Cell<Lane>,
+    /// Replies wait for those that follow them. Set by `SET dbos.pipeline_flush`.
+    pub flushes_last: Cell<bool>,
+    /// An error has been encoded since the last write.
+    has_error: Cell<bool>,
     /// Answered parts, so that the reader can see progress.
     pub answered: Cell<u64>,
     /// Names to be taken back by the reader.
@@ -265,17 +269,18 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub fn new(limit: usize, share: Share, unsent: Arc<Unsent>) -> Self {
+    pub fn new(limit: usize, share: Share, unsent: Arc<Unsent>, running: Running) -> Self {
         Self {
             parts: RefCell::default(),
-            running: RefCell::default(),
+            running,
             limit,
             bytes: Cell::new(0),
             share,
             unsent,
             writing: Cell::default(),
             answer_bytes: Cell::new(FIRST_ANSWER_BYTES),
-            lane: Cell::new(Lane::Any),
+            flushes_last: Cell::new(false),
+            has_error: Cell::new(false),
             answered: Cell::new(0),
             forgotten: RefCell::default(),
             min_severity: Cell::new(severity_rank("notice").unwrap_or(0)),
@@ -299,13 +304,15 @@ impl Queue {
 
     /// True if nothing that must run alone is running.
     pub fn is_open(&self) -> bool {
-        self.lane.get() != Lane::Alone || self.running.borrow().is_empty()
+        self.running.lane() != Some(Lane::Alone)
     }
 
     /// True if a transaction of `lane` may be submitted now. `ordered`: partitions wait for each other.
     pub fn admits(&self, lane: Lane, ordered: bool) -> bool {
-        match (self.lane.get(), lane) {
-            _ if self.running.borrow().is_empty() => true,
+        let Some(running) = self.running.lane() else {
+            return true;
+        };
+        match (running, lane) {
             (Lane::Alone, _) | (_, Lane::Alone) => false,
             (Lane::Partition(a), Lane::Partition(b)) => a == b || !ordered,
             (Lane::Several, _) | (_, Lane::Several) => !ordered,
@@ -321,11 +328,7 @@ impl Queue {
 
     /// Adds a part whose results come from `submitted`.
     pub fn push_running(&self, part: Part, lane: Lane, submitted: Submitted) {
-        let mut running = self.running.borrow_mut();
-        if running.is_empty() || lane != Lane::Any {
-            self.lane.set(lane);
-        }
-        running.push_back(submitted);
+        self.running.push(lane, submitted);
         self.push(part);
     }
 
@@ -338,38 +341,19 @@ impl Queue {
     ) -> Poll<Result<bool>> {
         // The client has what was written before.
         self.writing.set(None);
-        while out.len() < WRITE_BYTES {
-            let waits = match self.parts.borrow().front() {
-                Some(part) => !part.cursors.is_empty(),
-                None => break,
-            };
-            let outcome = if waits {
-                match self.running.borrow_mut().poll_next_unpin(cx) {
-                    Poll::Ready(outcome) => outcome
-                        .unwrap_or_else(|| Err(Error::internal("a transaction got lost").into())),
-                    Poll::Pending => break,
-                }
-            } else {
-                Ok(Vec::new())
-            };
-            let Some(part) = self.parts.borrow_mut().pop_front() else {
-                break;
-            };
-            self.answered.set(self.answered.get() + 1);
-            self.bytes.set(self.bytes.get().saturating_sub(part.bytes));
-            self.share.give_back(part.bytes);
-            if waits {
-                conn.running.borrow_mut().pop_front();
-            }
-            if let Some(Reply::Ready(status)) = part.replies.last() {
-                conn.activity.ready(*status);
-            }
+        while out.len() < WRITE_BYTES && !self.is_idle() {
             let before = out.len();
-            self.answer(part, outcome, out)?;
+            if self.poll_oldest(cx, conn, out)?.is_pending() {
+                if self.flushes_last.get() && !self.has_error.get() {
+                    return Poll::Pending;
+                }
+                break;
+            }
             let like_before = self.answer_bytes.get() / 2;
             self.answer_bytes.set(like_before.max(out.len() - before));
         }
         if !out.is_empty() {
+            self.has_error.set(false);
             self.writing.set(self.unsent.count(out.len()));
             return Poll::Ready(Ok(false));
         }
@@ -378,6 +362,43 @@ impl Queue {
         } else {
             Poll::Pending
         }
+    }
+
+    /// Encodes the replies of the oldest part, once its transaction has ended.
+    fn poll_oldest(
+        &self,
+        cx: &mut Context<'_>,
+        conn: &ConnInfo,
+        out: &mut BytesMut,
+    ) -> Poll<Result<()>> {
+        let kind = |part: &Part| (part.call.is_some(), !part.cursors.is_empty());
+        let (is_direct, is_general) = self.parts.borrow().front().map(kind).unwrap_or_default();
+        let reply = match (is_direct, is_general) {
+            (true, _) => ready!(self.running.poll_direct(cx)),
+            (_, true) => DirectReply::General(ready!(self.running.poll_general(cx))),
+            _ => DirectReply::General(Ok(Vec::new())),
+        };
+        let mut part = self.parts.borrow_mut().pop_front().unwrap_or_default();
+        self.answered.set(self.answered.get() + 1);
+        self.bytes.set(self.bytes.get().saturating_sub(part.bytes));
+        self.share.give_back(part.bytes);
+        if is_direct || is_general {
+            conn.running.borrow_mut().pop_front();
+        }
+        match part.replies.last() {
+            Some(Reply::Ready(status)) => conn.activity.ready(*status),
+            None if is_direct => conn.activity.ready(TransactionStatus::Idle),
+            _ => {}
+        }
+        let outcome = match (reply, &part.call) {
+            (DirectReply::Encoded(reply), Some(call)) if call.respond(&reply, out) => {
+                return Poll::Ready(Ok(()));
+            }
+            (DirectReply::Encoded(reply), _) => Outcome::of_reply(&reply).map_err(Failed::from),
+            (DirectReply::General(outcome), _) => outcome,
+        };
+        let part = part.call.take().map_or(part, Call::into_part);
+        Poll::Ready(self.answer(part, outcome, out))
     }
 
     fn answer(
@@ -456,6 +477,7 @@ impl Queue {
             }
             Reply::ParameterStatus { name, value } => reply::parameter_status(out, name, &value),
             Reply::Error(error) => {
+                self.has_error.set(true);
                 for notice in error.notices() {
                     self.notice(notice, out)?;
                 }

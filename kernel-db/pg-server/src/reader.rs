@@ -4,13 +4,13 @@
 //! the connection itself (`commands`). What holds: after an error everything up to the next Sync is skipped; outside a block
 //! a portal ends at Sync.
 
-use std::collections::HashMap;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
+use foldhash::HashMap;
 use pgwire::messages::extendedquery::{Close, Describe, Execute, Parse};
 
 use super::backend::{Backend, Bound, ConnInfo, Effect, Statement};
@@ -104,7 +104,8 @@ pub struct Reader {
     /// A simple query of several statements is under way.
     pub(super) several: bool,
     /// An error was reported: ignore everything up to Sync.
-    skipping: bool,
+    pub(super) skipping: bool,
+    pub(super) scratch: super::direct::Scratch,
 }
 
 impl Reader {
@@ -126,7 +127,7 @@ impl Reader {
             saved: None,
             owes_commit_actions: false,
             next_request: Some(next_request),
-            prepared: HashMap::new(),
+            prepared: HashMap::default(),
             portals: Portals::default(),
             cursors: Cursors::default(),
             load: None,
@@ -137,6 +138,7 @@ impl Reader {
             offset: 0,
             several: false,
             skipping: false,
+            scratch: Default::default(),
         }
     }
 

@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 use pgwire::messages::Message;
 use pgwire::messages::data::{
-    FieldDescription, MESSAGE_TYPE_BYTE_DATA_ROW, NoData, ParameterDescription, RowDescription,
+    MESSAGE_TYPE_BYTE_DATA_ROW, MESSAGE_TYPE_BYTE_ROW_DESCRITION, NoData, ParameterDescription,
 };
 use pgwire::messages::response::{
     ErrorResponse, MESSAGE_TYPE_BYTE_COMMAND_COMPLETE, NoticeResponse, ReadyForQuery,
@@ -114,24 +114,29 @@ pub fn parameter_description(out: &mut BytesMut, params: &[DataType]) -> Result<
     )
 }
 
+/// RowDescription, written in place: libpq asks for one with every call.
 pub fn row_description(out: &mut BytesMut, columns: &[Column], formats: &Formats) -> Result<()> {
-    let field = |(n, column): (usize, &Column)| {
+    let count = column_count(columns)?;
+    out.put_u8(MESSAGE_TYPE_BYTE_ROW_DESCRITION);
+    let length_at = out.len();
+    out.put_i32(0);
+    out.put_i16(count);
+    for (n, column) in columns.iter().enumerate() {
         let data_type = settled(column.data_type);
-        let format = i16::from(formats.binary(n));
-        FieldDescription::new(
-            column.name.clone(),
-            column.origin.map_or(0, |origin| origin.table),
-            column.origin.map_or(0, |origin| origin.column),
-            data_type.oid(),
-            data_type.typlen(),
-            column.origin.map_or(-1, |origin| origin.type_modifier),
-            format,
-        )
-    };
-    put(
-        out,
-        &RowDescription::new(columns.iter().enumerate().map(field).collect()),
-    )
+        out.put_slice(column.name.as_bytes());
+        out.put_u8(0);
+        out.put_slice(&column.origin.map_or(0, |origin| origin.table).to_be_bytes());
+        out.put_i16(column.origin.map_or(0, |origin| origin.column));
+        out.put_u32(data_type.oid());
+        out.put_i16(data_type.typlen());
+        out.put_i32(column.origin.map_or(-1, |origin| origin.type_modifier));
+        out.put_i16(formats.binary(n).into());
+    }
+    patch(out, length_at, out.len() - length_at)
+}
+
+fn column_count(columns: &[Column]) -> Result<i16> {
+    i16::try_from(columns.len()).map_err(|_| Error::new("54011", "more than 32767 result columns"))
 }
 
 /// What Describe says about results: their columns, or that there are none.
@@ -165,8 +170,7 @@ pub fn data_row(
             columns.len()
         )));
     }
-    let count = i16::try_from(row.len())
-        .map_err(|_| Error::new("54011", "more than 32767 result columns"))?;
+    let count = column_count(columns)?;
     out.put_u8(MESSAGE_TYPE_BYTE_DATA_ROW);
     let length_at = out.len();
     out.put_i32(0);

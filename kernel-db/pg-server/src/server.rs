@@ -13,7 +13,6 @@ use bytes::{Bytes, BytesMut};
 use pgwire::messages::response::TransactionStatus;
 use pgwire::messages::startup::{Authentication, BackendKeyData, SecretKey};
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -23,7 +22,9 @@ use super::connection;
 use super::queue::Queue;
 use super::reader::Reader;
 use super::reply;
+use super::running::Running;
 use super::settings::{Changed, Settings};
+use super::socket::{Listener, OFFER, Socket};
 use super::startup::{self, Hello, Opened};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
@@ -72,6 +73,8 @@ struct Shared {
     backend: Rc<dyn Backend>,
     limits: Limits,
     stop: CancellationToken,
+    /// The Unix socket, as TCP clients are told of it.
+    offer: Option<String>,
     next_pid: Cell<i32>,
     /// Cancel keys by pid.
     secrets: RefCell<HashMap<i32, Bytes>>,
@@ -79,12 +82,14 @@ struct Shared {
 
 /// Serves clients until `stop` is cancelled, then waits for their connections to end, at most `limits.drain`.
 pub async fn serve(
-    listener: TcpListener,
+    listener: impl Into<Listener>,
     backend: Rc<dyn Backend>,
     limits: Limits,
     stop: CancellationToken,
 ) {
+    let listener = listener.into();
     let shared = Rc::new(Shared {
+        offer: listener.offer(),
         backend,
         limits,
         stop: stop.clone(),
@@ -101,7 +106,7 @@ pub async fn serve(
         match accepted {
             Ok(_) if clients.len() >= shared.limits.connections + STARTUP_EXTRA => {}
             Ok((socket, peer)) => {
-                clients.spawn_local(client(shared.clone(), socket, peer.to_string()));
+                clients.spawn_local(client(shared.clone(), socket, peer));
             }
             Err(error) => {
                 // Out of file descriptors, mostly: let some be closed.
@@ -122,11 +127,7 @@ pub async fn serve(
     }
 }
 
-async fn client(shared: Rc<Shared>, mut socket: TcpStream, peer: String) {
-    // Replies are written whole, so there is nothing to wait for.
-    if let Err(error) = socket.set_nodelay(true) {
-        tracing::debug!(%error, peer, "cannot set TCP_NODELAY");
-    }
+async fn client(shared: Rc<Shared>, mut socket: Socket, peer: String) {
     let mut input = BytesMut::with_capacity(1 << 10);
     let opening = tokio::time::timeout(
         shared.limits.startup,
@@ -169,7 +170,7 @@ async fn client(shared: Rc<Shared>, mut socket: TcpStream, peer: String) {
 /// Greets the client; `None` if it went away meanwhile.
 async fn start(
     shared: &Shared,
-    socket: &mut TcpStream,
+    socket: &mut Socket,
     mut hello: Hello,
     peer: String,
 ) -> Result<Option<Started>> {
@@ -194,7 +195,8 @@ async fn start(
         SecretKey::I32(rand::random())
     };
     let secret = key.to_bytes();
-    let greeting = greeting(&hello, BackendKeyData::new(pid, key))?;
+    let offer = (shared.offer.as_deref()).filter(|_| matches!(socket, Socket::Tcp(_)));
+    let greeting = greeting(&hello, BackendKeyData::new(pid, key), offer)?;
     shared.secrets.borrow_mut().insert(pid, secret);
     if socket.write_all(&greeting).await.is_err() {
         shared.secrets.borrow_mut().remove(&pid);
@@ -203,7 +205,7 @@ async fn start(
     Ok(Some(Started::new(pid, peer, hello, context)))
 }
 
-fn greeting(hello: &Hello, key: BackendKeyData) -> Result<BytesMut> {
+fn greeting(hello: &Hello, key: BackendKeyData, offer: Option<&str>) -> Result<BytesMut> {
     let mut out = BytesMut::new();
     if let Some(negotiate) = &hello.negotiate {
         reply::put(&mut out, negotiate)?;
@@ -213,6 +215,9 @@ fn greeting(hello: &Hello, key: BackendKeyData) -> Result<BytesMut> {
         reply::parameter_status(&mut out, name, &value)?;
     }
     reply::parameter_status(&mut out, "session_authorization", &hello.user)?;
+    if let Some(offer) = offer {
+        reply::parameter_status(&mut out, OFFER, offer)?;
+    }
     reply::put(&mut out, &key)?;
     for warning in &hello.warnings {
         reply::notice(&mut out, warning)?;
@@ -248,12 +253,13 @@ impl Started {
         }
     }
 
-    async fn run(self, shared: &Shared, socket: TcpStream, input: BytesMut) {
+    async fn run(self, shared: &Shared, socket: Socket, input: BytesMut) {
         let info = self.info;
         let queue = Rc::new(Queue::new(
             shared.limits.pending,
             Share::of(&shared.limits.requests),
             Arc::clone(&shared.limits.unsent),
+            Running::new(shared.backend.direct_calls(&info)),
         ));
         let names: Vec<_> = self.settings.all(false).map(|(name, _)| name).collect();
         let mut reader = Reader::new(

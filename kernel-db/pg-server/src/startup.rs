@@ -11,7 +11,6 @@ use pgwire::messages::response::{GssEncResponse, SslResponse};
 use pgwire::messages::startup::{NegotiateProtocolVersion, Startup};
 use pgwire::messages::{DecodeContext, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use super::backend::Notice;
 use super::commands::parse_request;
@@ -19,6 +18,7 @@ use super::frame::protocol;
 use super::reply;
 use super::session::{REQUEST, SESSION};
 use super::settings::Settings;
+use super::socket::Socket;
 use kernel_base::error::{Error, Result};
 
 /// PostgreSQL's own bound.
@@ -55,7 +55,7 @@ pub enum Opened {
 }
 
 /// Reads up to and including the startup message. `input` keeps what the client sent after it. Errors are fatal.
-pub async fn open(socket: &mut TcpStream, input: &mut BytesMut) -> Result<Opened> {
+pub async fn open(socket: &mut Socket, input: &mut BytesMut) -> Result<Opened> {
     // Each kind of encryption may be asked for once.
     let (mut ssl, mut gss) = (false, false);
     loop {
@@ -100,7 +100,7 @@ pub async fn open(socket: &mut TcpStream, input: &mut BytesMut) -> Result<Opened
 }
 
 /// One length-prefixed packet without a type byte.
-async fn packet(socket: &mut TcpStream, input: &mut BytesMut) -> Result<Option<BytesMut>> {
+async fn packet(socket: &mut Socket, input: &mut BytesMut) -> Result<Option<BytesMut>> {
     loop {
         if input.len() >= 4 {
             let length = u32::from_be_bytes([input[0], input[1], input[2], input[3]]) as usize;

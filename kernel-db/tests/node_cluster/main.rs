@@ -24,6 +24,7 @@ mod retries;
 mod rollback;
 mod routes;
 mod schema;
+mod short_path;
 mod snapshots;
 mod space;
 mod strangers;

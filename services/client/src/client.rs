@@ -1,5 +1,9 @@
 //! The client: lanes to every partition, and the calls of the services.
 
+mod waiting;
+
+pub use waiting::Call;
+
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,7 +16,7 @@ use tokio_postgres::types::ToSql;
 use crate::answer::Rows;
 use crate::cache::{Cache, CacheStats, Kept, Miss, Question};
 use crate::cluster::{Cluster, Place, ServerKind, Topology};
-use crate::connection::{Params, lock};
+use crate::connection::Params;
 use crate::error::{Class, Error, Result};
 use crate::key::{OwnedKey, PartitionKey};
 use crate::lane::{Lane, Shared};
@@ -94,17 +98,6 @@ struct Inner {
     cache: Option<Arc<Cache>>,
 }
 
-/// Ends the wait of a call whose future is dropped, so that it takes nothing for a caller that is gone.
-struct HangUp<'a>(Option<&'a Lane>);
-
-impl Drop for HangUp<'_> {
-    fn drop(&mut self) {
-        if let Some(lane) = self.0 {
-            lane.hang_up();
-        }
-    }
-}
-
 /// Lanes by partition, several to each.
 struct Lanes {
     partitions: usize,
@@ -174,40 +167,6 @@ impl Client {
             .of_slot(slot)
             .query(sql, params, Repeatable::No)
             .await
-    }
-
-    /// As [`Client::call`], of a statement that may wait up to `wait` in the server (`wait_for_change`). It has a connection
-    /// to itself, since replies come in order; connections are kept for further waits. The deadline begins after `wait`.
-    ///
-    /// Dropping the future gives the call up: whether it took effect is not known then.
-    pub async fn call_waiting<'a>(
-        &self,
-        key: impl Into<PartitionKey<'a>>,
-        sql: &str,
-        params: Params<'_>,
-        wait: Duration,
-    ) -> Result<Vec<Row>> {
-        let key = key.into();
-        if wait.is_zero() {
-            return self.call(key, sql, params).await;
-        }
-        let partition = usize::from(key.slot()) % self.inner.calls.partitions;
-        let _permit = self.permit().await?;
-        let idle = {
-            let mut waiting = lock(&self.inner.waiting);
-            let found = waiting.iter().position(|(of, _)| *of == partition);
-            found.map(|at| waiting.swap_remove(at).1)
-        };
-        let lane = idle.unwrap_or_else(|| {
-            let place = Place::Partition(u32::try_from(partition).unwrap_or(0));
-            lane_of_calls(&self.inner.shared, place)
-        });
-        let mut unfinished = HangUp(Some(&lane));
-        let result = lane.query_waiting(sql, params, Repeatable::No, wait).await;
-        unfinished.0 = None;
-        drop(unfinished);
-        lock(&self.inner.waiting).push((partition, lane));
-        result
     }
 
     /// Runs one statement that does not write, on the partition of `key`. It sees every call acknowledged before.

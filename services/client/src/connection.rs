@@ -19,11 +19,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{NoTls, Row, SimpleQueryMessage, Statement};
+use tokio_postgres::{Row, SimpleQueryMessage, Statement};
 
 use crate::error::{Class, Error};
 use crate::retry::{Failure, classify};
 use crate::target::Endpoint;
+use crate::transport::{Connected, Transport};
 
 /// Prepared statements kept by a connection; a program with more texts than this prepares them again.
 const STATEMENTS_MAX: usize = 1024;
@@ -60,6 +61,7 @@ pub struct Connection {
     /// The number the server will give the next request; `None` when that is not known.
     next: Mutex<Option<u64>>,
     retired: AtomicBool,
+    flushes_last: AtomicBool,
     driver: tokio::task::AbortHandle,
 }
 
@@ -73,15 +75,9 @@ impl Connection {
         }
         let silent =
             |_| Failure::NotSent(Error::environment(format!("{endpoint} does not answer")));
-        let (client, driver) = tokio::time::timeout(OPEN_TIMEOUT, config.connect(NoTls))
-            .await
-            .map_err(silent)?
-            .map_err(|e| not_connected(endpoint, &e))?;
-        let driver = tokio::spawn(async move {
-            if let Err(error) = driver.await {
-                tracing::debug!(%error, "connection ended");
-            }
-        });
+        let transport = Transport::selected().map_err(Failure::Answered)?;
+        let opening = tokio::time::timeout(OPEN_TIMEOUT, transport.open(endpoint, &config));
+        let Connected { client, driver, .. } = opening.await.map_err(silent)??;
         Ok(Self {
             client,
             endpoint: endpoint.clone(),
@@ -89,6 +85,7 @@ impl Connection {
             statements: Mutex::default(),
             next: Mutex::new(session.map(|s| s.next)),
             retired: AtomicBool::new(false),
+            flushes_last: AtomicBool::new(false),
             driver: driver.abort_handle(),
         })
     }
@@ -140,6 +137,14 @@ impl Connection {
         });
         statements.insert(sql.into(), prepared.clone());
         Ok(prepared)
+    }
+
+    /// Asks the server, once, to send the results of pipelined calls together.
+    pub async fn flush_last(&self) {
+        if !self.flushes_last.swap(true, Ordering::Relaxed) {
+            // A server that refuses it sends each result alone, which is only slower.
+            let _ = Box::pin(self.batch("SET dbos.pipeline_flush = last")).await;
+        }
     }
 
     /// Forgets a statement that the server no longer knows.
@@ -294,7 +299,7 @@ fn is_encoding(error: &tokio_postgres::Error) -> bool {
     error.as_db_error().is_none() && !error.is_closed() && !is_io
 }
 
-fn not_connected(endpoint: &Endpoint, error: &tokio_postgres::Error) -> Failure {
+pub fn not_connected(endpoint: &impl std::fmt::Display, error: &tokio_postgres::Error) -> Failure {
     if let Some(answer) = error.as_db_error() {
         let class = classify(answer.code().code());
         let error = Error::from_server(class, answer);

@@ -9,6 +9,8 @@
 //! A server forgets the sessions that are unused for longest. A call that is the first to find that out takes a new session;
 //! one that was sent before under the old session is of unknown outcome.
 
+mod pair;
+
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -8,6 +8,7 @@
 //! * [`Options`]: connections, calls in flight, deadline. [`Stats`]: retries and reconnects so far, for benchmarks.
 //! * [`Client::read_cached`]: rows read by their whole primary keys stay in memory until somebody changes them;
 //!   [`Client::kept`] takes them from there at once.
+//! * [`Transport`]: a node on this machine is reached over its Unix socket, unless TCP is selected.
 //! * [`Error`] says which class it is: wrong request, try again (retries exhausted), outcome unknown.
 //! * [`local_postgres::LocalPostgres`]: a private PostgreSQL for tests and benchmarks.
 //!
@@ -38,10 +39,11 @@ mod stagger;
 mod target;
 #[doc(hidden)]
 pub mod testing;
+mod transport;
 
 pub use answer::Rows;
 pub use cache::{CacheStats, Kept};
-pub use client::{Client, Options, Stats, WAIT_FOR_CHANGE};
+pub use client::{Call, Client, Options, Stats, WAIT_FOR_CHANGE};
 pub use cluster::{Node, ServerKind, Topology};
 pub use connection::Params;
 pub use error::{Class, Error, Result};
@@ -52,3 +54,4 @@ pub use stagger::first_success;
 pub use target::Target;
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::{FromSql, ToSql};
+pub use transport::{Connected, Transport};

@@ -26,6 +26,9 @@ pub async fn run(args: BenchArgs) -> Result<()> {
         return crate::jobs::replay::run(&args, trace).await;
     }
     let kind = kind(&args)?;
+    if let Some(transport) = args.transport {
+        transport.select();
+    }
     bench::shorten_slices();
     // Before a private server is started: it must not be left behind.
     let mut interrupts = Interrupts::listen()?;
@@ -244,6 +247,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
         "receivers" => idle || matches!(round, Some(Shape::FanOut | Shape::AllToAll)),
         "accounts" => txn || args.kind == BenchKind::Read,
         "connections" => !workflow && peer.is_none_or(|name| name.starts_with("etcd")),
+        "transport" => peer.is_none_or(|name| name.starts_with("grpc")),
         _ => txn,
     };
     let given = [
@@ -259,6 +263,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
         ("accounts", args.accounts.is_some()),
         ("connections", args.connections.is_some()),
         ("multi-partition", args.multi_partition.is_some()),
+        ("transport", args.transport.is_some()),
         ("hot", args.hot),
         ("stored", args.stored.is_some()),
     ];

@@ -30,7 +30,7 @@ pub(super) fn pids_of(node: u64) -> RangeInclusive<i32> {
 
 impl Connection {
     pub(super) fn terminate(&self) {
-        for flag in self.running.borrow().iter().filter_map(|f| f.upgrade()) {
+        for flag in self.flags().iter().filter_map(|f| f.upgrade()) {
             flag.store(true, Ordering::Relaxed);
         }
         self.info.activity.terminate();

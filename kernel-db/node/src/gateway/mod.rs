@@ -11,6 +11,7 @@ mod cluster_store;
 mod cluster_view;
 mod contexts;
 mod databases;
+mod direct;
 mod leader;
 mod listeners;
 mod members;
@@ -24,7 +25,7 @@ mod system;
 mod target;
 mod txn;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::{Rc, Weak};
@@ -60,25 +61,33 @@ struct Connection {
     /// Its explicit transaction, which may have a catalogue of its own.
     block: RefCell<Weak<RefCell<Option<txn::OpenTxn>>>>,
     locks: txn::SessionLocks,
-    /// Flags of what runs, the oldest first.
+    calls: Rc<direct::Calls>,
+    /// Read it through `flags`.
     running: RefCell<Vec<sync::Weak<AtomicBool>>>,
 }
 
 impl Connection {
+    /// The cancel flags of what runs, the oldest first.
+    fn flags(&self) -> RefMut<'_, Vec<sync::Weak<AtomicBool>>> {
+        let mut running = self.running.borrow_mut();
+        let capacity = running.capacity();
+        self.calls.report_flags(&mut running);
+        if running.len() >= capacity {
+            running.retain(|flag| flag.strong_count() > 0);
+        }
+        running
+    }
+
     /// A statement's own, set to end it.
     fn flag(&self) -> Arc<AtomicBool> {
         let flag = Arc::default();
-        let mut running = self.running.borrow_mut();
-        if running.len() == running.capacity() {
-            running.retain(|flag| flag.strong_count() > 0);
-        }
-        running.push(Arc::downgrade(&flag));
+        self.flags().push(Arc::downgrade(&flag));
         flag
     }
 
     /// Ends the statement that runs, the oldest; as in PostgreSQL, what was sent behind it is run.
     fn cancel(&self) {
-        let running = self.running.borrow();
+        let running = self.flags();
         let mut flags = running.iter().filter_map(sync::Weak::upgrade);
         // A thread may still be on its way out of one that was given up before.
         if let Some(flag) = flags.find(|flag| !flag.load(Ordering::Relaxed)) {
@@ -202,9 +211,11 @@ impl Gateway {
     fn connection(&self, info: &Rc<ConnInfo>) -> Rc<Connection> {
         let mut connections = self.connections.borrow_mut();
         let new = || {
+            let order = Rc::default();
             Rc::new(Connection {
                 info: Rc::clone(info),
-                order: Rc::default(),
+                calls: direct::Calls::new(self.this.clone(), Rc::clone(info), Rc::clone(&order)),
+                order,
                 block: RefCell::default(),
                 locks: txn::SessionLocks::default(),
                 running: RefCell::default(),
@@ -343,6 +354,10 @@ impl Backend for Gateway {
         self.submit_transaction(conn, txn, number)
     }
 
+    fn direct_calls(&self, conn: &Rc<ConnInfo>) -> Option<Rc<dyn pg::DirectCalls>> {
+        Some(Rc::clone(&self.connection(conn).calls) as _)
+    }
+
     fn begin(&self, conn: &Rc<ConnInfo>, mode: BlockMode) -> Result<Rc<dyn Block>> {
         Ok(self.begin_block(conn, mode))
     }
@@ -367,7 +382,9 @@ impl Backend for Gateway {
 
     fn disconnected(&self, conn: &Rc<ConnInfo>) {
         self.unlock_all(conn);
-        self.connections.borrow_mut().remove(&conn.pid);
+        if let Some(connection) = self.connections.borrow_mut().remove(&conn.pid) {
+            connection.calls.close();
+        }
         if conn.scope().temp.is_some() {
             self.databases.sweep.notify_one();
         }

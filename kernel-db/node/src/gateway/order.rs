@@ -9,7 +9,7 @@
 //! refuses it if that has not run there.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeBounds;
 use std::rc::Rc;
 
@@ -26,8 +26,7 @@ pub struct Order {
     placed: Cell<u64>,
     /// The newest that had a place and is finished.
     finished: Cell<u64>,
-    next: Cell<u64>,
-    open: RefCell<BTreeMap<u64, Stage>>,
+    open: RefCell<Open>,
     /// Those that are held or tried again.
     waiting: RefCell<BTreeSet<u64>>,
     /// Whoever waits until nothing older does, or is open.
@@ -36,6 +35,45 @@ pub struct Order {
     overtaken: Sleepers,
     /// When a leader last answered one of them.
     answered: Cell<Option<Instant>>,
+}
+
+/// The stages of the open transactions, by number. The oldest is always at the front.
+#[derive(Default)]
+struct Open {
+    /// The number of transactions before the front. Numbers start at 1.
+    dropped: u64,
+    /// `None`: finished.
+    stages: VecDeque<Option<Stage>>,
+}
+
+impl Open {
+    /// Returns the new transaction's number.
+    fn push(&mut self, stage: Stage) -> u64 {
+        self.stages.push_back(Some(stage));
+        self.dropped + self.stages.len() as u64
+    }
+
+    fn get(&self, number: u64) -> Option<Stage> {
+        let index = number.checked_sub(self.dropped + 1)?;
+        *self.stages.get(index as usize)?
+    }
+
+    /// Changes the stage of an open transaction, and returns the old one.
+    fn replace(&mut self, number: u64, stage: Option<Stage>) -> Option<Stage> {
+        let index = (number - self.dropped - 1) as usize;
+        let before = std::mem::replace(&mut self.stages[index], stage);
+        while self.stages.front() == Some(&None) {
+            self.stages.pop_front();
+            self.dropped += 1;
+        }
+        before
+    }
+
+    /// The stages before the open transaction `number`.
+    fn before(&self, number: u64) -> impl Iterator<Item = Stage> {
+        let count = (number - self.dropped - 1) as usize;
+        self.stages.iter().take(count).flatten().copied()
+    }
 }
 
 /// Transactions that wait, each woken alone: thousands may be held at once.
@@ -80,7 +118,6 @@ impl Default for Order {
             pipeline: rand::random(),
             placed: Cell::new(0),
             finished: Cell::new(0),
-            next: Cell::new(1),
             open: RefCell::default(),
             waiting: RefCell::default(),
             turns: Sleepers::default(),
@@ -92,16 +129,20 @@ impl Default for Order {
 
 impl Order {
     pub fn enter(self: &Rc<Self>) -> Ticket {
-        let number = self.next.get();
-        self.next.set(number + 1);
         let ticket = Ticket {
             order: Rc::clone(self),
-            number,
+            number: self.open.borrow_mut().push(Stage::Submitted),
             asks_nobody: Cell::new(false),
         };
-        let waits = !self.waiting.borrow().is_empty();
-        ticket.set(if waits { Stage::Held } else { Stage::Submitted });
+        if self.holds_new_ones() {
+            ticket.set(Stage::Held);
+        }
         ticket
+    }
+
+    /// True if a transaction that enters now must wait for its turn.
+    pub fn holds_new_ones(&self) -> bool {
+        !self.waiting.borrow().is_empty()
     }
 }
 
@@ -112,7 +153,7 @@ impl Ticket {
     }
 
     fn stage(&self) -> Option<Stage> {
-        self.order.open.borrow().get(&self.number).copied()
+        self.order.open.borrow().get(self.number)
     }
 
     /// For the attempt that is sent now, behind the one that was sent before.
@@ -201,7 +242,7 @@ impl Ticket {
 
     async fn until_oldest(&self) {
         let open = &self.order.open;
-        let is_oldest = || open.borrow().range(..self.number).next().is_none();
+        let is_oldest = || open.borrow().before(self.number).next().is_none();
         self.order.turns.until(self.number, is_oldest).await;
     }
 
@@ -212,8 +253,8 @@ impl Ticket {
 
     fn is_behind_placed(&self) -> bool {
         let open = self.order.open.borrow();
-        open.range(..self.number)
-            .any(|(_, stage)| *stage == Stage::Placed)
+        let mut before = open.before(self.number);
+        before.any(|stage| stage == Stage::Placed)
     }
 
     fn set(&self, stage: Stage) {
@@ -223,14 +264,15 @@ impl Ticket {
 
 impl Order {
     fn set(&self, number: u64, stage: Stage) {
-        let before = self.open.borrow_mut().insert(number, stage);
+        let before = self.open.borrow_mut().replace(number, Some(stage));
         self.changed(number, before, Some(stage));
     }
 
     fn newest_placed(&self) -> Option<u64> {
         let open = self.open.borrow();
-        let placed = |(number, stage): (&u64, &Stage)| (*stage == Stage::Placed).then_some(*number);
-        open.iter().rev().find_map(placed)
+        let placed = |stage: &Option<Stage>| *stage == Some(Stage::Placed);
+        let index = open.stages.iter().rposition(placed)?;
+        Some(open.dropped + 1 + index as u64)
     }
 
     /// The stage of transaction `number` was `before` and is `now`; none if it is not open.
@@ -279,7 +321,7 @@ impl Drop for Ticket {
         for sleepers in [&order.turns, &order.overtaken] {
             sleepers.0.borrow_mut().remove(&self.number);
         }
-        let before = order.open.borrow_mut().remove(&self.number);
+        let before = order.open.borrow_mut().replace(self.number, None);
         if before == Some(Stage::Placed) {
             order.finished.set(order.finished.get().max(self.number));
         }
@@ -290,7 +332,7 @@ impl Drop for Ticket {
 impl Drop for Held {
     fn drop(&mut self) {
         // Its ticket may be gone.
-        let is_open = self.order.open.borrow().contains_key(&self.number);
+        let is_open = self.order.open.borrow().get(self.number).is_some();
         if is_open {
             self.order.set(self.number, self.stage);
         }
@@ -359,7 +401,7 @@ mod tests {
         let e = order.enter();
         assert!(!e.is_held(), "the connection is pipelined again");
         drop((c, d, e));
-        assert!(order.open.borrow().is_empty() && order.waiting.borrow().is_empty());
+        assert!(order.open.borrow().stages.is_empty() && order.waiting.borrow().is_empty());
     }
 
     #[test]
@@ -375,7 +417,7 @@ mod tests {
         let held = b.hold_back();
         drop((a, b));
         drop(held);
-        assert!(order.open.borrow().is_empty() && order.waiting.borrow().is_empty());
+        assert!(order.open.borrow().stages.is_empty() && order.waiting.borrow().is_empty());
     }
 
     #[test]

@@ -113,7 +113,7 @@ impl Gateway {
         async move { gateway.finish(txn, first, ticket).await.map_err(failed) }.boxed_local()
     }
 
-    async fn finish(
+    pub(super) async fn finish(
         self: Rc<Self>,
         mut txn: Rc<Txn>,
         first: Option<Attempt>,
@@ -314,7 +314,16 @@ impl Gateway {
     }
 
     fn newest_plan(&self, bound: &Bound, described: &Described) -> Result<Arc<Plan>> {
-        let (plan, catalog) = (plan_of(bound)?, self.catalog.borrow());
+        self.in_newest_catalog(plan_of(bound)?, described)
+    }
+
+    /// The plan of the same statement in this node's catalogue.
+    pub(super) fn in_newest_catalog(
+        &self,
+        plan: Arc<Plan>,
+        described: &Described,
+    ) -> Result<Arc<Plan>> {
+        let catalog = self.catalog.borrow();
         match plan.catalog.is_same(&catalog) {
             true => Ok(plan),
             false => self.current_shape(&plan, &catalog, described),
@@ -450,7 +459,7 @@ fn is_recoverable(error: &Error) -> bool {
 }
 
 /// On the core nobody takes locks one by one, so nobody could stop waiting for one.
-fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> bool {
+pub(super) fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> bool {
     lock_wait.is_some() && plans.iter().any(|plan| plan.prepared.writes())
 }
 
@@ -479,7 +488,7 @@ pub(super) fn in_order(
 }
 
 /// What the client is told of a transaction that failed.
-fn failed(error: Error) -> Failed {
+pub(super) fn failed(error: Error) -> Failed {
     // Results that cannot be read are left out: what counts is the error.
     let before = error
         .before()

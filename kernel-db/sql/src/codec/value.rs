@@ -213,6 +213,17 @@ pub fn take(whole: &Bytes, rest: &mut &[u8]) -> Option<Value> {
     take_nested(whole, rest, 0)
 }
 
+/// Takes a `text`, or a `bytea` if `or_bytea`, without copying it. Any other value stays in `rest`.
+pub fn take_borrowed<'r>(rest: &mut &'r [u8], or_bytea: bool) -> Option<&'r [u8]> {
+    let (&tag, mut tail) = rest.split_first()?;
+    if tag != tag::TEXT && !(or_bytea && tag == tag::BYTEA) {
+        return None;
+    }
+    let bytes = take_bytes(&mut tail)?;
+    *rest = tail;
+    Some(bytes)
+}
+
 /// Takes what [`put_all`] wrote.
 pub fn take_all(whole: &Bytes, rest: &mut &[u8]) -> Option<Vec<Value>> {
     take_list(whole, rest, 0)

@@ -79,6 +79,9 @@ pub static DEFINITIONS: &[Definition] = &[
     reported(free("client_encoding", "UTF8", "string", encoding)),
     free("client_min_messages", "notice", "enum", min_messages),
     reported(free("DateStyle", "ISO, MDY", "string", date_style_setting)),
+    free("dbos.pipeline_flush", "each", "enum", |v| {
+        only(v, &["each", "last"])
+    }),
     free("dbos.pipeline_order", "connection", "enum", |v| {
         only(v, &["connection", "partition"])
     }),

@@ -193,6 +193,13 @@ impl LocalPostgres {
         format!("postgres://postgres@127.0.0.1:{}/postgres", self.port)
     }
 
+    /// As [`Self::url`], over the server's Unix socket.
+    pub fn socket_url(&self) -> String {
+        let bytes = self.dir.as_os_str().as_encoded_bytes().iter();
+        let host: String = bytes.map(|byte| format!("%{byte:02X}")).collect();
+        format!("postgres://postgres@{host}:{}/postgres", self.port)
+    }
+
     /// The server's port on 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.port

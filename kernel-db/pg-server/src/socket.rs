@@ -1,0 +1,234 @@
+//! The sockets that clients connect to: a TCP port and, beside it, a Unix socket.
+//!
+//! The Unix socket has PostgreSQL's name, `DIRECTORY/.s.PGSQL.PORT`. A directory that starts with
+//! `@` is in Linux's abstract namespace. Such a socket is no file: it disappears with its process,
+//! and it reaches exactly the processes that the loopback port reaches.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio_util::either::Either;
+
+use kernel_base::error::{Error, Result};
+
+/// The size of `sockaddr_un::sun_path`, less its terminator.
+const PATH_BYTES_MAX: usize = 107;
+
+/// The ParameterStatus that offers the Unix socket to a TCP client. Its value is the TCP address,
+/// the id of this process and the socket's name, separated by spaces.
+pub(super) const OFFER: &str = "dbos.unix_socket";
+
+/// Accepts clients.
+pub struct Listener {
+    tcp: TcpListener,
+    unix: Option<Unix>,
+}
+
+struct Unix {
+    listener: UnixListener,
+    /// The value of [`OFFER`].
+    offer: String,
+    /// `None` in the abstract namespace.
+    file: Option<PathBuf>,
+}
+
+impl From<TcpListener> for Listener {
+    fn from(tcp: TcpListener) -> Self {
+        Self { tcp, unix: None }
+    }
+}
+
+impl Listener {
+    /// Also listens on a Unix socket in `directory`, unless that is empty.
+    ///
+    /// It is an error if a socket file cannot be created. A taken abstract name only gives a
+    /// warning, because a node with the same port on another loopback address may hold it.
+    pub fn with_unix_socket(mut self, directory: &str) -> Result<Self> {
+        if directory.is_empty() {
+            return Ok(self);
+        }
+        let bound = (self.tcp.local_addr()).and_then(|address| Unix::bind(directory, address));
+        match bound {
+            Ok(unix) => self.unix = Some(unix),
+            Err(error) if directory.starts_with('@') && error.kind() == ErrorKind::AddrInUse => {
+                tracing::warn!(directory, "the Unix socket is taken, so clients use TCP");
+            }
+            Err(error) => {
+                let message = format!("cannot listen on a Unix socket in {directory}: {error}");
+                return Err(Error::new("58000", message)
+                    .hint("change socket_directory, or make it empty to use TCP only"));
+            }
+        }
+        Ok(self)
+    }
+
+    /// See [`OFFER`].
+    pub(super) fn offer(&self) -> Option<String> {
+        self.unix.as_ref().map(|unix| unix.offer.clone())
+    }
+
+    /// The next client and its address, which is `[local]` on the Unix socket. Cancel-safe.
+    pub async fn accept(&self) -> io::Result<(Socket, String)> {
+        let unix = async {
+            match &self.unix {
+                Some(unix) => unix.listener.accept().await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            accepted = unix => Ok((Socket::Unix(accepted?.0), "[local]".to_owned())),
+            accepted = self.tcp.accept() => {
+                let (stream, peer) = accepted?;
+                // Replies are written whole, so there is nothing to wait for.
+                if let Err(error) = stream.set_nodelay(true) {
+                    tracing::debug!(%error, %peer, "cannot set TCP_NODELAY");
+                }
+                Ok((Socket::Tcp(stream), peer.to_string()))
+            }
+        }
+    }
+}
+
+impl Unix {
+    fn bind(directory: &str, address: SocketAddr) -> io::Result<Self> {
+        let name = format!("{directory}/.s.PGSQL.{}", address.port());
+        if name.len() > PATH_BYTES_MAX {
+            let message = format!(
+                "its path has {} bytes; the limit is {PATH_BYTES_MAX}",
+                name.len()
+            );
+            return Err(io::Error::other(message));
+        }
+        let (listener, file) = match name.strip_prefix('@') {
+            Some(name) => (UnixListener::bind(format!("\0{name}"))?, None),
+            None if name.starts_with('/') => (bind_file(&name)?, Some(PathBuf::from(&name))),
+            None => return Err(io::Error::other("the directory must start with / or @")),
+        };
+        Ok(Self {
+            listener,
+            offer: format!("{address} {} {name}", std::process::id()),
+            file,
+        })
+    }
+}
+
+/// Replaces a socket that a killed process has left, and nothing else.
+fn bind_file(path: &str) -> io::Result<UnixListener> {
+    let is_socket = std::fs::symlink_metadata(path).is_ok_and(|file| file.file_type().is_socket());
+    let is_refused = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
+    if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_refused) {
+        std::fs::remove_file(path)?;
+    }
+    let listener = UnixListener::bind(path)?;
+    // Every local user reaches the TCP port too. The directory's permissions can restrict access.
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o777))?;
+    Ok(listener)
+}
+
+impl Drop for Unix {
+    fn drop(&mut self) {
+        if let Some(file) = &self.file {
+            // The next start replaces a socket that could not be removed.
+            let _ = std::fs::remove_file(file);
+        }
+    }
+}
+
+/// One client's connection.
+pub enum Socket {
+    Tcp(TcpStream),
+    Unix(UnixStream),
+}
+
+pub(super) type ReadHalf<'a> =
+    Either<tokio::net::tcp::ReadHalf<'a>, tokio::net::unix::ReadHalf<'a>>;
+pub(super) type WriteHalf<'a> =
+    Either<tokio::net::tcp::WriteHalf<'a>, tokio::net::unix::WriteHalf<'a>>;
+
+impl Socket {
+    pub(super) fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
+        match self {
+            Self::Tcp(stream) => {
+                let (read, write) = stream.split();
+                (Either::Left(read), Either::Left(write))
+            }
+            Self::Unix(stream) => {
+                let (read, write) = stream.split();
+                (Either::Right(read), Either::Right(write))
+            }
+        }
+    }
+
+    pub(super) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(stream) => stream.try_write(bytes),
+            Self::Unix(stream) => stream.try_write(bytes),
+        }
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().split().0).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.get_mut().split().1).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().split().1).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().split().1).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn bind(directory: &std::path::Path) -> io::Result<Unix> {
+        Unix::bind(directory.to_str().unwrap(), ([127, 0, 0, 1], 5440).into())
+    }
+
+    #[tokio::test]
+    async fn only_a_dead_socket_file_is_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(".s.PGSQL.5440");
+        drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
+        let live = bind(directory.path()).unwrap();
+        let error = bind(directory.path()).err().unwrap();
+        assert_eq!(error.kind(), ErrorKind::AddrInUse);
+        UnixStream::connect(&path).await.unwrap();
+        drop(live);
+        assert!(!path.exists());
+        std::fs::write(&path, "data").unwrap();
+        assert!(bind(directory.path()).is_err());
+        assert_eq!(std::fs::read(&path).unwrap(), b"data");
+    }
+
+    #[test]
+    fn a_bad_directory_is_refused_with_the_cause() {
+        let cause = |directory: &str| bind(directory.as_ref()).err().unwrap().to_string();
+        assert!(cause(&"/x".repeat(50)).contains("the limit is 107"));
+        assert!(cause("relative").contains("must start with / or @"));
+    }
+}
