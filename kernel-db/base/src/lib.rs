@@ -8,6 +8,7 @@
 //! * [`notifications`]: the log of committed notifications.
 //! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
+//! * [`shared`]: copies of short byte strings.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
 pub mod clock;
@@ -18,6 +19,7 @@ pub mod notifications;
 pub mod schema_version;
 pub mod scratch;
 pub mod sequence;
+pub mod shared;
 pub mod transaction;
 pub mod unsent;
 

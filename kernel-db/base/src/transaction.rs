@@ -10,6 +10,7 @@ use crate::error::{Error, Result};
 use crate::locks::{LockMode, WaitPolicy};
 use crate::scratch::ScratchFile;
 use crate::sequence::{Position, SequenceRow, Series};
+use crate::shared;
 
 /// Number of slots that partition keys are spread over; partitions own slots.
 pub const SLOTS: u16 = 1024;
@@ -61,6 +62,26 @@ pub trait Store {
     }
     fn put_new_at(&mut self, key: Bytes, value: Bytes, _slot: Option<Slot>) -> Result<()> {
         self.put_new(key, value)
+    }
+    /// `put_at`, or `put_new_at` if `is_new`, with a key that the caller keeps.
+    fn put_row(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>, is_new: bool) -> Result<()> {
+        match is_new {
+            true => self.put_new_at(shared::copy(key), row, slot),
+            false => self.put_at(shared::copy(key), row, slot),
+        }
+    }
+    /// Writes a row unless its key is taken. False if it is.
+    fn insert(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>) -> Result<bool> {
+        let is_free = self.get_to_write(key, slot)?.is_none();
+        if is_free {
+            self.put_row(key, row, slot, true)?;
+        }
+        Ok(is_free)
+    }
+    /// True for the rows of one partition at its leader. Transactions run there one after another, a
+    /// read needs no request, and slots are ignored.
+    fn is_overlay(&self) -> bool {
+        false
     }
     fn delete_at(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<()> {
         self.delete(key)

@@ -5,15 +5,17 @@
 //! it touches.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use sqlparser::ast;
 
 use super::bind::Binder;
 use super::catalog::{Catalog, Dependencies, Flag, Key};
 use super::ddl::DdlPlan;
-use super::exec::{Done, ExecCtx, Outcome, SystemTables};
+use super::exec::compiled::{self, Rows};
+use super::exec::{self, Done, ExecCtx, Notice, Outcome, SystemTables};
 use super::plan::{Expr, Origin, Plan, Routing};
 use super::{DataType, Value};
 use kernel_base::context::SettingChange;
@@ -147,6 +149,8 @@ pub struct Prepared {
     pub dependencies: Dependencies,
     pub(super) ddl: Option<Box<DdlPlan>>,
     pub(super) plan: Plan,
+    /// Made at the first run. None if `plan` has no compiled form.
+    pub(super) code: OnceLock<Option<Box<compiled::Statement>>>,
     pub(super) variants: Option<Box<crate::variants::Variants>>,
     pub(super) routing: Routing,
     pub(super) writes: bool,
@@ -165,6 +169,8 @@ pub struct Prepared {
 pub struct PreparedExpr {
     pub data_type: DataType,
     pub(super) expr: Expr,
+    /// Made at the first evaluation.
+    pub(super) code: OnceLock<compiled::Expression>,
     pub(super) routing: Routing,
     pub(super) writes: bool,
 }
@@ -369,13 +375,24 @@ impl Prepared {
         self.check_target(ctx).map(|()| outcome)
     }
 
-    #[inline]
+    /// Runs as the only statement of a transaction, which it ends. Returns the encoded outcome.
+    pub(super) fn run_to_reply(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Bytes> {
+        if self.as_of.is_some() || self.ddl.is_some() || self.variants.is_some() {
+            let outcome = self.run_alone(ctx, params)?;
+            return exec::before_commit(ctx).map(|()| exec::reply::encode(&[outcome]));
+        }
+        let rows = self.run_first::<Rows>(usize::MAX, ctx, params);
+        let (rows, notices) = take_notices(ctx, rows)?;
+        exec::before_commit(ctx).map(|()| exec::reply::encode_one(rows, &notices))
+    }
+
     fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
-        let variant = self
-            .variants
-            .as_ref()
-            .and_then(|all| all.plan(self, params));
-        super::exec::run_plan(variant.as_deref().unwrap_or(&self.plan), ctx, params)
+        let variant = (self.variants.as_ref()).and_then(|all| all.plan(self, params));
+        let done = match variant {
+            Some(plan) => exec::run_plan(&plan, ctx, params, usize::MAX),
+            None => self.run_either(usize::MAX, ctx, params),
+        };
+        done.map(Done::into_outcome)
     }
 
     /// As `run`, without a command tag: statements inside of functions.
@@ -383,19 +400,36 @@ impl Prepared {
         self.run_first(usize::MAX, ctx, params)
     }
 
-    /// As `run_quiet`, for a caller who looks at the first `rows_max` rows of a query only.
-    pub(super) fn run_first(
+    /// As `run_quiet`, for a caller who looks at the first `rows_max` rows of a query only. `T` is
+    /// the form in which it wants them.
+    #[inline]
+    pub(super) fn run_first<T: From<Rows> + From<Done>>(
         &self,
         rows_max: usize,
         ctx: &mut ExecCtx<'_>,
         params: &[Value],
-    ) -> Result<Done> {
-        match &self.ddl {
-            Some(ddl) => ddl.run(ctx, params).map(|tag| Done::of_ddl(&tag)),
-            None => {
-                let done = super::exec::run_quiet(&self.plan, ctx, params, rows_max)?;
-                self.check_target(ctx).map(|()| done)
+    ) -> Result<T> {
+        if let Some(ddl) = &self.ddl {
+            return ddl.run(ctx, params).map(|tag| Done::of_ddl(&tag).into());
+        }
+        let done = self.run_either(rows_max, ctx, params)?;
+        self.check_target(ctx).map(|()| done)
+    }
+
+    /// Runs the compiled form if it can run here, and otherwise the plan.
+    #[inline]
+    fn run_either<T: From<Rows> + From<Done>>(
+        &self,
+        rows_max: usize,
+        ctx: &mut ExecCtx<'_>,
+        params: &[Value],
+    ) -> Result<T> {
+        let compile = || compiled::Statement::compile(&self.plan).map(Box::new);
+        match ctx.is_overlay.then(|| self.code.get_or_init(compile)) {
+            Some(Some(code)) if code.can_run(ctx) => {
+                code.run(&self.plan, ctx, params, rows_max).map(T::from)
             }
+            _ => exec::run_plan(&self.plan, ctx, params, rows_max).map(T::from),
         }
     }
 
@@ -422,22 +456,30 @@ impl Prepared {
 }
 
 fn with_notices(ctx: &mut ExecCtx<'_>, outcome: Result<Outcome>) -> Result<Outcome> {
+    take_notices(ctx, outcome).map(|(outcome, notices)| Outcome { notices, ..outcome })
+}
+
+/// Ends a statement: its notices and changes of settings leave `ctx`.
+#[inline]
+fn take_notices<T>(ctx: &mut ExecCtx<'_>, result: Result<T>) -> Result<(T, Vec<Notice>)> {
     let mut notices = std::mem::take(&mut ctx.notices);
-    match outcome {
-        Ok(outcome) => {
+    match result {
+        Ok(result) => {
             if let Some(context) = ctx.env.context.as_mut().filter(|c| !c.changes.is_empty()) {
                 let changes = Arc::make_mut(context).changes.drain(..);
                 notices.extend(changes.map(SettingChange::into_notice));
             }
-            Ok(Outcome { notices, ..outcome })
+            Ok((result, notices))
         }
         Err(error) => Err(error.said(notices)),
     }
 }
 
 impl PreparedExpr {
+    #[inline]
     pub fn eval(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Value> {
-        super::exec::eval_expr(&self.expr, ctx, params)
+        let compile = || compiled::Expression::compile(&self.expr);
+        self.code.get_or_init(compile).eval(ctx, params)
     }
 
     pub fn routing(&self) -> &Routing {

@@ -136,9 +136,7 @@ impl SqlTransaction {
         );
         // One alone needs no list.
         if let [(only, params)] = &self.statements[..] {
-            let outcome = only.run_alone(&mut ctx, params)?;
-            before_commit(&mut ctx)?;
-            return Ok(Outcomes::encode(&[outcome]));
+            return only.run_to_reply(&mut ctx, params);
         }
         let mut outcomes = Vec::with_capacity(self.statements.len());
         for (statement, params) in &self.statements {

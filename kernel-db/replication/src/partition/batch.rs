@@ -75,7 +75,21 @@ pub struct Stamp {
     pub floor: u64,
 }
 
+/// The most replies, and bytes of them, that a new batch reserves room for.
+const HELD_RESERVED_MAX: usize = 256;
+const SESSIONS_RESERVED_BYTES_MAX: usize = 16 << 10;
+
 impl Batch {
+    /// Leaves an empty batch with room for as much as this one has.
+    pub fn take(&mut self) -> Self {
+        let next = Self {
+            held: Vec::with_capacity(self.held.len().min(HELD_RESERVED_MAX)),
+            sessions: Vec::with_capacity(self.sessions.len().min(SESSIONS_RESERVED_BYTES_MAX)),
+            ..Self::default()
+        };
+        std::mem::replace(self, next)
+    }
+
     pub fn add_outcome(&mut self, session: u128, number: u64, outcome: &Outcome) {
         let (tag, reply) = outcome.parts();
         self.bytes += reply.len() + 32;

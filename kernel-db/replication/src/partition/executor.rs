@@ -436,7 +436,7 @@ impl<S: StateStore> Executor<S> {
         self.changes.closed(ts, &ops, &sections);
         self.doubt.sealed(index, ts);
         (self.close_first, self.deferred) = (false, 0);
-        let mut batch = std::mem::take(&mut self.batch);
+        let mut batch = self.batch.take();
         batch.stamp(ts);
         let stamp = Stamp { ts, ceiling, floor };
         let data = batch.encode(&stamp, ops, sections, &named);

@@ -59,8 +59,8 @@ mod write;
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use sqlparser::ast::{self, Statement};
 use sqlparser::tokenizer::Span;
@@ -226,6 +226,7 @@ pub fn prepare_expression(
     Ok(PreparedExpr {
         data_type,
         expr,
+        code: OnceLock::new(),
         routing,
         writes: writes || binder.writes,
     })
@@ -378,6 +379,7 @@ impl<'a> Binder<'a> {
             version: self.catalog.version,
             catalog: Arc::clone(self.catalog),
             plan,
+            code: OnceLock::new(),
             variants: text.and_then(|text| Variants::of(text, decisive)),
             routing,
             writes,

@@ -65,6 +65,29 @@ pub fn encode_into(out: &mut Vec<u8>, values: &[Value]) -> Result<()> {
     Ok(())
 }
 
+/// Appends the row `stored`, with the fields in `changed` (ascending) taken from `values`.
+pub fn patch(out: &mut Vec<u8>, stored: &[u8], changed: &[usize], values: &[Value]) -> Result<()> {
+    let (mut rest, mut next) = (stored, 0);
+    for &column in changed {
+        let (kept, mut missing) = (rest, 0);
+        for _ in next..column {
+            match rest.is_empty() {
+                true => missing += 1,
+                false => skip_field(&mut rest)?,
+            }
+        }
+        out.extend_from_slice(&kept[..kept.len() - rest.len()]);
+        out.resize(out.len() + missing, tag::NULL);
+        if !rest.is_empty() {
+            skip_field(&mut rest)?;
+        }
+        encode_into(out, &values[column..=column])?;
+        next = column + 1;
+    }
+    out.extend_from_slice(rest);
+    Ok(())
+}
+
 /// Most bytes that these values take as a row.
 pub fn length_max(values: &[Value]) -> usize {
     let one = |value: &Value| match value {
@@ -176,7 +199,9 @@ pub fn skip_field(rest: &mut &[u8]) -> Result<()> {
     Ok(())
 }
 
-fn decode_column(row: &Bytes, rest: &mut &[u8], data_type: DataType) -> Result<Value> {
+/// Removes one field from the front of `rest`, which is a part of `row`.
+#[inline]
+pub fn decode_column(row: &Bytes, rest: &mut &[u8], data_type: DataType) -> Result<Value> {
     let [tag] = take::<1>(rest)?;
     let int = match tag {
         tag::NULL => return Ok(Value::Null),
@@ -286,6 +311,26 @@ mod tests {
                     prop_assert_eq!(found, expected.collect::<Vec<_>>());
                 }
             }
+        }
+
+        #[test]
+        fn a_patched_row_has_the_changed_fields_and_keeps_the_others(
+            columns in prop::collection::vec((column(), any::<bool>()), 1..8),
+            length in 0..8_usize,
+        ) {
+            let types: Vec<_> = columns.iter().map(|((data_type, _), _)| *data_type).collect();
+            let values: Vec<_> = columns.iter().map(|((_, value), _)| value.clone()).collect();
+            let changed: Vec<_> = (0..columns.len()).filter(|at| columns[*at].1).collect();
+            // The stored row is shorter than its table, and has a text in each changed field.
+            let mut expected = values.clone();
+            expected.truncate(length);
+            let mut old = expected.clone();
+            changed.iter().filter(|at| **at < length).for_each(|at| old[*at] = "old".into());
+            expected.resize(values.len(), Value::Null);
+            changed.iter().for_each(|at| expected[*at] = values[*at].clone());
+            let mut new = Vec::new();
+            patch(&mut new, &encode(&old).unwrap(), &changed, &values).unwrap();
+            prop_assert_eq!(decode(&new.into(), &types).unwrap(), expected);
         }
 
         #[test]

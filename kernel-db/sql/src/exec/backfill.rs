@@ -37,7 +37,7 @@ pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Op
         };
         if entry
             .rival(ctx.store)?
-            .is_some_and(|(key, _)| key != entry.key)
+            .is_some_and(|(key, _)| key != *entry.key)
         {
             return Err(entries::unique_key(&rules, index, row, ctx)?.is_duplicated());
         }

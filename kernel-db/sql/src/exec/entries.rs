@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use super::arena::Pooled;
 use super::eval::eval;
 use super::truth::truth;
 use super::violations::UniqueKey;
@@ -18,7 +19,7 @@ use kernel_base::transaction::{Scan, Slot, Store};
 
 /// A row's entry in one index.
 pub(super) struct Entry {
-    pub key: Vec<u8>,
+    pub key: Pooled<u8>,
     /// The offset in `key` at which the row's primary key begins.
     begins: usize,
     pub slot: Option<Slot>,
@@ -50,7 +51,7 @@ impl Entry {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Option<Self>> {
         let table = &rules.table;
-        let mut key = keys::start(table.id, index.id);
+        let mut key = keys::pooled(table.id, index.id);
         let mut has_null = false;
         let mut append = |value: &Value, desc: bool| {
             has_null |= value.is_null();
@@ -104,13 +105,13 @@ impl Entry {
 
     pub fn put(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let value = self.value(ctx)?;
-        ctx.put(self.key.into(), value, self.slot)
+        ctx.put(&self.key, value, self.slot)
     }
 
     /// Writes the entry of a new row. It ends with the row's primary key, so it is new too.
     pub fn put_new(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let value = self.value(ctx)?;
-        ctx.put_new(self.key.into(), value, self.slot)
+        ctx.put_new(&self.key, value, self.slot)
     }
 
     /// The stored entry that has the same values, if they must be unique. Other transactions that
@@ -119,8 +120,9 @@ impl Entry {
         if !self.exclusive {
             return Ok(None);
         }
-        let mut found = Vec::new();
-        store.scan_to_write(self.rivals(&keys::end_of(self.prefix())), &mut found)?;
+        let (mut found, mut end) = (Pooled::new(), Pooled::copy_of(self.prefix()));
+        keys::move_to_end(&mut end);
+        store.scan_to_write(self.rivals(&end), &mut found)?;
         Ok(found.pop())
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::arena::Pooled;
 use super::kept::Kept;
 use super::truth::truth;
 use super::{ExecCtx, Frame, cost, query, sequences};
@@ -46,16 +47,9 @@ pub(super) use value;
 pub fn eval(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     match expr {
         Expr::Const(value) => Ok(value.clone()),
-        Expr::Column(i) => frame
-            .row
-            .get(*i)
-            .cloned()
-            .ok_or_else(|| Error::internal(format!("row has no place {i}"))),
-        Expr::Param(i) => frame
-            .params
-            .get(*i)
-            .cloned()
-            .ok_or_else(|| no_parameter(*i)),
+        Expr::Column(_) | Expr::Param(_) => {
+            peek(expr, frame).cloned().ok_or_else(|| no_value(expr))
+        }
         Expr::Function { function, args } => match args.as_slice() {
             [only] => {
                 value!(a, only, frame, ctx);
@@ -66,7 +60,10 @@ pub fn eval(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Val
                 built_in(function, &pair, ctx)
             }
             args => {
-                let values = eval_all(args, frame, ctx)?;
+                let mut values = Pooled::new();
+                for arg in args {
+                    values.push(eval(arg, frame, ctx)?);
+                }
                 built_in(function, &values, ctx)
             }
         },
@@ -89,7 +86,11 @@ pub fn eval(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Val
 }
 
 #[inline]
-fn built_in(function: &Function, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
+pub(super) fn built_in(
+    function: &Function,
+    args: &[Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Value> {
     ctx.steps(cost::of_call(function, args))?;
     let made = function.call(args, &mut ctx.functions())?;
     ctx.steps(cost::of_value(&made))?;
@@ -242,8 +243,18 @@ fn cast_value(
     }
 }
 
-fn no_parameter(i: usize) -> Error {
-    Error::new("08P01", format!("parameter ${} has no value", i + 1))
+/// The error for a column or a parameter that its frame lacks.
+#[cold]
+pub(super) fn no_value(expr: &Expr) -> Error {
+    match expr {
+        Expr::Param(i) => Error::new("08P01", format!("parameter ${} has no value", i + 1)),
+        other => Error::internal(format!("the row has no {other:?}")),
+    }
+}
+
+pub(super) fn more_than_one_row() -> Error {
+    let message = "more than one row returned by a subquery used as an expression";
+    Error::new("21000", message)
 }
 
 pub fn eval_all(list: &[Expr], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Vec<Value>> {
@@ -301,10 +312,7 @@ fn scalar(query: &Query, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Val
     };
     query::run(query, &inner, ctx, &mut |_, mut row| {
         if result.is_some() {
-            return Err(Error::new(
-                "21000",
-                "more than one row returned by a subquery used as an expression",
-            ));
+            return Err(more_than_one_row());
         }
         result = Some(match row.len() {
             0 => Value::Null,
@@ -380,7 +388,8 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     let def = replacement.as_ref().unwrap_or(&call.def);
     let compiled = def.compiled(ctx.catalog());
     let slots = compiled.as_ref().map_or(0, |made| made.slots());
-    let mut args = Vec::with_capacity(slots.max(call.args.len()));
+    let mut args = Pooled::new();
+    args.reserve(slots.max(call.args.len()));
     for arg in &call.args {
         args.push(eval(arg, frame, ctx)?);
     }
@@ -394,7 +403,7 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     if (compiled.as_ref()).is_ok_and(|made| call.computes(made.partition_param())) {
         ctx.leave_partition()?;
     }
-    enter(def, compiled, args, ctx)
+    enter(def, compiled, args.into_vec(), ctx)
 }
 
 /// Calls a trigger's function or its condition.

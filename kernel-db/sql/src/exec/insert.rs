@@ -187,16 +187,16 @@ impl Writer<'_> {
             *last = new_row_id(table, ctx)?;
         }
         check_row(rules, &row, self.frame, ctx)?;
-        let key = keys::row_key(table, &row);
+        let key = keys::pooled_row_key(table, &row);
         let conflict = self.insert.conflict.as_ref();
         let (row, early) = match conflict_of(rules, &row, &key, conflict, ctx)? {
             None => {
                 if let Some(updated) = &mut self.updated
                     && conflict.is_some_and(|c| matches!(c.action, ConflictAction::Update { .. }))
                 {
-                    updated.insert(key.clone());
+                    updated.insert(key.to_vec());
                 }
-                put_row(rules, &row, key, ctx)?;
+                put_row(rules, &row, &key, ctx)?;
                 foreign_keys::note(rules, None, Some(&row), ctx);
                 triggers::after_row(rules, None, Some(&row), ctx)?;
                 (row, early.filter(|e| e.in_the_way.is_none()))
@@ -219,9 +219,7 @@ impl Writer<'_> {
     /// What ON CONFLICT does about a conflict of this kind; none if it is an error.
     fn action(&self, target: ConflictTarget) -> Option<&ConflictAction> {
         let conflict = self.insert.conflict.as_ref();
-        conflict
-            .filter(|c| c.targets.is_empty() || c.targets.contains(&target))
-            .map(|c| &c.action)
+        conflict.filter(|c| c.handles(target)).map(|c| &c.action)
     }
 
     /// The row in the way, locked, with room for the proposed one behind it.

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use super::arena::Pooled;
 use crate::Value;
 use crate::catalog::{COUNTER_TABLE_ID, Index, Table};
 use crate::codec::{self, key};
@@ -12,7 +13,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot, Store};
 
 pub const PREFIX: usize = 6;
-/// Room for most keys, and for most rows behind theirs.
+/// Room for most keys.
 const KEY_BYTES: usize = 64;
 
 /// A key with its table and index, room for columns.
@@ -20,6 +21,20 @@ pub fn start(table: u32, index: u16) -> Vec<u8> {
     let mut key = Vec::with_capacity(KEY_BYTES);
     key.extend_from_slice(&table.to_be_bytes());
     key.extend_from_slice(&index.to_be_bytes());
+    key
+}
+
+/// As [`start`], in the arena.
+#[inline]
+pub(super) fn pooled(table: u32, index: u16) -> Pooled<u8> {
+    let ([a, b, c, d], [e, f]) = (table.to_be_bytes(), index.to_be_bytes());
+    Pooled::copy_of(&[a, b, c, d, e, f])
+}
+
+#[inline]
+pub(super) fn pooled_row_key(table: &Table, row: &[Value]) -> Pooled<u8> {
+    let mut key = pooled(table.id, 0);
+    append_primary(&mut key, table, row);
     key
 }
 
@@ -63,7 +78,21 @@ pub fn slot_of_key(table: &Table, row_key: &[u8]) -> Option<Slot> {
 
 /// The first key after all that begin with `prefix`.
 pub fn end_of(prefix: &[u8]) -> Vec<u8> {
-    key::prefix_end(prefix).unwrap_or_else(|| vec![0xff; prefix.len() + 1])
+    let mut end = prefix.to_vec();
+    move_to_end(&mut end);
+    end
+}
+
+/// Replaces a prefix by [`end_of`] it.
+#[inline]
+pub(super) fn move_to_end(prefix: &mut Vec<u8>) {
+    match prefix.iter().rposition(|byte| *byte != 0xff) {
+        Some(last) => {
+            prefix.truncate(last + 1);
+            prefix[last] += 1;
+        }
+        None => prefix.push(0xff),
+    }
 }
 
 /// The key of a row's entry in an index whose keys are all columns.
@@ -114,7 +143,7 @@ fn begins_at(begins: u32) -> Bytes {
 }
 
 /// Key of the row that an index entry stands for.
-pub fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Vec<u8>> {
+pub(super) fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Pooled<u8>> {
     let begins = value
         .first_chunk()
         .copied()
@@ -123,7 +152,7 @@ pub fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Vec<u8>>
     let primary = begins
         .and_then(|b| key.get(b..))
         .ok_or_else(|| Error::new("XX001", "an index entry is damaged"))?;
-    let mut out = start(table, 0);
+    let mut out = pooled(table, 0);
     out.extend_from_slice(primary);
     Ok(out)
 }

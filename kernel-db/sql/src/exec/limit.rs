@@ -1,6 +1,6 @@
 //! OFFSET, LIMIT and FETCH ... WITH TIES.
 
-use super::eval::eval;
+use super::eval::{eval, peek, value};
 use super::query::{Sink, order};
 use super::{ExecCtx, Frame};
 use crate::Value;
@@ -60,7 +60,9 @@ impl<'q> Limit<'q> {
     }
 }
 
-fn count(
+/// The value of LIMIT or OFFSET, which `what` names. `code` is the SQLSTATE of a negative one.
+#[inline]
+pub(super) fn count(
     e: Option<&Expr>,
     what: &str,
     code: &str,
@@ -68,6 +70,7 @@ fn count(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<u64>> {
     let Some(e) = e else { return Ok(None) };
-    let count = eval(e, frame, ctx)?.as_int().map(u64::try_from).transpose();
+    value!(count, e, frame, ctx);
+    let count = count.as_int().map(u64::try_from).transpose();
     count.map_err(|_| Error::new(code, format!("{what} must not be negative")))
 }

@@ -6,7 +6,9 @@
 
 pub mod advisory;
 mod analyze;
+pub(super) mod arena;
 mod backfill;
+pub(super) mod compiled;
 mod cost;
 mod counters;
 mod entries;
@@ -90,6 +92,8 @@ pub struct ExecCtx<'a> {
     pub schema_access: Option<&'a mut SchemaAccess>,
     pub system: Option<&'a dyn SystemTables>,
     pub notices: Vec<Notice>,
+    /// `Store::is_overlay`.
+    pub(super) is_overlay: bool,
     /// Applies the session's time zone and styles to this thread.
     _style: crate::time::style::Scope,
     /// Bytes of the notices of all statements so far.
@@ -123,7 +127,8 @@ impl<'a> ExecCtx<'a> {
         system: Option<&'a dyn SystemTables>,
     ) -> Self {
         Self {
-            _style: crate::time::style::enter(env.context.as_deref()),
+            _style: crate::time::style::enter_shared(env.context.as_ref()),
+            is_overlay: store.is_overlay(),
             store,
             env,
             committed: catalog,
@@ -277,26 +282,25 @@ pub fn row_bytes(row: &[Value]) -> u64 {
     row.iter().map(|value| value.bytes() as u64).sum()
 }
 
-/// Runs a plan; notices stay in `ctx`.
-pub fn run_plan(plan: &Plan, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
-    let done = run_quiet(plan, ctx, params, usize::MAX)?;
-    Ok(Outcome {
-        tag: done.tag(),
-        rows: done.rows,
-        count: done.count,
-        notices: Vec::new(),
-    })
-}
-
-/// As `run_plan`, for statements inside of functions: nobody is told their command tags. A query ends after `rows_max` rows.
-pub fn run_quiet(
+/// Runs a plan in the general executor. Notices stay in `ctx`. A query ends after `rows_max` rows.
+pub fn run_plan(
     plan: &Plan,
     ctx: &mut ExecCtx<'_>,
     params: &[Value],
     rows_max: usize,
 ) -> Result<Done> {
+    let run = |ctx: &mut ExecCtx<'_>| run_statement(plan, ctx, params, rows_max);
+    with_events(ctx, |ctx| as_statement(ctx, run))
+}
+
+/// Runs a statement, and then the foreign key actions and the AFTER triggers that it has queued.
+#[inline]
+fn with_events<'c, T>(
+    ctx: &mut ExecCtx<'c>,
+    run: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
+) -> Result<T> {
     let (events, queued) = (ctx.events.len(), ctx.queued.len());
-    let done = as_statement(ctx, |ctx| run_statement(plan, ctx, params, rows_max));
+    let done = run(ctx);
     if (ctx.events.len(), ctx.queued.len()) == (events, queued) {
         return done;
     }
@@ -388,18 +392,26 @@ impl Done {
         Self::new("", count.unwrap_or(0), Vec::new())
     }
 
-    /// The command tag, such as `INSERT 0 1`.
-    fn tag(&self) -> String {
-        let mut tag = String::with_capacity(self.verb.len() + 4);
-        tag.push_str(self.verb);
-        if ![EXPLAIN, DO, NOTIFY].contains(&self.verb) {
-            tag.push(' ');
-            match u8::try_from(self.count) {
-                Ok(digit @ 0..=9) => tag.push(char::from(b'0' + digit)),
-                _ => tag.push_str(&self.count.to_string()),
-            }
+    /// The outcome, without notices.
+    pub(crate) fn into_outcome(self) -> Outcome {
+        let mut tag = Vec::with_capacity(self.verb.len() + 4);
+        put_tag(&mut tag, self.verb, self.count);
+        Outcome {
+            tag: String::from_utf8(tag).unwrap_or_default(),
+            rows: self.rows,
+            count: self.count,
+            notices: Vec::new(),
         }
-        tag
+    }
+}
+
+/// Appends a command tag, such as `INSERT 0 1`.
+fn put_tag(out: &mut Vec<u8>, verb: &str, count: u64) {
+    out.extend_from_slice(verb.as_bytes());
+    match u8::try_from(count) {
+        _ if matches!(verb, EXPLAIN | DO | NOTIFY) => {}
+        Ok(digit @ 0..=9) => out.extend_from_slice(&[b' ', b'0' + digit]),
+        _ => out.extend_from_slice(format!(" {count}").as_bytes()),
     }
 }
 

@@ -148,7 +148,7 @@ pub fn copy_rows(
         let new = convert(ctx, row, copied)?;
         copied += 1;
         validate(rules, &new, ctx)?;
-        write::put_row(rules, &new, keys::row_key(table, &new), ctx)
+        write::put_row(rules, &new, &keys::pooled_row_key(table, &new), ctx)
     })?;
     if !table.hidden_row_id && count_rows(table, ctx)? != copied {
         // A row has overwritten another. The statement fails, so the search may destroy the copy.
@@ -177,7 +177,7 @@ pub fn store_query(
     query::run(query, &Frame::new(params), ctx, &mut |ctx, mut row| {
         row.push(row_id(count));
         count += 1;
-        write::put_row(rules, &row, keys::row_key(&rules.table, &row), ctx).map(|()| true)
+        write::put_row(rules, &row, &keys::pooled_row_key(&rules.table, &row), ctx).map(|()| true)
     })?;
     Ok(count.unsigned_abs())
 }

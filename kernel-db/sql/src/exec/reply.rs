@@ -5,9 +5,12 @@
 
 use bytes::Bytes;
 
-use super::{Notice, Outcome};
+use super::arena::Pooled;
+use super::compiled::Rows;
+use super::{Notice, Outcome, put_tag};
 use crate::codec::value::{put_all, put_bytes, put_len, take_all, take_count, take_len, take_text};
 use kernel_base::error::{Error, Result};
+use kernel_base::shared;
 
 pub fn encode(outcomes: &[Outcome]) -> Bytes {
     // Growing the buffer would copy large values again.
@@ -22,18 +25,47 @@ pub fn encode(outcomes: &[Outcome]) -> Bytes {
         for row in &outcome.rows {
             put_all(&mut out, row);
         }
-        put_len(&mut out, outcome.notices.len() as u64);
-        for notice in &outcome.notices {
-            for part in [&notice.severity, &notice.sqlstate, &notice.message] {
-                put_bytes(&mut out, part.as_bytes());
-            }
-            for part in [&notice.detail, &notice.hint] {
-                out.push(u8::from(part.is_some()));
-                put_bytes(&mut out, part.as_deref().unwrap_or_default().as_bytes());
-            }
-        }
+        put_notices(&mut out, &outcome.notices);
     }
     out.into()
+}
+
+/// The reply of a transaction of one statement.
+pub fn encode_one(mut rows: Rows, notices: &[Notice]) -> Bytes {
+    let mut out = Pooled::new();
+    let value_bytes: usize = rows.values().iter().map(|value| value.bytes() + 4).sum();
+    let is_short = value_bytes <= shared::INLINE_BYTES_MAX;
+    if !is_short {
+        // The reply keeps this buffer.
+        out = Vec::with_capacity(32 + rows.len() + value_bytes).into();
+    }
+    // One outcome. The length of its tag takes one byte.
+    out.extend_from_slice(&[1, 0]);
+    put_tag(&mut out, rows.verb, rows.count);
+    out[1] = (out.len() - 2) as u8;
+    put_len(&mut out, rows.count);
+    put_len(&mut out, rows.len() as u64);
+    for n in 0..rows.len() {
+        put_all(&mut out, rows.row(n));
+    }
+    put_notices(&mut out, notices);
+    match is_short {
+        true => shared::copy(&out),
+        false => out.into_vec().into(),
+    }
+}
+
+fn put_notices(out: &mut Vec<u8>, notices: &[Notice]) {
+    put_len(out, notices.len() as u64);
+    for notice in notices {
+        for part in [&notice.severity, &notice.sqlstate, &notice.message] {
+            put_bytes(out, part.as_bytes());
+        }
+        for part in [&notice.detail, &notice.hint] {
+            out.push(u8::from(part.is_some()));
+            put_bytes(out, part.as_deref().unwrap_or_default().as_bytes());
+        }
+    }
 }
 
 pub fn decode(reply: &Bytes) -> Result<Vec<Outcome>> {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::ExecCtx;
+use super::arena::Pooled;
 use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
 use crate::functions::Volatility;
@@ -186,7 +187,7 @@ fn common_param(statements: &[Prepared]) -> Option<usize> {
 
 impl Procedure for SqlFunction {
     fn call(&self, ctx: &mut ExecCtx<'_>, args: Vec<Value>) -> Result<Returned> {
-        let mut rows = Vec::new();
+        let (args, mut rows) = (Pooled::from(args), Vec::new());
         for (n, statement) in self.statements.iter().enumerate() {
             let done = match &self.source {
                 Some((parsed, scope)) if !statement.dependencies.hold_in(ctx.catalog()) => {

@@ -4,14 +4,15 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use super::eval::eval;
-use super::keys::end_of;
+use super::arena::Pooled;
+use super::eval::{eval, peek, value};
 use super::{ExecCtx, Frame, cost, keys};
 use crate::catalog::Table;
 use crate::codec::{self, key};
-use crate::plan::{Access, Bound, KeyPart, RangeAccess};
+use crate::plan::{Access, KeyPart, RangeAccess};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
+use kernel_base::shared;
 use kernel_base::transaction::{Scan, Slot};
 
 /// Rows fetched at once: few at first, fewer still if the reader may stop early. Often the first row is the one.
@@ -65,17 +66,14 @@ fn point_key(
     parts: &[KeyPart],
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-) -> Result<Option<(Vec<u8>, Option<Slot>)>> {
-    let mut key = keys::start(table.id, 0);
+) -> Result<Option<(Pooled<u8>, Option<Slot>)>> {
+    let mut key = keys::pooled(table.id, 0);
     let mut slot = None;
     for part in parts {
-        let Fit::Value(value) = fit(part, frame, ctx)? else {
+        let slot = slot.is_none().then_some(&mut slot);
+        if append(&mut key, part, slot, frame, ctx)? != Fit::Value {
             return Ok(None);
-        };
-        if slot.is_none() {
-            slot = Some(codec::slot(&value));
         }
-        key::encode_value(&mut key, &value, false);
     }
     Ok(Some((key, slot)))
 }
@@ -99,7 +97,7 @@ impl Prefetch {
             Access::Point { key } => {
                 let found = point_key(table, key, frame, ctx)?;
                 self.keys
-                    .extend(found.map(|(key, slot)| (key.into(), slot)));
+                    .extend(found.map(|(key, slot)| (shared::copy(&key), slot)));
             }
             Access::Range(range) => {
                 let found = bounds(table, range, frame, ctx)?;
@@ -128,29 +126,55 @@ fn prefetch_rows(table: &Table, entries: &[(Bytes, Bytes)], ctx: &mut ExecCtx<'_
     for (key, value) in entries {
         let row_key = keys::row_key_of_entry(table.id, key, value)?;
         let slot = keys::slot_of_key(table, &row_key);
-        rows.push((row_key.into(), slot));
+        rows.push((shared::copy(&row_key), slot));
     }
     ctx.store.prefetch(&rows, &[])
 }
 
-/// A key part's value in its column's type.
+/// Where a key part's value lies for its column's type.
+#[derive(PartialEq)]
 enum Fit {
-    Value(Value),
+    Value,
     /// Beyond the column type's greatest or below its least value.
     Above,
     Below,
     Null,
 }
 
-fn fit(part: &KeyPart, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Fit> {
-    let value = eval(&part.expr, frame, ctx)?;
-    let to = part.to;
-    if value.is_null() {
-        return Ok(Fit::Null);
+/// Appends the part's value to `key` if it fits, and stores its slot in `slot`.
+#[inline]
+fn append(
+    key: &mut Vec<u8>,
+    part: &KeyPart,
+    slot: Option<&mut Option<Slot>>,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Fit> {
+    value!(value, &part.expr, frame, ctx);
+    let converted;
+    let value = match (value, part.to) {
+        (Value::Null, _) => return Ok(Fit::Null),
+        (Value::Int2(_), DataType::Int2)
+        | (Value::Int4(_), DataType::Int4)
+        | (Value::Int8(_), DataType::Int8) => value,
+        (_, to) if !to.is_int() => value,
+        (_, to) => {
+            converted = match fitted(value, to)? {
+                Ok(converted) => converted,
+                Err(beyond) => return Ok(beyond),
+            };
+            &converted
+        }
+    };
+    if let Some(slot) = slot {
+        *slot = Some(codec::slot(value));
     }
-    if value.data_type() == to || !to.is_int() {
-        return Ok(Fit::Value(value));
-    }
+    key::encode_value(key, value, part.desc);
+    Ok(Fit::Value)
+}
+
+/// An integer in the type `to`, or the side on which it leaves that type.
+fn fitted(value: &Value, to: DataType) -> Result<Result<Value, Fit>> {
     let Some(int) = value.as_int() else {
         return Err(Error::internal(format!(
             "a key of type {} was compared with {}",
@@ -163,80 +187,61 @@ fn fit(part: &KeyPart, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Fit> 
         DataType::Int4 => i32::try_from(int).ok().map(Value::Int4),
         _ => Some(Value::Int8(int)),
     };
-    Ok(match made {
-        Some(value) => Fit::Value(value),
-        None if int > 0 => Fit::Above,
-        None => Fit::Below,
-    })
+    Ok(made.ok_or(if int > 0 { Fit::Above } else { Fit::Below }))
 }
 
 /// First key, key after the last, and slot if known.
-type KeyRange = (Vec<u8>, Vec<u8>, Option<Slot>);
+pub(super) type KeyRange = (Pooled<u8>, Pooled<u8>, Option<Slot>);
 
 /// Byte range of a range access, and the slot if the partition key is known; none if nothing can match.
-fn bounds(
+pub(super) fn bounds(
     table: &Table,
     range: &RangeAccess,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<KeyRange>> {
     let index = range.index.map_or(0, |i| table.indexes[i].id);
-    let mut prefix = keys::start(table.id, index);
+    let mut prefix = keys::pooled(table.id, index);
     let mut slot = None;
     for (i, part) in range.equal.iter().enumerate() {
-        let Fit::Value(value) = fit(part, frame, ctx)? else {
+        let slot = (range.slot_from == Some(i)).then_some(&mut slot);
+        if append(&mut prefix, part, slot, frame, ctx)? != Fit::Value {
             return Ok(None);
-        };
-        if range.slot_from == Some(i) {
-            slot = Some(codec::slot(&value));
         }
-        key::encode_value(&mut prefix, &value, part.desc);
     }
     if let Some(i) = range.index.filter(|i| table.is_global(&table.indexes[*i])) {
         let columns = table.indexes[i].columns.len();
         slot = (range.equal.len() == columns).then(|| codec::slot_of_entry(&prefix));
     }
+    let mut to = Pooled::copy_of(&prefix);
     let bound = range.lower.as_ref().or(range.upper.as_ref());
     let Some(desc) = bound.map(|bound| bound.part.desc).or(range.not_null) else {
-        let to = end_of(&prefix);
+        keys::move_to_end(&mut to);
         return Ok(Some((prefix, to, slot)));
     };
     // Only values that are not null can be within bounds; nulls are last, and first in a descending column.
-    let mut null = prefix.clone();
-    key::encode_value(&mut null, &Value::Null, desc);
-    let (mut from, mut to) = match desc {
-        true => (end_of(&null), end_of(&prefix)),
-        false => (prefix.clone(), null),
-    };
+    let mut from = Pooled::copy_of(&prefix);
+    key::encode_value(if desc { &mut from } else { &mut to }, &Value::Null, desc);
+    if desc {
+        keys::move_to_end(&mut from);
+        keys::move_to_end(&mut to);
+    }
     for (bound, is_lower) in [(&range.lower, true), (&range.upper, false)] {
         let Some(bound) = bound else { continue };
-        let value = match (fit(&bound.part, frame, ctx)?, is_lower) {
+        let mut at = Pooled::copy_of(&prefix);
+        match (append(&mut at, &bound.part, None, frame, ctx)?, is_lower) {
             (Fit::Null, _) | (Fit::Above, true) | (Fit::Below, false) => return Ok(None),
             (Fit::Above, false) | (Fit::Below, true) => continue,
-            (Fit::Value(value), _) => value,
-        };
-        apply(bound, &value, is_lower != desc, &prefix, &mut from, &mut to);
+            (Fit::Value, _) => {}
+        }
+        // The lower bound of a descending column limits where the bytes end.
+        let is_first = is_lower != desc;
+        if is_first != bound.inclusive {
+            keys::move_to_end(&mut at);
+        }
+        *(if is_first { &mut from } else { &mut to }) = at;
     }
-    Ok((from < to).then_some((from, to, slot)))
-}
-
-/// Narrows the byte range by one bound; `first` if it limits where the bytes begin.
-fn apply(
-    bound: &Bound,
-    value: &Value,
-    first: bool,
-    prefix: &[u8],
-    from: &mut Vec<u8>,
-    to: &mut Vec<u8>,
-) {
-    let mut at = prefix.to_vec();
-    key::encode_value(&mut at, value, bound.part.desc);
-    match (first, bound.inclusive) {
-        (true, true) => *from = at,
-        (true, false) => *from = end_of(&at),
-        (false, true) => *to = end_of(&at),
-        (false, false) => *to = at,
-    }
+    Ok((*from < *to).then_some((from, to, slot)))
 }
 
 fn range_rows(
@@ -260,7 +265,7 @@ fn range_rows(
         fit: usize::MAX,
         has_more: true,
     };
-    let mut found = Vec::new();
+    let mut found = Pooled::new();
     while chunks.has_more {
         chunks.read(&mut found, ctx)?;
         if range.by_stamp {
@@ -270,7 +275,7 @@ fn range_rows(
         {
             prefetch_rows(table, &found, ctx)?;
         }
-        for (key, value) in &found {
+        for (key, value) in found.iter() {
             ctx.steps(1 + cost::of_row(value.len()))?;
             let flow = if range.index.is_none() {
                 f(ctx, &*table.arranged(value)?)?
@@ -330,10 +335,11 @@ impl Chunks {
             self.has_more = false;
             return Ok(());
         };
-        match reverse {
-            true => *to = last.to_vec(),
-            false => *from = [&last[..], &[0]].concat(),
-        }
+        let moved = if reverse { &mut *to } else { &mut *from };
+        moved.clear();
+        moved.extend_from_slice(last);
+        moved.extend((!reverse).then_some(0));
+        self.has_more = **from < **to;
         self.fit = rows_within(CHUNK_BYTES, found);
         self.chunk = (self.chunk + 1).min(CHUNKS.len() - 1);
         Ok(())

@@ -79,7 +79,7 @@ pub fn truth(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
     }
 }
 
-fn as_truth(value: &Value) -> Result<Option<bool>> {
+pub(super) fn as_truth(value: &Value) -> Result<Option<bool>> {
     match value {
         Value::Bool(b) => Ok(Some(*b)),
         Value::Null => Ok(None),
@@ -91,7 +91,7 @@ fn as_truth(value: &Value) -> Result<Option<bool>> {
 }
 
 /// A row is null if all its fields are, and not null if none is.
-fn is_null(value: &Value, negated: bool) -> bool {
+pub(super) fn is_null(value: &Value, negated: bool) -> bool {
     match value {
         Value::Record(fields) if negated => fields.iter().all(|f| !f.is_null()),
         Value::Record(fields) => fields.iter().all(Value::is_null),
@@ -100,7 +100,7 @@ fn is_null(value: &Value, negated: bool) -> bool {
 }
 
 #[inline]
-fn holds(op: CompareOp, order: std::cmp::Ordering) -> bool {
+pub(super) fn holds(op: CompareOp, order: std::cmp::Ordering) -> bool {
     match op {
         CompareOp::Eq => order.is_eq(),
         CompareOp::Ne => order.is_ne(),

@@ -80,18 +80,18 @@ fn check_matched_once(joined: &[Vec<Value>], clause: usize) -> Result<()> {
 }
 
 impl ExecCtx<'_> {
-    /// `Store::put_at` for rows and index entries.
+    /// `Store::put_row` for rows and index entries.
     #[inline]
-    pub(super) fn put(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.before_write(&key, slot, false)?;
-        self.store.put_at(key, value, slot)
+    pub(super) fn put(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<()> {
+        self.before_write(key, slot, false)?;
+        self.store.put_row(key, value, slot, false)
     }
 
-    /// `Store::put_new_at` for rows and index entries.
+    /// As `put`, of a key that is known to be absent.
     #[inline]
-    pub(super) fn put_new(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.before_write(&key, slot, true)?;
-        self.store.put_new_at(key, value, slot)
+    pub(super) fn put_new(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<()> {
+        self.before_write(key, slot, true)?;
+        self.store.put_row(key, value, slot, true)
     }
 
     /// `Store::delete_at` for rows and index entries.

@@ -11,6 +11,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
+use super::arena::Pooled;
 use super::entries::{self, Entry};
 use super::eval::{eval, eval_all};
 use super::spool::Spool;
@@ -18,17 +19,16 @@ use super::truth::truth;
 use super::violations::{self, UniqueKey};
 use super::{Done, ExecCtx, Frame, cost, foreign_keys, keys, steps, triggers};
 use crate::Value;
-use crate::catalog::Table;
+use crate::catalog::{ColumnDef, Table};
 use crate::codec;
 use crate::plan::{Assignment, Conflict, ConflictTarget, Delete, RowRules, Step, Update};
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::shared;
 use kernel_base::transaction::{RowLock, Slot};
 
 /// Largest encoded row.
 pub const ROW_BYTES_MAX: usize = 8 << 20;
-/// Rows up to this size share an allocation with their key.
-const SHARED_BYTES_MAX: usize = 256;
 
 /// What DELETE takes.
 pub(super) const WRITE_LOCK: RowLock = RowLock {
@@ -110,37 +110,44 @@ pub(super) fn check_row(
     Ok(())
 }
 
-/// Key and value of a row. Small ones share one allocation, which lives as long as the value: the store copies keys.
-fn row_record(table: &Table, mut key: Vec<u8>, row: &[Value]) -> Result<(Bytes, Bytes)> {
-    check_types(table, row)?;
-    let length_max = codec::row::length_max(row);
-    if length_max > SHARED_BYTES_MAX {
-        let mut value = Vec::with_capacity(length_max);
-        table.encode_row(&mut value, row)?;
-        check_length(table, value.len())?;
-        key.shrink_to_fit();
-        return Ok((key.into(), value.into()));
+/// The stored form of a row.
+pub(super) fn row_value(table: &Table, row: &[Value]) -> Result<Bytes> {
+    for (column, value) in table.columns.iter().zip(row) {
+        check_type(column, value)?;
     }
-    let begins = key.len();
-    table.encode_row(&mut key, row)?;
-    let mut key = Bytes::from(key);
-    let value = key.split_off(begins);
-    Ok((key, value))
+    let length_max = codec::row::length_max(row);
+    stored_row(table, length_max, |out| table.encode_row(out, row))
+}
+
+/// The row that `encode` writes, in one allocation. `length_max` is an estimate of its length.
+#[inline]
+pub(super) fn stored_row(
+    table: &Table,
+    length_max: usize,
+    encode: impl FnOnce(&mut Vec<u8>) -> Result<()>,
+) -> Result<Bytes> {
+    if length_max <= shared::INLINE_BYTES_MAX {
+        let mut row = Pooled::new();
+        return encode(&mut row).map(|()| shared::copy(&row));
+    }
+    let mut row = Vec::with_capacity(length_max);
+    encode(&mut row)?;
+    check_length(table, row.len())?;
+    Ok(row.into())
 }
 
 /// A value of another type than its column's is a fault of the binder. Written, nobody could read the row again.
-fn check_types(table: &Table, row: &[Value]) -> Result<()> {
-    for (column, value) in table.columns.iter().zip(row) {
-        if !value.is_of(column.data_type) {
-            return Err(Error::internal(format!(
-                "a value of type {} for column \"{}\" of type {}",
-                value.data_type(),
-                column.name,
-                column.data_type
-            )));
-        }
+#[inline]
+pub(super) fn check_type(column: &ColumnDef, value: &Value) -> Result<()> {
+    if value.is_of(column.data_type) {
+        return Ok(());
     }
-    Ok(())
+    Err(Error::internal(format!(
+        "a value of type {} for column \"{}\" of type {}",
+        value.data_type(),
+        column.name,
+        column.data_type
+    )))
 }
 
 fn check_length(table: &Table, length: usize) -> Result<()> {
@@ -161,19 +168,51 @@ fn check_length(table: &Table, length: usize) -> Result<()> {
 pub(super) fn put_row(
     rules: &RowRules,
     row: &[Value],
-    key: Vec<u8>,
+    key: &[u8],
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    let table = &rules.table;
-    ctx.step()?;
-    let slot = keys::slot_of(table, row);
-    let (key, value) = row_record(table, key, row)?;
-    ctx.steps(cost::of_row(value.len()))?;
-    ctx.put_new(key, value, slot)?;
-    for index in table.all_indexes() {
+    let value = row_value(&rules.table, row)?;
+    ctx.steps(1 + cost::of_row(value.len()))?;
+    ctx.put_new(key, value, keys::slot_of(&rules.table, row))?;
+    put_entries(rules, row, ctx)
+}
+
+/// As `put_row`, unless the key is taken: then it returns false. Not for a part of WITH.
+pub(super) fn insert_row(
+    rules: &RowRules,
+    row: &[Value],
+    key: &[u8],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<bool> {
+    let value = row_value(&rules.table, row)?;
+    ctx.steps(1 + cost::of_row(value.len()))?;
+    if !(ctx.store).insert(key, value, keys::slot_of(&rules.table, row))? {
+        return Ok(false);
+    }
+    put_entries(rules, row, ctx).map(|()| true)
+}
+
+#[inline]
+fn put_entries(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    for index in rules.table.all_indexes() {
         if let Some(entry) = Entry::of(rules, index, row, ctx)? {
             entry.put_new(ctx)?;
         }
+    }
+    Ok(())
+}
+
+/// Locks a row of an overlay before it is written. The write itself takes the weaker modes.
+#[inline]
+pub(super) fn lock_row(
+    table: &Table,
+    row: &[Value],
+    lock: RowLock,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if lock.mode == LockMode::Update && ctx.store.may_be_locked() {
+        let key = keys::pooled_row_key(table, row);
+        ctx.store.lock(&key, None, lock.mode, lock.wait)?;
     }
     Ok(())
 }
@@ -185,7 +224,7 @@ pub(super) fn remove_row(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>)
     triggers::check_untouched(rules, row, "deleted", ctx)?;
     foreign_keys::note(rules, Some(row), None, ctx);
     let slot = keys::slot_of(table, row);
-    ctx.delete(&keys::row_key(table, row), slot)?;
+    ctx.delete(&keys::pooled_row_key(table, row), slot)?;
     for index in table.all_indexes() {
         if let Some(entry) = Entry::of(rules, index, row, ctx)? {
             entry.hold(ctx.store)?;
@@ -233,9 +272,9 @@ pub(super) fn replace_row(
     triggers::check_untouched(rules, old, "updated", ctx)?;
     check_row(rules, new, frame, ctx)?;
     let moved = table.primary_key.iter().any(|c| old[*c] != new[*c]);
-    let key = keys::row_key(table, new);
+    let key = keys::pooled_row_key(table, new);
     let (slot_before, slot) = (keys::slot_of(table, old), keys::slot_of(table, new));
-    let moved = moved && key != keys::row_key(table, old);
+    let moved = moved && *key != keys::row_key(table, old);
     if moved && ctx.store.get_to_write(&key, slot)?.is_some() {
         return Err(UniqueKey::primary(table, new).already_exists());
     }
@@ -250,9 +289,9 @@ pub(super) fn replace_row(
     if moved {
         ctx.delete(&keys::row_key(table, old), slot_before)?;
     }
-    let (key, value) = row_record(table, key, new)?;
+    let value = row_value(table, new)?;
     ctx.steps(cost::of_row(value.len()))?;
-    ctx.put(key, value, slot)?;
+    ctx.put(&key, value, slot)?;
     triggers::after_row(rules, Some(old), Some(new), ctx)
 }
 
@@ -447,7 +486,7 @@ mod tests {
         let sql = "CREATE TABLE t (a int PRIMARY KEY, b varchar, c float8)";
         let catalog = Database::with(sql).catalog;
         let table = catalog.table(None, "t").unwrap();
-        let record = |row: [Value; 3]| row_record(table, Vec::new(), &row);
+        let record = |row: [Value; 3]| row_value(table, &row);
         let text = || Value::text("x");
         assert!(record([Value::Int4(1), text(), Value::Float8(1.5)]).is_ok());
         assert!(record([Value::Int4(1), Value::Null, Value::Null]).is_ok());

@@ -169,6 +169,11 @@ impl Assignment {
 }
 
 impl Conflict {
+    /// False if a conflict on this key is an error.
+    pub fn handles(&self, target: ConflictTarget) -> bool {
+        self.targets.is_empty() || self.targets.contains(&target)
+    }
+
     /// The assignments of DO UPDATE; none for DO NOTHING.
     pub fn assignments(&self) -> &[Assignment] {
         match &self.action {

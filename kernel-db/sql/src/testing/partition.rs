@@ -101,9 +101,15 @@ pub struct Memory {
     undo: Vec<(Bytes, Option<Bytes>)>,
     /// Rows that scans have returned.
     pub scanned: usize,
+    /// Statements run in the general executor, even if they have a compiled form.
+    pub interprets: bool,
 }
 
 impl Store for Memory {
+    fn is_overlay(&self) -> bool {
+        !self.interprets
+    }
+
     fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
         Ok(self.rows.get(key).cloned())
     }

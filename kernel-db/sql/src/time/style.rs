@@ -6,6 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Zone;
 use kernel_base::context::Context;
@@ -35,9 +36,15 @@ struct Style {
     names: [String; 3],
 }
 
-thread_local! {
+enum Current {
     /// `None` stands for the defaults.
-    static CURRENT: RefCell<Option<Rc<Style>>> = const { RefCell::new(None) };
+    Read(Option<Rc<Style>>),
+    /// Most transactions never need the settings, so they are read at their first use.
+    Unread(Arc<Context>),
+}
+
+thread_local! {
+    static CURRENT: RefCell<Current> = const { RefCell::new(Current::Read(None)) };
     /// The style that was built last, so that a session's statements look its zone up once.
     static RECENT: RefCell<Option<Rc<Style>>> = const { RefCell::new(None) };
     static CONSULTED: Cell<bool> = const { Cell::new(false) };
@@ -46,25 +53,35 @@ thread_local! {
 /// Restores the outer settings when dropped. It must not be held across an `await`.
 #[must_use]
 pub struct Scope {
-    outer: Option<Rc<Style>>,
+    outer: Current,
 }
 
 impl Drop for Scope {
     fn drop(&mut self) {
-        CURRENT.set(self.outer.take());
+        CURRENT.with_borrow_mut(|current| std::mem::swap(current, &mut self.outer));
     }
 }
 
 /// Applies the settings of a context to this thread. `None` stands for the defaults.
 pub fn enter(context: Option<&Context>) -> Scope {
     Scope {
-        outer: CURRENT.replace(context.and_then(style_of)),
+        outer: CURRENT.replace(Current::Read(context.and_then(style_of))),
+    }
+}
+
+/// As [`enter`], but the settings are read only if something needs them.
+pub fn enter_shared(context: Option<&Arc<Context>>) -> Scope {
+    let current = context
+        .cloned()
+        .map_or(Current::Read(None), Current::Unread);
+    Scope {
+        outer: CURRENT.replace(current),
     }
 }
 
 /// Applies changed settings for the rest of the current scope.
 pub fn refresh(context: &Context) {
-    CURRENT.set(style_of(context));
+    CURRENT.set(Current::Read(style_of(context)));
 }
 
 fn style_of(context: &Context) -> Option<Rc<Style>> {
@@ -92,7 +109,14 @@ fn build(texts: [&str; 3]) -> Rc<Style> {
 
 fn read<T>(field: impl FnOnce(&Style) -> T) -> Option<T> {
     note_dependence();
-    CURRENT.with_borrow(|style| style.as_deref().map(field))
+    CURRENT.with_borrow_mut(|current| {
+        let style = match current {
+            Current::Read(style) => return style.as_deref().map(field),
+            Current::Unread(context) => style_of(context),
+        };
+        *current = Current::Read(style.clone());
+        style.as_deref().map(field)
+    })
 }
 
 pub fn zone() -> Zone {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::table::{LEFT, Residency, RowKey};
+use super::table::{LEFT, Residency, RowKey, Table};
 use super::{Tip, table_of};
 use kernel_storage::StateStore;
 
@@ -23,6 +23,24 @@ pub(crate) struct Eviction {
 }
 
 impl<S: StateStore> Tip<S> {
+    pub(crate) fn bytes(&self) -> usize {
+        self.tables.values().map(Table::bytes).sum()
+    }
+
+    /// The tables have grown by at most `bytes`.
+    #[inline]
+    pub(super) fn note_growth(&mut self, bytes: usize) {
+        self.bytes_bound = self.bytes_bound.saturating_add(bytes);
+    }
+
+    #[inline]
+    pub(super) fn is_over_bound(&mut self) -> bool {
+        if self.bytes_bound > self.limits.tip_bytes_max {
+            self.bytes_bound = self.bytes();
+        }
+        self.bytes_bound > self.limits.tip_bytes_max
+    }
+
     /// Once over the bound, evicts the oldest third of the largest table, which is partial from then on, or as much of it as gives a
     /// third of the memory back. Tables that were left go first, and whole. `written`: rows of the transaction that ends.
     ///
@@ -32,7 +50,7 @@ impl<S: StateStore> Tip<S> {
         let max = self.limits.tip_bytes_max;
         let pass = match self.eviction.take() {
             Some(pass) => pass,
-            None if self.bytes() <= max => return,
+            None if !self.is_over_bound() => return,
             None => {
                 let tables = self.tables.iter();
                 let first = tables.max_by_key(|(_, t)| (t.evicted_upto == LEFT, t.bytes()));
@@ -55,6 +73,8 @@ impl<S: StateStore> Tip<S> {
         let Some(table) = self.tables.get_mut(&pass.table) else {
             return;
         };
+        // Tombstones may have been added.
+        self.bytes_bound = usize::MAX;
         let count = EVICT_STEP.max(written.saturating_mul(EVICT_PER_ROW));
         let cursor = table.evict(pass.cursor, count, pass.upto);
         let bytes = self.bytes();

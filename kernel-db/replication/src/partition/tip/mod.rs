@@ -11,8 +11,10 @@
 //! Left out on purpose: ranges over several tables (no access path needs them), and caching of rows met by scans of tables
 //! that are not resident.
 
+mod close;
 mod evict;
 mod filter;
+mod keys;
 pub(super) mod table;
 #[cfg(test)]
 mod tests;
@@ -24,6 +26,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::evict::Eviction;
+use self::keys::KeyBuffer;
 use self::table::{
     Base, Cut, Dropped, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Writer, index_of,
 };
@@ -32,7 +35,7 @@ use crate::partition::locks::Locks;
 use crate::partition::named::Named;
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
-use kernel_storage::{Op, Section, StateStore, Versioned};
+use kernel_storage::{StateStore, Versioned};
 
 /// Dropped rows freed per transaction: their memory is used again as fast as new rows need it.
 const FREE_STEP: usize = 64;
@@ -134,6 +137,9 @@ pub struct Tip<S> {
     /// A partial table that was read a lot: try to load it before the next transaction.
     pub(crate) reload: Option<u32>,
     batch_bytes: usize,
+    /// At least `bytes()`, which is a sum over all tables and too slow for each transaction.
+    bytes_bound: usize,
+    keys: KeyBuffer,
     /// Keys of the open batch whose change has a commit timestamp of its own: those of settled transactions.
     pub(crate) stamped: foldhash::HashMap<Bytes, u64>,
     /// Keys that the batch closed last has written and left as they were, with timestamps of their own.
@@ -165,6 +171,8 @@ impl<S: StateStore> Tip<S> {
             written: Vec::new(),
             reload: None,
             batch_bytes: 0,
+            bytes_bound: 0,
+            keys: KeyBuffer::default(),
             stamped: HashMap::default(),
             rewritten: Vec::new(),
             named: HashMap::new(),
@@ -194,27 +202,6 @@ impl<S: StateStore> Tip<S> {
         self.stamped.extend(keys.map(|key| (key, ts)));
     }
 
-    /// Takes the changes that have timestamps of their own out of a closed batch's.
-    pub(crate) fn take_sections(&mut self, ops: &mut Vec<Op>) -> Vec<Section> {
-        if self.stamped.is_empty() {
-            return Vec::new();
-        }
-        let stamped = std::mem::take(&mut self.stamped);
-        let mut sections: BTreeMap<u64, Vec<Op>> = BTreeMap::new();
-        let own = |op: &Op| match op {
-            Op::Put { key, .. } | Op::Delete { key } => stamped.get(key).copied(),
-            Op::DeleteRange { .. } => None,
-        };
-        for op in std::mem::take(ops) {
-            match own(&op) {
-                Some(ts) => sections.entry(ts).or_default().push(op),
-                None => ops.push(op),
-            }
-        }
-        let section = |(ts, ops)| Section { ts, ops };
-        sections.into_iter().map(section).collect()
-    }
-
     /// Bytes written by the open batch's transactions.
     pub fn batch_bytes(&self) -> usize {
         self.batch_bytes
@@ -223,47 +210,6 @@ impl<S: StateStore> Tip<S> {
     /// True if the open batch wrote nothing.
     pub fn batch_is_empty(&self) -> bool {
         self.records.is_empty() && self.ranges.is_empty()
-    }
-
-    /// Closes the open batch, which becomes entry `index`: its net effect against the state before it. A key whose value
-    /// is as before yields nothing. Empty if the batch changed nothing.
-    pub fn close_batch(&mut self, index: u64) -> Vec<Op> {
-        let mut records = std::mem::take(&mut self.records);
-        if std::mem::take(&mut self.removed) {
-            records = one_per_key(records);
-        }
-        let ranges = std::mem::take(&mut self.ranges);
-        let mut ops = Vec::with_capacity(records.len() + ranges.len());
-        for (from, to) in &ranges {
-            ops.push(Op::DeleteRange {
-                from: from.clone(),
-                to: to.clone(),
-            });
-        }
-        let mut deleted = Vec::new();
-        self.rewritten.clear();
-        for Record { key, base, value } in records {
-            let in_range = |(from, to): &(Bytes, Bytes)| *from <= key && *to > key;
-            if value.is_none() {
-                deleted.push(key.clone());
-            }
-            let dropped = ranges.iter().any(in_range);
-            let same = matches!(&base, Base::Known(before) if *before == value);
-            if same && !dropped && value.is_some() {
-                let ts = self.stamped.get(&key).copied();
-                self.rewritten.push((key, ts));
-                continue;
-            }
-            ops.extend(net_effect(key, value, &base, dropped));
-        }
-        self.inflight.push_back(InFlight {
-            batch: self.batch,
-            index,
-            deleted,
-        });
-        self.batch += 1;
-        self.batch_bytes = 0;
-        ops
     }
 
     /// The state store has applied every entry up to `index`: their rows are clean, their tombstones go, and so do tables that they
@@ -304,6 +250,7 @@ impl<S: StateStore> Tip<S> {
     #[cfg(any(test, feature = "paranoid"))]
     pub(crate) fn check(&self) {
         const ROWS_MAX: usize = 10_000;
+        assert!(self.bytes() <= self.bytes_bound);
         let settled = self.inflight.is_empty() && self.batch_is_empty();
         for (&id, table) in self.tables.iter().filter(|(_, t)| t.len() <= ROWS_MAX) {
             table.check_bytes();
@@ -341,10 +288,6 @@ impl<S: StateStore> Tip<S> {
         }
     }
 
-    pub(crate) fn bytes(&self) -> usize {
-        self.tables.values().map(Table::bytes).sum()
-    }
-
     /// The table `id`, loaded if that has not been tried.
     pub(crate) fn table(&mut self, id: u32) -> Result<&mut Table> {
         let table = self.tables.get(&id);
@@ -367,7 +310,7 @@ impl<S: StateStore> Tip<S> {
             |(key, row): &(Bytes, Versioned)| key.len() + row.value.len() + SLOT_OVERHEAD;
         let stored = stored.filter(|rows| rows.iter().map(row_bytes).sum::<usize>() <= room);
         let table = self.tables.entry(id).or_insert_with(Table::new);
-        table.store_reads = 0;
+        (table.store_reads, self.bytes_bound) = (0, usize::MAX);
         if let Some(stored) = stored {
             table.load(stored.into_iter().map(|(key, row)| (key, row.value)));
             // Of a whole table no row may go: a key without a slot is absent there.
@@ -381,9 +324,10 @@ impl<S: StateStore> Tip<S> {
     /// Keeps a row that was read from the state store, unless memory is full: reads may be quicker than eviction, or be taken back.
     /// It is as old as what is applied by now: the next pass leaves it.
     pub(crate) fn cache(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
-        if self.bytes() > self.limits.tip_bytes_max {
+        if self.is_over_bound() {
             return Ok(());
         }
+        self.note_growth(SLOT_OVERHEAD + key.len() + value.len());
         let slot = Slot {
             batch: self.batch_applied,
             ..Slot::stored(value)
@@ -406,6 +350,7 @@ impl<S: StateStore> Tip<S> {
     /// Takes the running transaction's writes back until `undo` has `length` records.
     pub(crate) fn undo_to(&mut self, length: usize) {
         while self.undo.len() > length {
+            self.bytes_bound = usize::MAX;
             match self.undo.pop() {
                 Some(Undo::Row {
                     record: number,
@@ -544,40 +489,6 @@ impl<S: StateStore> Tip<S> {
 fn slot_in<'c>(cut: &'c Cut, key: &Bytes) -> Option<&'c Slot> {
     let (_, map) = cut.iter().find(|(index, _)| *index == index_of(key))?;
     map.rows.get(&RowKey::new(key))
-}
-
-/// Joins the records of each key: what it held before the first, what it holds after the last.
-fn one_per_key(records: Vec<Record>) -> Vec<Record> {
-    let mut places: foldhash::HashMap<Bytes, usize> =
-        HashMap::with_capacity_and_hasher(records.len(), Default::default());
-    let mut joined: Vec<Record> = Vec::with_capacity(records.len());
-    for record in records {
-        let place = *places.entry(record.key.clone()).or_insert(joined.len());
-        match joined.get_mut(place) {
-            Some(first) => first.value = record.value,
-            None => joined.push(record),
-        }
-    }
-    joined
-}
-
-/// What one key of the batch adds to its entry.
-fn net_effect(key: Bytes, value: Option<Bytes>, base: &Base, dropped: bool) -> Option<Op> {
-    match (value, base) {
-        (Some(value), _) if dropped => Some(Op::Put {
-            key,
-            value,
-            fresh: true,
-        }),
-        (None, _) if dropped => None,
-        (Some(value), base) => Some(Op::Put {
-            key,
-            value,
-            fresh: *base == Base::Known(None),
-        }),
-        (None, Base::Known(None)) => None,
-        (None, _) => Some(Op::Delete { key }),
-    }
 }
 
 /// The table a key belongs to: its first four bytes.

@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 
 use super::filter::Filter;
+use kernel_base::shared;
 
 /// `Slot::batch` of a row that came from the state store.
 pub(crate) const STORED: u64 = 0;
@@ -22,15 +23,15 @@ pub(crate) const LEFT: u64 = u64::MAX;
 /// What a slot costs beside its key and value: marks, its share of tree nodes and allocator slack.
 pub(crate) const SLOT_OVERHEAD: usize = 160;
 
-/// Bytes of a key that lie in the tree: table, index, and 32 behind them.
-const INLINE: usize = 38;
+/// Bytes of a key that lie in the tree: table, index, and 40 behind them.
+const INLINE: usize = 46;
 
 /// A key as it lies in a tree: most have no memory of their own, which would be cold when it is freed, and most comparisons on the way
 /// down follow no pointer. Keys of different maps must not be compared.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowKey {
     /// Behind table and index; short keys are padded with zeroes.
-    head: [u64; 4],
+    head: [u64; 5],
     /// Table, index, and how many bytes are inline: of equal heads the shorter key is the first.
     origin: u64,
     /// What is not inline.
@@ -43,7 +44,7 @@ impl RowKey {
         // Two bytes of padding: table and index make the first word.
         let mut bytes = [0; INLINE + 2];
         bytes[2..2 + inline.len()].copy_from_slice(inline);
-        let mut words = [0; 5];
+        let mut words = [0; 6];
         for (word, bytes) in words.iter_mut().zip(bytes.as_chunks().0) {
             *word = u64::from_be_bytes(*bytes);
         }
@@ -64,16 +65,18 @@ impl RowKey {
         usize::from(self.origin as u16)
     }
 
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.inline_len() + self.tail.len()
     }
 
     /// Appends the key.
-    pub(crate) fn write_to(&self, out: &mut Vec<u8>) {
-        let [a, b, c, d] = self.head;
-        let words = [self.origin >> 16, a, b, c, d].map(u64::to_be_bytes);
-        out.extend_from_slice(&words.as_flattened()[2..2 + self.inline_len()]);
-        out.extend_from_slice(&self.tail);
+    pub(crate) fn write_to(&self, out: &mut impl BufMut) {
+        let [a, b, c, d, e] = self.head;
+        let words = [self.origin >> 16, a, b, c, d, e].map(u64::to_be_bytes);
+        out.put_slice(&words.as_flattened()[2..2 + self.inline_len()]);
+        if !self.tail.is_empty() {
+            out.put_slice(&self.tail);
+        }
     }
 
     pub(crate) fn to_bytes(&self) -> Bytes {
@@ -120,7 +123,7 @@ impl Slot {
     /// A copy: what the state store gives may be a small piece of a large log entry, which would stay in memory as a whole.
     pub(crate) fn stored(value: &[u8]) -> Self {
         Self {
-            value: Some(Bytes::copy_from_slice(value)),
+            value: Some(shared::copy(value)),
             batch: STORED,
             stamp: 0,
             record: 0,
@@ -164,11 +167,22 @@ pub(crate) struct Dropped {
     pub(crate) batch: u64,
 }
 
+/// What the writer of a key knows about its row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Unknown,
+    Absent,
+    /// The state store has no row that counts. A row in memory cancels the write.
+    AbsentUnlessResident,
+}
+
 /// What a write did, for the undo log and the batch.
 #[derive(Debug)]
 pub(crate) enum Written {
     /// Nothing changed: a delete of an absent key.
     Nothing,
+    /// Nothing changed: an insert of a key that has a row.
+    Taken,
     /// An undo record since the current mark covers it: the length of the value replaced, and the key's record.
     InPlace(usize, usize),
     /// The slot before; its key's record is `record`, a new one if there is a `base` for it.
@@ -255,13 +269,14 @@ impl Table {
             .any(|range| range.from <= key && range.to > key)
     }
 
-    /// Writes `value` (`None` deletes) for the open batch. `absent`: the key is known to be.
+    /// Writes `value` (`None` deletes) for the open batch.
+    #[inline]
     pub(crate) fn write(
         &mut self,
-        key: &Bytes,
+        key: &[u8],
         value: Option<Bytes>,
         writer: Writer,
-        absent: bool,
+        presence: Presence,
     ) -> Written {
         let whole = self.residency == Residency::Whole;
         let mut new = Slot {
@@ -276,6 +291,8 @@ impl Table {
                 let slot = entry.get_mut();
                 if slot.value.is_none() && new.value.is_none() {
                     return Written::Nothing;
+                } else if slot.value.is_some() && presence == Presence::AbsentUnlessResident {
+                    return Written::Taken;
                 }
                 map.bytes -= slot_bytes(key.len(), slot);
                 let again = slot.batch == writer.batch;
@@ -300,9 +317,9 @@ impl Table {
                 }
             }
             Entry::Vacant(entry) => {
-                let dropped = |range: &Dropped| range.from <= *key && range.to > *key;
+                let dropped = |range: &Dropped| range.from <= key && range.to > key;
                 let stored = |keys: &Filter| keys.may_have(key);
-                let absent = absent
+                let absent = presence != Presence::Unknown
                     || whole
                     || self.evicted.as_ref().is_some_and(|keys| !stored(keys))
                     || self.dropped.iter().any(dropped);

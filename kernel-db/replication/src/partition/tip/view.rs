@@ -4,11 +4,13 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::table::{LEFT, Residency, RowKey, Slot, Table, Written};
+use super::keys::KeyBuffer;
+use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Written};
 use super::{Record, Tip, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Result};
+use kernel_base::shared;
 use kernel_base::transaction::TOO_LONG;
 use kernel_base::transaction::{Scan, Slot as PartitionSlot, Store};
 use kernel_storage::{StateStore, Versioned};
@@ -30,6 +32,8 @@ pub struct TxnView<'a, S: StateStore> {
     patient: bool,
     /// A write set that is too large moves to the gateway, instead of failing.
     pub(crate) can_move: bool,
+    /// The row of the last scan that found one, until something is written. Its update needs no lookup.
+    recent: Option<(Bytes, Bytes)>,
 }
 
 /// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
@@ -59,6 +63,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             reads: None,
             patient: false,
             can_move: false,
+            recent: None,
         }
     }
 
@@ -177,9 +182,10 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     /// Takes every write back; the same as dropping the view.
     pub fn rollback(self) {}
 
-    /// `absent`: the caller knows that the key is.
-    fn write(&mut self, key: Bytes, value: Option<Bytes>, absent: bool) -> Result<()> {
-        self.check_write(&key, value.is_none())?;
+    /// False if `presence` cancels the write.
+    fn write(&mut self, key: &[u8], value: Option<Bytes>, presence: Presence) -> Result<bool> {
+        self.check_write(key, value.is_none())?;
+        self.recent = None;
         let (new, max) = (
             value.as_ref().map_or(0, Bytes::len),
             self.tip.limits.write_set_bytes_max,
@@ -193,10 +199,11 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         let (writer, deletes) = (self.tip.writer(), value.is_none());
         match self
             .tip
-            .table(table_of(&key)?)?
-            .write(&key, value.clone(), writer, absent)
+            .table(table_of(key)?)?
+            .write(key, value.clone(), writer, presence)
         {
-            Written::Nothing => return Ok(()),
+            Written::Nothing => return Ok(true),
+            Written::Taken => return Ok(false),
             Written::InPlace(old, record) => {
                 self.tip.txn_bytes = (self.tip.txn_bytes + new).saturating_sub(old);
                 if let Some(record) = self.tip.records.get_mut(record) {
@@ -216,6 +223,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
                 });
                 self.tip.txn_bytes += key.len() + new;
                 if let Some(base) = base {
+                    let key = self.tip.keys.copy(key);
                     self.tip.records.push(Record { key, base, value });
                 } else if let Some(record) = self.tip.records.get_mut(record) {
                     record.value = value;
@@ -223,7 +231,8 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             }
         }
         self.tip.removed |= deletes;
-        Ok(())
+        self.tip.note_growth(SLOT_OVERHEAD + key.len() + new);
+        Ok(true)
     }
 
     /// Merges the tip's slots with the state store, chunk by chunk.
@@ -285,6 +294,10 @@ impl<S: StateStore> Drop for TxnView<'_, S> {
 }
 
 impl<S: StateStore> Store for TxnView<'_, S> {
+    fn is_overlay(&self) -> bool {
+        true
+    }
+
     fn may_be_locked(&self) -> bool {
         self.locks.is_some()
     }
@@ -292,7 +305,10 @@ impl<S: StateStore> Store for TxnView<'_, S> {
     fn get(&mut self, key: &[u8], _slot: Option<PartitionSlot>) -> Result<Option<Bytes>> {
         self.check_read(key)?;
         if let Some(reads) = &mut self.reads {
-            reads.push(Span::key(Bytes::copy_from_slice(key)));
+            reads.push(span_of(key));
+        }
+        if let Some((_, row)) = self.recent.as_ref().filter(|(own, _)| own == key) {
+            return Ok(Some(row.clone()));
         }
         let id = table_of(key)?;
         let table = self.tip.table(id)?;
@@ -316,16 +332,22 @@ impl<S: StateStore> Store for TxnView<'_, S> {
         }
         let id = one_table(scan.from, scan.to)?;
         let before = out.len();
-        let table = self.tip.table(id)?;
-        if table.residency != Residency::Whole {
-            self.scan_partial(id, scan, out)?;
-        } else {
-            let rows = table.range(scan.from, scan.to);
-            if scan.reverse {
-                copy_rows(rows.rev(), scan.limit, out);
-            } else {
-                copy_rows(rows, scan.limit, out);
+        let tip = &mut *self.tip;
+        match tip.tables.get(&id) {
+            Some(table) if table.residency == Residency::Whole => {
+                let rows = table.range(scan.from, scan.to);
+                match scan.reverse {
+                    true => copy_rows(rows.rev(), scan.limit, &mut tip.keys, out),
+                    false => copy_rows(rows, scan.limit, &mut tip.keys, out),
+                }
             }
+            Some(table) if table.residency == Residency::Partial => {
+                self.scan_partial(id, scan, out)?;
+            }
+            _ => return tip.load(id).and_then(|()| self.scan(scan, out)),
+        }
+        if let [row] = &out[before..] {
+            self.recent = Some(row.clone());
         }
         if self.locks.is_none() && self.reads.is_none() {
             return Ok(());
@@ -339,15 +361,42 @@ impl<S: StateStore> Store for TxnView<'_, S> {
     }
 
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.write(key, Some(value), false)
+        self.put_row(&key, value, None, false)
     }
 
     fn put_new(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.write(key, Some(value), true)
+        self.put_row(&key, value, None, true)
+    }
+
+    fn put_row(
+        &mut self,
+        key: &[u8],
+        row: Bytes,
+        _: Option<PartitionSlot>,
+        is_new: bool,
+    ) -> Result<()> {
+        let presence = if is_new {
+            Presence::Absent
+        } else {
+            Presence::Unknown
+        };
+        self.write(key, Some(row), presence).map(drop)
+    }
+
+    fn insert(&mut self, key: &[u8], row: Bytes, _: Option<PartitionSlot>) -> Result<bool> {
+        // Without locks to check or reads to note, the write's own lookup finds a resident row.
+        let is_plain = self.locks.is_none() && self.reads.is_none();
+        if is_plain && self.tip.table(table_of(key)?)?.is_absent(key) {
+            return self.write(key, Some(row), Presence::AbsentUnlessResident);
+        }
+        match self.get(key, None)? {
+            Some(_) => Ok(false),
+            None => self.write(key, Some(row), Presence::Absent),
+        }
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<()> {
-        self.write(Bytes::copy_from_slice(key), None, false)
+        self.write(key, None, Presence::Unknown).map(drop)
     }
 
     fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
@@ -370,6 +419,7 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             return self.block(Blocked::Batch);
         }
         self.check_span(span, true)?;
+        self.recent = None;
         self.tip.drop_range(id, from, to)
     }
 
@@ -409,20 +459,18 @@ impl<S: StateStore> Store for TxnView<'_, S> {
     }
 
     fn rollback_to(&mut self, savepoint: usize) {
+        self.recent = None;
         self.tip.undo_to(savepoint);
     }
 }
 
 fn span_of(key: &[u8]) -> Span {
-    Span::key(Bytes::copy_from_slice(key))
+    Span::key(shared::copy(key))
 }
 
 /// What a scan that gave `rows` says something about: up to its last row, if the limit stopped it.
 pub(crate) fn span_read(scan: &Scan<'_>, rows: &[(Bytes, Bytes)]) -> Span {
-    let (mut from, mut to) = (
-        Bytes::copy_from_slice(scan.from),
-        Bytes::copy_from_slice(scan.to),
-    );
+    let (mut from, mut to) = (shared::copy(scan.from), shared::copy(scan.to));
     if rows.len() >= scan.limit
         && let Some((last, _)) = rows.last()
     {
@@ -452,30 +500,17 @@ fn one_table(from: &[u8], to: &[u8]) -> Result<u32> {
     Ok(id)
 }
 
-/// Up to `limit` rows, with one buffer for all keys.
+/// Appends up to `limit` rows.
+#[inline]
 fn copy_rows<'t>(
     rows: impl Iterator<Item = (&'t RowKey, &'t Slot)>,
     limit: usize,
+    keys: &mut KeyBuffer,
     out: &mut Vec<(Bytes, Bytes)>,
 ) {
     let present = rows.filter_map(|(row, slot)| Some((row, slot.value.clone()?)));
-    let present = present.take(limit);
-    if limit == 1 {
-        out.extend(present.map(|(row, value)| (row.to_bytes(), value)));
-        return;
-    }
-    let begin = out.len();
-    let (mut keys, mut ends) = (Vec::new(), Vec::new());
-    for (row, value) in present {
-        row.write_to(&mut keys);
-        ends.push(keys.len());
-        out.push((Bytes::new(), value));
-    }
-    let mut keys = Bytes::from(keys);
-    let mut done = 0;
-    for ((key, _), end) in out[begin..].iter_mut().zip(ends) {
-        *key = keys.split_to(end - done);
-        done = end;
+    for (row, value) in present.take(limit) {
+        out.push((keys.of_row(row), value));
     }
 }
 

@@ -96,7 +96,8 @@ impl Range {
 fn row_key(side: &Side, key: &Bytes, value: &Bytes) -> Result<Bytes> {
     match side.index {
         0 => Ok(key.clone()),
-        _ => keys::row_key_of_entry(side.table.id, key, value).map(Bytes::from),
+        _ => keys::row_key_of_entry(side.table.id, key, value)
+            .map(|key| Bytes::copy_from_slice(&key)),
     }
 }
 

@@ -63,7 +63,8 @@ impl<'p> Run<'p> {
                     _ => {}
                 }
                 let places = self.places(targets, &columns)?;
-                self.store_row(&places, rows.into_iter().next().unwrap_or_default())?;
+                let mut first = rows.into_iter().next().unwrap_or_default();
+                self.store_row(&places, &mut first)?;
             }
             Destination::Loop {
                 targets,
@@ -72,7 +73,7 @@ impl<'p> Run<'p> {
             } => {
                 let columns = columns.ok_or_else(no_cursor)?;
                 let places = self.places(targets, &columns)?;
-                return self.for_rows(ctx, *target, rows, &places, body);
+                return self.for_rows(ctx, *target, rows.into(), &places, body);
             }
             Destination::Result => {
                 let columns = columns.ok_or_else(no_cursor)?;

@@ -4,6 +4,7 @@ use super::super::code::{Code, ForRangeCode, Place, Target, Value1};
 use super::{Flow, Run};
 use crate::Value;
 use crate::exec::ExecCtx;
+use crate::exec::compiled::Rows;
 use crate::prepare::{Prepared, PreparedExpr};
 use kernel_base::error::{Error, Result};
 
@@ -122,7 +123,7 @@ impl Run<'_> {
         into: &[Place],
         body: &[Code],
     ) -> Result<Flow> {
-        let rows = query.run_quiet(ctx, &self.frame)?.rows;
+        let rows = query.run_first(usize::MAX, ctx, &self.frame)?;
         self.for_rows(ctx, target, rows, into, body)
     }
 
@@ -130,17 +131,17 @@ impl Run<'_> {
         &mut self,
         ctx: &mut ExecCtx<'_>,
         target: Target,
-        rows: Vec<Vec<Value>>,
+        mut rows: Rows,
         into: &[Place],
         body: &[Code],
     ) -> Result<Flow> {
-        let found = !rows.is_empty();
+        let found = rows.len() > 0;
         if !found {
-            self.store_row(into, Vec::new())?;
+            self.store_row(into, &mut [])?;
         }
         let mut flow = Flow::Next;
-        for row in rows {
-            self.store_row(into, row)?;
+        for n in 0..rows.len() {
+            self.store_row(into, rows.row(n))?;
             if let Some(end) = self.round(ctx, target, body)? {
                 flow = end;
                 break;

@@ -14,6 +14,8 @@ use super::code::{Code, IntoCode, Item, NextRow, Place, Program, ResultShape, Ta
 use super::compile::LateCompiler;
 use crate::cast::{self, CastContext};
 use crate::catalog::{Procedure, Returned};
+use crate::exec::arena::Pooled;
+use crate::exec::compiled::{Rows, take};
 use crate::exec::{ExecCtx, row_bytes};
 use crate::prepare::{Kind, Prepared, PreparedExpr};
 use crate::{Value, text};
@@ -34,7 +36,7 @@ enum Flow {
 /// One call under way.
 struct Run<'p> {
     program: &'p Program,
-    frame: Vec<Value>,
+    frame: Pooled<Value>,
     result: Option<Value>,
     rows: Vec<Vec<Value>>,
     /// Of `rows`.
@@ -54,7 +56,7 @@ impl Procedure for Program {
                 self.name
             )));
         }
-        let mut frame = args;
+        let mut frame = Pooled::from(args);
         frame.extend_from_slice(&self.frame[self.inputs..]);
         let mut run = Run {
             program: self,
@@ -233,19 +235,21 @@ impl Run<'_> {
         query: Option<&Prepared>,
         into: &[Place],
     ) -> Result<()> {
-        let query = query.map(|q| q.run_first(2, ctx, &self.frame));
-        let rows = query.transpose()?.map_or_else(Vec::new, |done| done.rows);
+        let Some(query) = query else {
+            return self.store_row(into, &mut []);
+        };
+        let mut rows: Rows = query.run_first(2, ctx, &self.frame)?;
         if rows.len() > 1 {
             return Err(Error::new("21000", "query returned more than one row"));
         }
-        self.store_row(into, rows.into_iter().next().unwrap_or_default())
+        self.store_row(into, rows.first())
     }
 
     /// Stores a row: its first values in `places`, NULL in those left over.
-    fn store_row(&mut self, places: &[Place], row: Vec<Value>) -> Result<()> {
-        let mut values = row.into_iter();
+    fn store_row(&mut self, places: &[Place], row: &mut [Value]) -> Result<()> {
+        let mut values = row.iter_mut();
         for place in places {
-            self.store(place, values.next().unwrap_or(Value::Null))?;
+            self.store(place, values.next().map_or(Value::Null, take))?;
         }
         Ok(())
     }
@@ -262,8 +266,8 @@ impl Run<'_> {
     ) -> Result<()> {
         // A second row is an error if there must be one only.
         let rows_max = into.map_or(usize::MAX, |into| 1 + usize::from(into.strict));
-        let mut outcome = statement.run_first(rows_max, ctx, &self.frame)?;
-        let returned = outcome.rows.len();
+        let mut outcome: Rows = statement.run_first(rows_max, ctx, &self.frame)?;
+        let returned = outcome.len();
         self.row_count = match statement.kind {
             Kind::Select => i64::try_from(returned).unwrap_or(i64::MAX),
             _ => i64::try_from(outcome.count).unwrap_or(i64::MAX),
@@ -279,12 +283,7 @@ impl Run<'_> {
             if !into.single {
                 self.row_count = self.row_count.min(1);
             }
-            let row = if returned == 0 {
-                Vec::new()
-            } else {
-                outcome.rows.swap_remove(0)
-            };
-            self.store_row(&into.places, row)?;
+            self.store_row(&into.places, outcome.first())?;
         }
         if !matches!(statement.kind, Kind::Ddl(_) | Kind::Do) {
             self.set_found(self.row_count > 0);

@@ -1,0 +1,125 @@
+//! The arena: buffers that the statements of a thread reuse, so that a short call allocates only what
+//! outlives it.
+//!
+//! A [`Pooled`] vector returns its memory to the arena when it is dropped. The arena keeps a bounded
+//! number of small buffers per element type, and frees the others.
+
+use std::cell::RefCell;
+use std::ops::{Deref, DerefMut};
+use std::thread::LocalKey;
+
+use bytes::Bytes;
+
+use crate::Value;
+
+/// Idle buffers of one element type.
+const BUFFERS_MAX: usize = 32;
+const BUFFER_BYTES_MAX: usize = 16 << 10;
+
+type Pool<T> = RefCell<Vec<Vec<T>>>;
+
+/// An element type that has a pool.
+pub trait Element: Sized + 'static {
+    fn pool() -> &'static LocalKey<Pool<Self>>;
+}
+
+macro_rules! elements {
+    ($($element:ty),*) => {
+        $(impl Element for $element {
+            #[inline]
+            fn pool() -> &'static LocalKey<Pool<Self>> {
+                thread_local!(static POOL: Pool<$element> = const { RefCell::new(Vec::new()) });
+                &POOL
+            }
+        })*
+    };
+}
+
+elements!(u8, Value, Bytes, (Bytes, Bytes));
+
+/// A vector whose memory belongs to the arena.
+#[derive(Debug, PartialEq)]
+pub struct Pooled<T: Element>(Vec<T>);
+
+impl<T: Element> Pooled<T> {
+    /// An empty vector.
+    #[inline]
+    pub fn new() -> Self {
+        Self(T::pool().with_borrow_mut(Vec::pop).unwrap_or_default())
+    }
+
+    /// Takes the memory out of the arena. `From` gives it back.
+    #[inline]
+    pub fn into_vec(mut self) -> Vec<T> {
+        std::mem::take(&mut self.0)
+    }
+}
+
+impl<T: Element + Clone> Pooled<T> {
+    #[inline]
+    pub fn copy_of(elements: &[T]) -> Self {
+        let mut copy = Self::new();
+        copy.extend_from_slice(elements);
+        copy
+    }
+}
+
+impl<T: Element> From<Vec<T>> for Pooled<T> {
+    fn from(elements: Vec<T>) -> Self {
+        Self(elements)
+    }
+}
+
+impl<T: Element> Drop for Pooled<T> {
+    #[inline]
+    fn drop(&mut self) {
+        if !(1..=BUFFER_BYTES_MAX / size_of::<T>()).contains(&self.0.capacity()) {
+            return;
+        }
+        self.0.clear();
+        // A thread that is ending has no pool.
+        let _ = T::pool().try_with(|pool| {
+            let mut pool = pool.borrow_mut();
+            if pool.len() < BUFFERS_MAX {
+                pool.push(std::mem::take(&mut self.0));
+            }
+        });
+    }
+}
+
+impl<T: Element> Deref for Pooled<T> {
+    type Target = Vec<T>;
+
+    #[inline]
+    fn deref(&self) -> &Vec<T> {
+        &self.0
+    }
+}
+
+impl<T: Element> DerefMut for Pooled<T> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Vec<T> {
+        &mut self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_buffer_comes_back_empty_and_a_large_one_is_freed() {
+        let address = Pooled::copy_of(b"row").as_ptr();
+        let again = Pooled::<u8>::new();
+        assert_eq!((again.as_ptr(), again.len()), (address, 0));
+        drop(Pooled::copy_of(&[0_u8; BUFFER_BYTES_MAX + 1]));
+        assert_eq!(Pooled::<u8>::new().capacity(), 0);
+    }
+
+    #[test]
+    fn idle_buffers_are_bounded() {
+        let buffers: Vec<_> = (0..100).map(|_| Pooled::copy_of(b"row")).collect();
+        drop(buffers);
+        assert_eq!(u8::pool().with_borrow(Vec::len), BUFFERS_MAX);
+    }
+}

@@ -1,0 +1,224 @@
+//! Column updates in place: the assignments of UPDATE and of ON CONFLICT DO UPDATE.
+//!
+//! Only the columns that something reads are decoded. The new row is the stored one with the assigned
+//! fields replaced. The primary key does not change.
+
+use bytes::Bytes;
+
+use super::scalar::{self, Scalar};
+use super::{Compiler, take};
+use crate::catalog::Index;
+use crate::exec::arena::Pooled;
+use crate::exec::write::{check_row, check_type, generate, row_value, stored_row};
+use crate::exec::{ExecCtx, Frame, cost, entries, foreign_keys, keys};
+use crate::plan::{Assignment, Expr, RowRules};
+use crate::{DataType, Value, codec};
+use kernel_base::error::{Error, Result};
+
+/// The columns of a table that a statement has to decode.
+pub(super) struct Wanted<'r> {
+    rules: &'r RowRules,
+    types: Vec<Option<DataType>>,
+}
+
+impl<'r> Wanted<'r> {
+    /// The primary key. Foreign keys need whole rows.
+    pub fn new(rules: &'r RowRules) -> Self {
+        let types = vec![None; rules.types.len()];
+        let mut wanted = Self { rules, types };
+        (rules.table.primary_key.iter()).for_each(|column| wanted.column(*column));
+        if !rules.parents.is_empty() || !rules.children.is_empty() {
+            wanted.all();
+        }
+        wanted
+    }
+
+    fn all(&mut self) {
+        self.types = self.rules.types.iter().copied().map(Some).collect();
+    }
+
+    /// A place behind the table's columns belongs to `excluded`.
+    fn column(&mut self, column: usize) {
+        if let Some(data_type) = self.types.get_mut(column) {
+            *data_type = Some(self.rules.types[column]);
+        }
+    }
+
+    pub fn read_by<'e>(&mut self, list: impl IntoIterator<Item = &'e Expr>) {
+        for expr in list {
+            expr.columns(&mut |column| self.column(column));
+        }
+    }
+
+    pub fn index(&mut self, index: &Index) {
+        for column in index_inputs(self.rules, index) {
+            self.column(column);
+        }
+    }
+
+    pub fn finish(self) -> Vec<Option<DataType>> {
+        self.types
+    }
+}
+
+/// The columns that the entries of an index depend on, apart from the primary key.
+fn index_inputs(rules: &RowRules, index: &Index) -> Vec<usize> {
+    let Some(computed) = rules.computed(index) else {
+        return index.columns.iter().map(|key| key.column).collect();
+    };
+    let mut inputs = Vec::new();
+    let keys = computed.keys.iter().map(|(key, _)| key);
+    for expr in keys.chain(&computed.predicate) {
+        expr.columns(&mut |column| inputs.push(column));
+    }
+    inputs
+}
+
+pub(super) struct Rewrite {
+    /// The assigned columns, in the order of `values`.
+    columns: Vec<usize>,
+    values: Vec<Scalar>,
+    /// The assigned and the generated columns, ascending.
+    changed: Vec<usize>,
+    checks: Vec<Scalar>,
+    /// For each of `Table::all_indexes`, whether its entry may change.
+    indexes: Vec<bool>,
+    /// An index or a foreign key compares the old row with the new one.
+    keeps_old: bool,
+}
+
+impl Compiler {
+    /// Adds the columns that the assignments need to `wanted`.
+    pub(super) fn rewrite(
+        &mut self,
+        assignments: &[Assignment],
+        wanted: &mut Wanted<'_>,
+    ) -> Option<Rewrite> {
+        let (rules, table) = (wanted.rules, &wanted.rules.table);
+        let columns: Vec<usize> = assignments.iter().map(|own| own.column).collect();
+        let mut changed = columns.clone();
+        changed.extend(rules.generated.iter().map(|own| own.column));
+        changed.sort_unstable();
+        changed.dedup();
+        if assignments.iter().any(|own| !own.fields.is_empty())
+            || table.primary_key.iter().any(|key| changed.contains(key))
+        {
+            return None;
+        }
+        let values = assignments.iter().map(|own| &own.value);
+        let checks = rules.checks.iter().map(|(_, check)| check);
+        wanted.read_by(values.clone().chain(checks.clone()));
+        wanted.read_by(rules.generated.iter().map(|own| &own.value));
+        if !table.stored_fields.is_empty() {
+            wanted.all();
+        }
+        let mut indexes = Vec::new();
+        for index in table.all_indexes() {
+            let inputs = index_inputs(rules, index);
+            let may_change = inputs.iter().any(|column| changed.contains(column));
+            if may_change {
+                wanted.index(index);
+            }
+            indexes.push(may_change);
+        }
+        let has_links = !rules.parents.is_empty() || !rules.children.is_empty();
+        Some(Rewrite {
+            columns,
+            values: self.scalars(values),
+            changed,
+            checks: self.scalars(checks),
+            keeps_old: has_links || indexes.contains(&true),
+            indexes,
+        })
+    }
+}
+
+impl Rewrite {
+    /// Updates the row `stored`. `row` begins with its wanted columns, which become the new row's.
+    pub fn apply(
+        &self,
+        rules: &RowRules,
+        stored: &Bytes,
+        row: &mut [Value],
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        let table = &rules.table;
+        let mut made = Pooled::new();
+        scalar::extend(&mut made, &self.values, &frame.with_row(row), ctx)?;
+        let row = &mut row[..rules.types.len()];
+        let old = self.keeps_old.then(|| Pooled::copy_of(row));
+        for (column, value) in self.columns.iter().zip(made.iter_mut()) {
+            row[*column] = take(value);
+        }
+        generate(rules, row, ctx)?;
+        if !self.is_valid(rules, row, frame, ctx)? {
+            return Err(self.violation(rules, stored, row, frame, ctx));
+        }
+        if let Some(old) = &old {
+            foreign_keys::note(rules, Some(old), Some(row), ctx);
+            for (index, _) in (table.all_indexes().zip(&self.indexes)).filter(|(_, may)| **may) {
+                entries::replace(rules, index, (old, row), ctx)?;
+            }
+        }
+        ctx.step()?;
+        let value = match table.stored_fields.is_empty() {
+            true => self.patched(rules, stored, row)?,
+            false => row_value(table, row)?,
+        };
+        ctx.steps(cost::of_row(value.len()))?;
+        ctx.put(&keys::pooled_row_key(table, row), value, None)
+    }
+
+    /// NOT NULL and CHECK.
+    #[inline]
+    fn is_valid(
+        &self,
+        rules: &RowRules,
+        row: &[Value],
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<bool> {
+        let is_missing = |at: &usize| row[*at].is_null() && rules.table.columns[*at].not_null;
+        if self.changed.iter().any(is_missing) {
+            return Ok(false);
+        }
+        for check in &self.checks {
+            if check.truth(&frame.with_row(row), ctx)? == Some(false) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The error of a row that is not valid. It shows the whole row.
+    #[cold]
+    fn violation(
+        &self,
+        rules: &RowRules,
+        stored: &Bytes,
+        row: &[Value],
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Error {
+        let checked = codec::row::decode(stored, &rules.types).and_then(|mut whole| {
+            (self.changed.iter()).for_each(|column| whole[*column] = row[*column].clone());
+            check_row(rules, &whole, frame, ctx)
+        });
+        let unstable = || Error::new("23514", "a check constraint gave two results for one row");
+        checked.err().unwrap_or_else(unstable)
+    }
+
+    /// `stored` with the changed fields of `row`.
+    fn patched(&self, rules: &RowRules, stored: &[u8], row: &[Value]) -> Result<Bytes> {
+        let table = &rules.table;
+        let mut length_max = stored.len() + row.len();
+        for column in &self.changed {
+            check_type(&table.columns[*column], &row[*column])?;
+            length_max += codec::row::length_max(&row[*column..=*column]);
+        }
+        stored_row(table, length_max, |out| {
+            codec::row::patch(out, stored, &self.changed, row)
+        })
+    }
+}
