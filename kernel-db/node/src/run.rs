@@ -22,7 +22,7 @@ use super::server::{Calls, PeerServer};
 use super::upkeep::{self, Upkeep};
 use super::{NodeConfig, do_without_huge_pages, logging, reclaim};
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::{self as pg, Backend};
+use kernel_pg_server as pg;
 use kernel_replication::partition::Unsent;
 use kernel_storage::format::Identity;
 use kernel_storage::{LogStore, StateStore};
@@ -118,8 +118,7 @@ where
     tokio::task::spawn_local(Rc::clone(&upkeep).run());
     tokio::task::spawn_local(reclaim::run(config, Rc::clone(&core), Rc::clone(&gateway)));
     let stop = CancellationToken::new();
-    let backend = gateway as Rc<dyn Backend>;
-    let serving = tokio::task::spawn_local(pg::serve(clients, backend, limits, stop.clone()));
+    let serving = tokio::task::spawn_local(pg::serve(clients, gateway, limits, stop.clone()));
     tracing::info!(node = own.id, sql = %own.sql, peer = %own.peer, "node started");
     shutdown.await;
     tracing::info!("stopping");
