@@ -19,7 +19,7 @@ use crate::report::{Cache, Report, Timed};
 use crate::summary::report;
 use crate::target::Peer;
 use crate::target::Target;
-use crate::{files, messages, queues, sched, transfers, workflow};
+use crate::{compute, files, messages, queues, sched, transfers, workflow};
 
 /// Operations in flight that are tried when none are named.
 pub const IN_FLIGHT_TRIED: [u32; 4] = [1, 4, 16, 64];
@@ -54,6 +54,8 @@ pub enum Kind {
     },
     /// One account read by its key: a prepared SELECT of one row.
     Read { accounts: u32 },
+    /// One procedure call that runs a loop of so many iterations.
+    Compute { steps: u32 },
     /// One durable workflow, or one step of it.
     Workflow(workflow::Spec),
     /// One batch through a queue, or one message to waiting consumers.
@@ -388,6 +390,7 @@ async fn prepare(
         (Kind::Read { accounts }, Some(client), _) => {
             transfers::prepare_reads(client, *accounts).await
         }
+        (Kind::Compute { steps }, Some(client), _) => compute::prepare(client, *steps).await,
         (Kind::Workflow(spec), Some(_), _) => {
             workflow::prepare(&target.urls, *spec, load.in_flight, progress).await
         }

@@ -47,6 +47,7 @@ pub(crate) fn report(
             ("txn", None, Some(accounts.to_string()))
         }
         Kind::Read { .. } => ("read", None, Some("point".to_string())),
+        Kind::Compute { steps } => ("compute", None, Some(format!("{steps} steps"))),
         Kind::Workflow(spec) => ("workflow", None, name(&workflow::Shape::ALL, &spec.shape)),
         Kind::Queue(spec) => ("queue", None, name(&queues::Shape::ALL, &spec.shape)),
     };

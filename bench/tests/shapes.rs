@@ -275,6 +275,7 @@ fn every_benchmark(mut target: Target) {
     // Reads fail unless every account is opened anew.
     run(target, transfers, 4);
     run(target, Kind::Read { accounts }, 4);
+    run(target, Kind::Compute { steps: 100 }, 4);
     for (_, policy) in sched::Policy::ALL {
         let spec = sched::Spec {
             keys: 2,

@@ -109,6 +109,7 @@ impl Administration<'_> {
         let (read, mut write) = stream.split();
         let hello = Hello {
             disk: 0,
+            event_loop: 0,
             protocol: PROTOCOL,
             cluster: Bytes::copy_from_slice(&self.config.cluster_number().to_be_bytes()),
             from: 0,

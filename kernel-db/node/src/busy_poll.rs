@@ -39,7 +39,10 @@ pub async fn keep_looking(core: Rc<Core>, time: Duration) {
         activity.began.notified().await;
         // Several nodes share one machine, as long as they listen on loopback only: one that looks would keep the others waiting.
         let alone = core.placement().topology().nodes.len() == 1;
-        while alone && activity.last.get().elapsed() < time {
+        let permit = alone
+            .then(|| core.loops().pollers.try_acquire().ok())
+            .flatten();
+        while permit.is_some() && activity.last.get().elapsed() < time {
             tokio::task::yield_now().await;
         }
     }

@@ -5,9 +5,13 @@
 //! timestamp further ahead than `OFFSET_MAX_US` is not learned: it would carry this node away. Calls that bring one are
 //! refused; of an answer that brings one the effect is there, so it is told, with a warning in the log.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use crossbeam::utils::CachePadded;
 
 use kernel_base::error::Result;
 use kernel_replication::txn::HybridClock;
@@ -18,20 +22,24 @@ const QUIET: Duration = Duration::from_secs(10);
 /// See the module's documentation.
 #[derive(Default)]
 pub struct NodeClock {
-    clock: RefCell<HybridClock>,
+    /// Shared by the event loops, so that causality holds between their connections.
+    seen: Arc<CachePadded<AtomicU64>>,
     /// There is no other node.
     alone: Cell<bool>,
     warned: Cell<Option<Instant>>,
 }
 
 impl NodeClock {
-    pub fn new() -> Rc<Self> {
-        Rc::default()
+    pub fn new(seen: Arc<CachePadded<AtomicU64>>) -> Rc<Self> {
+        Rc::new(Self {
+            seen,
+            ..Self::default()
+        })
     }
 
     /// Hybrid logical microseconds; 0 before anything was seen.
     pub fn seen(&self) -> u64 {
-        self.clock.borrow().last()
+        self.seen.load(Ordering::Acquire)
     }
 
     /// Without other nodes all answers are this one's own, and none is too far ahead: after a start, the partitions may be ahead of a
@@ -42,7 +50,19 @@ impl NodeClock {
 
     /// 55000 if `ts` is too far ahead of this node's clock.
     pub fn observe(&self, ts: u64) -> Result<()> {
-        self.clock.borrow_mut().observe(ts, wall_us())
+        let seen = self.seen();
+        if ts > seen {
+            HybridClock::above(seen).observe(ts, wall_us())?;
+            self.follow(ts);
+        }
+        Ok(())
+    }
+
+    /// Most responses of a batch bring the same timestamp. Only the first writes the shared value.
+    fn follow(&self, ts: u64) {
+        if ts > self.seen() {
+            self.seen.fetch_max(ts, Ordering::AcqRel);
+        }
     }
 
     /// Of a client, which could carry the node away step by step: bounded by the wall clock alone. 55000 above that.
@@ -57,7 +77,7 @@ impl NodeClock {
     /// Of an answer.
     pub fn learn(&self, ts: u64) {
         if self.alone.get() {
-            self.clock.borrow_mut().follow(ts);
+            self.follow(ts);
         } else if let Err(error) = self.observe(ts) {
             let warned = self.warned.get();
             if warned.is_none_or(|at| at.elapsed() > QUIET) {
@@ -83,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_lone_node_keeps_its_time_when_the_wall_clock_is_set_back() {
-        let clock = NodeClock::new();
+        let clock = NodeClock::default();
         clock.set_alone(true);
         let before = wall_us() as u64 + 60 * OFFSET_MAX_US;
         clock.learn(before);
@@ -95,7 +115,7 @@ mod tests {
 
     #[test]
     fn what_is_too_far_ahead_is_not_learned() {
-        let clock = NodeClock::new();
+        let clock = NodeClock::default();
         let now = wall_us() as u64;
         clock.learn(now);
         assert_eq!(clock.seen(), now);

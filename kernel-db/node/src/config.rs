@@ -29,6 +29,9 @@ pub enum Durability {
 }
 
 impl NodeConfig {
+    /// The largest value of `cores`.
+    pub const CORES_MAX: u32 = 128;
+
     /// The topology of a new cluster with these nodes, partitions and replicas.
     pub(crate) fn first_topology(&self) -> Topology {
         Topology::new(self.nodes.clone(), self.partitions, self.replicas)
@@ -101,6 +104,10 @@ settings! {
     /// Number of partitions, 1 to 1024. It is fixed when the cluster is created. More than two per
     /// processor core gains little.
     partitions: u32 = 4;
+    /// Event loops of this node, up to 128. Each is a thread that runs its own share of the
+    /// partitions, so there are never more loops than partitions. 0: the machine's processor cores,
+    /// divided by the number of nodes. The value may change between starts.
+    cores: u32 = 0;
     /// Replicas of each partition: 1, 3 or 5, and at most the number of nodes. A partition is
     /// available while a majority of its replicas is running.
     replicas: u32 = 1;
@@ -204,19 +211,19 @@ settings! {
     /// Bytes of these sessions' recorded replies that one partition caches in memory. Other replies
     /// are read from RocksDB.
     reply_bytes_max: u64 = 64 << 20;
-    /// Bytes queued for sending to one other node. Beyond it, Raft messages are dropped and resent
-    /// later, and requests fail with SQLSTATE 53300.
+    /// Bytes that one event loop queues for one other node. Beyond it, Raft messages are dropped and
+    /// resent later, and requests fail with SQLSTATE 53300.
     peer_queue_bytes_max: u64 = 64 << 20;
     /// Bytes per second at which a lagging replica downloads a checkpoint. Keep it below the speed
     /// of the disk and the network, so that clients are not slowed down.
     snapshot_bytes_per_s: u64 = 64 << 20;
     /// Rows that one multi-partition read may visit. A larger read fails with SQLSTATE 54000.
-    read_rows_max: u64 = 5_000_000;
-    /// Bytes of one statement's result, of its memory for sorting, grouping and joining, and of its
-    /// reads in a multi-partition transaction. A statement that needs more fails with SQLSTATE
-    /// 54000.
+    read_rows_max: u64 = 100_000_000;
+    /// Bytes of one statement's result, of its memory for each sort, grouping or join before that
+    /// spills to disk, and of its reads in a multi-partition transaction. A larger result or read
+    /// fails with SQLSTATE 54000.
     result_bytes_max: u64 = 256 << 20;
-    /// Prepared query plans that each node caches.
+    /// Prepared query plans that each event loop caches.
     plan_cache_max: u32 = 2_048;
     /// A connection to a database that was never created reaches `dbos`, with a warning.
     database_fallback: bool = true;
@@ -399,6 +406,7 @@ mod tests {
             ("replicas = 2", "replicas"),
             ("replicas = 3", "nodes"),
             ("partitions = 0", "partitions"),
+            ("cores = 129", "cores"),
             ("tick_ms = 0", "tick_ms"),
             ("group_commit_us = 50001", "group_commit_us"),
             ("election_ticks = 2", "election_ticks"),

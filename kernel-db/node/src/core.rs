@@ -1,4 +1,4 @@
-//! The core loop: all replicas of the node, stepped on one thread.
+//! The core loop: the replicas of one event loop, stepped on its thread.
 //!
 //! Whatever arrives (requests of connections, messages of peers, reports of the threads, ticks) goes to one inbox. When
 //! the loop's turn comes it steps everything that waits, flushes each touched group once, so that requests which arrived
@@ -6,9 +6,11 @@
 
 mod members;
 mod shrink;
+mod siblings;
 mod waiters;
 
 use members::Leaving;
+pub use siblings::Siblings;
 pub use waiters::ReplySink;
 use waiters::{Waiter, Waiters};
 
@@ -86,7 +88,7 @@ pub type Groups = BTreeMap<u32, Rc<Group>>;
 /// Opens or makes the replica of a group that had none here.
 pub type Opener = Box<dyn Fn(u32) -> Result<(Replica<State>, Arc<State>)>>;
 
-/// All replicas of this node.
+/// The replicas of one event loop, and the way to those of the node's other loops.
 pub struct Core {
     groups: RefCell<Rc<Groups>>,
     opener: Opener,
@@ -111,6 +113,7 @@ pub struct Core {
     activity: Activity,
     leaving: RefCell<BTreeMap<u32, Leaving>>,
     chores: RefCell<Option<UnboundedSender<Chore>>>,
+    siblings: Siblings,
 }
 
 impl Core {
@@ -121,6 +124,7 @@ impl Core {
         threads: Threads,
         peers: Rc<Peers>,
         placement: Placement,
+        siblings: Siblings,
     ) -> Rc<Self> {
         let groups = replicas
             .into_iter()
@@ -147,6 +151,7 @@ impl Core {
             counters: Counters::default(),
             activity: Activity::default(),
             leaving: RefCell::default(),
+            siblings,
         })
     }
 
@@ -182,14 +187,15 @@ impl Core {
         &self.placement
     }
 
-    /// The replica of `group` here.
+    /// The replica of `group` on this loop.
     pub fn group(&self, group: u32) -> Option<Rc<Group>> {
         self.groups.borrow().get(&group).cloned()
     }
 
-    /// Who leads `group`, as its replica here knows it.
+    /// Who leads `group`, as its replica on any loop of this node knows it.
     pub fn role(&self, group: u32) -> Option<RoleChange> {
-        self.group(group).map(|g| g.role.get())
+        let own = self.groups.borrow().get(&group).map(|g| g.role.get());
+        own.or_else(|| self.siblings.role(group))
     }
 
     /// Which member of `group` its replica here is.
@@ -207,8 +213,12 @@ impl Core {
         self.group(group).map(|g| g.replica.borrow().status())
     }
 
-    /// Puts an input into the inbox.
+    /// Puts an input into the inbox of the group's loop. Of the inputs with an id, only a `Request` may
+    /// be for another loop.
     pub fn send(&self, group: u32, input: Input) {
+        let Some(input) = self.route(group, input) else {
+            return;
+        };
         self.inbox.borrow_mut().push((group, input));
         self.wake.notify_one();
     }
@@ -373,6 +383,7 @@ impl Core {
                 let done = self.threads.borrow().write(writes);
                 done.into_iter().for_each(|report| self.put(report));
             }
+            self.siblings.send_responses();
             if self.inbox.borrow().is_empty() {
                 break;
             }
@@ -414,30 +425,6 @@ impl Core {
             fatal(&error);
         }
         self.carry_out(number, group, outputs);
-    }
-
-    /// Answers what was sent to a group that has no replica here.
-    fn refuse(&self, input: Input) {
-        let id = match input {
-            Input::Request(request) => request.id,
-            Input::SnapshotTs { id }
-            | Input::SnapshotAt { id, .. }
-            | Input::ChangeMembers { id, .. } => id,
-            _ => return,
-        };
-        let error = Error::retry("DB002", "not leader: no replica of this partition is here");
-        let waiter = self.waiting.borrow_mut().remove(&id);
-        match waiter {
-            Some(Waiter::Reply(sender)) => drop(sender.send(Err(error))),
-            Some(Waiter::Sink(sink, tag)) => sink.deliver(tag, Err(error)),
-            Some(Waiter::Ts(sender)) => drop(sender.send(Err(error))),
-            Some(Waiter::Members(sender)) => drop(sender.send(Err(error))),
-            Some(Waiter::Ready(sender)) => {
-                self.snapshots.set(self.snapshots.get() - 1);
-                drop(sender.send(Err(error)));
-            }
-            None => {}
-        }
     }
 
     fn carry_out(&self, number: u32, group: &Group, outputs: &mut Vec<Output>) {
@@ -488,6 +475,7 @@ impl Core {
                     tracing::info!(group = number, leader = ?role.leader, term = role.term, open = role.open, "role");
                     self.peers.set_leader(number, role.leader);
                     group.role.set(role);
+                    self.announce(number);
                 }
                 chore @ (Output::Resolve { .. } | Output::Finish { .. }) => {
                     self.delegate(number, chore)
@@ -498,6 +486,9 @@ impl Core {
     }
 
     fn reply(&self, id: u64, result: Result<Bytes>) {
+        if Siblings::is_foreign(id) {
+            return self.siblings.respond(id, result);
+        }
         if let Err(error) = &result {
             let busy = error.sqlstate().starts_with("53");
             Counters::add(&self.counters.errors, 1);

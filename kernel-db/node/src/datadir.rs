@@ -125,10 +125,6 @@ impl DataDir {
     pub fn states(&self) -> PathBuf {
         self.path.join("state")
     }
-
-    pub fn state(&self, group: u32) -> PathBuf {
-        self.states().join(group.to_string())
-    }
 }
 
 fn topology_path(data_dir: &Path) -> PathBuf {

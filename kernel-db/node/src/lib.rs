@@ -1,7 +1,8 @@
 //! The process: runtime, sockets, files and timers around the state machines.
 //!
 //! * [`run()`] starts a node: data directory, log, stores, replicas, listeners.
-//! * `core` is the loop on the one thread that holds connections and replicas; `threads` are the log writer and apply.
+//! * `event_loop` is one thread with its connections and replicas; `loops` is what these threads share.
+//! * `core` steps the replicas of one loop; `threads` are the log writer and apply.
 //! * `group_commit` says when the log is synced.
 //! * `peers` and `server` are the two ends of the connections between nodes.
 //! * [`protocol`] holds the messages between nodes.
@@ -12,7 +13,7 @@
 //! * `placement` knows the nodes and where every replica is; `arrivals` fetches checkpoints.
 //! * `admin` asks a running node to change the nodes.
 //!
-//! Left out until later: moving slots, more than one core per node.
+//! Left out until later: moving slots.
 
 pub mod admin;
 mod arrivals;
@@ -22,10 +23,12 @@ mod config;
 mod core;
 mod datadir;
 mod disks;
+mod event_loop;
 mod gateway;
 mod group_commit;
 mod huge_pages;
 mod logging;
+mod loops;
 mod metrics;
 mod open;
 mod peers;

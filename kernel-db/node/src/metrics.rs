@@ -5,7 +5,7 @@
 //! Requests are answered one at a time.
 
 use std::cell::Cell;
-use std::rc::Rc;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +14,9 @@ use prometheus::{Encoder, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::core::Core;
-use super::peers::Peers;
+use super::event_loop::EventLoop;
+use super::loops::Loops;
+use super::peers::LinkLoad;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Budget;
 use kernel_replication::partition::{ReplicaStatus, Role};
@@ -27,8 +28,8 @@ const HEAD_BYTES_MAX: usize = 8 << 10;
 /// For one request to arrive and be answered.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What happened since the node started.
-#[derive(Debug, Default)]
+/// What happened on one event loop since the node started.
+#[derive(Clone, Debug, Default)]
 pub struct Counters {
     /// Transactions submitted to local replicas.
     pub requests: Cell<u64>,
@@ -56,11 +57,72 @@ impl Counters {
 
 /// See the module's documentation.
 pub struct Metrics {
-    pub core: Rc<Core>,
-    pub peers: Rc<Peers>,
+    pub loops: Arc<Loops>,
     pub requests: Arc<Budget>,
     pub shared: RocksShared,
 }
+
+/// The numbers of one event loop.
+struct Sample {
+    counters: Counters,
+    waiting: usize,
+    log_disk_bytes: u64,
+    /// Each replica, with the bytes of its state.
+    groups: Vec<(ReplicaStatus, u64)>,
+    links: Vec<LinkLoad>,
+}
+
+impl Sample {
+    fn of(event_loop: &EventLoop) -> Self {
+        let (core, groups) = (&event_loop.core, event_loop.core.groups());
+        let groups = groups
+            .iter()
+            .filter_map(|(number, group)| Some((core.status(*number)?, group.store.size_bytes())));
+        Self {
+            counters: core.counters().clone(),
+            waiting: core.waiting(),
+            log_disk_bytes: core.log_disk_bytes(),
+            groups: groups.collect(),
+            links: event_loop.peers.loads(),
+        }
+    }
+}
+
+type Counter = fn(&Counters) -> &Cell<u64>;
+
+/// Name, help, value. A node reports the sum over its loops.
+const COUNTERS: [(&str, &str, Counter); 8] = [
+    (
+        "requests_total",
+        "Transactions submitted to local replicas",
+        |c| &c.requests,
+    ),
+    ("errors_total", "Replies that are errors", |c| &c.errors),
+    ("busy_total", "Replies that report overload (53xxx)", |c| {
+        &c.busy
+    }),
+    (
+        "log_writes_total",
+        "Writes submitted to the log writer",
+        |c| &c.log_writes,
+    ),
+    (
+        "log_written_bytes_total",
+        "Bytes submitted to the log writer",
+        |c| &c.log_bytes,
+    ),
+    ("applies_total", "Jobs submitted to the apply thread", |c| {
+        &c.applies
+    }),
+    ("raft_messages_total", "Raft messages to other nodes", |c| {
+        &c.raft_messages
+    }),
+    (
+        "checkpoints_total",
+        "Checkpoints made for other nodes",
+        |c| &c.checkpoints,
+    ),
+];
 
 type GroupValue = fn(&(ReplicaStatus, u64)) -> u64;
 
@@ -163,7 +225,7 @@ impl Metrics {
             head.extend_from_slice(&chunk[..n]);
         }
         let (status, body) = match head.starts_with(b"GET /metrics ") {
-            true => match self.text() {
+            true => match self.text().await {
                 Ok(text) => ("200 OK", text),
                 Err(error) => ("500 Internal Server Error", error.to_string()),
             },
@@ -179,11 +241,14 @@ impl Metrics {
     }
 
     /// All numbers in the text format.
-    pub fn text(&self) -> Result<String> {
+    async fn text(&self) -> Result<String> {
+        let sample = |event_loop: &EventLoop| std::future::ready(Sample::of(event_loop));
+        let samples = self.loops.ask_each(0..self.loops.count(), sample).await;
         let registry = Registry::new();
-        self.counts(&registry)?;
-        self.groups(&registry)?;
-        self.links(&registry)?;
+        Self::counts(&registry, &samples)?;
+        self.sizes(&registry, &samples)?;
+        Self::groups(&registry, &samples)?;
+        Self::links(&registry, &samples)?;
         let mut families = registry.gather();
         // The log store's, which counts for the whole process.
         families.extend(prometheus::gather());
@@ -194,59 +259,27 @@ impl Metrics {
         String::from_utf8(out).map_err(broken)
     }
 
-    fn counts(&self, registry: &Registry) -> Result<()> {
-        let counters = self.core.counters();
-        for (name, help, count) in [
-            (
-                "requests_total",
-                "Transactions submitted to local replicas",
-                &counters.requests,
-            ),
-            ("errors_total", "Replies that are errors", &counters.errors),
-            (
-                "busy_total",
-                "Replies that report overload (53xxx)",
-                &counters.busy,
-            ),
-            (
-                "log_writes_total",
-                "Writes submitted to the log writer",
-                &counters.log_writes,
-            ),
-            (
-                "log_written_bytes_total",
-                "Bytes submitted to the log writer",
-                &counters.log_bytes,
-            ),
-            (
-                "applies_total",
-                "Jobs submitted to the apply thread",
-                &counters.applies,
-            ),
-            (
-                "raft_messages_total",
-                "Raft messages to other nodes",
-                &counters.raft_messages,
-            ),
-            (
-                "checkpoints_total",
-                "Checkpoints made for other nodes",
-                &counters.checkpoints,
-            ),
-        ] {
+    fn counts(registry: &Registry, samples: &[Sample]) -> Result<()> {
+        for (name, help, count) in COUNTERS {
             let counter = prometheus::IntCounter::with_opts(options(name, help)).map_err(broken)?;
-            counter.inc_by(count.get());
+            counter.inc_by(samples.iter().map(|s| count(&s.counters).get()).sum());
             register(registry, counter)?;
         }
-        self.sizes(registry)
+        Ok(())
     }
 
-    fn sizes(&self, registry: &Registry) -> Result<()> {
+    fn sizes(&self, registry: &Registry, samples: &[Sample]) -> Result<()> {
+        let tick_cpu = samples.iter().map(|s| s.counters.tick_cpu_max.get()).max();
         for (name, help, value) in [
+            (
+                "event_loops",
+                "Event loops of this node",
+                Some(self.loops.count() as u64),
+            ),
             (
                 "requests_open",
                 "Requests waiting for a response",
-                Some(self.core.waiting() as u64),
+                Some(samples.iter().map(|s| s.waiting as u64).sum()),
             ),
             (
                 "request_bytes",
@@ -256,7 +289,7 @@ impl Metrics {
             (
                 "unsent_bytes",
                 "Bytes of results that clients have not read",
-                Some(self.peers.unsent.used() as u64),
+                Some(self.loops.unsent.used() as u64),
             ),
             (
                 "state_cache_bytes",
@@ -271,12 +304,12 @@ impl Metrics {
             (
                 "log_disk_bytes",
                 "Bytes of the log on disk",
-                Some(self.core.log_disk_bytes()),
+                samples.first().map(|s| s.log_disk_bytes),
             ),
             (
                 "tick_cpu_microseconds_max",
-                "The most processor time that the event loop has used between two ticks",
-                Some(self.core.counters().tick_cpu_max.get().as_micros() as u64),
+                "The most processor time that an event loop has used between two ticks",
+                tick_cpu.map(|time| time.as_micros() as u64),
             ),
             (
                 "process_resident_memory_bytes",
@@ -294,18 +327,11 @@ impl Metrics {
         Ok(())
     }
 
-    fn groups(&self, registry: &Registry) -> Result<()> {
-        let groups = self.core.groups();
-        let statuses: Vec<(ReplicaStatus, u64)> = groups
-            .iter()
-            .filter_map(|(number, group)| {
-                Some((self.core.status(*number)?, group.store.size_bytes()))
-            })
-            .collect();
+    fn groups(registry: &Registry, samples: &[Sample]) -> Result<()> {
         for (name, help, value) in GROUP_GAUGES {
             let vector = IntGaugeVec::new(options(&format!("group_{name}"), help), &["group"]);
             let vector = vector.map_err(broken)?;
-            for status in &statuses {
+            for status in samples.iter().flat_map(|sample| &sample.groups) {
                 let group = status.0.group.to_string();
                 vector
                     .with_label_values(&[&group])
@@ -316,21 +342,25 @@ impl Metrics {
         Ok(())
     }
 
-    fn links(&self, registry: &Registry) -> Result<()> {
+    fn links(registry: &Registry, samples: &[Sample]) -> Result<()> {
         let vector = |name, help| IntGaugeVec::new(options(name, help), &["node"]).map_err(broken);
         let connected = vector("peer_connected", "1 if the peer is reachable")?;
         let queued = vector("peer_queued_bytes", "Bytes queued for the node")?;
         let calls = vector("peer_calls", "Calls that the node has not answered")?;
-        for link in self.peers.loads() {
-            let node = link.node.to_string();
+        let mut by_node: BTreeMap<u64, Vec<&LinkLoad>> = BTreeMap::new();
+        for link in samples.iter().flat_map(|sample| &sample.links) {
+            by_node.entry(link.node).or_default().push(link);
+        }
+        for (node, links) in by_node {
+            let node = node.to_string();
             let set = |vector: &IntGaugeVec, value: u64| {
                 vector
                     .with_label_values(&[&node])
                     .set(i64::try_from(value).unwrap_or(i64::MAX));
             };
-            set(&connected, link.connected.into());
-            set(&queued, link.queued_bytes);
-            set(&calls, link.calls as u64);
+            set(&connected, links.iter().all(|l| l.connected).into());
+            set(&queued, links.iter().map(|l| l.queued_bytes).sum());
+            set(&calls, links.iter().map(|l| l.calls as u64).sum());
         }
         register(registry, connected)?;
         register(registry, queued)?;

@@ -1,32 +1,66 @@
 //! Opens what a node has on disk: the log, a store per replica, and the replicas on top of them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::core::{Core, Opener};
+use super::core::{Core, Opener, Siblings};
 use super::datadir::DataDir;
+use super::loops::{Job, Loops};
 use super::peers::Peers;
 use super::placement::Placement;
 use super::threads::{Report, Threads};
 use super::{Durability, NodeConfig, State};
 use kernel_base::error::{Error, Result};
-use kernel_replication::partition::{self, Replica, ReplicaConfig, Unsent};
+use kernel_replication::partition::{self, Replica, ReplicaConfig};
 use kernel_replication::raft::member_id;
 use kernel_storage::engine::{EngineLog, EngineLogOptions};
 use kernel_storage::format::Identity;
 use kernel_storage::rocks::RocksShared;
 use kernel_storage::{LogStore, LogWrite};
 
-/// Opens log, stores and replicas; `open_log` is given the log's directory and whose it is.
+/// What the event loops of a node open their replicas with.
+pub struct Storage {
+    config: NodeConfig,
+    log: Arc<dyn LogStore>,
+    pub rocks: RocksShared,
+    pub loops: Arc<Loops>,
+    placement: Placement,
+    /// The directory of the state stores.
+    states: PathBuf,
+    disk: u64,
+    /// The node starts from the configured topology, and creates the replicas that it names.
+    founds: bool,
+    tail_lost: bool,
+}
+
+/// An event loop whose replicas are not open yet. It can move to its thread.
+pub struct PlannedLoop {
+    pub index: usize,
+    storage: Arc<Storage>,
+    threads: Threads,
+    reports: UnboundedReceiver<Report>,
+    jobs: UnboundedReceiver<Job>,
+}
+
+/// An event loop whose replicas are open and whose tasks have not started.
+pub struct OpenLoop {
+    pub config: Rc<NodeConfig>,
+    pub core: Rc<Core>,
+    pub peers: Rc<Peers>,
+    pub reports: UnboundedReceiver<Report>,
+    pub jobs: UnboundedReceiver<Job>,
+}
+
+/// Opens the log and starts the background threads. `open_log` is given the log's directory and
+/// its owner.
 pub fn open(
-    config: &Rc<NodeConfig>,
+    config: &NodeConfig,
     dir: &DataDir,
-    shared: &RocksShared,
     open_log: impl FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
-) -> Result<(Rc<Core>, Rc<Peers>, UnboundedReceiver<Report>)> {
+) -> Result<(Arc<Storage>, Vec<PlannedLoop>)> {
     let cluster = config.cluster_number();
     let number =
         u32::try_from(config.node_id).map_err(|_| Error::new("F0000", "node_id is too large"))?;
@@ -45,71 +79,115 @@ pub fn open(
             dir.stopped_cleanly();
         }
     }
-    let peers = Peers::new(config, dir.disk, &placement.nodes());
-    let budgets = (shared.clone(), Arc::clone(&peers.unsent));
-    let opener = opener(config, dir, &log, budgets, (founds, tail_lost));
-    let mut replicas = Vec::new();
-    for group in placement.groups() {
-        // What was made here later is here still; what the configuration places here is made at the first start.
-        let placed = founds && founders(config, group).contains(&config.node_id);
-        if dir.state(group).exists() || placed {
-            let (replica, store) = opener(group)?;
-            replicas.push((group, replica, store));
-        } else {
-            finish_drop(&*log, config.node_id, group, &dir.state(group))?;
-        }
-    }
-    if let Err(error) = log.remove_orphans() {
-        tracing::warn!("unused log files stay on disk until the next start: {error}");
-    }
-    let (sender, reports) = unbounded_channel();
-    let threads = Threads::start(Arc::clone(&log), config.commit_round(), sender)?;
-    Ok((
-        Core::new(replicas, opener, log, threads, Rc::clone(&peers), placement),
-        peers,
+    let (loops, jobs) = Loops::new(config, placement.nodes().len());
+    let (senders, reports): (_, Vec<_>) = jobs.iter().map(|_| unbounded_channel()).unzip();
+    let threads = Threads::start_all(&log, config.commit_round(), senders)?;
+    let storage = Arc::new(Storage {
+        config: config.clone(),
+        log,
+        rocks: shared(config),
+        loops,
+        placement,
+        states: dir.states(),
+        disk: dir.disk,
+        founds,
+        tail_lost,
+    });
+    let parts = threads.into_iter().zip(reports).zip(jobs).enumerate();
+    let planned = parts.map(|(index, ((threads, reports), jobs))| PlannedLoop {
+        index,
+        storage: Arc::clone(&storage),
+        threads,
         reports,
-    ))
+        jobs,
+    });
+    let planned = planned.collect();
+    Ok((storage, planned))
+}
+
+impl PlannedLoop {
+    /// Opens the loop's stores and replicas. It must run on the loop's thread.
+    pub fn open(self) -> Result<OpenLoop> {
+        let (storage, index) = (&self.storage, self.index);
+        let (config, loops, placement) = (&storage.config, &storage.loops, &storage.placement);
+        let mut replicas = Vec::new();
+        for group in placement.groups().filter(|g| loops.owner(*g) == index) {
+            // What was made here later is here still; what the configuration places here is made at the first start.
+            let placed = storage.founds && founders(config, group).contains(&config.node_id);
+            let state_dir = storage.state_dir(group);
+            if state_dir.exists() || placed {
+                let (replica, store) = storage.open_replica(group)?;
+                replicas.push((group, replica, store));
+            } else {
+                finish_drop(&*storage.log, config.node_id, group, &state_dir)?;
+            }
+        }
+        let peers = Peers::new(config, storage.disk, &placement.nodes(), loops, index);
+        let opening = Arc::clone(storage);
+        let opener: Opener = Box::new(move |group| opening.open_replica(group));
+        let core = Core::new(
+            replicas,
+            opener,
+            Arc::clone(&storage.log),
+            self.threads,
+            Rc::clone(&peers),
+            placement.clone(),
+            Siblings::new(Arc::clone(loops), index),
+        );
+        core.groups().keys().for_each(|group| core.announce(*group));
+        Ok(OpenLoop {
+            config: Rc::new(config.clone()),
+            core,
+            peers,
+            reports: self.reports,
+            jobs: self.jobs,
+        })
+    }
 }
 
 /// Memory that the state stores of a node share.
-pub fn shared(config: &NodeConfig) -> RocksShared {
+fn shared(config: &NodeConfig) -> RocksShared {
     RocksShared::new(
         (config.block_cache_bytes + config.write_buffer_bytes) as usize,
         config.write_buffer_bytes as usize,
     )
 }
 
-/// Opens the replica of a group. One that is not placed here by the configuration is a member of nothing until its leader
-/// fills it; so is any, unless this node `founds` the cluster.
-fn opener(
-    config: &Rc<NodeConfig>,
-    dir: &DataDir,
-    log: &Arc<dyn LogStore>,
-    (shared, unsent): (RocksShared, Arc<Unsent>),
-    (founds, tail_lost): (bool, bool),
-) -> Opener {
-    let (config, log) = (Rc::clone(config), Arc::clone(log));
-    let states = dir.states();
-    Box::new(move |group| {
+impl Storage {
+    /// Call it when all replicas are open, so that a start that fails removes nothing.
+    pub fn remove_orphans(&self) {
+        if let Err(error) = self.log.remove_orphans() {
+            tracing::warn!("unused log files stay on disk until the next start: {error}");
+        }
+    }
+
+    fn state_dir(&self, group: u32) -> PathBuf {
+        self.states.join(group.to_string())
+    }
+
+    /// Opens the replica of a group. One that is not placed here by the configuration is a member of nothing until its leader
+    /// fills it; so is any, unless this node `founds` the cluster.
+    fn open_replica(&self, group: u32) -> Result<(Replica<State>, Arc<State>)> {
+        let (config, log) = (&self.config, &self.log);
         let identity = Identity {
             cluster: config.cluster_number(),
             number: group,
         };
-        let state_dir = states.join(group.to_string());
-        finish_drop(&*log, config.node_id, group, &state_dir)?;
-        let store = Arc::new(State::open(&state_dir, &shared, identity)?);
-        let voters = match founds && is_new(&*log, group)? {
-            true => founders(&config, group),
+        let state_dir = self.state_dir(group);
+        finish_drop(&**log, config.node_id, group, &state_dir)?;
+        let store = Arc::new(State::open(&state_dir, &self.rocks, identity)?);
+        let voters = match self.founds && is_new(&**log, group)? {
+            true => founders(config, group),
             false => Vec::new(),
         };
         store.found(&voters)?;
         let replica_config = ReplicaConfig {
-            unsent: Arc::clone(&unsent),
-            ..replica_config(&config, group, voters, tail_lost)
+            unsent: Arc::clone(&self.loops.unsent),
+            ..replica_config(config, group, voters, self.tail_lost)
         };
-        let replica = Replica::new(replica_config, Arc::clone(&store), Arc::clone(&log))?;
+        let replica = Replica::new(replica_config, Arc::clone(&store), Arc::clone(log))?;
         Ok((replica, store))
-    })
+    }
 }
 
 /// Completes the drop of a replica if a crash interrupted it.
@@ -220,8 +298,11 @@ mod tests {
     fn restart(config: &Rc<NodeConfig>) {
         let dir = DataDir::open(config).unwrap();
         let log = |dir: &Path, identity| open_log(config, dir, identity);
-        let (core, _, _) = open(config, &dir, &shared(config), log).unwrap();
-        core.stop();
+        let (storage, planned) = open(config, &dir, log).unwrap();
+        for event_loop in planned {
+            event_loop.open().unwrap().core.stop();
+        }
+        storage.remove_orphans();
     }
 
     #[tokio::test]

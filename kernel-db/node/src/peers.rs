@@ -1,4 +1,4 @@
-//! Connections to the other nodes: one per node and direction, kept open, with a bounded queue.
+//! Connections to the other nodes: one per event loop, node and direction, kept open, with a bounded queue.
 //!
 //! A node that is silent for `SILENCE_MAX` although it was asked counts as gone, as if its connection had broken: a stopped
 //! process keeps its sockets open.
@@ -26,6 +26,7 @@ use tokio::task::JoinHandle;
 use super::clock::NodeClock;
 use super::core::fatal;
 use super::disks::LOST;
+use super::loops::Loops;
 use super::{NodeAddress, NodeConfig};
 use crate::protocol::{
     Answer, Call, Cancel, FrameReader, GroupMessage, Hello, PROTOCOL, Ping, REFUSAL_ID, answer,
@@ -105,6 +106,8 @@ pub struct Peers {
     cluster: u128,
     /// This node's data directory.
     disk: u64,
+    /// Which of the node's event loops uses these links.
+    event_loop: u32,
     links: RefCell<BTreeMap<u64, Rc<Link>>>,
     tasks: RefCell<BTreeMap<u64, JoinHandle<()>>>,
     bytes_max: u64,
@@ -116,17 +119,24 @@ pub struct Peers {
 
 impl Peers {
     /// `disk` names this node's data directory.
-    pub fn new(config: &NodeConfig, disk: u64, nodes: &[NodeAddress]) -> Rc<Self> {
+    pub fn new(
+        config: &NodeConfig,
+        disk: u64,
+        nodes: &[NodeAddress],
+        loops: &Loops,
+        index: usize,
+    ) -> Rc<Self> {
         let peers = Self {
             own: config.node_id,
             cluster: config.cluster_number(),
             disk,
+            event_loop: index as u32,
             links: RefCell::default(),
             tasks: RefCell::default(),
             bytes_max: config.peer_queue_bytes_max,
             leaders: Leaders::default(),
-            clock: NodeClock::new(),
-            unsent: Unsent::new(config.unsent_bytes_max as usize),
+            clock: NodeClock::new(Arc::clone(&loops.seen)),
+            unsent: Arc::clone(&loops.unsent),
         };
         peers.know(nodes);
         Rc::new(peers)
@@ -175,6 +185,7 @@ impl Peers {
                 from: self.own,
                 to: link.node,
                 disk: self.disk,
+                event_loop: self.event_loop,
             };
             let start = || tokio::task::spawn_local(Rc::clone(link).keep(hello));
             self.tasks

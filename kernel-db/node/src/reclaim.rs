@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::clock::wall_us;
 use super::core::Core;
 use super::gateway::Gateway;
+use super::loops::FIRST;
 use super::{NodeConfig, State};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::Role;
@@ -95,6 +96,10 @@ async fn compact_store(core: &Core, group: u32) -> Result<()> {
 }
 
 async fn shrink_log(core: &Core, pause: Duration) {
+    // All loops share the log.
+    if core.index() != FIRST {
+        return;
+    }
     let mut quiet_pauses = 0;
     loop {
         let before = core.log_appended_bytes();

@@ -7,30 +7,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::task::LocalSet;
 use tokio_util::sync::CancellationToken;
 
-use super::arrivals::Arrivals;
-use super::busy_poll::keep_looking;
-use super::core::Core;
 use super::datadir::DataDir;
 use super::disks::Disks;
-use super::gateway::Gateway;
+use super::event_loop::{EventLoop, LoopThreads, block_on};
+use super::loops::Loops;
 use super::metrics::Metrics;
-use super::open::{open, open_log, shared};
-use super::server::{Calls, PeerServer};
-use super::upkeep::{self, Upkeep};
-use super::{NodeConfig, do_without_huge_pages, logging, reclaim};
+use super::open::{open, open_log};
+use super::{NodeConfig, do_without_huge_pages, logging};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server as pg;
 use kernel_replication::partition::Unsent;
+use kernel_storage::LogStore;
 use kernel_storage::format::Identity;
-use kernel_storage::{LogStore, StateStore};
 
 /// For clients to receive what is under way when the node stops.
 const DRAIN: Duration = Duration::from_secs(2);
 
-/// Runs one node until `shutdown` resolves, on a single-threaded runtime of its own: call it from a thread that is not
+/// Runs one node until `shutdown` resolves, with its first event loop on the calling thread, which must not be
 /// inside a runtime. Returns an error if the node cannot start (port in use, data directory of another cluster or a
 /// newer format, directory open in another process) and after a clean stop `Ok`. A failed fsync, a full disk or an
 /// error in apply ends the process with exit code 70.
@@ -52,19 +47,11 @@ where
 {
     config.validate()?;
     logging::start(&config)?;
-    shorten_slices("core");
     do_without_huge_pages();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|e| Error::new("58000", format!("cannot start the runtime: {e}")))?;
-    let tasks = LocalSet::new();
-    let result = tasks.block_on(&runtime, node(config, shutdown, log));
+    let result = block_on(node(config, shutdown, log));
     if let Err(error) = &result {
         tracing::error!("cannot start: {error}");
     }
-    // Tasks hold replicas and stores: they go before the runtime does.
-    drop(tasks);
     result
 }
 
@@ -80,63 +67,56 @@ where
     let peers = bind(own.peer, "peer").await?;
     let metrics = bind_metrics(config.metrics_port).await?;
     let dir = DataDir::open(&config)?;
-    let config = Rc::new(config);
-    let shared = shared(&config);
-    let (core, links, reports) = open(&config, &dir, &shared, log)?;
-    links.start();
-    let limits = limits(&config, &links.unsent);
+    let disks = Disks::open(dir.path())?;
+    let (storage, planned) = open(&config, &dir, log)?;
+    let loops = Arc::clone(&storage.loops);
+    let (limits, stop) = (limits(&config, &loops.unsent), CancellationToken::new());
+    let owners = loops.partition_owners();
+    let servers = pg::Server::for_loops(clients, loops.count(), owners, &limits, &stop);
+    let mut parts = planned.into_iter().zip(servers);
+    let (first, server) = (parts.next()).ok_or_else(|| Error::internal("no event loop"))?;
+    let mut threads = LoopThreads::default();
+    parts.try_for_each(|(planned, server)| threads.spawn(planned, server))?;
+    let first = first.open()?;
+    threads.start().await?;
+    storage.remove_orphans();
+    let first = EventLoop::start(first, server);
+    tokio::task::spawn_local(Rc::clone(&first.server).run(peers, disks));
     if let Some(listener) = metrics {
         let metrics = Metrics {
-            core: Rc::clone(&core),
-            peers: Rc::clone(&links),
-            requests: Arc::clone(&limits.requests),
-            shared,
+            loops: Arc::clone(&loops),
+            requests: limits.requests,
+            shared: storage.rocks.clone(),
         };
         tokio::task::spawn_local(metrics.serve(listener));
     }
-    if config.busy_poll_us > 0 {
-        let time = Duration::from_micros(config.busy_poll_us);
-        tokio::task::spawn_local(keep_looking(Rc::clone(&core), time));
-    }
-    let core_loop = tokio::task::spawn_local(Rc::clone(&core).run(reports));
-    let gateway = Gateway::start(Rc::clone(&config), Rc::clone(&core), Rc::clone(&links));
-    let server = Rc::new(PeerServer {
-        own: config.node_id,
-        cluster: config.cluster_number(),
-        disks: Disks::open(dir.path())?,
-        core: Rc::clone(&core),
-        arrivals: Arrivals::new(
-            Rc::clone(&core),
-            Rc::clone(&links),
-            config.snapshot_bytes_per_s,
-        ),
-        calls: Rc::clone(&gateway) as Rc<dyn Calls>,
-    });
-    tokio::task::spawn_local(server.run(peers));
-    let upkeep = Upkeep::new(Rc::clone(&config), Rc::clone(&core), Rc::clone(&links));
-    tokio::task::spawn_local(Rc::clone(&upkeep).tick());
-    tokio::task::spawn_local(Rc::clone(&upkeep).run());
-    tokio::task::spawn_local(reclaim::run(config, Rc::clone(&core), Rc::clone(&gateway)));
-    let stop = CancellationToken::new();
-    let serving = tokio::task::spawn_local(pg::serve(clients, gateway, limits, stop.clone()));
-    tracing::info!(node = own.id, sql = %own.sql, peer = %own.peer, "node started");
+    let cores = loops.count();
+    tracing::info!(node = own.id, sql = %own.sql, peer = %own.peer, cores, "node started");
     shutdown.await;
     tracing::info!("stopping");
     stop.cancel();
-    if serving.await.is_err() {
-        tracing::warn!("the SQL listener stopped unexpectedly");
-    }
-    let complete = core.is_complete();
-    upkeep::hand_over(&core, &links).await;
-    core_loop.abort();
-    links.stop();
-    core.stop();
-    flush(&core).await?;
-    if complete {
+    if stop_loops(&loops).await? {
         dir.stopped_cleanly();
     }
+    drop(threads);
     tracing::info!("stopped");
     Ok(())
+}
+
+/// All loops finish each step before any begins the next, because they serve each other's clients.
+/// Returns true if no replica is in crash recovery.
+async fn stop_loops(loops: &Loops) -> Result<bool> {
+    let all = || 0..loops.count();
+    let complete = loops.ask_each(all(), EventLoop::drain).await;
+    loops.ask_each(all(), EventLoop::hand_over).await;
+    let stop = |event_loop: &EventLoop| {
+        event_loop.stop();
+        std::future::ready(())
+    };
+    loops.ask_each(all(), stop).await;
+    let flushed = loops.ask_each(all(), EventLoop::flush).await;
+    flushed.into_iter().collect::<Result<()>>()?;
+    Ok(!complete.contains(&false))
 }
 
 /// The calling thread is on the way of every commit, and mostly asleep: it should run as soon as it is woken.
@@ -182,16 +162,6 @@ async fn bind_metrics(port: u16) -> Result<Option<TcpListener>> {
         0 => Ok(None),
         port => Ok(Some(bind(([127, 0, 0, 1], port).into(), "metrics").await?)),
     }
-}
-
-/// Makes the next start quick: nothing of the log has to be applied again.
-async fn flush(core: &Rc<Core>) -> Result<()> {
-    for group in core.groups().values() {
-        let store = Arc::clone(&group.store);
-        let flushed = tokio::task::spawn_blocking(move || store.flush()).await;
-        flushed.unwrap_or_else(|e| Err(Error::internal(format!("the flush task failed: {e}"))))?;
-    }
-    Ok(())
 }
 
 /// Resolves when the process is asked to end: SIGTERM or SIGINT. For `run`.

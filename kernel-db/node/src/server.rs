@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use protobuf::Message as _;
@@ -52,7 +52,6 @@ pub trait Calls {
 pub struct PeerServer {
     pub own: u64,
     pub cluster: u128,
-    pub disks: Disks,
     pub core: Rc<Core>,
     pub arrivals: Rc<Arrivals>,
     pub calls: Rc<dyn Calls>,
@@ -60,7 +59,8 @@ pub struct PeerServer {
 
 impl PeerServer {
     /// Accepts connections for ever; they end with this.
-    pub async fn run(self: Rc<Self>, listener: TcpListener) {
+    pub async fn run(self: Rc<Self>, listener: TcpListener, disks: Disks) {
+        let disks = Rc::new(disks);
         let mut connections = JoinSet::new();
         loop {
             while connections.try_join_next().is_some() {}
@@ -68,9 +68,9 @@ impl PeerServer {
                 Ok((stream, _)) => {
                     // Without it small frames wait for the peer's acknowledgement.
                     let _ = stream.set_nodelay(true);
-                    let server = Rc::clone(&self);
+                    let (server, disks) = (Rc::clone(&self), Rc::clone(&disks));
                     connections.spawn_local(async move {
-                        if let Err(error) = server.serve(stream).await {
+                        if let Err(error) = server.greet(stream, &disks).await {
                             tracing::info!("peer connection closed: {error}");
                         }
                     });
@@ -84,16 +84,18 @@ impl PeerServer {
         }
     }
 
-    async fn serve(self: Rc<Self>, stream: TcpStream) -> Result<()> {
-        let (read, write) = stream.into_split();
-        let mut frames = FrameReader::new(read);
+    /// Checks the handshake, and serves the connection on the loop that matches the caller's. With
+    /// the same `cores` on both nodes, Raft messages then arrive at the loop of their group.
+    async fn greet(&self, mut stream: TcpStream, disks: &Disks) -> Result<()> {
+        let mut frames = FrameReader::new(&mut stream);
         let Some(frame::Body::Hello(hello)) = frames.next().await? else {
             return Err(Error::retry(
                 "08P01",
                 "the peer did not begin with a handshake",
             ));
         };
-        let from = match self.check(&hello) {
+        let buffered = frames.into_buffered();
+        let from = match self.check(&hello, disks) {
             Ok(from) => from,
             Err(error) => {
                 let refusal = frame::Body::Answer(Answer {
@@ -101,11 +103,30 @@ impl PeerServer {
                     seen: 0,
                     body: Some(answer::Body::Failure(to_failure(&error))),
                 });
-                let mut write = write;
-                write_frames(&mut write, &[encode_frame(refusal)]).await?;
+                write_frames(&mut stream, &[encode_frame(refusal)]).await?;
                 return Err(error);
             }
         };
+        let loops = self.core.loops();
+        let index = hello.event_loop as usize % loops.count();
+        if index == self.core.index() {
+            return self.serve(from, stream, buffered).await;
+        }
+        let not_moved = |e| Error::retry("08006", format!("cannot move it to its event loop: {e}"));
+        let stream = stream.into_std().map_err(not_moved)?;
+        let served = loops.ask(index, move |event_loop| {
+            let server = Rc::clone(&event_loop.server);
+            async move {
+                let stream = TcpStream::from_std(stream).map_err(not_moved)?;
+                server.serve(from, stream, buffered).await
+            }
+        });
+        served.await.unwrap_or(Ok(()))
+    }
+
+    async fn serve(&self, from: u64, stream: TcpStream, buffered: BytesMut) -> Result<()> {
+        let (read, write) = stream.into_split();
+        let frames = FrameReader::resume(read, buffered);
         let answers = Rc::new(Answers::new(self.core.clock()));
         tokio::select! {
             result = self.read(from, frames, &answers) => result,
@@ -113,7 +134,7 @@ impl PeerServer {
         }
     }
 
-    fn check(&self, hello: &Hello) -> Result<u64> {
+    fn check(&self, hello: &Hello, disks: &Disks) -> Result<u64> {
         if hello.protocol != PROTOCOL {
             return Err(Error::new(
                 "08P01",
@@ -134,7 +155,7 @@ impl PeerServer {
             )
             .hint("`nodes` must be the same list in every node's configuration"));
         }
-        self.disks.check(hello.from, hello.disk)?;
+        disks.check(hello.from, hello.disk)?;
         Ok(hello.from)
     }
 
@@ -164,33 +185,44 @@ impl PeerServer {
                     entry.data = Bytes::copy_from_slice(&entry.data);
                 }
             }
-            // The leader of a group that this node is to have a replica of.
-            let fills = matches!(
-                decoded.get_msg_type(),
-                MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
-            );
-            if fills && let Err(error) = self.core.join(message.group) {
-                // The leader says it again.
-                tracing::warn!(group = message.group, "cannot create a replica: {error}");
-            }
-            if decoded.get_msg_type() == MessageType::MsgSnapshot {
-                self.arrivals.arrive(message.group, decoded);
+            let (group, loops) = (message.group, self.core.loops());
+            if self.core.owns(group) {
+                self.deliver(group, decoded);
             } else {
-                self.core.send(message.group, Input::Message(decoded));
+                loops.post(loops.owner(group), move |to| {
+                    to.server.deliver(group, decoded)
+                });
             }
         }
         Ok(())
     }
 
+    /// Runs on the loop of `group`.
+    fn deliver(&self, group: u32, message: Message) {
+        // The leader of a group that this node is to have a replica of.
+        let fills = matches!(
+            message.get_msg_type(),
+            MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
+        );
+        if fills && let Err(error) = self.core.join(group) {
+            // The leader says it again.
+            tracing::warn!(group, "cannot create a replica: {error}");
+        }
+        if message.get_msg_type() == MessageType::MsgSnapshot {
+            self.arrivals.arrive(group, message);
+        } else {
+            self.core.send(group, Input::Message(message));
+        }
+    }
+
     /// A piece of a checkpoint that is offered here.
     fn piece(&self, from: u64, ask: FetchPiece) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let Some(group) = self.core.group(ask.group) else {
+        let Some(store) = self.core.store(ask.group) else {
             let error = Error::retry("DB004", "this node has no replica of the partition");
             return std::future::ready(Err(error)).boxed_local();
         };
         self.core
             .send(ask.group, Input::SnapshotProgress { to: from });
-        let store = Arc::clone(&group.store);
         let work = tokio::task::spawn_blocking(move || {
             let limit = ask.limit.min(PIECE_BYTES_MAX);
             read_piece(store.dir(), ask.checkpoint, &ask.file, ask.offset, limit)

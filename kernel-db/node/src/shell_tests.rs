@@ -18,7 +18,7 @@ use super::core::Core;
 use super::datadir::DataDir;
 use super::disks::Disks;
 use super::gateway::Gateway;
-use super::open::{open, open_log, shared};
+use super::open::{open, open_log};
 use super::peers::Peers;
 use super::server::{Calls, PeerServer};
 use super::upkeep::Upkeep;
@@ -70,15 +70,20 @@ impl Node {
         config: NodeConfig,
         calls: impl FnOnce(&Rc<NodeConfig>, &Rc<Core>, &Rc<Peers>) -> Rc<dyn Calls>,
     ) -> Self {
-        let config = Rc::new(config);
+        let config = Rc::new(NodeConfig { cores: 1, ..config });
         let dir = DataDir::open(&config).unwrap();
         let log = |dir: &Path, identity| open_log(&config, dir, identity);
-        let (core, peers, reports) = open(&config, &dir, &shared(&config), log).unwrap();
+        let open = open(&config, &dir, log)
+            .unwrap()
+            .1
+            .remove(0)
+            .open()
+            .unwrap();
+        let (core, peers, reports) = (open.core, open.peers, open.reports);
         let listener = TcpListener::bind(config.own().unwrap().peer).await.unwrap();
         let server = Rc::new(PeerServer {
             own: config.node_id,
             cluster: config.cluster_number(),
-            disks: Disks::open(dir.path()).unwrap(),
             core: Rc::clone(&core),
             arrivals: Arrivals::new(
                 Rc::clone(&core),
@@ -91,7 +96,7 @@ impl Node {
         peers.start();
         let tasks = vec![
             tokio::task::spawn_local(Rc::clone(&core).run(reports)),
-            tokio::task::spawn_local(server.run(listener)),
+            tokio::task::spawn_local(server.run(listener, Disks::open(dir.path()).unwrap())),
             tokio::task::spawn_local(Rc::clone(&upkeep).tick()),
             tokio::task::spawn_local(upkeep.run()),
         ];

@@ -1,4 +1,4 @@
-//! The two threads beside the core: the log writer and the apply thread.
+//! The threads beside the event loops: one log writer for the node, and an apply thread for each loop.
 //!
 //! Each takes everything that waits, does it as one piece of work, and reports back. The core never waits for them: the
 //! job queues are bounded well above what replicas may have in flight, and reports go through a channel that cannot be
@@ -64,6 +64,8 @@ struct LogState {
     unsynced: AtomicBool,
     /// Work under way at the log, beside queued jobs, for which an append in place would have to wait.
     busy: AtomicUsize,
+    /// Queued jobs of all loops that are not appended yet.
+    unwritten: AtomicUsize,
 }
 
 /// While it lives nothing is appended in place.
@@ -82,86 +84,113 @@ impl Drop for LogBusy {
     }
 }
 
-/// The threads and their queues; dropping it lets them finish what waits, and joins them.
+/// The log writer and its queue. Dropping it lets the thread finish what waits, and joins it.
+struct LogWriter {
+    /// Each job comes with the index of its event loop.
+    queue: Option<Sender<(usize, WriteJob)>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl LogWriter {
+    /// It does not wait on its queue, where it would spin first, and be woken by the first job of several.
+    fn wake(&self) {
+        if let Some(thread) = &self.thread {
+            thread.thread().unpark();
+        }
+    }
+}
+
+impl Drop for LogWriter {
+    fn drop(&mut self) {
+        self.queue = None;
+        self.wake();
+        join(self.thread.take());
+    }
+}
+
+/// One event loop's access to the threads; dropping it lets them finish what waits, and joins them.
 pub struct Threads {
+    /// Of the event loop.
+    index: usize,
     log: Arc<dyn LogStore>,
     state: Arc<LogState>,
     /// Jobs of the log writer whose reports the core has not taken.
     queued: Cell<usize>,
     /// Apply is not to wait for more entries. A flag: a wake-up alone may be taken for that of its queue.
     hurried: Arc<AtomicBool>,
-    writes: Option<Sender<WriteJob>>,
+    writer: Option<Arc<LogWriter>>,
     applies: Option<Sender<(Arc<State>, ApplyJob)>>,
-    /// Log writer, apply.
-    joins: Vec<JoinHandle<()>>,
+    apply: Option<JoinHandle<()>>,
 }
 
 impl Threads {
-    /// `round`: of group commit, or zero.
+    /// For a single event loop. `round`: of group commit, or zero.
     pub fn start(
         log: Arc<dyn LogStore>,
         round: Duration,
         reports: UnboundedSender<Report>,
     ) -> Result<Self> {
-        let (writes, write_jobs) = bounded(JOBS_MAX);
-        let (applies, apply_jobs) = bounded(JOBS_MAX);
-        let (write_reports, fatal) = (reports.clone(), reports.clone());
+        Ok(Self::start_all(&log, round, vec![reports])?.remove(0))
+    }
+
+    /// For several event loops, each with its own channel of reports. There must be at least one.
+    pub fn start_all(
+        log: &Arc<dyn LogStore>,
+        round: Duration,
+        reports: Vec<UnboundedSender<Report>>,
+    ) -> Result<Vec<Self>> {
+        let (queue, jobs) = bounded(JOBS_MAX);
         let state: Arc<LogState> = Arc::default();
-        let (writer_log, writer_state) = (Arc::clone(&log), Arc::clone(&state));
-        let hurried: Arc<AtomicBool> = Arc::default();
-        let apply_hurried = Arc::clone(&hurried);
-        let spawn = |name: &'static str, body: Box<dyn FnOnce() + Send>| {
-            let fatal = fatal.clone();
-            std::thread::Builder::new()
-                .name(name.to_string())
-                .spawn(move || report_panic(name, body, &fatal))
-                .map_err(|e| Error::new("58000", format!("cannot start thread {name}: {e}")))
+        let shared = (Arc::clone(log), Arc::clone(&state), reports.clone());
+        let thread = spawn("log-writer", reports[0].clone(), move || {
+            let (log, state, reports) = shared;
+            shorten_slices("log-writer");
+            write_loop(&*log, &state, GroupCommit::new(round), &jobs, &reports);
+        })?;
+        let writer = Arc::new(LogWriter {
+            queue: Some(queue),
+            thread: Some(thread),
+        });
+        let for_loop = |(index, reports): (usize, UnboundedSender<Report>)| {
+            let (applies, jobs) = bounded(JOBS_MAX);
+            let hurried: Arc<AtomicBool> = Arc::default();
+            let flag = Arc::clone(&hurried);
+            let apply = spawn("apply", reports.clone(), move || {
+                apply_loop(&jobs, &flag, &reports);
+            })?;
+            Ok(Self {
+                index,
+                log: Arc::clone(log),
+                state: Arc::clone(&state),
+                queued: Cell::new(0),
+                hurried,
+                writer: Some(Arc::clone(&writer)),
+                applies: Some(applies),
+                apply: Some(apply),
+            })
         };
-        let joins = vec![
-            spawn(
-                "log-writer",
-                Box::new(move || {
-                    shorten_slices("log-writer");
-                    write_loop(
-                        &*writer_log,
-                        &writer_state,
-                        GroupCommit::new(round),
-                        &write_jobs,
-                        &write_reports,
-                    );
-                }),
-            )?,
-            spawn(
-                "apply",
-                Box::new(move || apply_loop(&apply_jobs, &apply_hurried, &reports)),
-            )?,
-        ];
-        Ok(Self {
-            log,
-            state,
-            queued: Cell::new(0),
-            hurried,
-            writes: Some(writes),
-            applies: Some(applies),
-            joins,
-        })
+        reports.into_iter().enumerate().map(for_loop).collect()
     }
 
     /// Writes all of `jobs`, in place or by the log writer, whose reports come through the channel. Returns the report of
     /// what is done already.
     pub fn write(&self, jobs: Vec<WriteJob>) -> Option<Report> {
-        // Behind what is queued, so that a group's writes keep their order.
+        // Behind what is queued, so that a group's writes keep their order. I12: a decision must
+        // also stay behind a prepare that another loop has queued.
+        let writer = self.writer.as_ref()?;
         let in_place = self.queued.get() == 0
+            && self.state.unwritten.load(Ordering::Acquire) == 0
             && self.state.busy.load(Ordering::Acquire) == 0
             && jobs.iter().all(|job| !job.sync);
         if !in_place {
             self.queued.set(self.queued.get() + jobs.len());
-            let queue = self.writes.as_ref()?;
+            self.state.unwritten.fetch_add(jobs.len(), Ordering::AcqRel);
+            let queue = writer.queue.as_ref()?;
             for job in jobs {
                 // The receiver goes away only after it has reported a fatal error, which ends the process.
-                let _ = queue.send(job);
+                let _ = queue.send((self.index, job));
             }
-            self.wake_writer();
+            writer.wake();
             return None;
         }
         let (writes, report) = split(jobs);
@@ -169,7 +198,7 @@ impl Threads {
         let error = match std::panic::catch_unwind(AssertUnwindSafe(append)) {
             Ok(Ok(())) => {
                 if !self.state.unsynced.swap(true, Ordering::AcqRel) {
-                    self.wake_writer();
+                    writer.wake();
                 }
                 return Some(report);
             }
@@ -177,13 +206,6 @@ impl Threads {
             Err(panic) => panicked("core", &*panic),
         };
         Some(Report::Fatal(error))
-    }
-
-    /// It does not wait on its queue, where it would spin first, and be woken by the first job of several.
-    fn wake_writer(&self) {
-        if let Some(writer) = self.joins.first() {
-            writer.thread().unpark();
-        }
     }
 
     /// The log writer's report of so many jobs was taken.
@@ -206,21 +228,16 @@ impl Threads {
     /// Somebody waits for what was given to apply: it is not to wait for more.
     pub fn hurry(&self) {
         self.hurried.store(true, Ordering::Release);
-        if let Some(apply) = self.joins.last() {
+        if let Some(apply) = &self.apply {
             apply.thread().unpark();
         }
     }
 
-    /// Lets the threads finish what waits and joins them.
+    /// Lets the threads finish what waits and joins them. The last loop joins the log writer.
     pub fn stop(&mut self) {
-        self.writes = None;
         self.applies = None;
-        self.wake_writer();
-        for join in self.joins.drain(..) {
-            if join.join().is_err() {
-                tracing::error!("a background thread panicked");
-            }
-        }
+        self.writer = None;
+        join(self.apply.take());
     }
 }
 
@@ -231,11 +248,25 @@ impl Drop for Threads {
 }
 
 /// raft-engine panics when fdatasync fails. A node without one of its threads would go on leading and never commit.
-fn report_panic(name: &str, body: Box<dyn FnOnce() + Send>, fatal: &UnboundedSender<Report>) {
-    let Err(panic) = std::panic::catch_unwind(AssertUnwindSafe(body)) else {
-        return;
+fn spawn(
+    name: &'static str,
+    fatal: UnboundedSender<Report>,
+    body: impl FnOnce() + Send + 'static,
+) -> Result<JoinHandle<()>> {
+    let guarded = move || {
+        if let Err(panic) = std::panic::catch_unwind(AssertUnwindSafe(body)) {
+            let _ = fatal.send(Report::Fatal(panicked(name, &*panic)));
+        }
     };
-    let _ = fatal.send(Report::Fatal(panicked(name, &*panic)));
+    let thread = std::thread::Builder::new().name(name.to_string());
+    (thread.spawn(guarded))
+        .map_err(|e| Error::new("58000", format!("cannot start thread {name}: {e}")))
+}
+
+fn join(thread: Option<JoinHandle<()>>) {
+    if thread.is_some_and(|thread| thread.join().is_err()) {
+        tracing::error!("a background thread panicked");
+    }
 }
 
 pub fn panicked(name: &str, panic: &(dyn Any + Send)) -> Error {
@@ -249,13 +280,33 @@ fn split(jobs: Vec<WriteJob>) -> (Vec<LogWrite>, Report) {
     (writes, Report::Persisted(done))
 }
 
+/// Appends the jobs in their order, and reports to each loop which of its jobs are done.
+fn append(
+    log: &dyn LogStore,
+    state: &LogState,
+    (jobs, sync): (Vec<(usize, WriteJob)>, bool),
+    reports: &[UnboundedSender<Report>],
+) -> Result<()> {
+    let (count, mut done) = (jobs.len(), vec![Vec::new(); reports.len()]);
+    let writes = jobs.into_iter().map(|(index, job)| {
+        done[index].push((job.group, job.token));
+        job.write
+    });
+    log.append(writes.collect(), sync)?;
+    state.unwritten.fetch_sub(count, Ordering::AcqRel);
+    for (reports, done) in reports.iter().zip(done).filter(|(_, d)| !d.is_empty()) {
+        let _ = reports.send(Report::Persisted(done));
+    }
+    Ok(())
+}
+
 /// One append and one fdatasync for everything that waits, of all groups.
 fn write_loop(
     log: &dyn LogStore,
     state: &Arc<LogState>,
     mut commit: GroupCommit,
-    jobs: &Receiver<WriteJob>,
-    reports: &UnboundedSender<Report>,
+    jobs: &Receiver<(usize, WriteJob)>,
+    reports: &[UnboundedSender<Report>],
 ) {
     let mut synced = Instant::now();
     loop {
@@ -265,14 +316,11 @@ fn write_loop(
                 // Not parked: jobs that come meanwhile are to share this append, not to wake it.
                 std::thread::sleep(commit.rest(Instant::now()));
                 let all: Vec<_> = std::iter::once(first).chain(jobs.try_iter()).collect();
-                let sync = all.iter().any(|job| job.sync);
+                let sync = all.iter().any(|(_, job)| job.sync);
                 commit.begins(Instant::now(), all.len());
-                let (writes, report) = split(all);
                 // Before the append: what is appended in place meanwhile may not be covered.
                 state.unsynced.store(!sync, Ordering::Release);
-                written = log
-                    .append(writes, sync)
-                    .map(|()| drop(reports.send(report)));
+                written = append(log, state, (all, sync), reports);
                 if sync {
                     synced = Instant::now();
                 }
@@ -290,12 +338,18 @@ fn write_loop(
             synced = Instant::now();
         }
         if let Err(error) = written {
-            let _ = reports.send(Report::Fatal(error));
-            return;
+            return report_fatal(reports, &error);
         }
     }
     if let Err(error) = sync_now(log, state) {
-        let _ = reports.send(Report::Fatal(error));
+        report_fatal(reports, &error);
+    }
+}
+
+/// To all loops, because some may have stopped.
+fn report_fatal(reports: &[UnboundedSender<Report>], error: &Error) {
+    for reports in reports {
+        let _ = reports.send(Report::Fatal(error.clone()));
     }
 }
 
@@ -354,212 +408,4 @@ fn rest_until(end: Instant, hurried: &AtomicBool) {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use raft::eraftpb::{Entry, HardState};
-    use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-
-    use super::*;
-    use kernel_storage::StateStore;
-    use kernel_storage::format::Identity;
-    use kernel_storage::memory::MemLog;
-    use kernel_storage::rocks::RocksShared;
-
-    fn job(token: u64, sync: bool) -> WriteJob {
-        let mut entry = Entry::default();
-        (entry.index, entry.term) = (token, 1);
-        let write = LogWrite {
-            group: 1,
-            entries: vec![entry],
-            ..LogWrite::default()
-        };
-        WriteJob {
-            group: 1,
-            token,
-            write,
-            sync,
-        }
-    }
-
-    fn start() -> (Arc<MemLog>, Threads, UnboundedReceiver<Report>) {
-        let log = Arc::new(MemLog::new());
-        let (sender, reports) = unbounded_channel();
-        let threads = Threads::start(
-            Arc::clone(&log) as Arc<dyn LogStore>,
-            Duration::ZERO,
-            sender,
-        )
-        .unwrap();
-        (log, threads, reports)
-    }
-
-    fn tokens(report: Option<Report>) -> Vec<u64> {
-        match report {
-            Some(Report::Persisted(jobs)) => jobs.iter().map(|(_, token)| *token).collect(),
-            _ => panic!("another report"),
-        }
-    }
-
-    #[test]
-    fn what_need_not_be_synced_is_appended_at_once_and_synced_in_the_background() {
-        let (log, threads, _reports) = start();
-        for index in 1..=3 {
-            let done = threads.write(vec![job(index, false)]);
-            assert_eq!(tokens(done), [index]);
-            assert_eq!(log.term_of(1, index, false), Some(1));
-        }
-        let until = Instant::now() + 50 * BACKGROUND_SYNC;
-        while log.term_of(1, 3, true).is_none() {
-            assert!(Instant::now() < until, "nobody syncs it");
-            std::thread::sleep(BACKGROUND_SYNC / 10);
-        }
-    }
-
-    #[test]
-    fn behind_a_queued_write_all_are_queued_and_keep_their_order() {
-        let (log, threads, mut reports) = start();
-        assert!(threads.write(vec![job(1, true)]).is_none());
-        // The log refuses a hole: in place this could come too early.
-        assert!(threads.write(vec![job(2, false)]).is_none());
-        let mut written = Vec::new();
-        while written.len() < 2 {
-            written.extend(tokens(reports.blocking_recv()));
-        }
-        assert_eq!(written, [1, 2]);
-        threads.written(2);
-        assert_eq!(log.term_of(1, 1, true), Some(1));
-        assert_eq!(tokens(threads.write(vec![job(3, false)])), [3]);
-    }
-
-    #[test]
-    fn nothing_is_appended_in_place_while_the_log_is_busy() {
-        let (_log, threads, mut reports) = start();
-        let busy = threads.log_busy();
-        assert!(threads.write(vec![job(1, false)]).is_none());
-        assert_eq!(tokens(reports.blocking_recv()), [1]);
-        threads.written(1);
-        drop(busy);
-        assert_eq!(tokens(threads.write(vec![job(2, false)])), [2]);
-    }
-
-    #[test]
-    fn jobs_that_wait_share_a_sync_and_the_next_one_comes_a_round_later() {
-        const ROUND: Duration = Duration::from_millis(100);
-        let (log, state) = (MemLog::new(), Arc::default());
-        let (sender, mut reports) = unbounded_channel();
-        let (queue, jobs) = bounded(2);
-        queue.send(job(1, true)).unwrap();
-        queue.send(job(2, true)).unwrap();
-        let began = Instant::now();
-        std::thread::scope(|scope| {
-            let writer =
-                scope.spawn(|| write_loop(&log, &state, GroupCommit::new(ROUND), &jobs, &sender));
-            let first = reports.blocking_recv();
-            queue.send(job(3, true)).unwrap();
-            drop(queue);
-            writer.thread().unpark();
-            assert_eq!(tokens(first), [1, 2]);
-        });
-        assert!(began.elapsed() >= ROUND);
-        assert_eq!(tokens(reports.blocking_recv()), [3]);
-        assert_eq!(log.term_of(1, 3, true), Some(1));
-    }
-
-    #[test]
-    fn apply_is_hurried_though_the_wake_up_was_used_up() {
-        let (hurried, end) = (
-            AtomicBool::new(true),
-            Instant::now() + Duration::from_secs(60),
-        );
-        rest_until(end, &hurried);
-        assert!(Instant::now() < end);
-        assert!(!hurried.into_inner(), "once");
-    }
-
-    /// As raft-engine when a file cannot be written.
-    struct Broken;
-
-    impl LogStore for Broken {
-        fn append(&self, _: Vec<LogWrite>, _: bool) -> Result<()> {
-            panic!("the disk is gone");
-        }
-        fn load(&self, _: u32) -> Result<(u64, u64, HardState)> {
-            Ok((1, 0, HardState::default()))
-        }
-        fn member(&self, _: u32) -> Result<Option<u64>> {
-            Ok(None)
-        }
-        fn entries(&self, _: u32, _: u64, _: u64, _: u64) -> Result<Vec<Entry>> {
-            Ok(Vec::new())
-        }
-        fn truncate(&self, _: u32, _: u64) -> Result<()> {
-            Ok(())
-        }
-        fn size_bytes(&self) -> u64 {
-            0
-        }
-    }
-
-    fn state(dir: &Path, group: u32) -> Arc<State> {
-        let identity = Identity {
-            cluster: 1,
-            number: group,
-        };
-        let shared = RocksShared::new(1 << 20, 1 << 20);
-        let dir = dir.join(group.to_string());
-        Arc::new(State::open(&dir, &shared, identity).unwrap())
-    }
-
-    /// What the apply thread tells about entries, each of a group, with index and data.
-    fn applied(jobs: &[(u32, &Arc<State>, u64, &'static [u8])]) -> UnboundedReceiver<Report> {
-        let (sender, reports) = unbounded_channel();
-        let (queue, waiting) = bounded(jobs.len());
-        for &(group, store, index, data) in jobs {
-            let mut entry = Entry::default();
-            (entry.index, entry.term, entry.data) = (index, 1, data.into());
-            let job = ApplyJob {
-                group,
-                entries: vec![entry],
-                ..ApplyJob::default()
-            };
-            queue.send((Arc::clone(store), job)).unwrap();
-        }
-        drop(queue);
-        apply_loop(&waiting, &AtomicBool::new(false), &sender);
-        reports
-    }
-
-    /// Left out, it would make this replica another one than the others.
-    #[test]
-    fn i7_an_entry_that_cannot_be_applied_is_fatal() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = state(dir.path(), 1);
-        let mut reports = applied(&[(1, &store, 1, b"rubbish"), (1, &store, 2, b"")]);
-        assert!(matches!(reports.blocking_recv(), Some(Report::Fatal(_))));
-        assert!(reports.blocking_recv().is_none());
-        assert_eq!(store.durable_index(), 0);
-    }
-
-    /// Its directory has another name, so that what it writes to the disk fails.
-    #[test]
-    fn a_dropped_replica_that_cannot_apply_stops_nobody() {
-        let dir = tempfile::tempdir().unwrap();
-        let (dropped, other) = (state(dir.path(), 1), state(dir.path(), 2));
-        dropped.doom().unwrap();
-        let mut reports = applied(&[(1, &dropped, 1, b"rubbish"), (2, &other, 1, b"")]);
-        let report = reports.blocking_recv();
-        assert!(matches!(report, Some(Report::Applied { group: 2, .. })));
-        assert!(reports.blocking_recv().is_none());
-    }
-
-    #[test]
-    fn a_log_that_breaks_in_place_is_fatal() {
-        let (sender, _reports) = unbounded_channel();
-        let threads = Threads::start(Arc::new(Broken), Duration::ZERO, sender).unwrap();
-        let Some(Report::Fatal(error)) = threads.write(vec![job(1, false)]) else {
-            panic!("not fatal");
-        };
-        assert!(error.message().contains("the disk is gone"));
-    }
-}
+mod tests;

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior};
@@ -89,6 +90,10 @@ impl Upkeep {
     async fn recover(&self) {
         while !self.core.is_complete() {
             tokio::time::sleep(LOOK).await;
+        }
+        // The record is for the whole node, so the last loop writes it.
+        if self.core.loops().recovering.fetch_sub(1, Ordering::AcqRel) > 1 {
+            return;
         }
         let dir = self.config.data_dir.clone();
         let memory = self.config.durability == Durability::Memory;
@@ -271,7 +276,9 @@ impl Upkeep {
             };
             let spare = self.core.status(number).is_some_and(|s| is_spare(&s));
             // The node's other groups may have their voters elsewhere.
-            if spare && groups.keys().all(|group| self.goes_on_without(*group)) {
+            if spare
+                && (self.core.node_groups().into_iter()).all(|group| self.goes_on_without(group))
+            {
                 fatal(&damage);
             }
         }

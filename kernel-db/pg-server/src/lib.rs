@@ -17,6 +17,7 @@ mod connection;
 mod context;
 mod copy;
 mod direct;
+mod dispatch;
 mod format;
 mod frame;
 mod implicit;
@@ -46,6 +47,6 @@ pub use backend::{
 pub use budget::Budget;
 pub use direct::{DirectCalls, DirectReply};
 pub use outcome::read as read_outcomes;
-pub use server::{Limits, serve};
+pub use server::{Limits, Server, serve};
 pub use settings::SERVER_VERSION;
 pub use socket::{Listener, Socket};

@@ -3,8 +3,6 @@
 //! Runs inside a `LocalSet` on the core's thread. Past the bound of connections new ones get 53300 after their startup
 //! message (cancel requests still work); far past it they are closed unheard.
 
-use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,12 +11,14 @@ use bytes::{Bytes, BytesMut};
 use pgwire::messages::response::TransactionStatus;
 use pgwire::messages::startup::{Authentication, BackendKeyData, SecretKey};
 use tokio::io::AsyncWriteExt;
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::backend::{Backend, ConnInfo};
 use super::budget::{Budget, Share};
 use super::connection;
+use super::dispatch::{Arrival, Dispatcher, Seat, Transfer};
 use super::queue::Queue;
 use super::reader::Reader;
 use super::reply;
@@ -69,45 +69,116 @@ impl Default for Limits {
     }
 }
 
+/// The client side of one event loop. It can move to that loop's thread.
+pub struct Server {
+    /// Only the first loop has one.
+    listener: Option<Listener>,
+    transfers: UnboundedReceiver<Transfer>,
+    event_loop: usize,
+    dispatcher: Arc<Dispatcher>,
+    limits: Limits,
+    stop: CancellationToken,
+    offer: Option<String>,
+}
+
 struct Shared {
     backend: Rc<dyn Backend>,
+    event_loop: usize,
+    dispatcher: Arc<Dispatcher>,
     limits: Limits,
     stop: CancellationToken,
     /// The Unix socket, as TCP clients are told of it.
     offer: Option<String>,
-    next_pid: Cell<i32>,
-    /// Cancel keys by pid.
-    secrets: RefCell<HashMap<i32, Bytes>>,
 }
 
-/// Serves clients until `stop` is cancelled, then waits for their connections to end, at most `limits.drain`.
+/// [`Server::serve`] for a backend with one event loop and one partition.
 pub async fn serve(
     listener: impl Into<Listener>,
     backend: Rc<dyn Backend>,
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let listener = listener.into();
-    let shared = Rc::new(Shared {
-        offer: listener.offer(),
-        backend,
-        limits,
-        stop: stop.clone(),
-        next_pid: Cell::new(0),
-        secrets: RefCell::default(),
-    });
-    let mut clients = JoinSet::new();
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = stop.cancelled() => break,
+    let mut servers = Server::for_loops(listener.into(), 1, &[0], &limits, &stop);
+    servers.remove(0).serve(backend).await;
+}
+
+impl Server {
+    /// One server for each loop. `owners` names the loop of each partition, and `limits` hold for
+    /// all loops together.
+    pub fn for_loops(
+        listener: Listener,
+        loops: usize,
+        owners: &[usize],
+        limits: &Limits,
+        stop: &CancellationToken,
+    ) -> Vec<Self> {
+        let (dispatcher, queues) = Dispatcher::new(loops, owners);
+        let (offer, mut listener) = (listener.offer(), Some(listener));
+        let server = |(event_loop, transfers)| Self {
+            listener: listener.take(),
+            transfers,
+            event_loop,
+            dispatcher: Arc::clone(&dispatcher),
+            limits: limits.clone(),
+            stop: stop.clone(),
+            offer: offer.clone(),
         };
-        while clients.try_join_next().is_some() {}
-        match accepted {
-            Ok(_) if clients.len() >= shared.limits.connections + STARTUP_EXTRA => {}
-            Ok((socket, peer)) => {
-                clients.spawn_local(client(shared.clone(), socket, peer));
+        queues.into_iter().enumerate().map(server).collect()
+    }
+
+    /// Serves clients until `stop` is cancelled, then waits for their connections to end, at most
+    /// `limits.drain`.
+    pub async fn serve(mut self, backend: Rc<dyn Backend>) {
+        let shared = Rc::new(Shared {
+            backend,
+            event_loop: self.event_loop,
+            dispatcher: self.dispatcher,
+            limits: self.limits,
+            // Each poll of a token takes its lock, which the loops must not share.
+            stop: self.stop.child_token(),
+            offer: self.offer,
+        });
+        let mut clients = JoinSet::new();
+        loop {
+            tokio::select! {
+                (socket, peer) = accept(self.listener.as_ref()) => {
+                    let sockets_max = shared.limits.connections + STARTUP_EXTRA;
+                    if let Some(seat) = shared.dispatcher.seat(sockets_max) {
+                        clients.spawn_local(client(shared.clone(), socket, peer, seat));
+                    }
+                }
+                Some(transfer) = self.transfers.recv() => match transfer {
+                    Transfer::Cancel(pid, _socket, _seat) => shared.backend.cancel(pid),
+                    Transfer::Client(socket, arrival) => match socket.register() {
+                        Ok(socket) => drop(clients.spawn_local(session(shared.clone(), socket, arrival))),
+                        Err(error) => tracing::warn!(%error, "cannot take over a client connection"),
+                    },
+                },
+                () = shared.stop.cancelled() => break,
             }
+            while clients.try_join_next().is_some() {}
+        }
+        drop((self.listener, self.transfers));
+        let drained = tokio::time::timeout(shared.limits.drain, async {
+            while clients.join_next().await.is_some() {}
+        });
+        if drained.await.is_err() {
+            tracing::warn!(
+                connections = clients.len(),
+                "closing client connections that did not drain"
+            );
+        }
+    }
+}
+
+/// Without a listener it never returns.
+async fn accept(listener: Option<&Listener>) -> (Socket, String) {
+    let Some(listener) = listener else {
+        return std::future::pending().await;
+    };
+    loop {
+        match listener.accept().await {
+            Ok(accepted) => return accepted,
             Err(error) => {
                 // Out of file descriptors, mostly: let some be closed.
                 tracing::warn!(%error, "cannot accept a client connection");
@@ -115,19 +186,10 @@ pub async fn serve(
             }
         }
     }
-    drop(listener);
-    let drained = tokio::time::timeout(shared.limits.drain, async {
-        while clients.join_next().await.is_some() {}
-    });
-    if drained.await.is_err() {
-        tracing::warn!(
-            connections = clients.len(),
-            "closing client connections that did not drain"
-        );
-    }
 }
 
-async fn client(shared: Rc<Shared>, mut socket: Socket, peer: String) {
+/// Reads the startup message, and passes the connection or its cancel request to the right loop.
+async fn client(shared: Rc<Shared>, mut socket: Socket, peer: String, mut seat: Seat) {
     let mut input = BytesMut::with_capacity(1 << 10);
     let opening = tokio::time::timeout(
         shared.limits.startup,
@@ -137,33 +199,56 @@ async fn client(shared: Rc<Shared>, mut socket: Socket, peer: String) {
         opened = opening => opened,
         () = shared.stop.cancelled() => return,
     };
-    let ended = match opened {
-        Ok(Ok(Opened::Hello(hello))) => start(&shared, &mut socket, *hello, peer).await,
+    let hello = match opened {
+        Ok(Ok(Opened::Hello(hello))) => *hello,
         Ok(Ok(Opened::Cancel { pid, secret })) => {
-            let known = shared
-                .secrets
-                .borrow()
-                .get(&pid)
-                .is_some_and(|key| key[..] == secret[..]);
-            if known {
-                shared.backend.cancel(pid);
+            // A client may take the closing of the socket as the sign that its request has arrived.
+            if let Some(event_loop) = shared.dispatcher.loop_of(pid, &secret) {
+                (shared.dispatcher).send(
+                    event_loop,
+                    Transfer::Cancel(pid, socket.into_std().ok(), seat),
+                );
             }
             return;
         }
         Ok(Ok(Opened::Gone)) | Err(_) => return,
-        Ok(Err(error)) => Err(error),
+        Ok(Err(error)) => return refuse(socket, &error).await,
     };
-    match ended {
-        Ok(Some(started)) => started.run(&shared, socket, input).await,
+    let event_loop = match seat.assign(hello.partition) {
+        Ok(event_loop) => event_loop,
+        Err(error) => return refuse(socket, &error).await,
+    };
+    let arrival = Box::new(Arrival {
+        hello,
+        peer,
+        input,
+        seat,
+    });
+    if event_loop == shared.event_loop {
+        return session(shared, socket, arrival).await;
+    }
+    match socket.into_std() {
+        Ok(socket) => (shared.dispatcher).send(event_loop, Transfer::Client(socket, arrival)),
+        Err(error) => tracing::warn!(%error, "cannot hand over a client connection"),
+    }
+}
+
+/// Serves a connection on its own loop.
+async fn session(shared: Rc<Shared>, mut socket: Socket, arrival: Box<Arrival>) {
+    let mut seat = arrival.seat;
+    match start(&shared, &mut socket, arrival.hello, arrival.peer, &mut seat).await {
+        Ok(Some(started)) => started.run(&shared, socket, arrival.input).await,
         Ok(None) => {}
-        Err(error) => {
-            let mut out = BytesMut::new();
-            if reply::error(&mut out, &error, true).is_ok() {
-                // The client may be gone already; there is nobody else to tell.
-                let _ = socket.write_all(&out).await;
-                let _ = socket.shutdown().await;
-            }
-        }
+        Err(error) => refuse(socket, &error).await,
+    }
+}
+
+async fn refuse(mut socket: Socket, error: &Error) {
+    let mut out = BytesMut::new();
+    if reply::error(&mut out, error, true).is_ok() {
+        // The client may be gone already; there is nobody else to tell.
+        let _ = socket.write_all(&out).await;
+        let _ = socket.shutdown().await;
     }
 }
 
@@ -173,6 +258,7 @@ async fn start(
     socket: &mut Socket,
     mut hello: Hello,
     peer: String,
+    seat: &mut Seat,
 ) -> Result<Option<Started>> {
     let admission = shared.backend.admit(&hello.user, &hello.database).await?;
     let mut context = admission.context;
@@ -180,26 +266,21 @@ async fn start(
         hello.settings.inherit(name, value);
     }
     hello.warnings.extend(admission.warning);
-    if shared.secrets.borrow().len() >= shared.limits.connections {
-        let message = format!(
-            "sorry, too many clients already: the limit is {} per node",
-            shared.limits.connections
-        );
-        return Err(Error::retry("53300", message)
-            .hint("connect to another node, or raise connections_max"));
-    }
-    let pid = shared.free_pid();
     let key = if hello.long_keys {
         SecretKey::Bytes(Bytes::copy_from_slice(&rand::random::<[u8; 32]>()))
     } else {
         SecretKey::I32(rand::random())
     };
-    let secret = key.to_bytes();
+    let (pids, connections_max) = (shared.backend.pids(), shared.limits.connections);
+    let Some(pid) = seat.register(key.to_bytes(), &pids, connections_max) else {
+        let message =
+            format!("sorry, too many clients already: the limit is {connections_max} per node");
+        return Err(Error::retry("53300", message)
+            .hint("connect to another node, or raise connections_max"));
+    };
     let offer = (shared.offer.as_deref()).filter(|_| matches!(socket, Socket::Tcp(_)));
     let greeting = greeting(&hello, BackendKeyData::new(pid, key), offer)?;
-    shared.secrets.borrow_mut().insert(pid, secret);
     if socket.write_all(&greeting).await.is_err() {
-        shared.secrets.borrow_mut().remove(&pid);
         return Ok(None);
     }
     Ok(Some(Started::new(pid, peer, hello, context)))
@@ -307,23 +388,5 @@ impl<'a> Registered<'a> {
 impl Drop for Registered<'_> {
     fn drop(&mut self) {
         self.shared.backend.disconnected(&self.info);
-        self.shared.secrets.borrow_mut().remove(&self.info.pid);
-    }
-}
-
-impl Shared {
-    /// The next pid that no connection has.
-    fn free_pid(&self) -> i32 {
-        let pids = self.backend.pids();
-        loop {
-            let next = self.next_pid.get().checked_add(1);
-            let pid = next
-                .filter(|pid| pids.contains(pid))
-                .unwrap_or(*pids.start());
-            self.next_pid.set(pid);
-            if !self.secrets.borrow().contains_key(&pid) {
-                return pid;
-            }
-        }
     }
 }

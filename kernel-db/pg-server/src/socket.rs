@@ -146,12 +146,35 @@ pub enum Socket {
     Unix(UnixStream),
 }
 
+/// A connection on its way to another event loop. No runtime watches it.
+pub enum StdSocket {
+    Tcp(std::net::TcpStream),
+    Unix(std::os::unix::net::UnixStream),
+}
+
+impl StdSocket {
+    /// Registers it with the runtime of the calling thread.
+    pub(super) fn register(self) -> io::Result<Socket> {
+        match self {
+            Self::Tcp(stream) => TcpStream::from_std(stream).map(Socket::Tcp),
+            Self::Unix(stream) => UnixStream::from_std(stream).map(Socket::Unix),
+        }
+    }
+}
+
 pub(super) type ReadHalf<'a> =
     Either<tokio::net::tcp::ReadHalf<'a>, tokio::net::unix::ReadHalf<'a>>;
 pub(super) type WriteHalf<'a> =
     Either<tokio::net::tcp::WriteHalf<'a>, tokio::net::unix::WriteHalf<'a>>;
 
 impl Socket {
+    pub(super) fn into_std(self) -> io::Result<StdSocket> {
+        match self {
+            Self::Tcp(stream) => stream.into_std().map(StdSocket::Tcp),
+            Self::Unix(stream) => stream.into_std().map(StdSocket::Unix),
+        }
+    }
+
     pub(super) fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
         match self {
             Self::Tcp(stream) => {

@@ -14,6 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::backend::Notice;
 use super::commands::parse_request;
+use super::dispatch::{PARTITION, invalid_partition};
 use super::frame::protocol;
 use super::reply;
 use super::session::{REQUEST, SESSION};
@@ -34,6 +35,8 @@ pub struct Hello {
     pub database: String,
     pub session: Option<u128>,
     pub next_request: u64,
+    /// The partition whose event loop is to serve the connection.
+    pub partition: Option<u32>,
     pub settings: Settings,
     /// Settings that were refused but do not keep the client out.
     pub warnings: Vec<Notice>,
@@ -192,6 +195,7 @@ fn parameters(hello: &mut Hello, given: &BTreeMap<String, String>) -> Result<()>
 fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
     match name {
         SESSION => hello.session = Some(parse_session(value)?),
+        PARTITION => hello.partition = Some(value.parse().map_err(|_| invalid_partition(value))?),
         REQUEST => hello.next_request = parse_request(value)?,
         name => {
             if let Err(error) = hello.settings.start(name, value) {

@@ -6,6 +6,7 @@ mod blocks;
 mod cancel;
 mod clocks;
 mod cluster;
+mod cores;
 mod databases;
 mod ddl;
 mod disk;

@@ -37,6 +37,7 @@ async fn another_version_another_cluster_and_noise_are_refused() {
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
     let hello = |protocol| Hello {
+        event_loop: 0,
         disk: 0,
         protocol,
         cluster: Bytes::from_static(&[7; 16]),
@@ -73,6 +74,7 @@ async fn another_version_another_cluster_and_noise_are_refused() {
 async fn told(cluster: &Cluster, tables: &[&str]) -> Vec<String> {
     let config = NodeConfig::load(&cluster.dir().join("1.toml")).unwrap();
     let hello = Hello {
+        event_loop: 0,
         disk: 0,
         protocol: PROTOCOL,
         cluster: Bytes::copy_from_slice(&config.cluster_number().to_be_bytes()),

@@ -167,6 +167,17 @@ impl Cluster {
 
     /// Where to try a request; `attempt` rotates through the nodes while the leader is not known.
     pub fn endpoint(&self, place: Place, attempt: usize) -> Endpoint {
+        let partition = match (self.kind, place) {
+            (ServerKind::KernelDb, Place::Partition(partition)) => Some(partition),
+            _ => None,
+        };
+        Endpoint {
+            partition,
+            ..self.node_for(place, attempt)
+        }
+    }
+
+    fn node_for(&self, place: Place, attempt: usize) -> Endpoint {
         let topology = self.topology();
         if let Place::Partition(partition) = place
             && let Some(leader) = topology.leader(partition)

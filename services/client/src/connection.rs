@@ -68,10 +68,15 @@ pub struct Connection {
 impl Connection {
     pub async fn open(endpoint: &Endpoint, session: Option<SessionStart>) -> Result<Self, Failure> {
         let mut config = endpoint.config.clone();
-        if let Some(SessionStart { id, next }) = session {
-            config.options(format!(
+        let session_options = session.map(|SessionStart { id, next }| {
+            format!(
                 "-c dbos.session={id:032x} -c dbos.request={next} -c dbos.pipeline_order=partition"
-            ));
+            )
+        });
+        let partition = (endpoint.partition).map(|p| format!("-c dbos_client.partition={p}"));
+        let options: Vec<String> = session_options.into_iter().chain(partition).collect();
+        if !options.is_empty() {
+            config.options(options.join(" "));
         }
         let silent =
             |_| Failure::NotSent(Error::environment(format!("{endpoint} does not answer")));

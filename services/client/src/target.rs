@@ -23,6 +23,8 @@ pub struct Target {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Endpoint {
     pub node_id: Option<i32>,
+    /// The node serves the connection on the event loop of this partition.
+    pub partition: Option<u32>,
     pub config: Config,
 }
 
@@ -61,6 +63,7 @@ impl Target {
             config.connect_timeout(connect_timeout);
             Endpoint {
                 node_id: None,
+                partition: None,
                 config,
             }
         };
@@ -94,6 +97,7 @@ impl Endpoint {
         }
         Some(Self {
             node_id: Some(node_id),
+            partition: None,
             config,
         })
     }

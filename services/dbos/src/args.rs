@@ -321,6 +321,8 @@ pub enum BenchKind {
     Workflow,
     /// Queues; an operation sends, receives and acknowledges 100 messages, or one in the shape idle
     Queue,
+    /// Computation; an operation is one procedure call that runs a loop and updates one row
+    Compute,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -394,6 +396,9 @@ pub struct BenchArgs {
     /// For txn and read: the number of accounts [default: 100000]
     #[arg(long, value_parser = clap::value_parser!(u32).range(128..=1_000_000))]
     pub accounts: Option<u32>,
+    /// For compute: iterations of the procedure's loop [default: 5000]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
+    pub steps: Option<u32>,
     /// For txn: make one account take part in every transfer
     #[arg(long)]
     pub hot: bool,

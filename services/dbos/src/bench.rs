@@ -18,6 +18,8 @@ use crate::output::spinner;
 
 /// Accounts of `bench txn` and `bench read` unless said otherwise.
 const ACCOUNTS: u32 = 100_000;
+/// Iterations of `bench compute` by default. They fit into a node's `run_limit_steps`.
+const STEPS: u32 = 5_000;
 /// To each node, unless said otherwise.
 const CONNECTIONS: u32 = 4;
 
@@ -146,6 +148,9 @@ fn kind(args: &BenchArgs) -> Result<Kind> {
             args,
             &one_of("shape", &args.shape, &names(&queues::Shape::ALL))?,
         )?,
+        BenchKind::Compute => Kind::Compute {
+            steps: args.steps.unwrap_or(STEPS),
+        },
         BenchKind::Read => Kind::Read {
             accounts: args.accounts.unwrap_or(ACCOUNTS),
         },
@@ -245,6 +250,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
         "outstanding" => round == Some(Shape::Batch),
         "pairs" => ipc && round != Some(Shape::SendReceive),
         "receivers" => idle || matches!(round, Some(Shape::FanOut | Shape::AllToAll)),
+        "steps" => args.kind == BenchKind::Compute,
         "accounts" => txn || args.kind == BenchKind::Read,
         "connections" => !workflow && peer.is_none_or(|name| name.starts_with("etcd")),
         "transport" => peer.is_none_or(|name| name.starts_with("grpc")),
@@ -264,6 +270,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
         ("connections", args.connections.is_some()),
         ("multi-partition", args.multi_partition.is_some()),
         ("transport", args.transport.is_some()),
+        ("steps", args.steps.is_some()),
         ("hot", args.hot),
         ("stored", args.stored.is_some()),
     ];

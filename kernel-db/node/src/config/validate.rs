@@ -70,6 +70,7 @@ impl NodeConfig {
     }
 
     fn validate_bounds(&self) -> Result<()> {
+        within("cores", self.cores.into(), 0, Self::CORES_MAX.into())?;
         within("tick_ms", self.tick_ms, 5, 10_000)?;
         within("heartbeat_ticks", self.heartbeat_ticks, 1, 1_000)?;
         within(

@@ -38,6 +38,7 @@ impl Core {
         let mut groups = Groups::clone(&self.groups());
         groups.insert(group, Rc::new(Group::new(replica, store)));
         *self.groups.borrow_mut() = Rc::new(groups);
+        self.announce(group);
         Ok(())
     }
 
@@ -49,6 +50,7 @@ impl Core {
         };
         tracing::info!(group, "dropped a replica");
         *self.groups.borrow_mut() = Rc::new(groups);
+        self.announce(group);
         // The state goes first: one that is there without its log would not open.
         match gone.store.doom() {
             Ok(()) => self.end_log(group, &gone),

@@ -11,13 +11,17 @@ impl Core {
         self.log.appended_bytes()
     }
 
-    /// Runs `LogStore::shrink` on another thread.
-    pub async fn shrink_log(&self) -> Result<()> {
+    /// Bytes of log that this loop's replicas still need.
+    fn live_log_bytes(&self) -> u64 {
         let groups = self.groups();
         let statuses = groups.keys().filter_map(|group| self.status(*group));
-        let live_bytes = statuses.map(|status| status.log_bytes).sum();
-        // A dropped replica must not stay open during the wait.
-        drop(groups);
+        statuses.map(|status| status.log_bytes).sum()
+    }
+
+    /// Runs `LogStore::shrink` on another thread.
+    pub async fn shrink_log(&self) -> Result<()> {
+        let others = self.ask_others(|other| std::future::ready(other.core.live_log_bytes()));
+        let live_bytes = others.await.into_iter().sum::<u64>() + self.live_log_bytes();
         let log = Arc::clone(&self.log);
         // Appends may have to wait, so the log writer must take them over from the event loop.
         let busy = self.threads.borrow().log_busy();

@@ -9,9 +9,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures::channel::oneshot;
 
-use super::Core;
+use super::{Core, Siblings};
 use crate::metrics::Counters;
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{Input, Request};
 
 const SLOTS: usize = 4096;
@@ -83,6 +83,33 @@ impl Core {
         let id = self.wait_for(Waiter::Sink(sink, tag));
         Counters::add(&self.counters.requests, 1);
         self.send(group, Input::Request(request(id, self.clock.seen())));
+    }
+
+    /// Answers what was sent to a group that has no replica here.
+    pub(super) fn refuse(&self, input: Input) {
+        let id = match input {
+            Input::Request(request) => request.id,
+            Input::SnapshotTs { id }
+            | Input::SnapshotAt { id, .. }
+            | Input::ChangeMembers { id, .. } => id,
+            _ => return,
+        };
+        let error = Error::retry("DB002", "not leader: no replica of this partition is here");
+        if Siblings::is_foreign(id) {
+            return self.siblings.respond(id, Err(error));
+        }
+        let waiter = self.waiting.borrow_mut().remove(&id);
+        match waiter {
+            Some(Waiter::Reply(sender)) => drop(sender.send(Err(error))),
+            Some(Waiter::Sink(sink, tag)) => sink.deliver(tag, Err(error)),
+            Some(Waiter::Ts(sender)) => drop(sender.send(Err(error))),
+            Some(Waiter::Members(sender)) => drop(sender.send(Err(error))),
+            Some(Waiter::Ready(sender)) => {
+                self.snapshots.set(self.snapshots.get() - 1);
+                drop(sender.send(Err(error)));
+            }
+            None => {}
+        }
     }
 
     pub(super) fn wait_for(&self, waiter: Waiter) -> u64 {

@@ -1,12 +1,14 @@
 //! The connections of the whole cluster: their pids, their state, and signals to them.
 
 use std::collections::HashSet;
+use std::future::ready;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::{Connection, Gateway};
+use crate::event_loop::EventLoop;
 use crate::peers::OnLoss;
 use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
@@ -44,7 +46,7 @@ impl Gateway {
             pid,
             terminate: signal == Signal::Terminate,
         };
-        if self.signal_here(&request) {
+        if self.signal_node(request).await {
             return Ok(true);
         }
         let mut others = self.peers.nodes().into_iter();
@@ -61,7 +63,16 @@ impl Gateway {
         }
     }
 
-    pub(super) fn signal_here(&self, request: &SignalBackend) -> bool {
+    /// Signals the connection on any loop of this node.
+    pub(super) async fn signal_node(&self, request: SignalBackend) -> bool {
+        if self.signal_here(&request) {
+            return true;
+        }
+        let signal = move |other: &EventLoop| ready(other.gateway.signal_here(&request));
+        self.core.ask_others(signal).await.contains(&true)
+    }
+
+    fn signal_here(&self, request: &SignalBackend) -> bool {
         let connections = self.connections.borrow();
         let Some(connection) = connections.get(&request.pid) else {
             return false;
@@ -73,7 +84,7 @@ impl Gateway {
         true
     }
 
-    /// This node's rows of [`kernel_sql::introspect::ACTIVITY`].
+    /// This loop's rows of [`kernel_sql::introspect::ACTIVITY`].
     pub(super) fn activity_rows(&self) -> Vec<Vec<Value>> {
         let connections = self.connections.borrow();
         connections.values().map(|c| activity(&c.info)).collect()

@@ -53,6 +53,11 @@ impl Calls for Gateway {
 impl Gateway {
     /// Starts the work before it returns.
     pub(super) fn answer(&self, body: call::Body) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        if let Some(group) = replica_of(&body).filter(|group| !self.core.owns(*group)) {
+            let loops = self.core.loops();
+            let response = loops.ask(loops.owner(group), |owner| owner.gateway.answer(body));
+            return async move { response.await.unwrap_or_else(|_| Err(gone())) }.boxed_local();
+        }
         match body {
             call::Body::Execute(execute) => self.execute(execute, Arc::default()),
             call::Body::Maintain(Maintain { group, work }) => match work {
@@ -65,27 +70,20 @@ impl Gateway {
                 async move { Ok(answer::Body::Ts(ts.await.unwrap_or_else(|_| Err(gone()))?)) }
                     .boxed_local()
             }
-            call::Body::SnapshotAt(ask) => {
-                self.keep_for_reads(ask.group);
-                let ready = self.core.snapshot_at(ask.group, ask.ts);
-                let group = self.core.group(ask.group);
+            call::Body::SnapshotAt(ask) => self.snapshot_at(ask.group, ask.ts),
+            call::Body::SnapshotScan(scan) => self.scan(scan),
+            call::Body::Signal(request) => {
+                let gateway = self.own();
                 async move {
-                    ready.await.unwrap_or_else(|_| Err(gone()))?;
-                    let applied = group.map_or(0, |g| g.store.meta().applied_index);
-                    Ok(answer::Body::Reply(Bytes::copy_from_slice(
-                        &applied.to_be_bytes(),
-                    )))
+                    let found = vec![u8::from(gateway.signal_node(request).await)];
+                    Ok(answer::Body::Reply(found.into()))
                 }
                 .boxed_local()
             }
-            call::Body::SnapshotScan(scan) => self.scan(scan),
-            call::Body::Signal(request) => {
-                let found = vec![u8::from(self.signal_here(&request))];
-                std::future::ready(Ok(answer::Body::Reply(found.into()))).boxed_local()
-            }
             call::Body::Status(ask) => {
-                let status = self.node_status(&ask.tables);
-                async move { Ok(answer::Body::Status(status)) }.boxed_local()
+                let gateway = self.own();
+                async move { Ok(answer::Body::Status(gateway.node_status(ask.tables).await)) }
+                    .boxed_local()
             }
             call::Body::FetchPiece(_) | call::Body::SnapshotDone(_) | call::Body::Cancel(_) => {
                 failed(Error::internal("this is the peer server's to answer"))
@@ -103,12 +101,27 @@ impl Gateway {
             call::Body::Publish(publish) => {
                 let gateway = self.own();
                 async move {
-                    (gateway.catch_up(publish.version, Instant::now() + CATCH_UP)).await?;
+                    (gateway.catch_up_node(publish.version, Instant::now() + CATCH_UP)).await?;
                     Ok(answer::Body::Reply(Bytes::new()))
                 }
                 .boxed_local()
             }
         }
+    }
+
+    /// The response is the last entry that the replica had applied when it could promise.
+    fn snapshot_at(&self, group: u32, ts: u64) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        self.keep_for_reads(group);
+        let ready = self.core.snapshot_at(group, ts);
+        let store = self.core.store(group);
+        async move {
+            ready.await.unwrap_or_else(|_| Err(gone()))?;
+            let applied = store.map_or(0, |store| store.meta().applied_index);
+            Ok(answer::Body::Reply(Bytes::copy_from_slice(
+                &applied.to_be_bytes(),
+            )))
+        }
+        .boxed_local()
     }
 
     fn maintain(
@@ -139,13 +152,12 @@ impl Gateway {
     }
 
     fn scan(&self, scan: SnapshotScan) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let Some(group) = self.core.group(scan.group) else {
+        let Some(store) = self.core.store(scan.group) else {
             return failed(Error::retry(
                 "DB002",
                 "not leader: no replica of this partition is here",
             ));
         };
-        let store = Arc::clone(&group.store);
         async move {
             let end = Instant::now() + CATCH_UP;
             // After a restart the newest entries are there when a leader has spoken.
@@ -239,6 +251,16 @@ impl Gateway {
                 follows: place.follows,
             }),
         ))
+    }
+}
+
+/// The group of a call that must run on the event loop of that group's replica.
+fn replica_of(body: &call::Body) -> Option<u32> {
+    match body {
+        call::Body::SnapshotTs(ask) => Some(ask.group),
+        call::Body::SnapshotAt(ask) => Some(ask.group),
+        call::Body::Advance(advance) => Some(advance.group),
+        _ => None,
     }
 }
 

@@ -1,9 +1,9 @@
 //! The database of a new connection, and the removal of temporary schemas.
 
-use std::cell::Cell;
 use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 use super::Gateway;
 use crate::clock::wall_us;
+use crate::event_loop::EventLoop;
+use crate::loops::FIRST;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
@@ -32,8 +34,6 @@ const ID_NODE_BITS: u32 = 12;
 
 #[derive(Default)]
 pub(super) struct Databases {
-    /// The last value of [`Gateway::unique_us`].
-    last_us: Cell<i64>,
     /// Wakes the sweep when a connection with a temporary schema has ended.
     pub sweep: Notify,
 }
@@ -41,9 +41,9 @@ pub(super) struct Databases {
 impl Gateway {
     /// The time in microseconds, strictly increasing on this node.
     fn unique_us(&self) -> i64 {
-        let now = wall_us().max(self.databases.last_us.get() + 1);
-        self.databases.last_us.set(now);
-        now
+        let last = &self.core.loops().last_unique_us;
+        last.fetch_max(wall_us() - 1, Ordering::Relaxed);
+        last.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     pub(super) fn next_transaction_id(&self) -> i64 {
@@ -93,9 +93,13 @@ impl Gateway {
     /// those of nodes that have left the cluster.
     pub(super) async fn sweep_temporary_schemas(self: Rc<Self>) {
         loop {
-            let _ = tokio::time::timeout(SWEEP_INTERVAL, self.databases.sweep.notified()).await;
+            let woken = tokio::time::timeout(SWEEP_INTERVAL, self.databases.sweep.notified()).await;
             self.end_connections_to_dropped();
-            for (database_id, schema) in self.abandoned_schemas() {
+            // One loop is enough for the periodic sweep.
+            if woken.is_err() && self.core.index() != FIRST {
+                continue;
+            }
+            for (database_id, schema) in self.abandoned_schemas().await {
                 if let Err(error) = self.drop_schema(database_id, &schema).await {
                     tracing::debug!(schema, "could not drop a temporary schema: {error}");
                 }
@@ -117,7 +121,18 @@ impl Gateway {
         }
     }
 
-    fn abandoned_schemas(&self) -> Vec<(u32, String)> {
+    /// The temporary schemas that this loop's connections have or may create.
+    fn live_schemas(&self) -> Vec<String> {
+        let connections = self.connections.borrow();
+        let contexts = connections.values().map(|c| c.info.context());
+        contexts
+            .map(|context| context.temp_schema.clone())
+            .collect()
+    }
+
+    /// Reads the catalogue before the connections, so the creator of each schema is listed unless it
+    /// has ended.
+    async fn abandoned_schemas(&self) -> Vec<(u32, String)> {
         let catalog = self.catalog();
         let schemas = catalog
             .databases()
@@ -127,11 +142,10 @@ impl Gateway {
         if schemas.is_empty() {
             return Vec::new();
         }
-        let connections = self.connections.borrow();
-        let live = connections
-            .values()
-            .map(|c| c.info.context().temp_schema.clone());
-        let (live, nodes): (HashSet<String>, _) = (live.collect(), self.placement.nodes());
+        let of_other = |other: &EventLoop| std::future::ready(other.gateway.live_schemas());
+        let others = self.core.ask_others(of_other).await.into_iter().flatten();
+        let live: HashSet<String> = others.chain(self.live_schemas()).collect();
+        let nodes = self.placement.nodes();
         let abandoned =
             schemas
                 .into_iter()

@@ -143,14 +143,24 @@ impl Gateway {
             nodes = topology.nodes.len(),
             "topology"
         );
-        self.peers.set_nodes(&topology.nodes);
+        self.follow_topology();
+        self.core
+            .tell_others(|other| other.gateway.follow_topology());
+        // Another loop may adopt a newer one meanwhile, so the file gets the newest.
+        let _writing = self.core.loops().topology_file.lock();
+        let newest = self.placement.topology();
+        if let Err(error) = datadir::keep_topology(&self.config.data_dir, &newest) {
+            tracing::warn!("could not save the topology: {error}");
+        }
+    }
+
+    /// Updates this loop's links and hints after the node has adopted a topology.
+    fn follow_topology(&self) {
+        self.peers.set_nodes(&self.placement.nodes());
         // What was found out while a group of this node moved is not for its next move.
         self.hints
             .borrow_mut()
             .retain(|group, _| self.core.role(*group).is_none());
-        if let Err(error) = datadir::keep_topology(&self.config.data_dir, &topology) {
-            tracing::warn!("could not save the topology: {error}");
-        }
     }
 
     pub(super) fn hear_topology(
@@ -180,7 +190,7 @@ impl Gateway {
                     self.ask_for_topology().await;
                 }
             }
-            while self.core.role(SYSTEM).is_some_and(|r| r.open) {
+            while self.core.leads(SYSTEM) {
                 match self.move_on().await {
                     Ok(true) => {}
                     Ok(false) => break,
@@ -259,7 +269,7 @@ impl Gateway {
                 Ok(_) => return Err(Error::internal("a step was answered with something else")),
                 Err(error) => tracing::info!(group, "moving: {error}"),
             }
-            if !self.core.role(SYSTEM).is_some_and(|r| r.open) {
+            if !self.core.leads(SYSTEM) {
                 return Ok(false);
             }
             if self.placement.topology().version != topology.version {
@@ -344,7 +354,11 @@ impl Gateway {
                     String::from_utf8_lossy(&topology.to_bytes()?).into_owned()
                 }
                 Some(admin::Work::HandOver(_)) => {
-                    give_away(&gateway.core, &gateway.peers, |_, _| true).to_string()
+                    let own = give_away(&gateway.core, &gateway.peers, |_, _| true);
+                    let others = gateway.core.ask_others(|other| {
+                        std::future::ready(give_away(&other.core, &other.peers, |_, _| true))
+                    });
+                    (own + others.await.into_iter().sum::<usize>()).to_string()
                 }
                 Some(admin::Work::RollBack(time)) => {
                     gateway.begin_rollback(&time)?;

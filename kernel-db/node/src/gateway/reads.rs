@@ -240,9 +240,9 @@ impl Gateway {
     pub(crate) async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
         let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
         let (node, promise) = self.ask_leader(group, body, deadline).await?;
-        let here = (self.core.group(group)).filter(|_| node == self.config.node_id);
+        let here = (self.core.store(group)).filter(|_| node == self.config.node_id);
         Ok(match here {
-            Some(own) => Source::Here(own.store.clone()),
+            Some(store) => Source::Here(store),
             None => Source::Node(Far {
                 node,
                 applied: match promise {

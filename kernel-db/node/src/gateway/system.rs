@@ -12,6 +12,8 @@ use futures::future::{join, join_all};
 
 use super::Gateway;
 use super::schema::stored_version;
+use crate::event_loop::EventLoop;
+use crate::loops::FIRST;
 use crate::metrics::resident_bytes;
 use crate::peers::OnLoss;
 use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
@@ -42,7 +44,8 @@ impl Gateway {
                 .call(node, call::Body::Status(ask), OnLoss::Retry);
             async move { (node, tokio::time::timeout(STATUS_TIMEOUT, answer).await) }
         });
-        let mut statuses = BTreeMap::from([(self.config.node_id, self.node_status(&tables))]);
+        let own = self.node_status(tables.clone()).await;
+        let mut statuses = BTreeMap::from([(self.config.node_id, own)]);
         let stamp = async {
             // Not for nothing: where nothing is written it makes an entry in each partition.
             match tables.iter().any(|table| table == "clock") {
@@ -83,6 +86,9 @@ impl Gateway {
             .for_each(|r| r.resize(NODE_COLUMNS, Value::Null));
         nodes.sort_by_key(|r| number(&r[0]));
         rows.insert("nodes".into(), nodes);
+        if let Some(activity) = rows.get_mut(ACTIVITY) {
+            activity.sort_by_key(|r| number(&r[0]));
+        }
         if let Some(replicas) = rows.get_mut("replicas") {
             replicas.sort_by_key(|r| (number(&r[0]), number(&r[1])));
             set_lags(replicas);
@@ -91,9 +97,22 @@ impl Gateway {
     }
 
     /// This node's part of `tables`; of all if none is named, as nodes of an earlier version ask.
-    pub(super) fn node_status(&self, tables: &[String]) -> NodeStatus {
+    pub(super) async fn node_status(&self, tables: Vec<String>) -> NodeStatus {
+        let mut status = self.loop_status(&tables);
+        let of_other =
+            move |other: &EventLoop| std::future::ready(other.gateway.loop_status(&tables));
+        // A table may occur several times: `gather` joins its parts.
+        let others = self.core.ask_others(of_other).await;
+        status
+            .tables
+            .extend(others.into_iter().flat_map(|other| other.tables));
+        status
+    }
+
+    /// This loop's part of `tables`. The first loop describes the node itself.
+    fn loop_status(&self, tables: &[String]) -> NodeStatus {
         let mut own = Vec::new();
-        if let Ok(node) = self.config.own() {
+        if let (FIRST, Ok(node)) = (self.core.index(), self.config.own()) {
             own.push(self.node_row(node, true));
         }
         let (mut replicas, mut leaders) = (Vec::new(), Vec::new());

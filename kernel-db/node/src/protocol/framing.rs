@@ -57,6 +57,16 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
+    /// Continues another reader, whose `into_buffered` gave `buffer`.
+    pub fn resume(stream: R, buffer: BytesMut) -> Self {
+        Self { stream, buffer }
+    }
+
+    /// The bytes that were read from the stream and not returned as a frame.
+    pub fn into_buffered(self) -> BytesMut {
+        self.buffer
+    }
+
     /// The next frame; `None` when the other side closed. Payloads share the read buffer, without a copy.
     pub async fn next(&mut self) -> Result<Option<frame::Body>> {
         loop {

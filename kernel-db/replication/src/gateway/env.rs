@@ -22,6 +22,12 @@ pub trait Env {
     /// Sends `work` to the leader of `group`, once and before this returns. An error for which
     /// [`super::is_routing`] holds means that the work was not done, or that it may be repeated.
     fn call(&self, group: u32, work: Work) -> Task<Result<Answer>>;
+    /// Sends `work` without waiting for a response, if its leader is on this node; otherwise returns
+    /// it. Destructors call this, so that another event loop of the node sees a lock released before
+    /// the client hears of the release.
+    fn send_at_once(&self, _group: u32, work: Work) -> Option<Work> {
+        Some(work)
+    }
     /// After a routing error: notes the leader that it names, and waits a little.
     fn pause(&self, group: u32, error: &Error) -> Task<()>;
     /// True if the leader of `group` is on this node.

@@ -20,6 +20,12 @@ const KEEP_ALIVE: Duration = Duration::from_millis(500);
 /// A message that a destructor wants sent to a group.
 type Cleanup = (u32, Work);
 
+/// [`super::Env::send_at_once`].
+type SendAtOnce = Box<dyn Fn(u32, Work) -> Option<Work>>;
+
+/// The bits of a number from here on hold the event loop. The time in microseconds stays below.
+const EVENT_LOOP_SHIFT: u32 = 56;
+
 /// The open transactions of a gateway.
 pub(super) struct Registry {
     node: u64,
@@ -27,6 +33,7 @@ pub(super) struct Registry {
     open: RefCell<BTreeMap<TxnId, Stays>>,
     last_start: Cell<u64>,
     last_number: Cell<u64>,
+    at_once: SendAtOnce,
     cleanups: UnboundedSender<Cleanup>,
 }
 
@@ -50,9 +57,10 @@ pub(super) struct Holds {
 
 impl Registry {
     pub fn new(
-        node: u64,
+        (node, event_loop): (u64, u8),
         wall_us: u64,
         planted: Planted,
+        at_once: SendAtOnce,
     ) -> (Rc<Self>, UnboundedReceiver<Cleanup>) {
         let (cleanups, receiver) = unbounded();
         let registry = Self {
@@ -61,7 +69,8 @@ impl Registry {
             open: RefCell::default(),
             last_start: Cell::new(0),
             // Partitions remember this node's transactions from before its restart.
-            last_number: Cell::new(wall_us),
+            last_number: Cell::new(u64::from(event_loop) << EVENT_LOOP_SHIFT | wall_us),
+            at_once,
             cleanups,
         };
         (Rc::new(registry), receiver)
@@ -93,7 +102,9 @@ impl Registry {
 
     /// Sends `work` soon. If the gateway is gone, the node is stopping and its locks expire.
     pub fn clean_up(&self, group: u32, work: Work) {
-        let _ = self.cleanups.unbounded_send((group, work));
+        if let Some(work) = (self.at_once)(group, work) {
+            let _ = self.cleanups.unbounded_send((group, work));
+        }
     }
 }
 
@@ -220,7 +231,13 @@ mod tests {
     use super::*;
 
     fn holds(wall_us: u64) -> Holds {
-        let (registry, _cleanups) = Registry::new(1, wall_us, Planted::default());
+        holds_on(0, wall_us)
+    }
+
+    fn holds_on(event_loop: u8, wall_us: u64) -> Holds {
+        let later = Box::new(|_, work| Some(work));
+        let (registry, _cleanups) =
+            Registry::new((1, event_loop), wall_us, Planted::default(), later);
         registry.open(TxnId::OLDEST, Requester::default())
     }
 
@@ -238,5 +255,10 @@ mod tests {
     #[test]
     fn transactions_of_a_node_that_was_restarted_have_other_names() {
         assert_ne!(holds(1_000).id, holds(2_000).id);
+    }
+
+    #[test]
+    fn transactions_of_two_event_loops_have_different_ids() {
+        assert_ne!(holds_on(0, 1_000).id, holds_on(1, 1_000).id);
     }
 }

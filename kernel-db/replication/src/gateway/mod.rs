@@ -61,6 +61,8 @@ use kernel_base::error::{Class, Error, Result};
 #[derive(Clone, Debug)]
 pub struct Config {
     pub node: u64,
+    /// Distinguishes the gateways of one node.
+    pub event_loop: u8,
     /// Partition p is group p + 1.
     pub partitions: u32,
     /// All groups in which a transaction may take locks.
@@ -95,7 +97,14 @@ pub struct TxnManager {
 impl TxnManager {
     /// Spawns the tasks that renew and release locks.
     pub fn start(env: Rc<dyn Env>, config: Config) -> Rc<Self> {
-        let (registry, cleanups) = holds::Registry::new(config.node, env.wall_us(), config.planted);
+        let sender = Rc::clone(&env);
+        let at_once = move |group, work| sender.send_at_once(group, work);
+        let (registry, cleanups) = holds::Registry::new(
+            (config.node, config.event_loop),
+            env.wall_us(),
+            config.planted,
+            Box::new(at_once),
+        );
         let manager = Rc::new(Self {
             env,
             config,

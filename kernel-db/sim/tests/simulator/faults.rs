@@ -223,7 +223,8 @@ impl World {
     pub fn went_down(&mut self, node: u64) {
         self.forget(node);
         self.watch.crashed(node);
-        self.gateways.remove(&node);
+        self.gateways.retain(|(of, _), _| *of != node);
+        self.turns.retain(|(of, _), _| *of != node);
         self.hang_up(node);
         self.abandon(node);
     }

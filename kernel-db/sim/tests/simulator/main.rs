@@ -29,6 +29,7 @@ mod faults;
 mod gateway;
 mod kept;
 mod load;
+mod loops;
 mod machine;
 mod moves;
 mod network;

@@ -288,6 +288,8 @@ impl World {
                 if is_member && !leads && !self.moves.topology.concerns(group, node) {
                     self.note(node, group, || "the replica is dropped".into());
                     self.totals.add("replicas dropped", 1);
+                    // A loop drops a replica between two turns.
+                    self.end_turn(self.loop_of(node, group))?;
                     self.node(node).machine.leave(group)?;
                 }
             }

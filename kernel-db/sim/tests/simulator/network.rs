@@ -7,6 +7,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::clients::{Ask, Heard, Promise, Want, What};
 use super::load::{Row, rows_at};
+use super::loops::LoopId;
 use super::stalls::Stall;
 use super::world::{Event, World};
 use kernel_base::error::Error;
@@ -25,8 +26,8 @@ const PAGE_ROWS_MAX: usize = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     Lane(usize),
-    /// The gateway of this node.
-    Gateway(u64),
+    /// The gateway of this loop.
+    Gateway(LoopId),
     /// Who moves groups between nodes.
     Mover,
     /// Of a lane: what a group wants back.
@@ -44,7 +45,7 @@ pub struct Links {
     /// The newest message that has arrived on a link.
     arrived: BTreeMap<(u64, u64), u64>,
     /// When the last question of a gateway arrives at a node. A connection keeps their order.
-    calls: BTreeMap<(u64, u64), u64>,
+    calls: BTreeMap<(LoopId, u64), u64>,
     /// Present question of each lane, and the owner and node of each question under way.
     asked: Vec<u64>,
     /// Number of each lane's last sleep; it wakes from no other.
@@ -366,7 +367,7 @@ impl World {
         match owner {
             Owner::Lane(lane) if self.links.asked[lane] == question => self.lane_hears(lane, heard),
             Owner::Lane(_) => Ok(()),
-            Owner::Gateway(node) => self.gateway_hears(node, question, heard),
+            Owner::Gateway(id) => self.gateway_hears(id, question, heard),
             Owner::Mover => self.mover_hears(question, heard),
             Owner::Listener(lane, group) => self.listener_hears(lane, group, question, heard),
         }
@@ -448,8 +449,8 @@ impl World {
         }
         self.links.questions.insert(question, (owner, ask.node));
         let arrives = self.now + self.rng.range(50, 1_000);
-        if let Owner::Gateway(node) = owner {
-            let last = self.links.calls.entry((node, ask.node)).or_default();
+        if let Owner::Gateway(id) = owner {
+            let last = self.links.calls.entry((id, ask.node)).or_default();
             *last = arrives.max(*last);
             let arrives = *last;
             self.at(arrives, Event::Ask(question, ask));

@@ -11,6 +11,10 @@ pub const LENGTH_US: u64 = 60_000_000;
 pub struct Plan {
     pub nodes: u64,
     pub groups: u32,
+    /// Event loops of each node.
+    pub loops: u8,
+    /// An injected bug of `loops.rs`: a response leaves its loop before the turn's writes.
+    pub responds_before_writing: bool,
     pub length_us: u64,
     /// Thousandths of messages that are lost, doubled, and very late.
     pub loss: u64,
@@ -60,6 +64,13 @@ impl Plan {
         let plan = Self {
             nodes,
             groups: one_in(3, 3, 2) as u32,
+            // No run of `kept.rs` has these seeds.
+            loops: match seed % 16 {
+                3 | 7 | 11 | 14 => 2,
+                12 | 15 => 3,
+                _ => 1,
+            },
+            responds_before_writing: false,
             length_us: LENGTH_US,
             loss: one_in(3, 40, 8),
             double: one_in(4, 60, 10),

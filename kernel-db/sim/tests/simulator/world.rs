@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::clients::{Ask, Clients, Heard};
 use super::gateway::Gateway;
+use super::loops::LoopId;
 use super::machine::Machine;
 use super::member::WaitingWrite;
 use super::moves::Moves;
@@ -87,8 +88,9 @@ pub enum Event {
     Restart(u64),
     Ask(u64, Ask),
     Hear(Owner, u64, Heard),
-    /// A task of this node's gateway has slept enough.
-    Timer(u64, oneshot::Sender<()>),
+    /// A task of this loop's gateway has slept enough.
+    Timer(LoopId, oneshot::Sender<()>),
+    TurnEnd(LoopId, u64),
     /// A lane asks what a group wants back.
     Listen(usize, u32),
     /// With the number of the sleep that ends.
@@ -107,8 +109,9 @@ impl Event {
             | Event::Drained(node, ..)
             | Event::Checkpoint(node, ..)
             | Event::Probe(node, _)
-            | Event::Timer(node, _)
-            | Event::Hear(Owner::Gateway(node), ..)
+            | Event::Timer((node, _), _)
+            | Event::TurnEnd((node, _), _)
+            | Event::Hear(Owner::Gateway((node, _)), ..)
             | Event::Shipped(node, ..) => Some(*node),
             Event::Deliver(_, _, message) => Some(node_of(message.to)),
             Event::Ask(_, ask) => Some(ask.node),
@@ -172,8 +175,9 @@ pub struct World {
     pub links: Links,
     pub clients: Clients,
     pub moves: Moves,
-    /// By node.
-    pub gateways: BTreeMap<u64, Gateway>,
+    pub gateways: BTreeMap<LoopId, Gateway>,
+    /// What each loop holds until the end of its turn, with the groups.
+    pub turns: BTreeMap<LoopId, Vec<(u32, Output)>>,
     pub watch: Watch,
     pub totals: Totals,
     pub hash: Xxh3,
@@ -214,6 +218,7 @@ impl World {
             links: Links::new(clients.lanes.len()),
             clients,
             gateways: BTreeMap::new(),
+            turns: BTreeMap::new(),
             watch: Watch::new(plan),
             totals: Totals::default(),
             hash: Xxh3::new(),
@@ -324,7 +329,8 @@ impl World {
                 self.input(node, group, Input::Checkpointed(made))
             }
             Event::LogDone(..) | Event::ApplyDone(..) | Event::Drained(..) => Ok(()),
-            Event::Checkpoint(..) => Ok(()),
+            Event::TurnEnd(id, life) if self.lives(id.0, life) => self.end_turn(id),
+            Event::Checkpoint(..) | Event::TurnEnd(..) => Ok(()),
             Event::Shipped(node, group, to, arrived) => {
                 self.input(node, group, Input::SnapshotDone { to, arrived })
             }
@@ -340,7 +346,7 @@ impl World {
             Event::Restart(node) => self.restart(node),
             Event::Ask(question, ask) => self.ask(question, ask),
             Event::Hear(owner, question, heard) => self.hear(owner, question, heard),
-            Event::Timer(node, wake) => wake.send(()).map_or(Ok(()), |()| self.run_gateway(node)),
+            Event::Timer(id, wake) => wake.send(()).map_or(Ok(()), |()| self.run_gateway(id)),
             Event::Listen(lane, group) => {
                 self.listen(lane, group);
                 Ok(())
@@ -442,7 +448,9 @@ impl World {
             }
             self.note(node, group, || transcript::output(&output));
             self.look(node, group, &output, asked)?;
-            self.carry_out(node, group, output)?;
+            if let Some(output) = self.hold_for_turn(node, group, output) {
+                self.carry_out(node, group, output)?;
+            }
         }
         match lost {
             Some(lost) => Err(Error::internal(format!("n{node} g{group}: {lost}"))),
@@ -486,7 +494,7 @@ impl World {
             .map_err(|broken| Error::internal(format!("n{node} g{group}: {broken}")))
     }
 
-    fn carry_out(&mut self, node: u64, group: u32, output: Output) -> Result<(), Error> {
+    pub fn carry_out(&mut self, node: u64, group: u32, output: Output) -> Result<(), Error> {
         match output {
             Output::Send(messages) => messages.into_iter().for_each(|m| self.send(group, m)),
             Output::Write { token, write, sync } => {

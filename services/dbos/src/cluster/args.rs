@@ -194,6 +194,12 @@ pub struct UpArgs {
     /// When a commit is acknowledged [default: fsync]
     #[arg(long, value_enum)]
     pub durability: Option<Durability>,
+    /// Event loops of each node [default: 0, the machine's cores divided among the nodes]
+    ///
+    /// A node runs at most one loop per partition. An existing cluster that is stopped takes the
+    /// new value.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(..=i64::from(kernel_db::node::NodeConfig::CORES_MAX)))]
+    pub cores: Option<u32>,
     /// Directory for data and logs [default: $XDG_DATA_HOME/dbos/NAME]
     #[arg(long)]
     pub data: Option<PathBuf>,

@@ -6,6 +6,7 @@ mod args;
 mod background;
 mod commands;
 mod confirm;
+mod cores;
 pub mod daemon;
 mod environment;
 mod home;

@@ -7,6 +7,7 @@ use kernel_db::node::NodeConfig;
 
 use super::environment;
 use super::home::{BASE_PORT, ClusterSpec, METRICS_PORTS, PEER_PORTS, replace_file};
+use super::settings::with_settings;
 use crate::exit::{Failure, Result};
 
 /// How far apart the bases of clusters without `--port` are.
@@ -91,20 +92,5 @@ fn with_new_ports(moved: &ClusterSpec, node: u16, text: &str) -> Result<String> 
     config.nodes = moved.node_config(node).nodes;
     let addresses = moved.ids().into_iter().map(|id| moved.node_address(id));
     config.moved_nodes = addresses.collect();
-    let generated = config.to_toml();
-    let mut lines: Vec<&str> = text.lines().collect();
-    for setting in PORT_SETTINGS {
-        let sets_it = |line: &str| line.split('=').next().map(str::trim) == Some(setting);
-        let new = generated.lines().find(|line| sets_it(line));
-        match lines.iter().position(|line| sets_it(line)) {
-            Some(index) => drop(lines.splice(index..=index, new)),
-            None => lines.extend(new),
-        }
-    }
-    // Replacing lines keeps the user's comments, but cannot handle a value of several lines.
-    let edited = lines.join("\n") + "\n";
-    match NodeConfig::from_toml(&edited).is_ok_and(|parsed| parsed == config) {
-        true => Ok(edited),
-        false => Ok(generated),
-    }
+    Ok(with_settings(text, &config, &PORT_SETTINGS))
 }

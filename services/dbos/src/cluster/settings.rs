@@ -48,14 +48,15 @@ impl ClusterSpec {
         )
     }
 
-    /// The configuration of a node that is added: the defaults, with the durability and the moved
-    /// addresses of the other nodes.
+    /// The configuration of a node that is added: the defaults, with the durability, the cores and
+    /// the moved addresses of the other nodes.
     pub fn added_node_config(&self, node: u16) -> NodeConfig {
         let others = self.ids().into_iter().filter(|other| *other != node);
         let others: Vec<NodeConfig> = others.filter_map(|n| self.load_config(n).ok()).collect();
         let mut config = self.node_config(node);
         if let Some(first) = others.first() {
             config.durability = weakest(others.iter().map(|other| other.durability));
+            config.cores = first.cores;
             config.moved_nodes.clone_from(&first.moved_nodes);
         }
         config
@@ -154,6 +155,26 @@ impl ClusterSpec {
             self.name,
             self.config_path(node).display()
         ))
+    }
+}
+
+/// A configuration file `text` with these `settings` as in `config`, which differs in no others.
+pub fn with_settings(text: &str, config: &NodeConfig, settings: &[&str]) -> String {
+    let generated = config.to_toml();
+    let mut lines: Vec<&str> = text.lines().collect();
+    for &setting in settings {
+        let sets_it = |line: &str| line.split('=').next().map(str::trim) == Some(setting);
+        let new = generated.lines().find(|line| sets_it(line));
+        match lines.iter().position(|line| sets_it(line)) {
+            Some(index) => drop(lines.splice(index..=index, new)),
+            None => lines.extend(new),
+        }
+    }
+    // Replacing lines keeps the user's comments, but cannot handle a value of several lines.
+    let edited = lines.join("\n") + "\n";
+    match NodeConfig::from_toml(&edited).is_ok_and(|parsed| parsed == *config) {
+        true => edited,
+        false => generated,
     }
 }
 

@@ -9,7 +9,7 @@ use super::args::{self, UpArgs};
 use super::home::{ClusterSpec, FORMAT, check_name, home};
 use super::lock::{Lock, PORTS};
 use super::ports::{self, check_ports, free_base_port};
-use super::{background, process};
+use super::{background, cores, process};
 use crate::db;
 use crate::exit::{Failure, INTERRUPTED, Result};
 use crate::interrupts::Interrupts;
@@ -85,6 +85,7 @@ fn existing(mut spec: ClusterSpec, args: &UpArgs) -> Result<ClusterSpec> {
         spec = move_ports(&spec, port)?;
     }
     spec.check_agreement()?;
+    args.cores.map_or(Ok(()), |n| cores::set(&spec, n))?;
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
         spec.demo = false;
@@ -118,7 +119,10 @@ async fn create(args: &UpArgs) -> Result<ClusterSpec> {
     let _lock = Lock::take(PORTS).await?;
     let spec = new_spec(args)?;
     check_ports(&spec, &spec.ids())?;
-    spec.save().inspect_err(|_| drop(spec.remove()))?;
+    let set_cores = |()| args.cores.map_or(Ok(()), |n| cores::set(&spec, n));
+    spec.save()
+        .and_then(set_cores)
+        .inspect_err(|_| drop(spec.remove()))?;
     Ok(spec)
 }
 

@@ -37,6 +37,9 @@ impl Cluster {
         let peers = configs.ids().map(|node| (node, configs.peer(node)));
         let network = Arc::new(Network::start(&peers.collect()).await);
         for node in configs.ids() {
+            // The nodes differ, so Raft messages also arrive at loops that do not own their groups.
+            let cores = super::setting("TORTURE_CORES").unwrap_or(1 + node % 3);
+            configs.set(node, &format!("cores = {cores}"));
             configs.route(node, |other| network.address(node, other));
         }
         let mut processes = NodeProcesses::new(configs, Program::Dbos);

@@ -4,7 +4,8 @@
 //! waits until everything works, and goes on. In the end the histories of all clients are compared with what is there
 //! (`history`; transactions over several partitions in `lists` and `money`). `TORTURE_MINUTES` sets how long (a quarter by
 //! default, fractions allowed; every kind of fault strikes once at least), `TORTURE_SEED` the order of faults,
-//! `TORTURE_FAULTS` (such as `Kill,Pause`) the kinds. `make torture MINUTES=n` runs it as long as one likes.
+//! `TORTURE_FAULTS` (such as `Kill,Pause`) the kinds, `TORTURE_CORES` the event loops of each node (by default 2, 3 and 1).
+//! `make torture MINUTES=n` runs it as long as one likes.
 //!
 //! A lease that runs too long shows only where no write waits at the deposed leader, which this load always makes sure of:
 //! `alone` is that case. Left out: full disks and failed fsyncs (kernel-db/tests/node_cluster), clocks (the simulator).

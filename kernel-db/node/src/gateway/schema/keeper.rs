@@ -27,7 +27,7 @@ impl Gateway {
                 tracing::debug!("could not read the catalogue: {error}");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            if !self.core.role(SYSTEM).is_some_and(|role| role.open) {
+            if !self.core.leads(SYSTEM) {
                 unfinished.clear();
                 continue;
             }

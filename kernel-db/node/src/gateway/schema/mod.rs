@@ -71,12 +71,22 @@ impl Gateway {
         Box::pin(self.refresh_catalog(deadline)).await
     }
 
+    /// As `catch_up`, on every loop of this node.
+    pub(super) async fn catch_up_node(&self, version: u64, deadline: Instant) -> Result<()> {
+        let others = self.core.ask_others(move |other| {
+            let gateway = Rc::clone(&other.gateway);
+            async move { gateway.catch_up(version, deadline).await }
+        });
+        let (own, others) = tokio::join!(self.catch_up(version, deadline), others);
+        others.into_iter().fold(own, Result::and)
+    }
+
     /// The highest schema version in the replicas of `groups` here, and in the pages that other
     /// nodes have sent. After a snapshot read it is at least the version of everything read.
     pub(super) fn version_read(&self, groups: &[u32]) -> Result<u64> {
         let mut version = self.version_heard.get();
-        for group in groups.iter().filter_map(|&group| self.core.group(group)) {
-            version = version.max(stored_version(&group.store)?);
+        for store in groups.iter().filter_map(|&group| self.core.store(group)) {
+            version = version.max(stored_version(&store)?);
         }
         Ok(version)
     }
@@ -92,7 +102,7 @@ impl Gateway {
             };
             let others = join_all(gateway.peers.nodes().into_iter().map(notify));
             let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
-            let own = gateway.catch_up(version, Instant::now() + UPKEEP_TIMEOUT);
+            let own = gateway.catch_up_node(version, Instant::now() + UPKEEP_TIMEOUT);
             // A node that misses this meets the version in a partition, or in its next poll.
             let _ = tokio::join!(others, own);
             tokio::task::spawn_local(Rc::clone(&gateway).retire(committed.garbage));

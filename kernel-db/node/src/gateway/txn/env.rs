@@ -44,6 +44,7 @@ pub(in super::super) fn start(
     };
     let config = Config {
         node: config.node_id,
+        event_loop: core.index() as u8,
         partitions: core.placement().partitions(),
         groups: core.placement().groups(),
         run_limit_steps: config.run_limit_steps,
@@ -75,6 +76,14 @@ impl NodeEnv {
 impl Env for NodeEnv {
     fn call(&self, group: u32, work: Work) -> Task<Result<Answer>> {
         self.with(|gateway| gateway.transact(group, work))
+    }
+
+    fn send_at_once(&self, group: u32, work: Work) -> Option<Work> {
+        if !self.leads(group) {
+            return Some(work);
+        }
+        drop(self.core.submit_work(group, work, None));
+        None
     }
 
     fn pause(&self, group: u32, error: &Error) -> Task<()> {

@@ -1,4 +1,4 @@
-//! The gateway of each node: the production transaction manager on a simulated environment.
+//! The gateway of each event loop: the production transaction manager on a simulated environment.
 //!
 //! A gateway's tasks run on a single-threaded executor whenever a response or a timer arrives, until
 //! all of them wait again. A crash of the node drops them without any cleanup.
@@ -15,6 +15,7 @@ use futures::executor::LocalPool;
 
 use super::clients::{Heard, What};
 use super::load::{ORDERED, row_of};
+use super::loops::LoopId;
 use super::network::Owner;
 use super::world::{Event, World};
 use env::{Effect, SimEnv};
@@ -34,10 +35,11 @@ pub struct Gateway {
 }
 
 impl World {
-    /// The gateway of a node that is up. It starts on its first use.
-    fn gateway(&mut self, node: u64) -> &mut Gateway {
+    /// The gateway of a loop whose node is up. It starts on its first use.
+    fn gateway(&mut self, id: LoopId) -> &mut Gateway {
+        let (node, event_loop) = id;
         let (now, wall_us) = (self.now, self.wall_us(node));
-        let gateway = self.gateways.entry(node).or_insert_with(|| {
+        let gateway = self.gateways.entry(id).or_insert_with(|| {
             let pool = LocalPool::new();
             let env = Rc::new(SimEnv::new(
                 node,
@@ -48,6 +50,7 @@ impl World {
             env.set_time(now, wall_us);
             let config = Config {
                 node,
+                event_loop,
                 partitions: self.plan.groups,
                 groups: 1..=self.plan.all_groups(),
                 run_limit_steps: 1_000,
@@ -80,22 +83,20 @@ impl World {
     }
 
     /// Runs the gateway's tasks until all wait, and carries out what they have asked for.
-    pub fn run_gateway(&mut self, node: u64) -> Result<()> {
-        let gateway = self.gateway(node);
+    pub fn run_gateway(&mut self, id: LoopId) -> Result<()> {
+        let gateway = self.gateway(id);
         gateway.pool.run_until_stalled();
         for effect in gateway.env.effects.take() {
             match effect {
                 Effect::Ask(ask, repeatable, reply) => {
                     let ordered = |key: &Bytes| row_of(key).0 == ORDERED;
                     let is_ordered = matches!(&ask.what, What::Work(Work::Lock(lock)) if lock.keys.iter().any(ordered));
-                    let question = self.question(Owner::Gateway(node), *ask, repeatable);
-                    self.gateway(node)
+                    let question = self.question(Owner::Gateway(id), *ask, repeatable);
+                    self.gateway(id)
                         .pending
                         .insert(question, (reply, is_ordered));
                 }
-                Effect::Sleep(until, wake) => {
-                    self.at(until.max(self.now), Event::Timer(node, wake))
-                }
+                Effect::Sleep(until, wake) => self.at(until.max(self.now), Event::Timer(id, wake)),
                 Effect::Count(name) => self.totals.add(name, 1),
                 Effect::Ended(lane, result, seen) => {
                     self.lane_hears(lane, Heard::Reply(result, seen))?;
@@ -112,18 +113,19 @@ impl World {
             let refused = Err(Error::retry("08006", "node down"));
             return self.lane_hears(lane, Heard::Reply(refused, 0));
         }
-        let gateway = self.gateway(node);
+        let id = (node, (lane % usize::from(self.plan.loops)) as u8);
+        let gateway = self.gateway(id);
         let (env, manager) = (Rc::clone(&gateway.env), Rc::clone(&gateway.manager));
         gateway.env.spawn(Box::pin(async move {
             env.observe(operation.seen);
             let result = operation.run(&env, &manager).await;
             env.emit(Effect::Ended(lane, result, env.seen()));
         }));
-        self.run_gateway(node)
+        self.run_gateway(id)
     }
 
-    pub fn gateway_hears(&mut self, node: u64, question: u64, heard: Heard) -> Result<()> {
-        let Some(gateway) = self.gateways.get_mut(&node) else {
+    pub fn gateway_hears(&mut self, id: LoopId, question: u64, heard: Heard) -> Result<()> {
+        let Some(gateway) = self.gateways.get_mut(&id) else {
             return Ok(());
         };
         if let Heard::Reply(_, ts) = &heard {
@@ -136,9 +138,7 @@ impl World {
         if is_ordered && matches!(&heard, Heard::Reply(Err(e), _) if e.sqlstate() == "40P01") {
             return Err(Error::internal("a deadlock without a cycle"));
         }
-        reply
-            .send(heard)
-            .map_or(Ok(()), |()| self.run_gateway(node))
+        reply.send(heard).map_or(Ok(()), |()| self.run_gateway(id))
     }
 
     /// A leader wants a transaction finished.
@@ -151,7 +151,8 @@ impl World {
             Chore::Finish { .. } => "decisions told again",
         };
         self.totals.add(name, 1);
-        self.gateway(node).manager.recover(chore);
-        self.run_gateway(node)
+        let id = self.loop_of(node, group);
+        self.gateway(id).manager.recover(chore);
+        self.run_gateway(id)
     }
 }
