@@ -28,17 +28,13 @@ fn sizes(kind: &Kind) -> (Option<usize>, Option<u32>, Option<u32>) {
     }
 }
 
-pub(crate) fn report(
-    target: &Target,
-    options: &Options,
-    load: &Load,
-    measured: &Measured,
-) -> Report {
+/// The benchmark, its policy and its shape.
+fn names(kind: &Kind) -> (&'static str, Option<String>, Option<String>) {
     fn name<T: PartialEq>(known: &[(&'static str, T)], value: &T) -> Option<String> {
         let found = known.iter().find(|(_, known)| known == value);
         found.map(|(name, _)| name.to_string())
     }
-    let (bench, policy, shape) = match &options.kind {
+    match kind {
         Kind::Sched(spec) => ("sched", name(&sched::Policy::ALL, &spec.policy), None),
         Kind::Ipc(spec) => ("ipc", None, name(&messages::Shape::ALL, &spec.shape)),
         Kind::Fs { shape, .. } => ("fs", None, name(&files::Shape::ALL, shape)),
@@ -50,7 +46,16 @@ pub(crate) fn report(
         Kind::Compute { steps } => ("compute", None, Some(format!("{steps} steps"))),
         Kind::Workflow(spec) => ("workflow", None, name(&workflow::Shape::ALL, &spec.shape)),
         Kind::Queue(spec) => ("queue", None, name(&queues::Shape::ALL, &spec.shape)),
-    };
+    }
+}
+
+pub(crate) fn report(
+    target: &Target,
+    options: &Options,
+    load: &Load,
+    measured: &Measured,
+) -> Report {
+    let (bench, policy, shape) = names(&options.kind);
     let (connections, stored) = match options.kind {
         Kind::Workflow(spec) => (
             load.in_flight.min(workflow::CONNECTIONS_MAX),
