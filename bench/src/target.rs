@@ -312,6 +312,7 @@ fn local_transport() -> anyhow::Result<Transport> {
     Ok(match Transport::selected()? {
         Transport::Tcp => Transport::Tcp,
         Transport::Auto | Transport::Unix => Transport::Unix,
+        Transport::SharedMemory => anyhow::bail!("only a DBOS node has the transport shm"),
     })
 }
 

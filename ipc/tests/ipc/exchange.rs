@@ -89,3 +89,24 @@ async fn the_unix_socket_is_used_unless_a_proxy_is_in_between() {
     let refused = over(Transport::Unix, &proxy).await.unwrap_err();
     assert!(refused.to_string().contains("Unix socket"), "{refused}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shared_memory_carries_large_values_to_each_loop_and_ends_with_its_node() {
+    let arguments = ["--nodes", "1", "--partitions", "2", "--cores", "2"];
+    let cluster = LocalCluster::start(&arguments).unwrap();
+    let node = cluster.client().await.unwrap().topology().nodes[0].clone();
+    let url = format!("postgres://dbos@{}/dbos", node.address);
+    let value: Vec<u8> = (0..1_000_003_u32).map(|n| (n % 251) as u8).collect();
+    let mut connections = Vec::new();
+    for _ in 0..4 {
+        let open = Transport::SharedMemory.connect(&url).await.unwrap();
+        assert_eq!(open.transport, Transport::SharedMemory);
+        let row = open.client.query_one("SELECT $1::bytea", &[&value]).await;
+        assert!(row.unwrap().get::<_, &[u8]>(0) == value);
+        connections.push(open);
+    }
+    cluster.dbos(&["cluster", "kill", "1"]).unwrap();
+    for open in connections {
+        assert!(open.client.simple_query("SELECT 1").await.is_err());
+    }
+}

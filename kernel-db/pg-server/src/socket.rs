@@ -2,7 +2,8 @@
 //!
 //! The Unix socket has PostgreSQL's name, `DIRECTORY/.s.PGSQL.PORT`. A directory that starts with
 //! `@` is in Linux's abstract namespace. Such a socket is no file: it disappears with its process,
-//! and it reaches exactly the processes that the loopback port reaches.
+//! and it reaches exactly the processes that the loopback port reaches. A second socket, whose name
+//! has a suffix, hands out streams through shared memory.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -11,14 +12,17 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use shm_stream::SOCKET_SUFFIX;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::either::Either;
 
 use kernel_base::error::{Error, Result};
 
-/// The size of `sockaddr_un::sun_path`, less its terminator.
-const PATH_BYTES_MAX: usize = 107;
+/// The size of `sockaddr_un::sun_path`, less its terminator and the suffix.
+const PATH_BYTES_MAX: usize = 107 - SOCKET_SUFFIX.len();
+/// The address of a client that is not on TCP.
+const LOCAL: &str = "[local]";
 
 /// The ParameterStatus that offers the Unix socket to a TCP client. Its value is the TCP address,
 /// the id of this process and the socket's name, separated by spaces.
@@ -31,9 +35,14 @@ pub struct Listener {
 }
 
 struct Unix {
-    listener: UnixListener,
+    plain: Named,
+    shared_memory: Named,
     /// The value of [`OFFER`].
     offer: String,
+}
+
+struct Named {
+    listener: UnixListener,
     /// `None` in the abstract namespace.
     file: Option<PathBuf>,
 }
@@ -77,12 +86,12 @@ impl Listener {
     pub async fn accept(&self) -> io::Result<(Socket, String)> {
         let unix = async {
             match &self.unix {
-                Some(unix) => unix.listener.accept().await,
+                Some(unix) => unix.accept().await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
-            accepted = unix => Ok((Socket::Unix(accepted?.0), "[local]".to_owned())),
+            accepted = unix => Ok((accepted?, LOCAL.to_owned())),
             accepted = self.tcp.accept() => {
                 let (stream, peer) = accepted?;
                 // Replies are written whole, so there is nothing to wait for.
@@ -105,16 +114,36 @@ impl Unix {
             );
             return Err(io::Error::other(message));
         }
+        Ok(Self {
+            plain: Named::bind(&name)?,
+            shared_memory: Named::bind(&format!("{name}{SOCKET_SUFFIX}"))?,
+            offer: format!("{address} {} {name}", std::process::id()),
+        })
+    }
+
+    async fn accept(&self) -> io::Result<Socket> {
+        loop {
+            let (stream, _) = tokio::select! {
+                accepted = self.plain.listener.accept() => return Ok(Socket::Unix(accepted?.0)),
+                accepted = self.shared_memory.listener.accept() => accepted?,
+            };
+            match shm_stream::Stream::accept(stream) {
+                Ok(stream) => return Ok(Socket::SharedMemory(stream)),
+                // The client sees its socket close.
+                Err(error) => tracing::debug!(%error, "cannot open a shared-memory stream"),
+            }
+        }
+    }
+}
+
+impl Named {
+    fn bind(name: &str) -> io::Result<Self> {
         let (listener, file) = match name.strip_prefix('@') {
             Some(name) => (UnixListener::bind(format!("\0{name}"))?, None),
-            None if name.starts_with('/') => (bind_file(&name)?, Some(PathBuf::from(&name))),
+            None if name.starts_with('/') => (bind_file(name)?, Some(PathBuf::from(name))),
             None => return Err(io::Error::other("the directory must start with / or @")),
         };
-        Ok(Self {
-            listener,
-            offer: format!("{address} {} {name}", std::process::id()),
-            file,
-        })
+        Ok(Self { listener, file })
     }
 }
 
@@ -131,7 +160,7 @@ fn bind_file(path: &str) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-impl Drop for Unix {
+impl Drop for Named {
     fn drop(&mut self) {
         if let Some(file) = &self.file {
             // The next start replaces a socket that could not be removed.
@@ -144,12 +173,14 @@ impl Drop for Unix {
 pub enum Socket {
     Tcp(TcpStream),
     Unix(UnixStream),
+    SharedMemory(shm_stream::Stream),
 }
 
 /// A connection on its way to another event loop. No runtime watches it.
 pub enum StdSocket {
     Tcp(std::net::TcpStream),
     Unix(std::os::unix::net::UnixStream),
+    SharedMemory(shm_stream::Detached),
 }
 
 impl StdSocket {
@@ -158,20 +189,23 @@ impl StdSocket {
         match self {
             Self::Tcp(stream) => TcpStream::from_std(stream).map(Socket::Tcp),
             Self::Unix(stream) => UnixStream::from_std(stream).map(Socket::Unix),
+            Self::SharedMemory(stream) => stream.attach().map(Socket::SharedMemory),
         }
     }
 }
 
 pub(super) type ReadHalf<'a> =
-    Either<tokio::net::tcp::ReadHalf<'a>, tokio::net::unix::ReadHalf<'a>>;
+    Either<tokio::net::tcp::ReadHalf<'a>, Local<'a, tokio::net::unix::ReadHalf<'a>>>;
 pub(super) type WriteHalf<'a> =
-    Either<tokio::net::tcp::WriteHalf<'a>, tokio::net::unix::WriteHalf<'a>>;
+    Either<tokio::net::tcp::WriteHalf<'a>, Local<'a, tokio::net::unix::WriteHalf<'a>>>;
+type Local<'a, UnixHalf> = Either<UnixHalf, &'a shm_stream::Stream>;
 
 impl Socket {
     pub(super) fn into_std(self) -> io::Result<StdSocket> {
         match self {
             Self::Tcp(stream) => stream.into_std().map(StdSocket::Tcp),
             Self::Unix(stream) => stream.into_std().map(StdSocket::Unix),
+            Self::SharedMemory(stream) => Ok(StdSocket::SharedMemory(stream.detach())),
         }
     }
 
@@ -183,8 +217,15 @@ impl Socket {
             }
             Self::Unix(stream) => {
                 let (read, write) = stream.split();
-                (Either::Right(read), Either::Right(write))
+                (
+                    Either::Right(Either::Left(read)),
+                    Either::Right(Either::Left(write)),
+                )
             }
+            Self::SharedMemory(stream) => (
+                Either::Right(Either::Right(&*stream)),
+                Either::Right(Either::Right(&*stream)),
+            ),
         }
     }
 
@@ -192,6 +233,7 @@ impl Socket {
         match self {
             Self::Tcp(stream) => stream.try_write(bytes),
             Self::Unix(stream) => stream.try_write(bytes),
+            Self::SharedMemory(stream) => stream.try_write(bytes),
         }
     }
 }
@@ -242,7 +284,7 @@ mod tests {
         assert_eq!(error.kind(), ErrorKind::AddrInUse);
         UnixStream::connect(&path).await.unwrap();
         drop(live);
-        assert!(!path.exists());
+        assert_eq!(directory.path().read_dir().unwrap().count(), 0);
         std::fs::write(&path, "data").unwrap();
         assert!(bind(directory.path()).is_err());
         assert_eq!(std::fs::read(&path).unwrap(), b"data");
@@ -251,7 +293,7 @@ mod tests {
     #[test]
     fn a_bad_directory_is_refused_with_the_cause() {
         let cause = |directory: &str| bind(directory.as_ref()).err().unwrap().to_string();
-        assert!(cause(&"/x".repeat(50)).contains("the limit is 107"));
+        assert!(cause(&"/x".repeat(50)).contains("the limit is 103"));
         assert!(cause("relative").contains("must start with / or @"));
     }
 }

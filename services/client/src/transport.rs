@@ -1,4 +1,4 @@
-//! The choice between TCP and a node's Unix socket.
+//! The choice between TCP, a node's Unix socket and shared memory.
 //!
 //! A node offers its Unix socket in the greeting of a TCP connection, with its own TCP address and
 //! process id. The client accepts the offer only if it has dialled that very address, so it never
@@ -13,6 +13,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::sync::Mutex;
 
+use shm_stream::SOCKET_SUFFIX;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 use tokio_postgres::config::Host;
@@ -38,6 +40,9 @@ pub enum Transport {
     Tcp,
     /// It is an error if the server offers no Unix socket on this machine.
     Unix,
+    /// Rings in memory that is shared with the node. It is an error if the node offers no Unix
+    /// socket on this machine, or if either process is at its limit of such connections.
+    SharedMemory,
 }
 
 /// A connection without a session, routing or retries.
@@ -45,7 +50,7 @@ pub struct Connected {
     pub client: tokio_postgres::Client,
     /// The task that serves the socket. It ends after `client` is dropped.
     pub driver: JoinHandle<()>,
-    /// `Tcp` or `Unix`.
+    /// Never `Auto`.
     pub transport: Transport,
 }
 
@@ -87,7 +92,7 @@ impl Transport {
         let address = address.filter(|_| config.get_hostaddrs().is_empty());
         let known = (address.as_ref()).and_then(|address| lock(&OFFERS).get(address).cloned());
         if let Some(offer) = known
-            && let Ok(connected) = offer.connect(config).await
+            && let Ok(connected) = offer.connect(self, config).await
         {
             return Ok(connected);
         }
@@ -101,7 +106,7 @@ impl Transport {
         let direct = Connected::new(client, connection, transport);
         let mut cause = "the server offers none at this address".to_owned();
         if let Some((offer, address)) = offer.zip(address).filter(|(o, a)| o.is_for(&a.0, a.1)) {
-            match offer.connect(config).await {
+            match offer.connect(self, config).await {
                 Ok(connected) => {
                     lock(&OFFERS).insert(address, offer);
                     return Ok(connected);
@@ -109,8 +114,12 @@ impl Transport {
                 Err(error) => cause = format!("{}: {error}", offer.name),
             }
         }
-        if self == Self::Unix && transport != Self::Unix {
-            let message = format!("cannot reach {endpoint} over a Unix socket: {cause}");
+        if matches!(self, Self::Unix | Self::SharedMemory) && transport != self {
+            let way = match self {
+                Self::Unix => "a Unix socket",
+                _ => "shared memory",
+            };
+            let message = format!("cannot reach {endpoint} over {way}: {cause}");
             let hint = "use the transport auto or tcp, or check the node's socket_directory";
             return Err(Failure::Answered(Error::environment(message).hint(hint)));
         }
@@ -119,6 +128,16 @@ impl Transport {
 }
 
 impl Connected {
+    async fn over(
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        config: &Config,
+        transport: Transport,
+    ) -> std::io::Result<Self> {
+        let connected = config.connect_raw(stream, NoTls).await;
+        let (client, connection) = connected.map_err(std::io::Error::other)?;
+        Ok(Self::new(client, connection, transport))
+    }
+
     fn new(
         client: tokio_postgres::Client,
         connection: impl Future<Output = Result<(), tokio_postgres::Error>> + Send + 'static,
@@ -165,17 +184,24 @@ impl Offer {
         is_same && own.is_loopback() && port == self.address.port()
     }
 
-    async fn connect(&self, config: &Config) -> std::io::Result<Connected> {
+    async fn connect(&self, wanted: Transport, config: &Config) -> std::io::Result<Connected> {
+        if wanted != Transport::SharedMemory {
+            return Connected::over(self.dial("").await?, config, Transport::Unix).await;
+        }
+        let stream = shm_stream::Stream::connect(self.dial(SOCKET_SUFFIX).await?).await?;
+        Connected::over(stream, config, wanted).await
+    }
+
+    /// Connects to the node's socket whose name ends with `suffix`.
+    async fn dial(&self, suffix: &str) -> std::io::Result<UnixStream> {
         let stream = match self.name.strip_prefix('@') {
-            Some(name) => UnixStream::connect(format!("\0{name}")).await?,
-            None => UnixStream::connect(&self.name).await?,
+            Some(name) => UnixStream::connect(format!("\0{name}{suffix}")).await?,
+            None => UnixStream::connect(format!("{}{suffix}", self.name)).await?,
         };
         if stream.peer_cred()?.pid() != Some(self.pid) {
             return Err(std::io::Error::other("another process listens on it"));
         }
-        let connected = config.connect_raw(stream, NoTls).await;
-        let (client, connection) = connected.map_err(std::io::Error::other)?;
-        Ok(Connected::new(client, connection, Transport::Unix))
+        Ok(stream)
     }
 }
 
@@ -187,8 +213,9 @@ impl FromStr for Transport {
             "auto" => Ok(Self::Auto),
             "tcp" => Ok(Self::Tcp),
             "unix" => Ok(Self::Unix),
+            "shm" => Ok(Self::SharedMemory),
             _ => Err(Error::environment(format!(
-                "unknown transport {text:?}: --transport and {VARIABLE} take auto, tcp or unix"
+                "unknown transport {text:?}: --transport and {VARIABLE} take auto, tcp, unix or shm"
             ))),
         }
     }
@@ -200,6 +227,7 @@ impl fmt::Display for Transport {
             Self::Auto => "auto",
             Self::Tcp => "tcp",
             Self::Unix => "unix",
+            Self::SharedMemory => "shm",
         })
     }
 }
@@ -225,7 +253,11 @@ mod tests {
         let listener = tokio::net::UnixListener::bind(format!("\0{name}")).unwrap();
         let other = std::process::id() + 1;
         let offer = Offer::parse(&format!("127.0.0.1:1 {other} @{name}")).unwrap();
-        let error = offer.connect(&Config::new()).await.err().unwrap();
+        let error = offer
+            .connect(Transport::Unix, &Config::new())
+            .await
+            .err()
+            .unwrap();
         assert!(error.to_string().contains("another process"), "{error}");
         let (mut stream, _) = listener.accept().await.unwrap();
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);

@@ -413,10 +413,10 @@ pub struct BenchArgs {
     /// The workflow benchmark opens one connection per concurrent operation instead, up to 256.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub connections: Option<u32>,
-    /// How clients reach a database or gRPC: auto, tcp or unix [default: auto]
+    /// How clients reach a database or gRPC: auto, tcp, unix or shm [default: auto]
     ///
-    /// `auto` takes the target's Unix socket if it has one on this machine. The variable
-    /// DBOS_TRANSPORT sets the default.
+    /// `auto` takes the target's Unix socket if it has one on this machine. Only a DBOS node has
+    /// `shm`, which is shared memory. The variable DBOS_TRANSPORT sets the default.
     #[arg(long)]
     pub transport: Option<dbos_client::Transport>,
     /// Total number of concurrent operations
