@@ -6,6 +6,7 @@
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`locks`]: row lock modes.
 //! * [`notifications`]: the log of committed notifications.
+//! * [`pushdown`]: scans that run inside the partitions.
 //! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
 //! * [`shared`]: copies of short byte strings.
@@ -16,6 +17,7 @@ pub mod context;
 pub mod error;
 pub mod locks;
 pub mod notifications;
+pub mod pushdown;
 pub mod schema_version;
 pub mod scratch;
 pub mod sequence;

@@ -199,6 +199,10 @@ pub trait Store {
     fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
         self.lock(key, Some(slot), lock.mode, lock.wait)
     }
+    /// Some if the store reads a snapshot, and can run parts of a query in its partitions.
+    fn pushdown(&mut self) -> Option<&mut dyn crate::pushdown::Pushdown> {
+        None
+    }
     /// A temporary file for rows that a statement collects. None: they stay in memory.
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         Ok(None)

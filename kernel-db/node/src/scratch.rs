@@ -1,4 +1,4 @@
-//! Scratch files of large transactions, in the node's data directory.
+//! Scratch files of large transactions and queries, in the node's data directory.
 //!
 //! The files have no names, so the operating system removes them when the process ends.
 
@@ -14,12 +14,28 @@ use kernel_base::scratch::{Scratch, ScratchFile, too_large};
 use crate::NodeConfig;
 
 pub(crate) fn on_disk(config: &NodeConfig) -> Scratch {
+    bounded(config, too_large)
+}
+
+/// For the sorts and joins of a read.
+pub(crate) fn for_reads(config: &NodeConfig) -> Scratch {
+    bounded(config, |max| {
+        let message =
+            format!("a sort or join needs more than transaction_bytes_max = {max} bytes on disk");
+        Error::new("54000", message).hint(
+            "narrow the WHERE clause, or raise transaction_bytes_max in the node's configuration",
+        )
+    })
+}
+
+fn bounded(config: &NodeConfig, too_large: fn(u64) -> Error) -> Scratch {
     let (directory, bytes_max) = (config.data_dir.clone(), config.transaction_bytes_max);
     Arc::new(move || {
         Ok(Box::new(DiskFile {
             file: tempfile::tempfile_in(&directory).map_err(failed)?,
             bytes: 0,
             bytes_max,
+            too_large,
         }))
     })
 }
@@ -28,13 +44,14 @@ struct DiskFile {
     file: File,
     bytes: u64,
     bytes_max: u64,
+    too_large: fn(u64) -> Error,
 }
 
 impl ScratchFile for DiskFile {
     fn append(&mut self, data: &[u8]) -> Result<()> {
         self.bytes += data.len() as u64;
         if self.bytes > self.bytes_max {
-            return Err(too_large(self.bytes_max));
+            return Err((self.too_large)(self.bytes_max));
         }
         self.file.write_all(data).map_err(failed)
     }
@@ -48,6 +65,6 @@ impl ScratchFile for DiskFile {
 
 fn failed(error: std::io::Error) -> Error {
     let is_full = error.kind() == std::io::ErrorKind::StorageFull;
-    let message = format!("cannot use a temporary file for a large transaction: {error}");
+    let message = format!("cannot use a temporary file: {error}");
     Error::new(if is_full { "53100" } else { "58030" }, message)
 }

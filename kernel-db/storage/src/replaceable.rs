@@ -23,6 +23,7 @@ use super::state::{
 };
 use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgoing_dir};
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
+use kernel_base::pushdown::RowBatch;
 
 const CURRENT: &str = "CURRENT";
 const FIRST: &str = "rocksdb";
@@ -287,6 +288,18 @@ impl StateSnapshot for ReplaceableState {
     ) -> Result<()> {
         let held = self.held();
         held.noted(held.state.scan_at(from, to, reverse, limit, ts, out))
+    }
+
+    fn scan_batch(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        let held = self.held();
+        held.noted(held.state.scan_batch(from, to, limit, ts, batch))
     }
 
     fn ended_after(

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::RowBatch;
 
 /// Keys of this table have no history: nobody reads them as of a time. It holds what partitions keep of transactions that
 /// are not finished.
@@ -196,6 +197,25 @@ pub trait StateSnapshot: Send + Sync {
         ts: u64,
         out: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<()>;
+    /// As `scan_at`, forward, for long scans: replaces `batch` by the first rows of the range.
+    /// `limit` is not 0, and bounds their number only roughly. The batch may even be empty although
+    /// rows follow. Returns the key to resume at, or None at the end of the range.
+    fn scan_batch(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        let mut rows = Vec::new();
+        self.scan_at(from, to, false, limit, ts, &mut rows)?;
+        batch.clear();
+        rows.iter()
+            .for_each(|(key, row)| batch.push(key, &row.value));
+        let last = rows.last().filter(|_| rows.len() == limit);
+        Ok(last.map(|(key, _)| crate::gaps::successor(key)))
+    }
     /// Versions that stopped being current after `ts`, in order of (end, key), behind the one `after` that an earlier call
     /// gave; `limit` at most. 72000 as for `get_at`.
     fn ended_after(

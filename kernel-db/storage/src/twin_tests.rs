@@ -292,6 +292,11 @@ impl StateTwins {
                         assert_eq!(left_result, right_result);
                     }
                     assert_eq!(left, right, "at {ts}");
+                    if from < to && !reverse {
+                        let range = (&key(from)[..], &key(to)[..]);
+                        let expected = batched(twin, range, usize::MAX, ts);
+                        assert_eq!(batched(real, range, limit.max(1), ts), expected, "at {ts}");
+                    }
                 }
             }
         }
@@ -307,6 +312,21 @@ impl StateTwins {
             assert_eq!(real.get_at(&key(number), ts), twin.get_at(&key(number), ts));
         }
     }
+}
+
+/// All rows of a range at `ts`, read in batches.
+fn batched(
+    store: &dyn StateSnapshot,
+    (from, to): (&[u8], &[u8]),
+    limit: usize,
+    ts: u64,
+) -> kernel_base::error::Result<Vec<[Vec<u8>; 2]>> {
+    let (mut all, mut batch, mut resume) = (Vec::new(), Default::default(), Some(from.to_vec()));
+    while let Some(from) = resume {
+        resume = store.scan_batch(&from, to, limit, ts, &mut batch)?;
+        all.extend(batch.rows().map(|(key, row)| [key.to_vec(), row.to_vec()]));
+    }
+    Ok(all)
 }
 
 /// What stopped being current after `ts`, asked for in small pieces.

@@ -11,13 +11,15 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
+use super::cluster_store::spawn_slice;
 use super::leader::gone;
 use super::members::{ReadTopology, WriteTopology};
 use super::plans::work_of;
 use super::schema::stored_version;
 use crate::State;
 use crate::protocol::{
-    Execute, Maintain, Page, SnapshotScan, Transact, answer, call, decode_values, maintain,
+    Execute, Maintain, Page, RunSlice, SnapshotScan, Transact, answer, call, decode_values,
+    maintain,
 };
 use crate::server::Calls;
 use kernel_base::error::{Error, Result};
@@ -45,6 +47,7 @@ impl Calls for Gateway {
     ) -> LocalBoxFuture<'static, Result<answer::Body>> {
         match body {
             call::Body::Execute(execute) => self.execute(execute, cancel),
+            call::Body::RunSlice(slice) => self.run_slice(slice, cancel),
             body => self.answer(body),
         }
     }
@@ -80,6 +83,7 @@ impl Gateway {
                 }
                 .boxed_local()
             }
+            call::Body::RunSlice(slice) => self.run_slice(slice, Arc::default()),
             call::Body::Status(ask) => {
                 let gateway = self.own();
                 async move { Ok(answer::Body::Status(gateway.node_status(ask.tables).await)) }
@@ -152,6 +156,37 @@ impl Gateway {
     }
 
     fn scan(&self, scan: SnapshotScan) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        self.read_replica(scan, async |store, scan| {
+            let work = tokio::task::spawn_blocking(move || -> Result<Page> {
+                let mut page = page(&store, &scan)?;
+                page.schema_version = stored_version(&store)?;
+                Ok(page)
+            });
+            work.await.unwrap_or_else(|_| Err(gone()))
+        })
+    }
+
+    fn run_slice(
+        &self,
+        slice: RunSlice,
+        cancel: Arc<AtomicBool>,
+    ) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        self.read_replica(
+            slice.scan.clone().unwrap_or_default(),
+            async move |store, _| {
+                spawn_slice(store, slice, cancel)
+                    .await
+                    .unwrap_or_else(|_| Err(gone()))
+            },
+        )
+    }
+
+    /// Calls `read` when the replica here has applied what the scan needs.
+    fn read_replica(
+        &self,
+        scan: SnapshotScan,
+        read: impl AsyncFnOnce(Arc<State>, SnapshotScan) -> Result<Page> + 'static,
+    ) -> LocalBoxFuture<'static, Result<answer::Body>> {
         let Some(store) = self.core.store(scan.group) else {
             return failed(Error::retry(
                 "DB002",
@@ -171,13 +206,7 @@ impl Gateway {
                 }
                 tokio::time::sleep(CATCH_UP_STEP).await;
             }
-            let work = tokio::task::spawn_blocking(move || -> Result<Page> {
-                let mut page = page(&store, &scan)?;
-                page.schema_version = stored_version(&store)?;
-                Ok(page)
-            });
-            let page = work.await.unwrap_or_else(|_| Err(gone()))?;
-            Ok(answer::Body::Page(page))
+            read(store, scan).await.map(answer::Body::Page)
         }
         .boxed_local()
     }

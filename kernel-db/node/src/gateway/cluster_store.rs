@@ -3,11 +3,15 @@
 //! A partition whose leader is here is read from its store; another one is read by pages, fetched by the core. A range
 //! without a known slot is merged from all partitions in key order; what was read ahead is kept for the next piece of the
 //! same range. Rows are bounded, what is read ahead in bytes too, and a cancel is seen at every read. It cannot write.
+//! Scans by primary key usually bypass all this, and run inside the partitions (`pushdown.rs`).
+
+mod pushdown;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
@@ -19,9 +23,12 @@ use crate::peers::OnLoss;
 use crate::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::Pushdown;
+use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_replication::gateway::{Far, Source, rest};
 use kernel_replication::partition::{Scan, Slot, Store};
 use kernel_sql::exec::rows_within;
+pub(super) use pushdown::spawn_slice;
 
 /// Rows of one partition read at once for a merged range, once its beginning was not enough.
 const READ_AHEAD_ROWS: usize = 4096;
@@ -33,14 +40,40 @@ const FETCHES_AT_ONCE: usize = 64;
 const PREFETCHED_MAX: usize = 4096;
 /// Ranges whose read-ahead is kept: nested loops read one inside another.
 const RANGES_KEPT: usize = 8;
+/// How often the cancel flag is checked while another node runs a slice.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(20);
 
 type Row = (Bytes, Bytes);
 
 /// A page wanted from another node.
 pub(super) struct Fetch {
     node: u64,
-    scan: SnapshotScan,
+    body: call::Body,
+    /// Present if the other node can stop the work.
+    cancel: Option<Arc<AtomicBool>>,
     reply: oneshot::Sender<Result<Page>>,
+}
+
+/// The rows that a read has visited, and their bound.
+struct Quota {
+    rows: AtomicU64,
+    rows_max: u64,
+}
+
+impl Quota {
+    fn charge(&self, rows: u64) -> Result<()> {
+        if self
+            .rows
+            .fetch_add(rows, Ordering::Relaxed)
+            .saturating_add(rows)
+            <= self.rows_max
+        {
+            return Ok(());
+        }
+        let message = format!("the statement reads more than {} rows", self.rows_max);
+        Err(Error::new("54000", message)
+            .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"))
+    }
 }
 
 /// Identifies a request: timestamp, group, range, direction and limit. A point read has no limit.
@@ -58,8 +91,8 @@ pub(super) struct ClusterStore {
     sources: BTreeMap<u32, Source>,
     fetches: UnboundedSender<Fetch>,
     cancel: Arc<AtomicBool>,
-    rows_left: u64,
-    rows_max: u64,
+    quota: Arc<Quota>,
+    scratch: Option<Scratch>,
     kept: VecDeque<Merge>,
     prefetched: BTreeMap<Request, Page>,
     /// Tables whose rows at `ts` are nowhere.
@@ -100,12 +133,21 @@ impl ClusterStore {
             sources,
             fetches,
             cancel,
-            rows_left: rows_max,
-            rows_max,
+            quota: Arc::new(Quota {
+                rows: AtomicU64::new(0),
+                rows_max,
+            }),
+            scratch: None,
             kept: VecDeque::new(),
             prefetched: BTreeMap::new(),
             without: BTreeSet::new(),
         }
+    }
+
+    /// Lets sorts and joins spill to these files.
+    pub fn with_scratch(mut self, scratch: Scratch) -> Self {
+        self.scratch = Some(scratch);
+        self
     }
 
     /// From now on reads what is newest, which is no snapshot.
@@ -146,7 +188,7 @@ impl ClusterStore {
                 self.fetch(far.node, scan)?.values.into_iter().next()
             }
         };
-        self.charge(found.iter().len())?;
+        self.quota.charge(found.is_some().into())?;
         Ok(found)
     }
 
@@ -169,7 +211,7 @@ impl ClusterStore {
             }
             Source::Node(far) => self.remote_range(far, group, scan, out)?,
         }
-        self.charge(out.len() - before)
+        self.quota.charge((out.len() - before) as u64)
     }
 
     fn remote_range(
@@ -315,7 +357,13 @@ impl ClusterStore {
 
     fn request(&self, node: u64, scan: SnapshotScan) -> Result<oneshot::Receiver<Result<Page>>> {
         let (reply, answer) = oneshot::channel();
-        let sent = self.fetches.send(Fetch { node, scan, reply });
+        let (body, cancel) = (call::Body::SnapshotScan(scan), None);
+        let sent = self.fetches.send(Fetch {
+            node,
+            body,
+            cancel,
+            reply,
+        });
         sent.map(|()| answer).map_err(|_| gone())
     }
 
@@ -383,21 +431,17 @@ impl ClusterStore {
         }
         Ok(())
     }
-
-    fn charge(&mut self, rows: usize) -> Result<()> {
-        let Some(left) = self.rows_left.checked_sub(rows as u64) else {
-            return Err(Error::new(
-                "54000",
-                format!("the statement reads more than {} rows", self.rows_max),
-            )
-            .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"));
-        };
-        self.rows_left = left;
-        Ok(())
-    }
 }
 
 impl Store for ClusterStore {
+    fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
+        (self.ts != u64::MAX).then_some(self)
+    }
+
+    fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
+        self.scratch.as_ref().map(|create| create()).transpose()
+    }
+
     fn prefetches(&self) -> bool {
         let mut sources = self.sources.values();
         self.ts != u64::MAX && sources.any(|source| matches!(source, Source::Node(_)))
@@ -480,12 +524,32 @@ impl Store for OnePartition<'_> {
 impl Gateway {
     /// Fetches pages for blocking threads, which wait for them.
     pub(super) async fn serve_fetches(self: Rc<Self>, mut jobs: UnboundedReceiver<Fetch>) {
-        while let Some(Fetch { node, scan, reply }) = jobs.recv().await {
-            let answer = self
-                .peers
-                .call(node, call::Body::SnapshotScan(scan), OnLoss::Retry);
+        while let Some(Fetch {
+            node,
+            body,
+            cancel,
+            reply,
+        }) = jobs.recv().await
+        {
+            let (call, mut answer) = self.peers.call_leader(None, node, body, OnLoss::Retry);
+            let gateway = Rc::clone(&self);
             tokio::task::spawn_local(async move {
-                let page = match answer.await.unwrap_or_else(|_| Err(gone())) {
+                let abandoned = async {
+                    let Some(cancel) = cancel else {
+                        return std::future::pending().await;
+                    };
+                    while !cancel.load(Ordering::Relaxed) && !reply.is_closed() {
+                        tokio::time::sleep(CANCEL_INTERVAL).await;
+                    }
+                };
+                let answer = tokio::select! {
+                    answer = &mut answer => answer,
+                    () = abandoned => {
+                        gateway.peers.cancel(node, call);
+                        answer.await
+                    }
+                };
+                let page = match answer.unwrap_or_else(|_| Err(gone())) {
                     Ok(answer::Body::Page(page)) => Ok(page),
                     Ok(_) => Err(Error::internal(format!(
                         "node {node} sent an unexpected response"

@@ -84,7 +84,8 @@ impl Gateway {
                 gateway.fetches.clone(),
                 cancel,
                 config.read_rows_max,
-            );
+            )
+            .with_scratch(crate::scratch::for_reads(config));
             let timed = past.and(plans.first().cloned());
             let run = move || {
                 let mut until_us = i64::MAX;

@@ -31,6 +31,7 @@ impl Binder<'_> {
         prepared.plan = Plan::Explain(Box::new(Explain {
             plan: std::mem::replace(&mut prepared.plan, Plan::Nothing),
             partitions: explain::partitions(&prepared.routing, prepared.writes),
+            writes: prepared.writes,
             options,
         }));
         prepared.columns = vec![Column {

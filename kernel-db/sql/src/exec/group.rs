@@ -1,4 +1,6 @@
 //! GROUP BY: the groups of all grouping sets are built in one pass over the rows.
+//!
+//! When memory is full, the rows of further groups are sorted by their keys and aggregated last.
 
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
@@ -7,14 +9,18 @@ use std::ops::ControlFlow;
 use super::eval::{eval, eval_all};
 use super::kept::Kept;
 use super::query::{Sink, compare_key};
+use super::spill::RowSorter;
 use super::truth::truth;
-use super::{ExecCtx, Frame, cost, steps};
+use super::{ExecCtx, Frame, cost, pushdown, steps};
 use crate::Value;
 use crate::aggregate::{AggregateKind, State};
 use crate::compare::GroupKey;
 use crate::explain::Operator;
 use crate::plan::{AggregateCall, Grouping, GroupingSet, Step};
 use kernel_base::error::Result;
+
+const GROUPS: &str = "GROUP BY";
+const ARGUMENTS: &str = "an aggregate";
 
 /// One group: its keys, and a state and the seen arguments (DISTINCT) or kept arguments (ORDER BY) per call.
 struct Group {
@@ -111,31 +117,62 @@ impl<'p> Groups<'p> {
         Self { set, indexes, list }
     }
 
-    /// The group of a row with these keys. `bytes` is scratch space.
+    /// The keys of the group's row: NULL for those that the set does not group by.
+    fn own<'k>(set: &'k GroupingSet, keys: &'k [Value]) -> impl Iterator<Item = &'k Value> {
+        let pairs = keys.iter().zip(&set.has_key);
+        pairs.map(|(key, has)| if *has { key } else { &Value::Null })
+    }
+
+    /// The group of a row with these keys, or none if it is new and memory is full. `bytes` gets
+    /// the group's encoded key.
     fn of(
         &mut self,
         keys: &[Value],
         bytes: &mut Vec<u8>,
         calls: &[AggregateCall],
-        kept: &mut Kept,
+        memory: &mut Memory,
         ctx: &mut ExecCtx<'_>,
-    ) -> Result<&mut Group> {
+    ) -> Result<Option<&mut Group>> {
         if !self.set.has_key.contains(&true) {
-            return Ok(&mut self.list[0]);
+            return Ok(Some(&mut self.list[0]));
         }
-        let pairs = keys.iter().zip(&self.set.has_key);
-        let own = pairs.map(|(key, has)| if *has { key } else { &Value::Null });
-        GroupKey::write(bytes, own.clone());
+        GroupKey::write(bytes, Self::own(self.set, keys));
         if let Some(index) = self.indexes.get(&bytes[..]) {
-            return Ok(&mut self.list[*index]);
+            return Ok(Some(&mut self.list[*index]));
         }
-        let index = self.list.len();
-        self.indexes.insert(GroupKey::from(&bytes[..]), index);
-        kept.add(ctx, keys)?;
-        self.list.push(Group::new(own.cloned().collect(), calls));
-        Ok(&mut self.list[index])
+        if !memory.admit(keys, ctx)? {
+            return Ok(None);
+        }
+        self.indexes
+            .insert(GroupKey::from(&bytes[..]), self.list.len());
+        let own = Self::own(self.set, keys).cloned().collect();
+        self.list.push(Group::new(own, calls));
+        Ok(self.list.last_mut())
     }
 }
+
+/// The memory of all groups, and the rows of the groups that did not fit.
+struct Memory {
+    kept: Kept,
+    /// Each row is followed by its group's keys and the index of its grouping set.
+    overflow: Option<Box<RowSorter>>,
+}
+
+impl Memory {
+    /// False if a new group must go to `overflow`.
+    fn admit(&mut self, keys: &[Value], ctx: &mut ExecCtx<'_>) -> Result<bool> {
+        if self.overflow.is_none() && !self.kept.fits(ctx, keys) {
+            self.overflow = RowSorter::new(GROUPS, ctx)?.map(Box::new);
+        }
+        match self.overflow {
+            Some(_) => Ok(false),
+            None => self.kept.add(ctx, keys).map(|()| true),
+        }
+    }
+}
+
+/// Receives the keys and results of a group of a set. False stops the query.
+type GroupSink<'s> = dyn FnMut(&mut ExecCtx<'_>, &GroupingSet, Vec<Value>) -> Result<bool> + 's;
 
 /// Rows of the groups that HAVING lets through. `steps` is none if FROM has no rows.
 pub(super) fn rows(
@@ -145,13 +182,54 @@ pub(super) fn rows(
     ctx: &mut ExecCtx<'_>,
     sink: &mut Sink<'_>,
 ) -> Result<()> {
+    let emit: &mut GroupSink<'_> = &mut |ctx, set, mut row| {
+        row.extend(set.masks.iter().map(|mask| Value::Int4(*mask)));
+        if let Some(having) = &grouping.having
+            && truth(having, &frame.with_row(&row), ctx)? != Some(true)
+        {
+            return Ok(true);
+        }
+        ctx.count(grouping, Operator::Aggregate, 0, 1);
+        sink(ctx, row)
+    };
+    if let Some(steps) = steps
+        && pushdown::groups(steps, grouping, frame, ctx, &mut |ctx, row| {
+            emit(ctx, &grouping.sets[0], row)
+        })?
+    {
+        return Ok(());
+    }
+    let (sets, overflow) = collect(steps, grouping, frame, ctx)?;
+    for Groups { set, list, .. } in sets {
+        for group in list {
+            if !emit(ctx, set, group.finish(&grouping.calls)?)? {
+                return Ok(());
+            }
+        }
+    }
+    overflow.map_or(Ok(()), |rows| {
+        sorted_groups(*rows, grouping, frame, ctx, emit)
+    })
+}
+
+/// Reads all rows. Returns the groups in memory, and the rows of the others.
+fn collect<'p>(
+    steps: Option<&[Step]>,
+    grouping: &'p Grouping,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<(Vec<Groups<'p>>, Option<Box<RowSorter>>)> {
     let calls = &grouping.calls;
     let mut sets: Vec<_> = grouping
         .sets
         .iter()
         .map(|s| Groups::new(s, calls))
         .collect();
-    let (mut kept, mut kept_args) = (Kept::new("GROUP BY"), Kept::new("an aggregate"));
+    let mut memory = Memory {
+        kept: Kept::new(GROUPS),
+        overflow: None,
+    };
+    let mut kept_args = Kept::new(ARGUMENTS);
     // Of the row at hand: nothing is allocated for a group that is there.
     let (mut keys, mut bytes) = (Vec::new(), Vec::new());
     let mut add = |ctx: &mut ExecCtx<'_>, row: &mut Vec<Value>| {
@@ -161,9 +239,16 @@ pub(super) fn rows(
             keys.push(eval(key, &frame, ctx)?);
         }
         ctx.steps(sets.len() as u64 - 1)?;
-        for groups in &mut sets {
-            let group = groups.of(&keys, &mut bytes, calls, &mut kept, ctx)?;
-            group.update(calls, &mut kept_args, &frame, ctx)?;
+        for (index, groups) in (0..).zip(&mut sets) {
+            let set = groups.set;
+            if let Some(group) = groups.of(&keys, &mut bytes, calls, &mut memory, ctx)? {
+                group.update(calls, &mut kept_args, &frame, ctx)?;
+            } else if let Some(overflow) = &mut memory.overflow {
+                let values = row.iter().chain(Groups::own(set, &keys)).cloned();
+                let spilled: Vec<Value> = values.chain([Value::Int4(index)]).collect();
+                bytes.extend_from_slice(&index.to_be_bytes());
+                overflow.push(&bytes, &spilled, ctx)?;
+            }
         }
         Ok(match grouping.first_rows {
             true => ControlFlow::Break(()),
@@ -181,20 +266,39 @@ pub(super) fn rows(
         }
         None => {}
     }
-    for Groups { set, list, .. } in sets {
-        for group in list {
-            let mut row = group.finish(calls)?;
-            row.extend(set.masks.iter().map(|mask| Value::Int4(*mask)));
-            if let Some(having) = &grouping.having
-                && truth(having, &frame.with_row(&row), ctx)? != Some(true)
-            {
-                continue;
-            }
-            ctx.count(grouping, Operator::Aggregate, 0, 1);
-            if !sink(ctx, row)? {
-                return Ok(());
-            }
+    Ok((sets, memory.overflow))
+}
+
+/// Aggregates the rows of `Memory::overflow`, one group at a time.
+fn sorted_groups(
+    rows: RowSorter,
+    grouping: &Grouping,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    emit: &mut GroupSink<'_>,
+) -> Result<()> {
+    let (mut sorted, calls) = (rows.finish()?, &grouping.calls);
+    let (mut row, mut current_key) = (Vec::new(), Vec::new());
+    let mut current: Option<(&GroupingSet, Group, Kept)> = None;
+    loop {
+        let key = sorted.next(&mut row, ctx)?;
+        if let Some((set, group, _)) = current.take_if(|_| key != Some(&current_key))
+            && !emit(ctx, set, group.finish(calls)?)?
+        {
+            return Ok(());
         }
+        let Some(key) = key else { return Ok(()) };
+        key.clone_into(&mut current_key);
+        let index = row.pop().and_then(|index| index.as_int()).unwrap_or(0);
+        let keys = row.split_off(row.len().saturating_sub(grouping.keys.len()));
+        let start = || {
+            (
+                &grouping.sets[index as usize],
+                Group::new(keys, calls),
+                Kept::new(ARGUMENTS),
+            )
+        };
+        let (_, group, kept) = current.get_or_insert_with(start);
+        group.update(calls, kept, &frame.with_row(&row), ctx)?;
     }
-    Ok(())
 }

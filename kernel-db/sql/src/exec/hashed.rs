@@ -1,5 +1,6 @@
 //! The rows of a step that are read once and used for many rows before it.
 
+use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::rc::Rc;
@@ -7,6 +8,7 @@ use std::rc::Rc;
 use super::eval::eval_all;
 use super::kept::Kept;
 use super::source::{self, Consumer};
+use super::spill::{DiskTable, DiskTableBuilder};
 use super::truth::truth;
 use super::{ExecCtx, Frame};
 use crate::Value;
@@ -21,10 +23,73 @@ const FIRST_TRY: u64 = 1024;
 /// After a table was too large, the next try waits until the lookups have cost this much more.
 const BACKOFF: u64 = 4;
 
+#[derive(Default)]
 pub(super) struct Hashed {
-    pub rows: Vec<Vec<Value>>,
+    /// Empty if the rows are on disk.
+    rows: Vec<Vec<Value>>,
     /// Indexes of `rows` by key. Empty if the step has no hash keys.
     index: HashMap<GroupKey, Vec<usize>>,
+    disk: Option<DiskTable>,
+}
+
+/// Receives the number and the values of a row.
+pub(super) type Visit<'v> =
+    dyn FnMut(&mut ExecCtx<'_>, usize, &[Value]) -> Result<ControlFlow<()>> + 'v;
+
+/// Which rows of a [`Hashed`] are wanted.
+pub(super) enum Probe {
+    All,
+    Nothing,
+    Key(GroupKey),
+}
+
+/// Collects rows in memory, and moves them to disk when that is full.
+struct Loader {
+    loaded: Hashed,
+    kept: Kept,
+    disk: Option<DiskTableBuilder>,
+}
+
+impl Loader {
+    /// A row without a key matches no probe.
+    fn add(&mut self, key: Option<GroupKey>, row: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        if self.disk.is_none() && !self.kept.fits(ctx, &row) {
+            self.spill(ctx)?;
+        }
+        if let Some(disk) = &mut self.disk {
+            return disk.push(key.as_ref().map_or(&[], Borrow::borrow), &row, ctx);
+        }
+        self.kept.add(ctx, &row)?;
+        let Hashed { rows, index, .. } = &mut self.loaded;
+        if let Some(key) = key {
+            index.entry(key).or_default().push(rows.len());
+        }
+        rows.push(row);
+        Ok(())
+    }
+
+    fn spill(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let Some(mut disk) = DiskTableBuilder::new(ctx)? else {
+            return Ok(());
+        };
+        let Hashed { rows, index, .. } = std::mem::take(&mut self.loaded);
+        let mut keys: Vec<&[u8]> = vec![&[]; rows.len()];
+        for (key, numbers) in &index {
+            numbers
+                .iter()
+                .for_each(|number| keys[*number] = key.borrow());
+        }
+        for (key, row) in keys.into_iter().zip(rows) {
+            disk.push(key, &row, ctx)?;
+        }
+        self.disk = Some(disk);
+        Ok(())
+    }
+
+    fn finish(mut self, ctx: &mut ExecCtx<'_>) -> Result<Hashed> {
+        self.loaded.disk = self.disk.map(|disk| disk.finish(ctx)).transpose()?;
+        Ok(self.loaded)
+    }
 }
 
 /// A step's rows, or the cost of doing without them so far.
@@ -55,16 +120,20 @@ impl Cached {
 }
 
 impl Hashed {
-    /// Reads the step's rows. With `rows_max`, returns none if there are more or they do not fit
-    /// into memory.
+    /// Reads the step's rows. With `rows_max`, returns none if there are more or they fit
+    /// neither into memory nor into a temporary file.
     pub fn load(
         step: &Step,
         rows_max: Option<u64>,
         outer: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Option<Self>> {
-        let (mut rows, mut index) = (Vec::new(), HashMap::<_, Vec<usize>>::new());
-        let (mut kept, mut left) = (Kept::new("a join"), rows_max.unwrap_or(u64::MAX));
+        let mut loader = Loader {
+            loaded: Self::default(),
+            kept: Kept::new("a join"),
+            disk: None,
+        };
+        let mut left = rows_max.unwrap_or(u64::MAX);
         let mut row = vec![Value::Null; step.offset];
         let hash = step.hash.as_ref();
         let add: &mut Consumer<'_> = &mut |ctx, fill| {
@@ -74,6 +143,7 @@ impl Hashed {
             left = less;
             row.truncate(step.offset);
             fill(&mut row)?;
+            let mut key = None;
             if let Some(hash) = hash {
                 let frame = outer.with_row(&row);
                 if let Some(filter) = &hash.filter
@@ -81,45 +151,72 @@ impl Hashed {
                 {
                     return Ok(ControlFlow::Continue(()));
                 }
-                let key = eval_all(&hash.own, &frame, ctx)?;
-                if !key.iter().any(Value::is_null) {
-                    let same = index.entry(GroupKey::new(&key)).or_default();
-                    same.push(rows.len());
-                }
+                let values = eval_all(&hash.own, &frame, ctx)?;
+                key = (!values.iter().any(Value::is_null)).then(|| GroupKey::new(&values));
             }
-            let own = row.split_off(step.offset);
-            match kept.add(ctx, &own) {
+            match loader.add(key, row.split_off(step.offset), ctx) {
                 Err(error) if rows_max.is_some() && error.sqlstate() == "54000" => {
-                    return Ok(ControlFlow::Break(()));
+                    Ok(ControlFlow::Break(()))
                 }
-                added => added?,
+                added => added.map(ControlFlow::Continue),
             }
-            rows.push(own);
-            Ok(ControlFlow::Continue(()))
         };
         // A locking query locks the rows that it returns, not all that are hashed.
         let intent = ctx.store.will_lock(None);
         let frame = outer.with_row(&[]);
         let flow = match hash.and_then(|hash| hash.scan.as_ref()) {
+            Some(scan) if rows_max.is_some() => {
+                source::unfiltered_rows(step, scan, &frame, ctx, add)
+            }
             Some(scan) => source::table_rows(step, scan, &frame, ctx, add),
             None => source::rows(step, &frame, ctx, add),
         };
         ctx.store.will_lock(intent);
-        Ok(flow?.is_continue().then_some(Self { rows, index }))
+        flow?.is_continue().then(|| loader.finish(ctx)).transpose()
     }
 
-    /// Indexes of the rows whose keys equal the probe's values in `frame`.
-    pub fn matching(
+    pub fn count(&self) -> usize {
+        self.disk.as_ref().map_or(self.rows.len(), |disk| disk.rows)
+    }
+
+    /// The rows, unless they are on disk.
+    pub fn in_memory(&self) -> Option<&[Vec<Value>]> {
+        self.disk.is_none().then_some(&self.rows)
+    }
+
+    /// Selects the rows whose keys equal the probe's values in `frame`.
+    pub fn probe(
         &self,
-        hash: &HashKeys,
+        hash: Option<&HashKeys>,
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
-    ) -> Result<&[usize]> {
-        if self.index.is_empty() {
-            return Ok(&[]);
+    ) -> Result<Probe> {
+        Ok(match hash {
+            None => Probe::All,
+            Some(_) if self.index.is_empty() && self.disk.is_none() => Probe::Nothing,
+            Some(hash) => Probe::Key(GroupKey::new(&eval_all(&hash.probe, frame, ctx)?)),
+        })
+    }
+
+    pub fn each(
+        &self,
+        probe: &Probe,
+        ctx: &mut ExecCtx<'_>,
+        visit: &mut Visit<'_>,
+    ) -> Result<ControlFlow<()>> {
+        let chosen = match (probe, &self.disk) {
+            (Probe::Nothing, _) => return Ok(ControlFlow::Continue(())),
+            (Probe::All, Some(disk)) => return disk.each(None, ctx, visit),
+            (Probe::Key(key), Some(disk)) => return disk.each(Some(key.borrow()), ctx, visit),
+            (Probe::All, None) => None,
+            (Probe::Key(key), None) => Some(self.index.get(key).map_or(&[][..], Vec::as_slice)),
+        };
+        let count = chosen.map_or(self.rows.len(), <[usize]>::len);
+        for number in (0..count).map(|n| chosen.map_or(n, |chosen| chosen[n])) {
+            if visit(ctx, number, &self.rows[number])?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
         }
-        let probe = eval_all(&hash.probe, frame, ctx)?;
-        let found = self.index.get(&GroupKey::new(&probe));
-        Ok(found.map_or(&[], Vec::as_slice))
+        Ok(ControlFlow::Continue(()))
     }
 }

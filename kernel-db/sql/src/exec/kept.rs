@@ -23,6 +23,12 @@ impl Kept {
         }
     }
 
+    /// True if `add` would accept the row.
+    #[inline]
+    pub fn fits(&self, ctx: &ExecCtx<'_>, row: &[Value]) -> bool {
+        self.rows < ROWS_MAX && self.bytes + row_bytes(row) <= ctx.env.budget.result_bytes_max()
+    }
+
     /// One more; 54000 past a bound.
     pub fn add(&mut self, ctx: &mut ExecCtx<'_>, row: &[Value]) -> Result<()> {
         self.rows += 1;

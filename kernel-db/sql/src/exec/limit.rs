@@ -30,6 +30,11 @@ impl<'q> Limit<'q> {
         }))
     }
 
+    /// The rows that OFFSET skips and those that LIMIT returns, before the first `pass`.
+    pub fn rows(&self) -> usize {
+        usize::try_from(self.skip.saturating_add(self.left)).unwrap_or(usize::MAX)
+    }
+
     /// Gives the row to `sink` if it is within the limit. Returns whether more rows are wanted.
     #[inline]
     pub fn pass(

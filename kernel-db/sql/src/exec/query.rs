@@ -7,8 +7,9 @@ use std::ops::ControlFlow;
 use super::eval::{eval, eval_all};
 use super::kept::Kept;
 use super::limit::Limit;
+use super::spill::{OrderBy, Windows};
 use super::truth::truth;
-use super::{ExecCtx, Frame, group, recursive, row_locks, steps, window};
+use super::{ExecCtx, Frame, group, pushdown, recursive, row_locks, steps};
 use crate::Value;
 use crate::compare::{GroupKey, compare};
 use crate::explain::Operator;
@@ -50,6 +51,7 @@ fn run_own(
     let Some(mut limit) = Limit::new(query, frame, ctx)? else {
         return Ok(());
     };
+    let wanted = pushdown::is_top(query).then(|| limit.rows());
     let mut seen: Option<HashSet<GroupKey>> = query.distinct.then(HashSet::new);
     let mut firsts: HashSet<GroupKey> = HashSet::new();
     let (mut kept_firsts, mut kept_seen) = (Kept::new("DISTINCT ON"), Kept::new("DISTINCT"));
@@ -92,31 +94,18 @@ fn run_own(
             }
         });
     }
-    for row in sorted_rows(query, frame, ctx, distinct)? {
-        if !last(ctx, row)? {
-            break;
-        }
-    }
-    Ok(())
-}
-
-/// The rows of `query` that `keep` accepts, in the order of its ORDER BY.
-fn sorted_rows(
-    query: &Query,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-    mut keep: impl FnMut(&mut ExecCtx<'_>, &[Value]) -> Result<bool>,
-) -> Result<Vec<Vec<Value>>> {
-    let (mut rows, mut kept) = (Vec::new(), Kept::new("ORDER BY"));
-    body(query, frame, ctx, &mut |ctx, row| {
-        if keep(ctx, &row)? {
-            kept.add(ctx, &row)?;
-            rows.push(row);
+    let mut sort = OrderBy::new(&query.sort, wanted);
+    let mut add = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
+        if distinct(ctx, &row)? {
+            sort.push(row, ctx)?;
         }
         Ok(true)
-    })?;
-    sort_rows(&mut rows, &query.sort, |row| row);
-    Ok(rows)
+    };
+    match wanted.filter(|_| ctx.store.pushdown().is_some()) {
+        Some(count) if pushdown::top_rows(query, count, frame, ctx, &mut add)? => {}
+        _ => body(query, frame, ctx, &mut add)?,
+    }
+    sort.finish(ctx, &mut last)
 }
 
 /// Puts things in the order of their rows.
@@ -236,19 +225,13 @@ fn body(
             })
         }
         QueryBody::Select { windows, .. } => {
-            let (mut rows, mut kept) = (Vec::new(), Kept::new("a window function"));
+            let mut input = Windows::new(windows);
             input_rows(query, frame, ctx, &mut |ctx, row| {
-                kept.add(ctx, row)?;
-                rows.push(row.clone());
-                Ok(ControlFlow::Continue(()))
+                input.push(row, frame, ctx).map(ControlFlow::Continue)
             })?;
-            window::extend(&mut rows, windows, frame, ctx)?;
-            for row in rows {
-                if project(query, &row, frame, ctx, sink)?.is_break() {
-                    break;
-                }
-            }
-            Ok(())
+            input.finish(frame, ctx, &mut |ctx, row| {
+                project(query, row, frame, ctx, sink)
+            })
         }
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::eval::{eval, eval_all, kept};
 use super::kept::Kept;
-use super::{ExecCtx, Frame, query, recursive, rows_call, scan};
+use super::{ExecCtx, Frame, pushdown, query, recursive, rows_call, scan};
 use crate::compare::compare;
 use crate::plan::{Access, Each, Expr, Query, Source, Step};
 use crate::{Value, array};
@@ -54,7 +54,8 @@ pub(super) fn rows(
     }
 }
 
-/// The rows of the step's table along `access`.
+/// The rows of the step's table along `access`. Those that fail its conditions may be missing.
+#[inline]
 pub(super) fn table_rows(
     step: &Step,
     access: &Access,
@@ -62,9 +63,37 @@ pub(super) fn table_rows(
     ctx: &mut ExecCtx<'_>,
     f: &mut Consumer<'_>,
 ) -> Result<ControlFlow<()>> {
+    read_table(step, access, true, frame, ctx, f)
+}
+
+/// As `table_rows`, for a caller that bounds the cost of the scan by counting its rows.
+pub(super) fn unfiltered_rows(
+    step: &Step,
+    access: &Access,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    f: &mut Consumer<'_>,
+) -> Result<ControlFlow<()>> {
+    read_table(step, access, false, frame, ctx, f)
+}
+
+fn read_table(
+    step: &Step,
+    access: &Access,
+    filters: bool,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    f: &mut Consumer<'_>,
+) -> Result<ControlFlow<()>> {
     let Source::Table { table, wanted, .. } = &step.source else {
         return Err(Error::internal("an access path without a table"));
     };
+    if matches!(access, Access::Range(_))
+        && ctx.store.pushdown().is_some()
+        && let Some(flow) = pushdown::table_rows((step, access), filters, frame, ctx, f)?
+    {
+        return Ok(flow);
+    }
     let mut found = |ctx: &mut ExecCtx<'_>, bytes: &Bytes| {
         f(ctx, &|row| {
             crate::codec::row::decode_wanted(bytes, wanted, row)

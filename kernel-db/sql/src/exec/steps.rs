@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::rc::Rc;
 
-use super::hashed::{Cached, Hashed};
+use super::hashed::{Cached, Hashed, Probe};
 use super::source::{self, Consumer};
 use super::truth::truth;
 use super::{ExecCtx, Frame};
@@ -123,16 +123,17 @@ impl Walk<'_> {
             fill(row)?;
             self.candidate(i, step, row, ctx, matched, sink)
         };
-        match joined {
-            None => source::rows(step, &frame, ctx, each),
-            Some((later, _, scan)) if later.rows.len() > JOINED_KEYS_MAX => {
-                source::table_rows(step, scan, &frame, ctx, each)
-            }
-            Some((later, column, _)) => {
-                let values = later.rows.iter().map(|row| row[column].clone());
-                source::lookups(step, &source::distinct(values.collect()), &frame, ctx, each)
-            }
-        }
+        let Some((later, column, scan)) = joined else {
+            return source::rows(step, &frame, ctx, each);
+        };
+        let Some(rows) = later
+            .in_memory()
+            .filter(|rows| rows.len() <= JOINED_KEYS_MAX)
+        else {
+            return source::table_rows(step, scan, &frame, ctx, each);
+        };
+        let values = rows.iter().map(|row| row[column].clone());
+        source::lookups(step, &source::distinct(values.collect()), &frame, ctx, each)
     }
 
     /// A row of this step beside the prefix: does it match, and then the next step.
@@ -181,26 +182,19 @@ impl Walk<'_> {
         sink: &mut RowSink<'_>,
     ) -> Result<ControlFlow<()>> {
         let step = &self.steps[i];
-        let chosen = match &step.hash {
-            Some(hash) => Some(kept.matching(hash, &self.outer.with_row(row), ctx)?),
-            None => None,
-        };
-        let count = chosen.map_or(kept.rows.len(), <[usize]>::len);
-        for n in (0..count).map(|n| chosen.map_or(n, |chosen| chosen[n])) {
+        let probe = kept.probe(step.hash.as_ref(), &self.outer.with_row(row), ctx)?;
+        kept.each(&probe, ctx, &mut |ctx, n, own| {
             ctx.step()?;
             row.truncate(step.offset);
-            row.extend_from_slice(&kept.rows[n]);
+            row.extend_from_slice(own);
             let mut this = false;
             let flow = self.candidate(i, step, row, ctx, &mut this, sink)?;
             *matched |= this;
             if this && step.kind.keeps_right() {
                 self.matches[i][n] = true;
             }
-            if flow.is_break() {
-                return Ok(ControlFlow::Break(()));
-            }
-        }
-        Ok(ControlFlow::Continue(()))
+            Ok(flow)
+        })
     }
 
     /// The cache of a lasting step belongs to the statement, any other to this run of the query.
@@ -255,7 +249,7 @@ impl Walk<'_> {
         self.cache(i, ctx).rows = Some(Rc::clone(&kept));
         self.cached[i].rows = Some(Rc::clone(&kept));
         if step.kind.keeps_right() {
-            self.matches[i] = vec![false; kept.rows.len()];
+            self.matches[i] = vec![false; kept.count()];
         }
         Ok(kept)
     }
@@ -271,15 +265,15 @@ impl Walk<'_> {
     ) -> Result<ControlFlow<()>> {
         let kept = self.kept(i, ctx)?;
         let matches = std::mem::take(&mut self.matches[i]);
-        for (own, _) in kept.rows.iter().zip(matches).filter(|(_, m)| !m) {
+        kept.each(&Probe::All, ctx, &mut |ctx, n, own| {
+            if matches[n] {
+                return Ok(ControlFlow::Continue(()));
+            }
             ctx.step()?;
             row.clear();
             row.resize(step.offset, Value::Null);
             row.extend_from_slice(own);
-            if self.after(i, step, row, ctx, sink)?.is_break() {
-                return Ok(ControlFlow::Break(()));
-            }
-        }
-        Ok(ControlFlow::Continue(()))
+            self.after(i, step, row, ctx, sink)
+        })
     }
 }

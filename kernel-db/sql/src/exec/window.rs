@@ -19,7 +19,7 @@ use kernel_base::error::{Error, Result};
 
 /// Most bytes that `string_agg` and `array_agg` may make for the rows of one query: over a growing frame each row has a longer text. As much as
 /// a result may have (`result_bytes_max`) unless that is configured otherwise.
-const BYTES_MAX: usize = 256 << 20;
+pub(super) const BYTES_MAX: usize = 256 << 20;
 
 /// What a call needs of a row.
 pub(super) struct Entry {
@@ -69,11 +69,49 @@ pub fn extend(
     Ok(())
 }
 
+/// As `extend`, for the sorted rows of one partition of all `calls`. `orders` has the ORDER BY
+/// values of each row, and `bytes_left` is what remains of `BYTES_MAX`.
+pub fn extend_partition(
+    rows: &mut [Vec<Value>],
+    orders: &[Vec<Value>],
+    calls: &[WindowCall],
+    bytes_left: &mut usize,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    for call in calls {
+        let bounds = Bounds::of(call, frame, ctx)?;
+        let mut entries = Vec::with_capacity(rows.len());
+        for (at, (row, order)) in rows.iter().zip(orders).enumerate() {
+            let frame = frame.with_row(row);
+            let counts = counts(call, &frame, ctx)?;
+            entries.push(Entry {
+                at,
+                partition: Vec::new(),
+                order: order.clone(),
+                args: eval_all(if counts { &call.args } else { &[] }, &frame, ctx)?,
+                counts,
+            });
+        }
+        let mut values = Vec::with_capacity(rows.len());
+        Partition::new(call, &entries).values(&bounds, ctx, &mut values, bytes_left)?;
+        rows.iter_mut()
+            .zip(values)
+            .for_each(|(row, value)| row.push(value));
+    }
+    Ok(())
+}
+
+/// True if the call's FILTER lets the row through.
+pub fn counts(call: &WindowCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    match &call.filter {
+        Some(filter) => Ok(truth(filter, frame, ctx)? == Some(true)),
+        None => Ok(true),
+    }
+}
+
 fn entry(call: &WindowCall, at: usize, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Entry> {
-    let counts = match &call.filter {
-        Some(filter) => truth(filter, frame, ctx)? == Some(true),
-        None => true,
-    };
+    let counts = counts(call, frame, ctx)?;
     let mut order = Vec::with_capacity(call.order.len());
     for (key, ..) in &call.order {
         order.push(eval(key, frame, ctx)?);

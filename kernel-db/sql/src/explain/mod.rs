@@ -17,6 +17,8 @@ use kernel_base::error::Result;
 pub struct Explain {
     pub plan: Plan,
     pub partitions: String,
+    /// The explained statement may write.
+    pub writes: bool,
     pub options: Options,
 }
 
@@ -85,9 +87,14 @@ struct Line {
 }
 
 impl Explain {
-    /// The result: a row for each line of text, or one JSON value.
-    pub fn rows(&self, measured: Option<&Measured>) -> Result<Vec<Vec<Value>>> {
-        let lines = operators::lines(&self.plan, measured.map(|m| &m.actuals));
+    /// The result: a row for each line of text, or one JSON value. `is_alone`: the statement
+    /// is outside an explicit transaction, so a read runs at a snapshot with pushdown.
+    pub fn rows(&self, measured: Option<&Measured>, is_alone: bool) -> Result<Vec<Vec<Value>>> {
+        let lines = operators::lines(
+            &self.plan,
+            measured.map(|m| &m.actuals),
+            is_alone && !self.writes,
+        );
         let summary = measured.filter(|_| self.options.summary);
         if self.options.json {
             let json = output::json(&lines, &self.partitions, summary);

@@ -2,17 +2,23 @@
 
 use super::access::{access_text, key_conditions};
 use super::{Actual, Actuals, Line, Operator};
+use crate::exec::pushdown;
 use crate::plan::{Expr, InsertSource, JoinKind, Plan, Query, QueryBody, SetKind, Source, Step};
 
-pub(super) fn lines(plan: &Plan, actuals: Option<&Actuals>) -> Vec<Line> {
+pub(super) fn lines(plan: &Plan, actuals: Option<&Actuals>, pushes_down: bool) -> Vec<Line> {
     let lines = Vec::new();
-    let mut writer = Writer { actuals, lines };
+    let mut writer = Writer {
+        actuals,
+        pushes_down,
+        lines,
+    };
     writer.plan(plan, 0);
     writer.lines
 }
 
 struct Writer<'a> {
     actuals: Option<&'a Actuals>,
+    pushes_down: bool,
     lines: Vec<Line>,
 }
 
@@ -71,7 +77,7 @@ impl Writer<'_> {
             _ => return,
         };
         self.line(depth, format!("{verb} on {}", rules.table.name), actual);
-        self.steps(steps, depth + 1);
+        self.steps(steps, &[], depth + 1);
         for step in steps {
             step.expressions(&mut |e| self.subplans(e, depth + 1));
         }
@@ -110,19 +116,19 @@ impl Writer<'_> {
             QueryBody::Values(rows) => {
                 self.line(depth, format!("Values: {} row(s)", rows.len()), body);
             }
-            QueryBody::Select { .. } => depth = self.select(&query.body, depth, body),
+            QueryBody::Select { .. } => depth = self.select(query, depth, body),
         }
         query.expressions(&mut |e| self.subplans(e, depth));
     }
 
     /// Returns the depth of the first step.
-    fn select(&mut self, select: &QueryBody, mut depth: usize, body: Option<Actual>) -> usize {
+    fn select(&mut self, query: &Query, mut depth: usize, body: Option<Actual>) -> usize {
         let QueryBody::Select {
             steps,
             grouping,
             windows,
             ..
-        } = select
+        } = &query.body
         else {
             return depth;
         };
@@ -146,8 +152,11 @@ impl Writer<'_> {
         }
         match grouping {
             _ if steps.is_empty() => self.line(depth, "Result", body),
-            Some(g) if g.first_rows => steps.chunks(1).for_each(|scan| self.steps(scan, depth)),
-            _ => self.steps(steps, depth),
+            Some(g) if g.first_rows => steps
+                .chunks(1)
+                .for_each(|scan| self.steps(scan, &[], depth)),
+            _ if self.pushes_down => self.steps(steps, &pushdown::describe(query), depth),
+            _ => self.steps(steps, &[], depth),
         }
         depth
     }
@@ -161,7 +170,8 @@ impl Writer<'_> {
         });
     }
 
-    fn steps(&mut self, steps: &[Step], depth: usize) {
+    /// `pushed` says what the partitions do for each step.
+    fn steps(&mut self, steps: &[Step], pushed: &[Option<String>], depth: usize) {
         for (i, step) in steps.iter().enumerate() {
             let mut details: Vec<String> = key_conditions(step).into_iter().collect();
             if step.on.is_some() || step.after.is_some() {
@@ -173,6 +183,9 @@ impl Writer<'_> {
                 .is_some_and(|h| i == 0 || h.scan.is_some())
             {
                 details.push("Hashed when that is cheaper".to_string());
+            }
+            if let Some(Some(pushed)) = pushed.get(i) {
+                details.push(format!("Pushed Down: {pushed}"));
             }
             let join = if i == 0 { "" } else { join_name(step) };
             self.lines.push(Line {

@@ -13,6 +13,7 @@
 //! Left out on purpose: snapshot objects (reads take a timestamp instead) and an index of history by key: a read at `ts`
 //! walks what stopped being current since, which is short for the fresh snapshots that statements use.
 
+mod batch;
 mod copy;
 mod garbage;
 mod history;
@@ -56,6 +57,7 @@ use crate::state::{
     has_history, snapshot_too_old,
 };
 use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::RowBatch;
 
 /// Memory of one partition's recent changes: past it they are spilled. A larger one spares more rewrites of hot rows, and
 /// makes the log that a restart replays longer.
@@ -357,6 +359,17 @@ impl StateSnapshot for RocksState {
         }
         // Rows of entries that are half applied are above `ts`, what they replace is in the history.
         self.read_past(AsOf::new(from, to, ts, reverse, limit), out)
+    }
+
+    fn scan_batch(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        self.read_batch((from, to), limit, ts, batch)
     }
 
     fn ended_after(

@@ -32,6 +32,8 @@ pub(crate) struct AsOf<'r> {
     past: BTreeMap<Bytes, Versioned>,
     /// Only rows before this one can be among the first.
     edge: Option<Bytes>,
+    /// When past versions of this size were added, `limit` shrinks to their number.
+    bytes_left: usize,
 }
 
 impl<'r> AsOf<'r> {
@@ -46,6 +48,15 @@ impl<'r> AsOf<'r> {
             current: Vec::new(),
             past: BTreeMap::new(),
             edge: None,
+            bytes_left: usize::MAX,
+        }
+    }
+
+    /// Keeps fewer past versions than the limit if they exceed `bytes`.
+    pub(super) fn within(self, bytes: usize) -> Self {
+        Self {
+            bytes_left: bytes,
+            ..self
         }
     }
 
@@ -60,7 +71,11 @@ impl<'r> AsOf<'r> {
 
     /// Adds a past version that `takes` has let in.
     fn insert(&mut self, key: Bytes, row: Versioned) {
+        self.bytes_left = self.bytes_left.saturating_sub(row.value.len());
         self.past.insert(key, row);
+        if self.bytes_left == 0 {
+            self.limit = self.limit.min(self.past.len());
+        }
         if self.past.len() > self.limit {
             match self.reverse {
                 true => self.past.pop_first(),
@@ -112,15 +127,29 @@ impl RocksState {
     ) -> Result<()> {
         snapshot_too_old(as_of.ts, self.history_start())?;
         self.add_current(&mut as_of)?;
-        self.add_recent(&mut as_of);
+        self.add_history(&mut as_of)?;
+        as_of.finish(out);
+        Ok(())
+    }
+
+    /// The first versions that `as_of` asks for and that have ended since. Also returns the last of
+    /// their keys if more may follow.
+    pub(super) fn replaced(
+        &self,
+        mut as_of: AsOf<'_>,
+    ) -> Result<(BTreeMap<Bytes, Versioned>, Option<Bytes>)> {
+        self.add_history(&mut as_of)?;
+        Ok((as_of.past, as_of.edge))
+    }
+
+    fn add_history(&self, as_of: &mut AsOf<'_>) -> Result<()> {
+        self.add_recent(as_of);
         // Behind the recent ones: what a spill took out of them meanwhile is in RocksDB.
         if self.may_have_stored_after(as_of.ts) {
             as_of.add_stored(&self.db)?;
         }
         // Once more: history may have been dropped meanwhile.
-        snapshot_too_old(as_of.ts, self.history_start())?;
-        as_of.finish(out);
-        Ok(())
+        snapshot_too_old(as_of.ts, self.history_start())
     }
 
     /// Current rows that were there at the time. Where none is newer, as in a read of what is newest, they are of one moment.

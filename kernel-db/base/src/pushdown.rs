@@ -1,0 +1,95 @@
+//! Scans that run inside the partitions: the interface between SQL and the node.
+//!
+//! SQL encodes a part of a query as a *fragment*. The node runs it over each partition's share of a
+//! key range, one bounded *slice* after another. A slice leaves no state behind, so an abandoned
+//! scan needs no cleanup.
+
+use bytes::Bytes;
+
+use crate::error::Result;
+use crate::transaction::Slot;
+
+/// A store that can run fragments where its rows are.
+pub trait Pushdown {
+    /// Starts a scan. Returns the results of each partition that may have rows in the range.
+    fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>>;
+}
+
+/// A fragment and the keys that it reads.
+pub struct Request {
+    pub fragment: Bytes,
+    /// Inclusive.
+    pub from: Bytes,
+    /// Exclusive.
+    pub to: Bytes,
+    /// The slot of all rows of the range, if it is known.
+    pub slot: Option<Slot>,
+    pub pace: Pace,
+}
+
+/// How many rows the slices of a scan read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pace {
+    /// The reader may stop early, so the slices start small and grow.
+    Growing,
+    /// The reader needs all rows. Only the first slice is small, for the sake of small tables.
+    Whole,
+    /// The reader needs all rows, and knows that they are many.
+    Large,
+}
+
+/// The results of one partition, in the order of its keys.
+pub trait Slices {
+    /// Waits for the next result. None after the last one.
+    fn next(&mut self) -> Result<Option<Slice>>;
+}
+
+/// What a fragment made of some consecutive rows.
+#[derive(Debug, Default)]
+pub struct Slice {
+    /// The fragment defines the format.
+    pub output: Bytes,
+    /// The number of rows read.
+    pub scanned: u64,
+    /// The key at which the next slice starts. None at the end of the range.
+    pub resume: Option<Bytes>,
+}
+
+/// Keys and rows in one reusable buffer.
+#[derive(Default)]
+pub struct RowBatch {
+    data: Vec<u8>,
+    /// For each row, where its key ends and where its value ends.
+    ends: Vec<(usize, usize)>,
+}
+
+impl RowBatch {
+    #[inline]
+    pub fn push(&mut self, key: &[u8], value: &[u8]) {
+        self.data.extend_from_slice(key);
+        let key_end = self.data.len();
+        self.data.extend_from_slice(value);
+        self.ends.push((key_end, self.data.len()));
+    }
+
+    pub fn clear(&mut self) {
+        self.data.clear();
+        self.ends.clear();
+    }
+
+    /// The size of all keys and values.
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        self.data.len()
+    }
+
+    /// Keys and values in the order in which they were pushed.
+    #[inline]
+    pub fn rows(&self) -> impl ExactSizeIterator<Item = (&[u8], &[u8])> {
+        let mut start = 0;
+        self.ends.iter().map(move |&(key_end, end)| {
+            let key = &self.data[std::mem::replace(&mut start, end)..key_end];
+            (key, &self.data[key_end..end])
+        })
+    }
+}

@@ -1,0 +1,226 @@
+//! Runs query fragments in the partitions of a [`ClusterStore`], here and on other nodes.
+//!
+//! Each partition has one slice in progress while the reader works on the previous one. Slices run
+//! on a pool with one thread per processor, and never on an event loop. A slice is bounded in time,
+//! so that concurrent scans take turns.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+use crossbeam::channel::{Sender, unbounded};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
+
+use super::super::leader::gone;
+use super::{ClusterStore, Fetch, Quota};
+use crate::protocol::{Page, RunSlice, SnapshotScan, call};
+use kernel_base::error::Result;
+use kernel_base::pushdown::{Pace, Pushdown, Request, RowBatch, Slice, Slices};
+use kernel_replication::gateway::Source;
+use kernel_sql::exec::pushdown::{Input, Limits, run_slice};
+use kernel_storage::StateSnapshot;
+
+const SLICE_TIME: Duration = Duration::from_millis(100);
+const SLICE_ROWS_MAX: u32 = 1 << 20;
+/// The first slice of a small table costs less than handing it to another thread.
+const INLINE_ROWS_MAX: u32 = 1024;
+const GROWING_ROWS_FIRST: u32 = 128;
+const GROWTH: u32 = 8;
+/// The output of the slices of all partitions together, and the bounds for one of them.
+const ROUND_BYTES: usize = 32 << 20;
+const OUTPUT_BYTES_MIN: usize = 64 << 10;
+const OUTPUT_BYTES_MAX: usize = 1 << 20;
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// The queue holds at most one job for each partition of each scan.
+static POOL: LazyLock<Sender<Job>> = LazyLock::new(|| {
+    let (jobs, queue) = unbounded::<Job>();
+    for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+        let queue = queue.clone();
+        let thread = std::thread::Builder::new().name("scan".to_string());
+        if let Err(error) = thread.spawn(move || queue.into_iter().for_each(|job| job())) {
+            tracing::warn!("cannot start a scan thread: {error}");
+        }
+    }
+    jobs
+});
+
+/// Queues a slice of a replica on this node.
+pub(in crate::gateway) fn spawn_slice(
+    state: Arc<dyn StateSnapshot>,
+    slice: RunSlice,
+    cancel: Arc<AtomicBool>,
+) -> oneshot::Receiver<Result<Page>> {
+    let (reply, response) = oneshot::channel();
+    // If the pool has no thread, the job is dropped and the receiver sees that.
+    let _ = POOL.send(Box::new(move || {
+        if !reply.is_closed() {
+            let _ = reply.send(run(&*state, slice, cancel));
+        }
+    }));
+    response
+}
+
+fn run(state: &dyn StateSnapshot, slice: RunSlice, cancel: Arc<AtomicBool>) -> Result<Page> {
+    let scan = slice.scan.unwrap_or_default();
+    let limits = Limits {
+        rows: scan.limit.clamp(1, SLICE_ROWS_MAX) as usize,
+        output_bytes: (slice.output_bytes as usize).min(OUTPUT_BYTES_MAX),
+    };
+    let mut input = Replica {
+        state,
+        scan: &scan,
+        due: None,
+    };
+    let done = run_slice(&slice.fragment, &scan.from, limits, &mut input, cancel)?;
+    Ok(Page {
+        output: done.output,
+        scanned: done.scanned,
+        resume: done.resume,
+        ..Page::default()
+    })
+}
+
+struct Replica<'a> {
+    state: &'a dyn StateSnapshot,
+    scan: &'a SnapshotScan,
+    /// Counted from the first batch on, so that a slow start does not use up the slice.
+    due: Option<Instant>,
+}
+
+impl Input for Replica<'_> {
+    fn read(&mut self, from: &[u8], limit: usize, batch: &mut RowBatch) -> Result<Option<Vec<u8>>> {
+        let resume = self
+            .state
+            .scan_batch(from, &self.scan.to, limit, self.scan.ts, batch);
+        self.due.get_or_insert_with(|| Instant::now() + SLICE_TIME);
+        resume
+    }
+
+    fn is_due(&self) -> bool {
+        self.due.is_some_and(|due| Instant::now() >= due)
+    }
+}
+
+enum Next {
+    Inline(Arc<dyn StateSnapshot>),
+    Running(oneshot::Receiver<Result<Page>>),
+    End,
+}
+
+/// The slices of one partition. Dropping it abandons the slice in progress.
+struct Partition {
+    source: Source,
+    /// The next slice, without its range.
+    slice: RunSlice,
+    scan: SnapshotScan,
+    pace: Pace,
+    next: Next,
+    fetches: UnboundedSender<Fetch>,
+    cancel: Arc<AtomicBool>,
+    quota: Arc<Quota>,
+}
+
+impl Partition {
+    fn request(&self) -> RunSlice {
+        RunSlice {
+            scan: Some(self.scan.clone()),
+            ..self.slice.clone()
+        }
+    }
+
+    fn start_slice(&mut self) -> Result<()> {
+        let cancel = Arc::clone(&self.cancel);
+        self.next = match &self.source {
+            Source::Here(state) if self.scan.limit <= INLINE_ROWS_MAX => {
+                Next::Inline(Arc::clone(state))
+            }
+            Source::Here(state) => {
+                Next::Running(spawn_slice(Arc::clone(state), self.request(), cancel))
+            }
+            Source::Node(far) => {
+                self.scan.applied = far.applied;
+                let (reply, response) = oneshot::channel();
+                let (node, body) = (far.node, call::Body::RunSlice(self.request()));
+                let fetch = Fetch {
+                    node,
+                    body,
+                    cancel: Some(cancel),
+                    reply,
+                };
+                self.fetches.send(fetch).map_err(|_| gone())?;
+                Next::Running(response)
+            }
+        };
+        Ok(())
+    }
+}
+
+impl Slices for Partition {
+    fn next(&mut self) -> Result<Option<Slice>> {
+        let page = match std::mem::replace(&mut self.next, Next::End) {
+            Next::Inline(state) => run(&*state, self.request(), Arc::clone(&self.cancel))?,
+            Next::Running(response) => response.blocking_recv().unwrap_or_else(|_| Err(gone()))?,
+            Next::End => return Ok(None),
+        };
+        self.quota.charge(page.scanned)?;
+        if let Some(resume) = &page.resume {
+            self.scan.from = resume.clone();
+            self.scan.limit = match self.pace {
+                Pace::Growing => (self.scan.limit * GROWTH).min(SLICE_ROWS_MAX),
+                Pace::Whole | Pace::Large => SLICE_ROWS_MAX,
+            };
+            self.start_slice()?;
+        }
+        Ok(Some(Slice {
+            output: page.output,
+            scanned: page.scanned,
+            resume: page.resume,
+        }))
+    }
+}
+
+impl Pushdown for ClusterStore {
+    fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        self.check_table(&request.from)?;
+        self.check_cancel()?;
+        let groups: Vec<u32> = match request.slot {
+            Some(slot) => vec![self.placement.group_of(slot)],
+            None => self.sources.keys().copied().collect(),
+        };
+        let output_bytes =
+            (ROUND_BYTES / groups.len().max(1)).clamp(OUTPUT_BYTES_MIN, OUTPUT_BYTES_MAX);
+        let start = |group: u32| {
+            let mut partition = Partition {
+                source: self.source(group)?,
+                slice: RunSlice {
+                    scan: None,
+                    fragment: request.fragment.clone(),
+                    output_bytes: output_bytes as u32,
+                },
+                scan: SnapshotScan {
+                    group,
+                    ts: self.ts,
+                    from: request.from.clone(),
+                    to: request.to.clone(),
+                    limit: match request.pace {
+                        Pace::Growing => GROWING_ROWS_FIRST,
+                        Pace::Whole => INLINE_ROWS_MAX,
+                        Pace::Large => SLICE_ROWS_MAX,
+                    },
+                    ..SnapshotScan::default()
+                },
+                pace: request.pace,
+                next: Next::End,
+                fetches: self.fetches.clone(),
+                cancel: Arc::clone(&self.cancel),
+                quota: Arc::clone(&self.quota),
+            };
+            partition.start_slice()?;
+            Ok(Box::new(partition) as Box<dyn Slices>)
+        };
+        groups.into_iter().map(start).collect()
+    }
+}

@@ -1,0 +1,292 @@
+//! GROUP BY at the gateway: merges the partial groups of all slices.
+
+use bytes::Bytes;
+
+use super::fragment::{Fragment, Groups, Join, Output, Reader};
+use super::key_index::KeyIndex;
+use super::partial::{Call, merge_state};
+use super::rows::{filter, is_enabled};
+use super::{broadcast, expr, malformed, plan};
+use crate::aggregate::State;
+use crate::codec::value;
+use crate::exec::query::Sink;
+use crate::exec::spill::{Sorted, Sorter};
+use crate::exec::{ExecCtx, Frame};
+use crate::explain::Operator;
+use crate::plan::{AggregateCall, Expr, Grouping, RangeAccess, Step};
+use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::Pace;
+
+/// The memory of a group beside its keys and states.
+const GROUP_OVERHEAD_BYTES: usize = 96;
+
+/// Passes the keys and results of each group to `sink`. Returns false, before any group, if the
+/// grouping cannot be pushed down.
+pub fn groups(
+    steps: &[Step],
+    grouping: &Grouping,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut Sink<'_>,
+) -> Result<bool> {
+    if ctx.store.pushdown().is_none() {
+        return Ok(false);
+    }
+    let Some(range) = plan::aggregated(steps, grouping).filter(|range| is_enabled(range, ctx))
+    else {
+        return Ok(false);
+    };
+    let Some(mut pushed) = bind(grouping, frame, ctx) else {
+        return Ok(false);
+    };
+    let Some(scan) = choose_scan(steps, range, &mut pushed.joins, frame, ctx)? else {
+        return Ok(false);
+    };
+    // The first step has no join that would apply its conditions.
+    let conditions: Vec<&Expr> = match std::ptr::eq(scan.0, &steps[0]) {
+        true => scan.0.on.iter().collect(),
+        false => Vec::new(),
+    };
+    let Some(filter) = filter(&conditions, frame, ctx) else {
+        return Ok(false);
+    };
+    let mut fragment = Fragment::new(scan.0, filter, Output::Groups(pushed), ctx)?;
+    fragment.width = steps.last().map_or(0, |last| last.offset + last.width);
+    let pace = if steps.len() > 1 {
+        Pace::Large
+    } else {
+        Pace::Whole
+    };
+    let mut partitions = fragment.start(scan, pace, frame, ctx)?;
+    ctx.count(&steps[0], Operator::Step, 1, 0);
+    let mut merged = Merged::new(&grouping.calls);
+    // The partitions take turns, so that each always has a slice in progress.
+    while !partitions.is_empty() {
+        for mut partition in std::mem::take(&mut partitions) {
+            if let Some(slice) = partition.next()? {
+                ctx.steps(slice.scanned)?;
+                merged.add_slice(&slice.output, steps, ctx)?;
+                partitions.push(partition);
+            }
+        }
+    }
+    merged
+        .finish(grouping.keys.is_empty(), ctx, sink)
+        .map(|()| true)
+}
+
+fn bind(grouping: &Grouping, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Option<Groups> {
+    let mut bind = |exprs: &[Expr]| -> Option<Vec<Expr>> {
+        exprs.iter().map(|e| expr::bind(e, frame, ctx)).collect()
+    };
+    let keys = bind(&grouping.keys)?;
+    let calls = grouping.calls.iter().map(|call| {
+        Some(Call {
+            aggregate: call.aggregate.clone(),
+            arg: bind(&call.args)?.pop(),
+            filter: bind(call.filter.as_slice())?.pop(),
+        })
+    });
+    let calls = calls.collect::<Option<_>>()?;
+    Some(Groups {
+        joins: Vec::new(),
+        keys,
+        calls,
+    })
+}
+
+/// The step that the partitions scan. The other steps are read into `joins`.
+fn choose_scan<'q>(
+    steps: &'q [Step],
+    range: &'q RangeAccess,
+    joins: &mut Vec<Join>,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Option<(&'q Step, &'q RangeAccess)>> {
+    let first = (&steps[0], range);
+    if steps.len() == 1 || broadcast::is_large(first, frame, ctx)? {
+        for step in &steps[1..] {
+            match broadcast::join(step, None, frame, ctx)? {
+                Some(join) => joins.push(join),
+                None => break,
+            }
+        }
+        if joins.len() == steps.len() - 1 {
+            return Ok(Some(first));
+        }
+    }
+    if let Some(range) = plan::swapped(steps)
+        && broadcast::is_large((&steps[1], range), frame, ctx)?
+        && let Some(join) = broadcast::join(&steps[1], Some(&steps[0]), frame, ctx)?
+    {
+        joins.push(join);
+        return Ok(Some((&steps[1], range)));
+    }
+    Ok(None)
+}
+
+/// A group of one slice.
+struct Part<'a> {
+    buffer: &'a Bytes,
+    first: &'a [u8],
+    keys: &'a [u8],
+    states: &'a [u8],
+}
+
+impl<'a> Part<'a> {
+    fn take(buffer: &'a Bytes, reader: &mut Reader<'a>) -> Result<Self> {
+        let mut next = || reader.bytes().ok_or_else(malformed);
+        Ok(Self {
+            buffer,
+            first: next()?,
+            keys: next()?,
+            states: next()?,
+        })
+    }
+}
+
+#[derive(Default)]
+struct Group {
+    /// The position of its first row, and that row's encoded key values.
+    first: Vec<u8>,
+    keys: Vec<u8>,
+    states: Vec<State>,
+}
+
+impl Group {
+    fn new(calls: &[AggregateCall]) -> Self {
+        let states = calls.iter().map(|call| call.aggregate.start()).collect();
+        Self {
+            states,
+            ..Self::default()
+        }
+    }
+
+    fn add(&mut self, part: &Part<'_>, calls: &[AggregateCall]) -> Result<()> {
+        if self.first.is_empty() || *part.first < *self.first {
+            part.first.clone_into(&mut self.first);
+            part.keys.clone_into(&mut self.keys);
+        }
+        let mut reader = Reader::within(part.buffer, part.states);
+        let mut states = calls.iter().zip(&mut self.states);
+        states.try_for_each(|(call, state)| merge_state(&call.aggregate, state, &mut reader))
+    }
+
+    /// Returns whether `sink` wants more groups.
+    fn emit(
+        self,
+        calls: &[AggregateCall],
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut Sink<'_>,
+    ) -> Result<bool> {
+        ctx.step()?;
+        let mut row = Reader::new(&self.keys.into())
+            .values()
+            .ok_or_else(malformed)?;
+        for (call, state) in calls.iter().zip(self.states) {
+            row.push(call.aggregate.finish(state)?);
+        }
+        sink(ctx, row)
+    }
+}
+
+/// The groups so far. Once memory is full, the parts of further groups are sorted by key.
+struct Merged<'q> {
+    calls: &'q [AggregateCall],
+    index: KeyIndex,
+    groups: Vec<Group>,
+    bytes: u64,
+    overflow: Option<Sorter>,
+}
+
+impl<'q> Merged<'q> {
+    fn new(calls: &'q [AggregateCall]) -> Self {
+        Self {
+            calls,
+            index: KeyIndex::default(),
+            groups: Vec::new(),
+            bytes: 0,
+            overflow: None,
+        }
+    }
+
+    fn add_slice(&mut self, output: &Bytes, steps: &[Step], ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let (mut reader, mut loops) = (Reader::new(output), 0);
+        for step in steps {
+            let rows = reader.number().ok_or_else(malformed)? as u64;
+            ctx.count(
+                step,
+                Operator::Step,
+                std::mem::replace(&mut loops, rows),
+                rows,
+            );
+        }
+        while !reader.rest.is_empty() {
+            let (key, start) = (reader.bytes().ok_or_else(malformed)?, reader.rest);
+            let part = Part::take(output, &mut reader)?;
+            let encoded = &start[..start.len() - reader.rest.len()];
+            if let Some(group) = self.index.get(key) {
+                self.groups[group].add(&part, self.calls)?;
+            } else if self.bytes < ctx.env.budget.result_bytes_max() {
+                let states = self.calls.len() * size_of::<State>();
+                self.bytes += (key.len() + encoded.len() + states + GROUP_OVERHEAD_BYTES) as u64;
+                let group = self.index.insert(key);
+                self.groups.push(Group::new(self.calls));
+                self.groups[group].add(&part, self.calls)?;
+            } else {
+                if self.overflow.is_none() {
+                    self.overflow = Sorter::new(ctx)?;
+                }
+                let full = || Error::new("54000", "GROUP BY needs a temporary file, and has none");
+                self.overflow
+                    .as_mut()
+                    .ok_or_else(full)?
+                    .push(key, encoded, ctx)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `is_total`: there is one group even without rows.
+    fn finish(mut self, is_total: bool, ctx: &mut ExecCtx<'_>, sink: &mut Sink<'_>) -> Result<()> {
+        if is_total && self.groups.is_empty() {
+            self.groups.push(Group::new(self.calls));
+            value::put_all(&mut self.groups[0].keys, &[]);
+        }
+        self.groups.sort_unstable_by(|a, b| a.first.cmp(&b.first));
+        for group in self.groups {
+            if !group.emit(self.calls, ctx, sink)? {
+                return Ok(());
+            }
+        }
+        match self.overflow {
+            Some(sorter) => emit_sorted(sorter.finish()?, self.calls, ctx, sink),
+            None => Ok(()),
+        }
+    }
+}
+
+fn emit_sorted(
+    mut sorted: Sorted,
+    calls: &[AggregateCall],
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut Sink<'_>,
+) -> Result<()> {
+    let (mut key, mut current) = (Vec::new(), None::<Group>);
+    while let Some(record) = sorted.next(ctx)? {
+        if let Some(done) = current.take_if(|_| record.key != key)
+            && !done.emit(calls, ctx, sink)?
+        {
+            return Ok(());
+        }
+        record.key.clone_into(&mut key);
+        let part = Part::take(
+            record.buffer,
+            &mut Reader::within(record.buffer, record.payload),
+        )?;
+        current
+            .get_or_insert_with(|| Group::new(calls))
+            .add(&part, calls)?;
+    }
+    current.map_or(Ok(()), |last| last.emit(calls, ctx, sink).map(drop))
+}

@@ -1,0 +1,274 @@
+//! Pushed scans that return rows: the gateway merges the partitions' results by key.
+
+use std::collections::VecDeque;
+use std::ops::{ControlFlow, Range};
+
+use bytes::Bytes;
+
+use super::fragment::{Column, Fragment, Output, Reader, Top};
+use super::partial::holds;
+use super::{expr, malformed, plan};
+use crate::Value;
+use crate::codec::row;
+use crate::exec::query::{Sink, projected};
+use crate::exec::source::Consumer;
+use crate::exec::spill::Heap;
+use crate::exec::{ExecCtx, Frame};
+use crate::explain::Operator;
+use crate::plan::{Access, Expr, Query, QueryBody, RangeAccess, Step};
+use kernel_base::error::Result;
+use kernel_base::pushdown::{Pace, Slices};
+
+/// With a larger LIMIT, a slice would drop too few rows to pay for sorting them.
+const TOP_ROWS_MAX: usize = 10_000;
+/// While the merge waits for one partition, the others read on until they have this much waiting.
+const WAITING_BYTES_MAX: usize = 64 << 10;
+
+/// Functions read short ranges under one key again and again, and a fragment would not pay.
+pub fn is_enabled(range: &RangeAccess, ctx: &ExecCtx<'_>) -> bool {
+    range.equal.is_empty() || ctx.depth() == 0
+}
+
+/// The filter of a fragment. None if the conditions cannot be bound.
+pub fn filter(
+    conditions: &[&Expr],
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Option<Option<Expr>> {
+    let bound = conditions
+        .iter()
+        .map(|condition| expr::bind(condition, frame, ctx));
+    bound.collect::<Option<_>>().map(Expr::all)
+}
+
+/// Passes the rows of the step's table to `f`. With `filters` it may leave out those that fail the
+/// step's conditions. Returns None, before any row, if the scan cannot be pushed down.
+pub fn table_rows(
+    (step, access): (&Step, &Access),
+    filters: bool,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    f: &mut Consumer<'_>,
+) -> Result<Option<ControlFlow<()>>> {
+    let Some(range) = plan::range(access).filter(|range| is_enabled(range, ctx)) else {
+        return Ok(None);
+    };
+    let conditions = if filters {
+        plan::conditions(step)
+    } else {
+        Vec::new()
+    };
+    if !plan::is_worthwhile(range, &conditions) {
+        return Ok(None);
+    }
+    let Some(filter) = filter(&conditions, frame, ctx) else {
+        return Ok(None);
+    };
+    let fragment = Fragment::new(step, filter, Output::Rows, ctx)?;
+    let partitions = fragment.start((step, range), Pace::Growing, frame, ctx)?;
+    merge(&fragment, step.offset, partitions, ctx, f).map(Some)
+}
+
+/// Passes projected rows of a sorted query to `sink`, among which are its first `count`. Returns
+/// false, before any row, if the query cannot be pushed down.
+pub fn top_rows(
+    query: &Query,
+    count: usize,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut Sink<'_>,
+) -> Result<bool> {
+    let scan =
+        plan::top(query).filter(|(_, range)| count <= TOP_ROWS_MAX && is_enabled(range, ctx));
+    let (
+        Some((step, range)),
+        QueryBody::Select {
+            project,
+            filter: gate,
+            ..
+        },
+    ) = (scan, &query.body)
+    else {
+        return Ok(false);
+    };
+    let conditions: Vec<&Expr> = step.on.iter().collect();
+    let top = bind_top(query, project, count, frame, ctx);
+    let Some((filter, top)) = filter(&conditions, frame, ctx).zip(top) else {
+        return Ok(false);
+    };
+    if !holds(gate.as_ref(), frame, ctx)? {
+        return Ok(true);
+    }
+    let fragment = Fragment::new(step, filter, Output::Top(top), ctx)?;
+    let partitions = fragment.start((step, range), Pace::Whole, frame, ctx)?;
+    ctx.count(step, Operator::Step, 1, 0);
+    let mut row = Vec::new();
+    let _ = merge(&fragment, 0, partitions, ctx, &mut |ctx, fill| {
+        row.clear();
+        fill(&mut row)?;
+        if holds(step.on.as_ref(), &frame.with_row(&row), ctx)? {
+            ctx.count(step, Operator::Step, 0, 1);
+            let made = projected(query, &row, frame, ctx)?;
+            sink(ctx, made)?;
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(true)
+}
+
+fn bind_top(
+    query: &Query,
+    project: &[Expr],
+    count: usize,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Option<Top> {
+    let (mut keys, mut checks) = (Vec::new(), Vec::new());
+    for key in &query.sort {
+        keys.push((
+            expr::bind(&project[key.column], frame, ctx)?,
+            key.desc,
+            key.nulls_first,
+        ));
+    }
+    for (place, e) in plan::early_columns(query, project) {
+        if !matches!(e, Expr::Column(_)) && query.sort.iter().all(|key| key.column != place) {
+            checks.push(expr::bind(e, frame, ctx)?);
+        }
+    }
+    Some(Top {
+        count,
+        keys,
+        checks,
+    })
+}
+
+/// The rows of one partition.
+struct Cursor {
+    /// None after the last slice.
+    slices: Option<Box<dyn Slices>>,
+    waiting: VecDeque<Bytes>,
+    output: Bytes,
+    /// The current row, in `output`.
+    key: Range<usize>,
+    fields: Range<usize>,
+}
+
+impl Cursor {
+    fn fetch(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let Some(slices) = &mut self.slices else {
+            return Ok(());
+        };
+        match slices.next()? {
+            Some(slice) => {
+                ctx.steps(slice.scanned)?;
+                self.waiting
+                    .extend(Some(slice.output).filter(|output| !output.is_empty()));
+            }
+            None => self.slices = None,
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn take_row(&mut self) -> Option<()> {
+        let mut reader = Reader::within(&self.output, &self.output[self.fields.end..]);
+        for part in [&mut self.key, &mut self.fields] {
+            let length = reader.bytes()?.len();
+            let end = self.output.len() - reader.rest.len();
+            *part = end - length..end;
+        }
+        Some(())
+    }
+
+    #[inline]
+    fn decode(&self, columns: &[Column], row: &mut [Value], offset: usize) -> Result<()> {
+        let mut rest = &self.output[self.fields.clone()];
+        for column in columns {
+            row[column.place - offset] = match rest.is_empty() {
+                true => column.missing.clone(),
+                false => row::decode_column(&self.output, &mut rest, column.data_type)?,
+            };
+        }
+        Ok(())
+    }
+}
+
+/// Moves one cursor to its next row. False at its end.
+#[inline]
+fn advance(cursors: &mut [Cursor], index: usize, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    if cursors[index].fields.end == cursors[index].output.len() {
+        let Some(output) = next_output(cursors, index, ctx)? else {
+            return Ok(false);
+        };
+        (cursors[index].output, cursors[index].fields) = (output, 0..0);
+    }
+    cursors[index]
+        .take_row()
+        .ok_or_else(malformed)
+        .map(|()| true)
+}
+
+fn next_output(
+    cursors: &mut [Cursor],
+    index: usize,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Option<Bytes>> {
+    if cursors[index].waiting.is_empty() {
+        cursors[index].fetch(ctx)?;
+    }
+    // After an empty slice all partitions read on, or a selective filter would run in one at a time.
+    while cursors[index].waiting.is_empty() && cursors[index].slices.is_some() {
+        for cursor in cursors.iter_mut() {
+            if cursor.waiting.iter().map(Bytes::len).sum::<usize>() < WAITING_BYTES_MAX {
+                cursor.fetch(ctx)?;
+            }
+        }
+    }
+    Ok(cursors[index].waiting.pop_front())
+}
+
+#[inline]
+fn is_less(cursors: &[Cursor], a: usize, b: usize) -> bool {
+    let key = |index: usize| &cursors[index].output[cursors[index].key.clone()];
+    key(a) < key(b)
+}
+
+/// `offset` is the first place of the table's columns.
+fn merge(
+    fragment: &Fragment,
+    offset: usize,
+    partitions: Vec<Box<dyn Slices>>,
+    ctx: &mut ExecCtx<'_>,
+    f: &mut Consumer<'_>,
+) -> Result<ControlFlow<()>> {
+    let cursor = |slices| Cursor {
+        slices: Some(slices),
+        waiting: VecDeque::new(),
+        output: Bytes::new(),
+        key: 0..0,
+        fields: 0..0,
+    };
+    let mut cursors: Vec<Cursor> = partitions.into_iter().map(cursor).collect();
+    let mut filled = Vec::with_capacity(cursors.len());
+    for index in 0..cursors.len() {
+        if advance(&mut cursors, index, ctx)? {
+            filled.push(index);
+        }
+    }
+    let mut heap = Heap::new(filled, |a, b| is_less(&cursors, a, b));
+    while let Some(first) = heap.first() {
+        ctx.step()?;
+        let flow = f(ctx, &|row| {
+            let start = row.len();
+            row.resize_with(start + fragment.width - offset, || Value::Null);
+            cursors[first].decode(&fragment.columns, &mut row[start..], offset)
+        })?;
+        if flow.is_break() {
+            return Ok(flow);
+        }
+        let has_more = advance(&mut cursors, first, ctx)?;
+        heap.advanced(has_more, |a, b| is_less(&cursors, a, b));
+    }
+    Ok(ControlFlow::Continue(()))
+}

@@ -1,0 +1,124 @@
+//! Long scans at a timestamp, which copy rows into one buffer and allocate nothing per row.
+//!
+//! As in `past.rs`, the current rows are read first and the history last, and the lock of the
+//! recent changes is held for short pieces only.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::RocksState;
+use super::keys::{be_u64, rocks_error};
+use super::past::AsOf;
+use super::rows::page_bounds;
+use crate::gaps::successor;
+use crate::state::{Versioned, snapshot_too_old};
+use kernel_base::error::Result;
+use kernel_base::pushdown::RowBatch;
+
+/// Keys visited under one lock of the recent changes.
+const PIECE_KEYS: usize = if cfg!(test) { 3 } else { 2048 };
+/// A batch ends with the row that exceeds this size.
+const BATCH_BYTES: usize = if cfg!(test) { 200 } else { 1 << 20 };
+
+impl RocksState {
+    /// See `StateSnapshot::scan_batch`.
+    pub(super) fn read_batch(
+        &self,
+        (from, to): (&[u8], &[u8]),
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        batch.clear();
+        snapshot_too_old(ts, self.history_start())?;
+        let (mut resume, mut left) = (Some(from.to_vec()), limit);
+        while left > 0
+            && batch.bytes() < BATCH_BYTES
+            && let Some(start) = &resume
+        {
+            let keys = left.min(PIECE_KEYS);
+            resume = self.add_piece((start, to), keys, ts, batch)?;
+            left -= keys;
+        }
+        let end = resume.clone().unwrap_or_else(|| to.to_vec());
+        let as_of = AsOf::new(from, &end, ts, false, limit).within(BATCH_BYTES);
+        let (past, last) = self.replaced(as_of)?;
+        if !past.is_empty() {
+            merge(batch, &past, last.as_deref());
+        }
+        Ok(last.map(|last| successor(&last)).or(resume))
+    }
+
+    /// Visits at most `keys` keys, and appends the current rows that were there at `ts`. Returns the
+    /// key to resume at.
+    fn add_piece(
+        &self,
+        (from, to): (&[u8], &[u8]),
+        keys: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        if from >= to {
+            return Ok(None);
+        }
+        // The lock comes first: the iterator then sees what a flush takes out of the recent changes.
+        let recent = self.read_recent();
+        let bounds = page_bounds(&recent, (from, to), false, keys, ts);
+        let mut stored = self.db.raw_iterator_opt(bounds);
+        stored.seek_to_first();
+        let mut slots = recent.range(from, to);
+        let (mut slot, mut left) = (slots.next(), keys);
+        loop {
+            let head = stored.item().map(|(key, row)| (&key[1..], row));
+            let (order, key) = match (head, slot) {
+                (Some((key, _)), None) => (Ordering::Less, key),
+                (Some((key, _)), Some((newer, _))) => match key.cmp(newer) {
+                    Ordering::Less => (Ordering::Less, key),
+                    order => (order, &newer[..]),
+                },
+                (None, Some((newer, _))) => (Ordering::Greater, &newer[..]),
+                (None, None) => return stored.status().map(|()| None).map_err(rocks_error),
+            };
+            if order.is_ge() {
+                let row = slot.and_then(|(_, slot)| slot.row.as_ref());
+                if let Some(row) = row.filter(|row| row.ts <= ts) {
+                    batch.push(key, &row.value);
+                }
+                slot = slots.next();
+            } else if let Some((_, row)) = head
+                && be_u64(row, 0)? <= ts
+            {
+                batch.push(key, &row[8..]);
+            }
+            left -= 1;
+            if left == 0 || batch.bytes() >= BATCH_BYTES {
+                stored.status().map_err(rocks_error)?;
+                return Ok(Some(successor(key)));
+            }
+            if order.is_le() {
+                stored.next();
+            }
+        }
+    }
+}
+
+/// Adds old versions to a batch, and cuts the batch after `last`.
+fn merge(batch: &mut RowBatch, past: &BTreeMap<Bytes, Versioned>, last: Option<&[u8]>) {
+    let current = std::mem::take(batch);
+    let mut past = past.iter().peekable();
+    for (key, value) in current.rows() {
+        if last.is_some_and(|last| key > last) {
+            break;
+        }
+        // A version that ended during the read is in both.
+        while let Some((old, row)) = past.next_if(|(old, _)| old[..] <= *key) {
+            if old[..] < *key {
+                batch.push(old, &row.value);
+            }
+        }
+        batch.push(key, value);
+    }
+    past.for_each(|(old, row)| batch.push(old, &row.value));
+}
