@@ -4,6 +4,7 @@
 //! tables hold what was acknowledged. It measures; it never judges speed.
 
 mod compute;
+pub mod analytics;
 pub mod fdatasync;
 pub mod files;
 pub mod load;

@@ -293,7 +293,7 @@ impl Target {
         }
     }
 
-    async fn connect(&self) -> anyhow::Result<Connected> {
+    pub(crate) async fn connect(&self) -> anyhow::Result<Connected> {
         // Any node will do: the first may be down or paused.
         let transport = Transport::selected()?;
         let attempts = self.urls.iter().map(|url| transport.connect(url));

@@ -323,6 +323,8 @@ pub enum BenchKind {
     Queue,
     /// Computation; an operation is one procedure call that runs a loop and updates one row
     Compute,
+    /// Queries over a large table: a count, a grouping, a join, a top 10 and a window function
+    Analytics,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -408,6 +410,12 @@ pub struct BenchArgs {
     /// them. A million take a few gigabytes.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=100_000_000))]
     pub stored: Option<u32>,
+    /// For analytics: the rows of the large table [default: 1000000]
+    ///
+    /// The tables stay in the schema bench_analytics, and a later run with the same number reuses them.
+    #[arg(long, value_name = "N",
+          value_parser = clap::value_parser!(u32).range(1..=i64::from(::bench::analytics::ROWS_MAX)))]
+    pub rows: Option<u32>,
     /// Connections per node of a database or of etcd [default: 4]
     ///
     /// The workflow benchmark opens one connection per concurrent operation instead, up to 256.

@@ -1,5 +1,7 @@
 //! `dbos bench`: one benchmark on a cluster or on any PostgreSQL.
 
+mod analytics;
+
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
@@ -32,6 +34,9 @@ pub async fn run(args: BenchArgs) -> Result<()> {
         transport.select();
     }
     bench::shorten_slices();
+    let Some(kind) = kind else {
+        return analytics::run(&args).await;
+    };
     // Before a private server is started: it must not be left behind.
     let mut interrupts = Interrupts::listen()?;
     let progress = spinner("starting");
@@ -125,7 +130,23 @@ fn queue(args: &BenchArgs, shape: &str) -> Result<Kind> {
     }))
 }
 
-fn kind(args: &BenchArgs) -> Result<Kind> {
+fn fs(args: &BenchArgs, shape: &str) -> Result<Kind> {
+    let size = args.size.map(|n| n as usize);
+    let most = files::BLOCK_MAX / if shape.contains('x') { files::MIX } else { 1 };
+    if size.is_some_and(|size| size > most) {
+        let why = format!("--size must be from 1 to {most} bytes for the shape {shape}");
+        return Err(Failure::usage(why));
+    }
+    let shape = parsed(shape)?;
+    Ok(Kind::Fs {
+        shape,
+        layout: files::Layout::of(shape, size),
+        cache_bytes: args.cache.unwrap_or(0) as usize,
+    })
+}
+
+/// None for analytics, which is not a load.
+fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
     let one_of = |flag: &str, given: &Option<String>, known: &[&str]| {
         let chosen = given.as_deref().unwrap_or(known[0]);
         match known.contains(&chosen) {
@@ -143,6 +164,7 @@ fn kind(args: &BenchArgs) -> Result<Kind> {
         return Err(Failure::usage("--rate must be above 0"));
     }
     let kind = match args.kind {
+        BenchKind::Analytics => return Ok(None),
         BenchKind::Txn => transfers(args)?,
         BenchKind::Queue => queue(
             args,
@@ -177,23 +199,12 @@ fn kind(args: &BenchArgs) -> Result<Kind> {
         }
         BenchKind::Fs => {
             let shape = one_of("shape", &args.shape, &names(&files::Shape::ALL))?;
-            let size = args.size.map(|n| n as usize);
-            let most = files::BLOCK_MAX / if shape.contains('x') { files::MIX } else { 1 };
-            if size.is_some_and(|size| size > most) {
-                let why = format!("--size must be from 1 to {most} bytes for the shape {shape}");
-                return Err(Failure::usage(why));
-            }
-            let shape = parsed(&shape)?;
-            Kind::Fs {
-                shape,
-                layout: files::Layout::of(shape, size),
-                cache_bytes: args.cache.unwrap_or(0) as usize,
-            }
+            fs(args, &shape)?
         }
     };
     refuse_other_peer(args)?;
-    refuse_without_effect(args, &kind)?;
-    Ok(kind)
+    refuse_without_effect(args, Some(&kind))?;
+    Ok(Some(kind))
 }
 
 /// Each peer does one kind of benchmark.
@@ -219,32 +230,33 @@ fn refuse_other_peer(args: &BenchArgs) -> Result<()> {
 }
 
 /// Who gives an option expects something of it: one that would change nothing is an error.
-fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
+fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
     use files::Shape as File;
     use messages::Shape;
     let round = match kind {
-        Kind::Ipc(spec) => Some(spec.shape),
+        Some(Kind::Ipc(spec)) => Some(spec.shape),
         _ => None,
     };
-    let blocks = matches!(kind, Kind::Fs { shape, .. } if shape.has_blocks());
+    let blocks = matches!(kind, Some(Kind::Fs { shape, .. }) if shape.has_blocks());
     let reads = matches!(
         kind,
-        Kind::Fs {
+        Some(Kind::Fs {
             shape: File::Read | File::Read1x20 | File::Read20x1 | File::SeqRead,
             ..
-        }
+        })
     );
     let (ipc, fs) = (round.is_some(), args.kind == BenchKind::Fs);
     let txn = args.kind == BenchKind::Txn;
     let workflow = args.kind == BenchKind::Workflow;
     let queue = args.kind == BenchKind::Queue;
-    let idle = matches!(kind, Kind::Queue(spec) if spec.shape == queues::Shape::Idle);
+    let idle = matches!(kind, Some(Kind::Queue(spec)) if spec.shape == queues::Shape::Idle);
     let peer = args.target.as_deref().filter(|name| !is_database(name));
     let database = peer.is_none();
     let has_effect = |flag: &str| match flag {
         "policy" | "workers" | "keep-rows" => args.kind == BenchKind::Sched && database,
         "shape" => ipc || fs || workflow || queue,
         "stored" => workflow || (queue && !idle),
+        "rows" => args.kind == BenchKind::Analytics,
         "size" => ipc || blocks || queue,
         "cache" => reads && database,
         "outstanding" => round == Some(Shape::Batch),
@@ -261,6 +273,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
         ("workers", args.workers.is_some()),
         ("keep-rows", args.keep_rows),
         ("shape", args.shape.is_some()),
+        ("rows", args.rows.is_some()),
         ("size", args.size.is_some()),
         ("cache", args.cache.is_some()),
         ("outstanding", args.outstanding.is_some()),
@@ -276,13 +289,15 @@ fn refuse_without_effect(args: &BenchArgs, kind: &Kind) -> Result<()> {
     ];
     for (flag, given) in given {
         if given && !has_effect(flag) {
-            let why = format!("--{flag} has no effect on this benchmark, shape or target");
-            return Err(
-                Failure::usage(why).hint("`dbos bench --help` says which benchmarks take it")
-            );
+            return Err(without_effect(flag));
         }
     }
     Ok(())
+}
+
+fn without_effect(flag: &str) -> Failure {
+    let why = format!("--{flag} has no effect on this benchmark, shape or target");
+    Failure::usage(why).hint("`dbos bench --help` says which benchmarks take it")
 }
 
 fn names<T>(known: &[(&'static str, T)]) -> Vec<&'static str> {
