@@ -4,6 +4,7 @@
 //! on a pool with one thread per processor, and never on an event loop. A slice is bounded in time,
 //! so that concurrent scans take turns.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
@@ -40,7 +41,9 @@ static POOL: LazyLock<Sender<Job>> = LazyLock::new(|| {
     for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
         let queue = queue.clone();
         let thread = std::thread::Builder::new().name("scan".to_string());
-        if let Err(error) = thread.spawn(move || queue.into_iter().for_each(|job| job())) {
+        // A panic fails only its own scan, whose receiver sees the dropped reply.
+        let run = |job: Job| drop(catch_unwind(AssertUnwindSafe(job)));
+        if let Err(error) = thread.spawn(move || queue.into_iter().for_each(run)) {
             tracing::warn!("cannot start a scan thread: {error}");
         }
     }
