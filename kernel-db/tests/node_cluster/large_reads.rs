@@ -33,7 +33,8 @@ async fn what_is_read_may_be_larger_than_what_is_kept() {
     let last = query(&client, "SELECT k FROM t ORDER BY k DESC LIMIT 1").await;
     assert_eq!(last, "39");
     assert_eq!(state(&client, "SELECT v FROM t").await, "54000");
-    assert_eq!(state(&client, "SELECT k FROM t ORDER BY v").await, "54000");
+    // The sort spills to disk.
+    assert_eq!(query(&client, "SELECT k FROM t ORDER BY v DESC").await, "9");
     assert_eq!(
         state(&client, "SELECT repeat(v, 20) FROM t WHERE k = 1").await,
         "54000"

@@ -21,6 +21,7 @@ mod notify;
 mod numbers;
 mod past;
 mod pipeline;
+mod pushdown;
 mod retries;
 mod rollback;
 mod routes;

@@ -94,7 +94,10 @@ fn an_index_without_the_partition_key_fans_out_and_explain_says_so() {
         "{plan}"
     );
     let plan = db.explain("SELECT id FROM task");
-    assert_eq!(plan, "Full Scan on task\nPartitions: all");
+    assert_eq!(
+        plan,
+        "Full Scan on task\n  Pushed Down: 1 of 4 columns\nPartitions: all"
+    );
 }
 
 #[test]

@@ -1,0 +1,112 @@
+//! A query gives the same result with pushdown, without it, and on PostgreSQL.
+
+use tokio_postgres::Client;
+
+use super::{cluster, pushed_down, rows};
+use crate::cluster::{query, state};
+
+async fn load(client: &Client) {
+    for script in include_str!("tables.sql").split("\n\n") {
+        client.batch_execute(script).await.unwrap();
+    }
+    query(client, "SET TimeZone = 'Asia/Tokyo'").await;
+}
+
+/// An explicit transaction reads all rows at the gateway.
+async fn unpushed(client: &Client, sql: &str) -> Result<Vec<String>, String> {
+    query(client, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+    assert_eq!(pushed_down(client, sql).await, "", "{sql}");
+    let result = rows(client, sql).await;
+    query(client, "ROLLBACK").await;
+    result
+}
+
+/// Runs each query of a script on the cluster and on PostgreSQL. `has_room`: an explicit
+/// transaction may read the tables.
+async fn compare(client: &Client, script: &str, has_room: bool) {
+    let server = testkit::postgres(&[]);
+    let postgres = testkit::sql::connect(&server.url()).await;
+    tokio::join!(load(client), load(&postgres));
+    let mut plan = "";
+    for sql in script.lines() {
+        plan = sql.strip_prefix("-- plan: ").unwrap_or(plan);
+        if sql.is_empty() || sql.starts_with("--") {
+            continue;
+        }
+        assert!(pushed_down(client, sql).await.contains(plan), "{sql}");
+        let (mut pushed, mut expected) = tokio::join!(rows(client, sql), rows(&postgres, sql));
+        if has_room {
+            // Even without ORDER BY, the order is the same.
+            assert_eq!(pushed, unpushed(client, sql).await, "{sql}");
+        }
+        if !sql.contains("ORDER BY") {
+            let results = pushed.iter_mut().chain(&mut expected);
+            results.for_each(|rows| rows.sort());
+        }
+        assert_eq!(pushed, expected, "{sql}");
+        // The only intended error is a division by zero.
+        assert!(pushed.err().is_none_or(|code| code == "22012"), "{sql}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn pushed_queries_agree_with_unpushed_ones_and_with_postgresql() {
+    let (_cluster, client) = cluster(|_| {}).await;
+    compare(&client, include_str!("queries.sql"), true).await;
+
+    // Each run of a prepared statement sends its own parameters to the partitions.
+    let count = "SELECT count(*) FROM o WHERE id % 100 < $1";
+    let count = client.prepare(count).await.unwrap();
+    for below in [1_i64, 40, 0] {
+        let row = client.query_one(&count, &[&below]).await.unwrap();
+        assert_eq!(row.get::<_, i64>(0), below * 102);
+    }
+    // A partition reads ahead to row 5000, but its error counts only if the query gets there.
+    let failing = "SELECT id FROM o WHERE 1 / (id - 5000) < 1 ORDER BY id";
+    assert_eq!(query(&client, &format!("{failing} LIMIT 4999")).await, "1");
+    assert_eq!(state(&client, failing).await, "22012");
+    // A volatile function runs at the gateway, once for each row.
+    query(&client, "CREATE SEQUENCE calls").await;
+    let volatile = "SELECT count(*) FROM c WHERE nextval('calls') > 100";
+    assert_eq!(query(&client, volatile).await, "200");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn queries_that_spill_agree_with_postgresql() {
+    let (_cluster, client) = cluster(|config| config.result_bytes_max = 1 << 20).await;
+    compare(&client, include_str!("spills.sql"), false).await;
+    for bounded_by_memory in [
+        "SELECT count(*) FROM (SELECT DISTINCT pad FROM o) t",
+        "SELECT count(*) FROM (SELECT pad FROM o UNION SELECT region FROM c) t",
+        "SELECT max(l) FROM (SELECT lag(pad) OVER (ORDER BY a) l FROM o) t",
+        "SELECT max(m) FROM (SELECT max(pad) OVER (ORDER BY z) m FROM o) t",
+    ] {
+        assert_eq!(state(&client, bounded_by_memory).await, "54000");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn limits_on_rows_and_on_temporary_files_name_their_settings() {
+    let (_cluster, client) = cluster(|config| {
+        config.read_rows_max = 2000;
+        config.result_bytes_max = 1 << 20;
+        config.transaction_bytes_max = config.write_set_bytes_max;
+    })
+    .await;
+    query(&client, "CREATE TABLE t (k int4 PRIMARY KEY)").await;
+    query(&client, "INSERT INTO t SELECT generate_series(1, 3000)").await;
+    for (sql, setting) in [
+        ("SELECT count(*) FROM t WHERE k % 2 = 7", "read_rows_max"),
+        (
+            "SELECT k FROM t WHERE k <= 1000 ORDER BY repeat(md5(k::text), 1000)",
+            "transaction_bytes_max",
+        ),
+    ] {
+        let error = client.simple_query(sql).await.unwrap_err();
+        let error = error.as_db_error().unwrap();
+        assert_eq!(error.code().code(), "54000", "{error}");
+        assert!(error.hint().unwrap().contains(setting), "{error}");
+    }
+    let within = "SELECT count(*) FROM t WHERE k <= 1900";
+    assert_eq!(query(&client, within).await, "1900");
+}
