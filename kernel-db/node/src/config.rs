@@ -144,7 +144,8 @@ settings! {
     /// Bytes that a transaction may write in one log entry and one message. A larger transaction
     /// uses temporary files and commits in several entries.
     write_set_bytes_max: u64 = 16 << 20;
-    /// Bytes that one transaction may write, counting 21 more for each row and index entry.
+    /// Bytes that one transaction may write, counting 21 more for each row and index entry. It
+    /// also bounds each temporary file of a sort, grouping, join or window.
     transaction_bytes_max: u64 = 16 << 30;
     /// Bytes of one statement or protocol message from a client. The default easily holds a block
     /// of the file system.

@@ -1,6 +1,6 @@
 //! Pushdown: filters, projections, top-N and partial aggregates that run inside each partition.
 //!
-//! The gateway turns a scan of a table into a self-contained [`fragment`]. The node that has a
+//! The gateway turns a scan of a table into a self-contained fragment. The node that has a
 //! partition runs the fragment over a slice of its rows at a time ([`run_slice`]), and the gateway
 //! combines the results. A query gives the same rows in the same order with and without pushdown:
 //!
