@@ -17,7 +17,7 @@
 #   make sim-small   minimise the run that finds each injected bug [MUTATION=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       measure the papers' experiments and write a report (docs/performance.md)
+#   make repro       redraw the paper's figures within 30 minutes; FULL=1 adds all sweeps (docs/performance.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes]
 #   make bench       run the micro-benchmarks and the engine benchmark
 #   make bench-compare BASE=rev   compare the micro-benchmarks of the working tree with a revision

@@ -2,6 +2,8 @@
 //!
 //! The same shapes run on the file system of rows and, by system calls, in a folder ([`crate::peers::ext4`]).
 
+mod layout;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::str::FromStr;
@@ -16,6 +18,7 @@ use futures::stream::{self, TryStreamExt};
 use rand::Rng;
 use rand::seq::index::sample;
 
+pub use self::layout::Layout;
 use crate::load::{BySource, Source};
 use crate::removal;
 use crate::run::{Operation, Prepared, expect_equal};
@@ -25,11 +28,11 @@ pub const BLOCK_MAX: usize = 4 << 20;
 /// Files that are made for `delete` at most.
 pub(crate) const DELETED_MAX: u64 = 2_000_000;
 /// `aggregate` adds the sizes of files that have at least so many bytes.
-pub(crate) const AGGREGATE_MIN: u64 = 5000;
+pub(crate) const AGGREGATE_MIN: u64 = 20_000;
+/// The subfolder in which a file system keeps the files of retained layouts.
+pub const RETAINED: &str = "dbos-bench-retained";
 /// Blocks of the mixes' operations.
 pub const MIX: usize = 20;
-/// Bytes of all files whose blocks are written or read at random, roughly: of large blocks there are fewer, but what an operation needs.
-const RANDOM_BYTES_MAX: usize = 64 << 20;
 /// Bytes written at once while files are made.
 const FILL_BYTES: usize = 256 << 10;
 
@@ -93,65 +96,6 @@ impl FromStr for Shape {
     }
 }
 
-/// What is there before the run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Layout {
-    pub users: u64,
-    /// Files of a user.
-    pub files: u64,
-    /// Blocks of a file.
-    pub blocks: u64,
-    /// Bytes of a block.
-    pub block: usize,
-}
-
-impl Layout {
-    /// With the papers' 40 users, and for the mixes their files: a gigabyte. Other files stay small, as they are filled before each run.
-    pub fn of_papers(shape: Shape) -> Self {
-        let mut layout = Self::of(shape, None);
-        match shape {
-            Shape::Write1x20 | Shape::Write20x1 | Shape::Read1x20 | Shape::Read20x1 => {
-                (layout.users, layout.files, layout.blocks) = (40, 100, 128);
-            }
-            // One user's tree.
-            Shape::Aggregate => {}
-            _ => layout.users = 40,
-        }
-        layout
-    }
-
-    /// So much that filling it does not take longer than a short run; with blocks of `size` bytes, if it is given.
-    pub fn of(shape: Shape, size: Option<usize>) -> Self {
-        let (users, mut files, mut blocks, block) = match shape {
-            // Files as long as the papers': of shorter ones 20 blocks are most, and go to the disk nearly in one piece.
-            Shape::Write1x20 | Shape::Read1x20 => (8, 6, 128, 2048),
-            Shape::Write20x1 | Shape::Read20x1 => (8, 24, 32, 2048),
-            Shape::SeqWrite | Shape::SeqRead => (1, 0, 16, 1 << 20),
-            Shape::Aggregate => (10, 100, 0, 4096),
-            _ => (16, 4, 64, 4096),
-        };
-        let block = size.unwrap_or(block);
-        // Of a user.
-        let most = (RANDOM_BYTES_MAX / block.max(1)) as u64 / users;
-        match shape {
-            Shape::Write1x20 | Shape::Read1x20 => {
-                blocks = blocks.min(most).max(MIX as u64);
-                files = files.min(most / blocks).max(1);
-            }
-            Shape::Write20x1 | Shape::Read20x1 | Shape::Write | Shape::Read => {
-                blocks = blocks.min(most / files).max(1);
-            }
-            _ => {}
-        }
-        Self {
-            users,
-            files,
-            blocks,
-            block,
-        }
-    }
-}
-
 /// File and block of each block of one operation.
 pub(crate) fn place(shape: Shape, layout: &Layout) -> Vec<(u64, u64)> {
     let mut rng = rand::rng();
@@ -195,9 +139,9 @@ fn every_place(shape: Shape, layout: &Layout) -> impl Iterator<Item = Vec<(u64, 
     })
 }
 
-/// Size of the `n`-th file of the tree for `aggregate`: 0 to 9,999 bytes.
+/// Size of the `n`-th file of the tree for `aggregate`: 0 to 39,999 bytes.
 pub(crate) fn aggregate_size(n: u64) -> u64 {
-    n * 7919 % 10_000
+    n * 7919 % 40_000
 }
 
 /// What `aggregate` must find among so many files.
@@ -237,7 +181,10 @@ struct Run {
 impl Run {
     async fn new(client: Client, layout: Layout) -> anyhow::Result<Self> {
         let fs = FileSystem::new(client.clone());
-        let name = format!("{}-{}", *OWN, RUNS.fetch_add(1, Ordering::Relaxed));
+        let name = match layout.retained {
+            true => format!("{}-{}", *OWN, layout.key()),
+            false => format!("{}-{}", *OWN, RUNS.fetch_add(1, Ordering::Relaxed)),
+        };
         let mut trees = Vec::new();
         for user in 0..layout.users {
             let user_name = format!("{name}-{user}");
@@ -268,8 +215,16 @@ impl Run {
         Ok(rows[0].get(0))
     }
 
-    /// Removes the users with all that they have.
+    /// Whether an earlier run has made the files.
+    async fn is_filled(&self) -> anyhow::Result<bool> {
+        Ok(self.layout.retained && self.layout.reuses(self.count().await?.try_into()?))
+    }
+
+    /// Removes the users with all that they have, unless the layout retains them.
     async fn remove(&self) -> anyhow::Result<()> {
+        if self.layout.retained {
+            return Ok(());
+        }
         let users = self.trees.iter().enumerate();
         let removals = users.map(|(user, tree)| {
             let name = self.pattern.replace('%', &user.to_string());
@@ -363,6 +318,9 @@ async fn fill_cache(run: &Run, shape: Shape, in_flight: u32) -> anyhow::Result<B
 
 /// Makes the files whose blocks are written or read.
 async fn fill(run: &Run) -> anyhow::Result<()> {
+    if run.is_filled().await? {
+        return Ok(());
+    }
     let layout = run.layout;
     let bytes = layout.block * layout.blocks as usize;
     for tree in &run.trees {
@@ -388,6 +346,9 @@ async fn write_all(tree: &Tree, path: &str, bytes: usize, block: usize) -> anyho
 }
 
 async fn fill_tree(run: &Run) -> anyhow::Result<()> {
+    if run.is_filled().await? {
+        return Ok(());
+    }
     // One user's tree in the papers' query: everything belongs to the first user.
     let tree = run.tree(0);
     for directory in 0..run.layout.users {
@@ -523,11 +484,12 @@ fn check_size(data: &[u8], size: usize) -> Result<(), String> {
 async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Operation> {
     let layout = run.layout;
     let tree = run.tree(0);
-    for stream in 0..in_flight {
+    // A retained layout may have some of the files already.
+    for stream in u32::try_from(run.count().await?)?..in_flight {
         let path = format!("/{stream}");
         tree.create(&path, Kind::Parallel, None).await?;
         let bytes = layout.block * layout.blocks as usize;
-        write_all(&tree, &path, bytes, layout.block).await?;
+        write_all(&tree, &path, bytes, layout.request_bytes()).await?;
     }
     let free: Vec<(u32, u64)> = (0..in_flight).map(|stream| (stream, 0)).collect();
     let free = Rc::new(RefCell::new(free));
@@ -539,11 +501,12 @@ async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Opera
                 return Err("more operations in flight than streams".into());
             };
             let (path, at) = (format!("/{stream}"), (block as usize * layout.block) as i64);
+            let bytes = layout.request_bytes();
             let result = match shape {
-                Shape::SeqRead => read_block(&tree, &path, at, layout.block).await,
-                _ => text(tree.write(&path, at, &vec![n as u8; layout.block]).await),
+                Shape::SeqRead => read_block(&tree, &path, at, bytes).await,
+                _ => text(tree.write(&path, at, &vec![n as u8; bytes]).await),
             };
-            let next = (block + 1) % layout.blocks;
+            let next = (block + layout.request) % layout.blocks;
             free.borrow_mut().push((stream, next));
             result
         })

@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(180);
 const SLOWEST_PER_S: f64 = 2000.0;
 
 /// Runs in which nothing ended are done again with four times the time, up to this.
-const LONGEST: Duration = Duration::from_secs(10);
+pub const LONGEST: Duration = Duration::from_secs(10);
 
 /// What a run gave.
 pub struct Outcome {

@@ -1,8 +1,8 @@
 //! `paper-repro`: measures the experiments of the DBOS papers on this machine, beside what a user would pick instead, and
 //! writes one report. `make repro` runs it; docs/performance.md says how.
 //!
-//! * [`experiments`]: what is measured, one module each. [`runner`] runs their points, each when the processors are [`quiet`], and
-//!   [`record`] keeps what they gave.
+//! * [`figures`]: the default report. [`experiments`]: the further sweeps. [`plan`] says which of them a scale runs.
+//! * [`runner`] runs their points, each when the processors are [`quiet`], and [`record`] keeps what they gave.
 //! * [`systems`]: clusters, PostgreSQL and peers, started when they are needed; [`programs`] keeps what was built at the start.
 //! * [`csv`], [`plot`], [`report`], [`summary`], [`output`]: from records to files; nothing of them measures.
 //! * [`published`]: the committed report, rendered from its CSV files and its [`run_info`].
@@ -15,8 +15,10 @@
 mod action;
 mod csv;
 mod experiments;
+mod figures;
 mod machine;
 mod output;
+mod plan;
 mod plot;
 mod probe;
 mod profile;
@@ -72,7 +74,8 @@ struct Args {
     /// Runs of each point [default: 5; smoke: 1]
     #[arg(long)]
     repeats: Option<u32>,
-    /// Start no new run after this many minutes. Run the same command to resume
+    /// Start no new run after this many minutes. Run the same command to resume [default: 27 for
+    /// the whole default report, otherwise no limit]
     #[arg(long)]
     minutes: Option<u64>,
     /// Results folder [default: target/repro/SCALE]
@@ -81,7 +84,7 @@ struct Args {
     /// First port for the clusters
     #[arg(long, default_value_t = 24_000)]
     port: u16,
-    /// List the experiments
+    /// List the experiments, with their planned minutes
     #[arg(long)]
     list: bool,
     /// Do not measure: write the report from the records in the results folder
@@ -95,6 +98,13 @@ struct Args {
         "scale", "only", "again", "repeats", "minutes", "out", "list", "report", "publish",
     ])]
     render: bool,
+}
+
+impl Args {
+    fn minutes_max(&self) -> Option<u64> {
+        let usual = self.scale == Scale::Default && self.only.is_empty() && self.repeats.is_none();
+        self.minutes.or(usual.then_some(plan::DEFAULT_MINUTES_MAX))
+    }
 }
 
 /// What records of one folder must have in common.
@@ -133,18 +143,15 @@ fn run(args: &Args) -> anyhow::Result<usize> {
         Some(out) => std::path::absolute(out)?,
         None => repository.join("target/repro").join(args.scale.name()),
     };
-    let all = experiments::all(args.scale);
+    let repeats = args.repeats.unwrap_or(args.scale.repeats());
     if args.list {
-        for experiment in &all {
-            println!("{:18} {}", experiment.name, experiment.title);
-        }
+        plan::list(args.scale, repeats);
         return Ok(0);
     }
-    let repeats = args.repeats.unwrap_or(args.scale.repeats());
     if args.report || args.publish {
         return written_again(args, repeats, &out, &repository);
     }
-    let selected = select(all, &args.only)?;
+    let selected = select(args.scale, &args.only)?;
     stop_on_ctrl_c()?;
     std::fs::create_dir_all(&out)?;
     let machine = Machine::look(&out, &repository);
@@ -170,7 +177,7 @@ fn run(args: &Args) -> anyhow::Result<usize> {
     let minutes = |minutes| Instant::now() + Duration::from_secs(minutes * 60);
     let extent = Extent {
         repeats,
-        end: args.minutes.map(minutes),
+        end: args.minutes_max().map(minutes),
         // A smoke test spares the time: it measures nothing.
         apart: args.scale != Scale::Smoke,
         again: args.again,
@@ -207,7 +214,10 @@ fn written_again(
     let origin: Origin = serde_json::from_str(&text).context("reading origin.json")?;
     let journal = Journal::open(&out.join(JOURNAL))?;
     if args.publish {
-        output::check(&experiments::all(args.scale), repeats, &journal.records)?;
+        let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
+        let mut due = plan::all(args.scale);
+        due.retain(|e| plan::includes(args.scale, e.name) || recorded(e.name));
+        output::check(&due, repeats, &journal.records)?;
     }
     let faults = write(args.scale, repeats, &origin.machine, &journal, out)?;
     if args.publish {
@@ -227,6 +237,8 @@ fn points_to_profile<'a>(
         if !runner::missing(experiment, extent.repeats, journal).is_empty() {
             continue;
         }
+        let profiled = figures::find(experiment.name).and_then(|figure| figure.profiled);
+        found.extend(profiled.map(|(series, x)| (experiment, (series.to_string(), x))));
         let results = Results::of(experiment, &journal.records);
         for finding in (experiment.conclude)(&results) {
             if let Some(point) = finding.point {
@@ -245,7 +257,7 @@ fn write(
     journal: &Journal,
     out: &Path,
 ) -> anyhow::Result<usize> {
-    let all = experiments::all(scale);
+    let all = plan::all(scale);
     let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
     let (shown, absent): (Vec<_>, Vec<_>) = all.into_iter().partition(|e| recorded(e.name));
     let results = output::results(&shown, &journal.records);
@@ -257,7 +269,8 @@ fn write(
             missing.push(format!("{} ({left} of {of} runs)", experiment.name));
         }
     }
-    missing.extend(absent.iter().map(|e| e.name.to_string()));
+    let absent = absent.iter().filter(|e| plan::includes(scale, e.name));
+    missing.extend(absent.map(|e| e.name.to_string()));
     let parts = Parts {
         run: &RunInfo::new(
             (scale, repeats),
@@ -282,14 +295,18 @@ fn write(
     Ok(faults.len() + unseen.len())
 }
 
-fn select(mut all: Vec<Experiment>, only: &[String]) -> anyhow::Result<Vec<Experiment>> {
+fn select(scale: Scale, only: &[String]) -> anyhow::Result<Vec<Experiment>> {
+    let mut all = plan::all(scale);
     let known: Vec<&str> = all.iter().map(|e| e.name).collect();
     for name in only {
         if !known.contains(&name.as_str()) {
             bail!("no experiment {name:?}; choose from {}", known.join(", "));
         }
     }
-    all.retain(|e| only.is_empty() || only.iter().any(|name| name == e.name));
+    all.retain(|e| match only {
+        [] => plan::includes(scale, e.name),
+        _ => only.iter().any(|name| name == e.name),
+    });
     Ok(all)
 }
 

@@ -9,7 +9,7 @@ use anyhow::bail;
 use crate::experiments::Experiment;
 use crate::record::{Record, Results, Status};
 use crate::report::{self, Parts};
-use crate::{csv, plot, run_info, summary, verify};
+use crate::{csv, figures, plot, run_info, summary, verify};
 
 pub const REPORT: &str = "report.html";
 pub const SUMMARY: &str = "summary.md";
@@ -20,8 +20,13 @@ pub const TABLES: &str = "csv";
 /// Writes everything; returns what is wrong with the files themselves.
 pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<Vec<String>> {
     let (tables, figures) = (out.join(TABLES), out.join("plots"));
-    fs::create_dir_all(&tables)?;
-    fs::create_dir_all(&figures)?;
+    for folder in [&tables, &figures] {
+        // Files of an earlier commit must not be published with this one's.
+        if folder.exists() {
+            fs::remove_dir_all(folder)?;
+        }
+        fs::create_dir_all(folder)?;
+    }
     for (experiment, results) in parts.experiments.iter().zip(parts.results) {
         let path = tables.join(format!("{}.csv", experiment.name));
         fs::write(path, csv::text(experiment, results))?;
@@ -45,6 +50,10 @@ pub fn render(parts: &Parts<'_>, out: &Path, figures: &Path) -> anyhow::Result<V
             own.push(svg);
         }
         plots.push(own);
+    }
+    for shown in parts.figures() {
+        let svg = plot::panel::svg(&shown.view.panels);
+        fs::write(figures.join(format!("{}.svg", shown.figure.name)), svg)?;
     }
     let page = report::html(parts, &plots);
     fs::write(out.join(REPORT), &page)?;
@@ -88,7 +97,10 @@ pub fn check(experiments: &[Experiment], repeats: u32, records: &[Record]) -> an
             );
         }
     }
-    let missing = records.iter().filter_map(|record| match &record.status {
+    let needed = records
+        .iter()
+        .filter(|r| !figures::is_optional(&r.experiment));
+    let missing = needed.filter_map(|record| match &record.status {
         Status::NotInstalled(why) => Some(format!("{} ({why})", record.series)),
         _ => None,
     });

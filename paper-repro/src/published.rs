@@ -8,11 +8,11 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 
-use crate::experiments::{self, Experiment};
+use crate::experiments::Experiment;
 use crate::record::Results;
 use crate::report::Parts;
 use crate::run_info::{self, RunInfo};
-use crate::{csv, output, summary};
+use crate::{csv, output, plan, summary};
 
 /// Relative to the repository.
 pub const FOLDER: &str = "docs/report";
@@ -37,7 +37,7 @@ impl Data {
         let path = folder.join(run_info::FILE);
         let run: RunInfo = serde_json::from_str(&read(&path)?)
             .with_context(|| format!("cannot parse {}", path.display()))?;
-        let all = experiments::all(run.scale).into_iter();
+        let all = plan::all(run.scale).into_iter();
         let (experiments, absent): (Vec<_>, Vec<_>) =
             all.partition(|e| run.usage(e.name).is_some());
         let mut records = Vec::new();
@@ -47,9 +47,10 @@ impl Data {
             records.extend(parsed.with_context(|| format!("cannot parse {}", path.display()))?);
         }
         output::check(&experiments, run.repeats, &records)?;
+        let absent = absent.iter().filter(|e| plan::includes(run.scale, e.name));
         Ok(Self {
             results: output::results(&experiments, &records),
-            missing: absent.iter().map(|e| e.name.to_string()).collect(),
+            missing: absent.map(|e| e.name.to_string()).collect(),
             run,
             experiments,
         })
@@ -127,7 +128,7 @@ fn between_marks(text: &str, table: &str) -> anyhow::Result<String> {
 mod tests {
     use super::*;
 
-    const HEADLINES_MAX: usize = 8;
+    const README_LINES_MAX: usize = 40;
     const STALE: &str = "differs from the committed data: run `paper-repro --render`";
 
     fn repository() -> &'static Path {
@@ -144,9 +145,7 @@ mod tests {
         assert!(rendered == readme, "the README's table {STALE}");
         let committed = read(&folder.join(output::SUMMARY)).unwrap();
         assert!(summary::whole(&parts) == committed, "summary.md {STALE}");
-        let findings = parts.findings();
-        let headlines = findings.iter().filter(|(_, f)| f.headline.is_some());
-        assert!((1..=HEADLINES_MAX).contains(&headlines.count()));
+        assert!(summary::headlines(&parts).lines().count() <= README_LINES_MAX);
     }
 
     #[test]

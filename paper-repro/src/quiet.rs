@@ -10,14 +10,28 @@ const STEP: Duration = Duration::from_millis(50);
 /// So many quiet steps one after the other: what a node still writes pauses for shorter.
 const STEPS: u32 = 4;
 const LONGEST: Duration = Duration::from_secs(10);
+/// The figures must end within a fixed time.
+const LONGEST_FOR_FIGURES: Duration = Duration::from_secs(2);
 
 pub struct Quiet {
     longest: Duration,
+    limit: Duration,
 }
 
 impl Quiet {
     pub fn new() -> Self {
-        Self { longest: LONGEST }
+        Self::within(LONGEST)
+    }
+
+    pub fn for_figures() -> Self {
+        Self::within(LONGEST_FOR_FIGURES)
+    }
+
+    fn within(limit: Duration) -> Self {
+        Self {
+            longest: limit,
+            limit,
+        }
     }
 
     /// Goes on at last: a machine that others keep busy is waited for half as long each time.
@@ -35,7 +49,7 @@ impl Quiet {
                 return;
             }
         }
-        self.longest = LONGEST;
+        self.longest = self.limit;
     }
 }
 

@@ -167,6 +167,41 @@ pub struct Spread {
     pub slow_disk: bool,
 }
 
+impl Spread {
+    /// `None` without values.
+    pub fn of(mut values: Vec<f64>) -> Option<Self> {
+        values.sort_by(f64::total_cmp);
+        Some(Self {
+            min: *values.first()?,
+            max: *values.last()?,
+            runs: values.len(),
+            median: middle(values.into_iter()),
+            slow_disk: false,
+        })
+    }
+
+    /// A single value.
+    pub fn exactly(value: f64) -> Self {
+        Self {
+            median: value,
+            min: value,
+            max: value,
+            runs: 1,
+            slow_disk: false,
+        }
+    }
+
+    /// In another unit. `factor` is positive.
+    pub fn times(self, factor: f64) -> Self {
+        Self {
+            median: self.median * factor,
+            min: self.min * factor,
+            max: self.max * factor,
+            ..self
+        }
+    }
+}
+
 /// All records of one experiment.
 #[derive(Default)]
 pub struct Results {
@@ -176,6 +211,8 @@ pub struct Results {
     pub before: Vec<Record>,
     /// What their values count.
     pub unit: &'static str,
+    /// Runs on a slow disk count too. A figure needs both runs of each pair.
+    pub keeps_slow: bool,
 }
 
 impl Results {
@@ -183,6 +220,7 @@ impl Results {
         let own = all.iter().filter(|r| r.experiment == experiment.name);
         let mut results = Self {
             unit: experiment.unit,
+            keeps_slow: experiment.is_figure(),
             ..Self::default()
         };
         for record in own {
@@ -235,6 +273,9 @@ impl Results {
     pub fn counting(&self, series: &str) -> Vec<&Record> {
         let ok = |r: &&Record| r.series == series && r.status == Status::Ok;
         let all: Vec<&Record> = self.records.iter().filter(ok).collect();
+        if self.keeps_slow {
+            return all;
+        }
         let kept =
             |r: &&&Record| !r.slow_disk() || !all.iter().any(|o| o.x == r.x && !o.slow_disk());
         all.iter().filter(kept).copied().collect()

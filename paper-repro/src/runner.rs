@@ -53,7 +53,6 @@ pub fn run(
     systems: &mut Systems,
     out: &Path,
 ) -> anyhow::Result<()> {
-    let mut quiet = Quiet::new();
     let histograms = out.join(HISTOGRAMS);
     std::fs::create_dir_all(&histograms)?;
     let todo: Vec<Vec<(u32, &Point)>> = experiments
@@ -72,6 +71,10 @@ pub fn run(
             let (at, of, runs) = (number + 1, experiments.len(), todo.len());
             eprintln!("{at}/{of} {}: {runs} runs", experiment.name);
         });
+        let mut quiet = match experiment.is_figure() {
+            true => Quiet::for_figures(),
+            false => Quiet::new(),
+        };
         let mut todo = VecDeque::from(todo);
         while let Some((repeat, point)) = todo.pop_front() {
             go_on(extent)?;

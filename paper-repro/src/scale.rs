@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 pub enum Scale {
     /// One short run of a few points. Tests this program and says nothing about speed
     Smoke,
-    /// Five runs of selected points of the papers' sweeps. About 90 minutes on two cores
+    /// The figures, with five runs of each point. At most 30 minutes on two cores
     Default,
-    /// The papers' sweeps and sizes in runs of 15 s. About a day and 40 GB of disk. `fs-clients`,
+    /// The figures in longer runs, and all sweeps in runs of 15 s. About a day and 40 GB of disk. `fs-clients`,
     /// `fs-sizes` and `fs-parallel` use smaller files, and `ipc-batch-sizes` only n = 20
     Full,
 }

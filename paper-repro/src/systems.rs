@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use bench::Target;
 use bench::peers::NotInstalled;
 use dbos_client::launcher::{Launcher, node_url};
-use dbos_client::local_postgres;
+use dbos_client::{Transport, local_postgres};
 
 use crate::programs::Programs;
 
@@ -17,6 +17,9 @@ const UP_MAX: usize = 9;
 /// Ports tried for a cluster.
 const PORTS_TRIED: u16 = 40;
 const PORT_STEP: u16 = 10;
+/// The mount point of [`System::Mount`], in the systems' folder.
+const MOUNT: &str = "mount";
+const FUSE_DEVICE: &str = "/dev/fuse";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Durability {
@@ -43,9 +46,13 @@ pub enum System {
         replicas: u32,
         durability: Durability,
     },
+    /// System calls with fsync, on the mounted file system of one durable node.
+    Mount,
     Postgres,
     /// By its name in [`bench::PEERS`].
     Peer(&'static str),
+    /// The same over TCP. A peer keeps the transport that was selected when it started.
+    TcpPeer(&'static str),
     /// System calls in a folder of the clusters' file system.
     Ext4 {
         fsync: bool,
@@ -104,6 +111,7 @@ impl System {
             Self::Cluster {
                 nodes, durability, ..
             } => format!("{nodes} nodes, {}", durability.name()),
+            Self::Mount => "mount".into(),
             Self::Postgres => "PostgreSQL".into(),
             Self::Peer("etcd") => "etcd, 3 nodes".into(),
             Self::Peer("slurm") => "Slurm".into(),
@@ -113,6 +121,7 @@ impl System {
             Self::Peer("redis") => "Redis streams".into(),
             Self::Peer("nats") => "NATS".into(),
             Self::Peer(name) => (*name).to_string(),
+            Self::TcpPeer(name) => format!("{}, TCP", Self::Peer(name).name()),
             Self::Ext4 { fsync: true } => "ext4, fsync".into(),
             Self::Ext4 { fsync: false } => "ext4, no fsync".into(),
             Self::Bindfs { fsync: true } => "bindfs, fsync".into(),
@@ -131,7 +140,13 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    fn start(systems: &Systems, system: &System) -> anyhow::Result<Self> {
+    /// `variant` distinguishes clusters of the same shape, and `more` are its further flags.
+    fn start(
+        systems: &Systems,
+        system: &System,
+        variant: &str,
+        more: &[&str],
+    ) -> anyhow::Result<Self> {
         let System::Cluster {
             nodes,
             partitions,
@@ -145,7 +160,7 @@ impl Cluster {
         let kind = if partitions.is_some() { "swept" } else { "c" };
         let partitions = partitions.unwrap_or(systems.partitions);
         let name = format!(
-            "{kind}{nodes}-{partitions}-{replicas}-{}",
+            "{variant}{kind}{nodes}-{partitions}-{replicas}-{}",
             durability.name()
         );
         let flags = [
@@ -162,7 +177,7 @@ impl Cluster {
         ];
         let launcher = Launcher::new(&systems.programs.dbos, &systems.folder);
         let ports = (0..PORTS_TRIED).map(|attempt| systems.port + attempt * PORT_STEP);
-        let port = launcher.up(&flags, ports)?;
+        let port = launcher.up(&[&flags, more].concat(), ports)?;
         Ok(Self {
             launcher,
             home: systems.folder.clone(),
@@ -174,6 +189,11 @@ impl Cluster {
     /// Runs `dbos` on this cluster's home; a failure is an error with what it said.
     fn dbos(&self, args: &[&str]) -> anyhow::Result<String> {
         Ok(self.launcher.run(args)?)
+    }
+
+    /// `dbos COMMAND --name CLUSTER ARGUMENTS`.
+    pub fn run(&self, command: &[&str], arguments: &[&str]) -> anyhow::Result<String> {
+        self.dbos(&[command, &["--name", &self.name], arguments].concat())
     }
 
     /// `dbos cluster VERB NODE`.
@@ -218,6 +238,38 @@ impl Cluster {
         Ok(Worker(command.spawn().context("starting a worker")?))
     }
 
+    /// A `dbos worker` process that runs jobs.
+    pub fn job_worker(&self, pool: &str, cpus: u32) -> anyhow::Result<Worker> {
+        let mut command = self.launcher.command(&["worker", "--name", &self.name]);
+        command
+            .args(["--pool", pool, "--cpus", &cpus.to_string()])
+            .stdin(Stdio::null());
+        command.stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(Worker(command.spawn().context("starting a worker")?))
+    }
+
+    /// Mounts the default user's tree. [`NotInstalled`] if this user cannot mount.
+    fn mount(&self, point: &Path) -> anyhow::Result<()> {
+        self.run(&["fs", "install"], &[])?;
+        std::fs::create_dir_all(point)?;
+        let mounted = self.run(
+            &["fs", "mount"],
+            &["--background", &point.to_string_lossy()],
+        );
+        let Err(error) = mounted else { return Ok(()) };
+        let device = std::fs::File::options()
+            .read(true)
+            .write(true)
+            .open(FUSE_DEVICE);
+        Err(match device {
+            Err(why) => NotInstalled(format!("mounting needs {FUSE_DEVICE}: {why}")).into(),
+            Ok(_) if error.to_string().contains("fusermount") => {
+                NotInstalled(error.to_string()).into()
+            }
+            Ok(_) => error,
+        })
+    }
+
     fn destroy(&self) {
         if let Err(error) = self.dbos(&["cluster", "destroy", "--yes", "--name", &self.name]) {
             eprintln!("{error:#}");
@@ -233,6 +285,11 @@ impl Drop for Worker {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+/// Fails harmlessly if nothing is mounted.
+fn unmount(launcher: &Launcher, folder: &Path) {
+    let _ = launcher.run(&["fs", "unmount", &folder.join(MOUNT).to_string_lossy()]);
 }
 
 struct Up {
@@ -265,7 +322,9 @@ impl Systems {
         partitions: u32,
     ) -> anyhow::Result<Self> {
         if folder.exists() {
-            Launcher::new(&programs.dbos, &folder).destroy_all()?;
+            let launcher = Launcher::new(&programs.dbos, &folder);
+            unmount(&launcher, &folder);
+            launcher.destroy_all()?;
         }
         std::fs::create_dir_all(&folder)?;
         Ok(Self {
@@ -334,34 +393,21 @@ impl Systems {
             target.with_context(|| format!("there is no peer {name}"))
         };
         let in_folder = |kind: &str| format!("{kind}:{}", self.folder.display());
-        let mut cluster = None;
         let target = match system {
-            System::Cluster {
-                nodes,
-                partitions,
-                replicas,
-                durability,
-            } => {
-                let started = Cluster::start(self, system)?;
-                let target = Target::cluster(
-                    &started.name,
-                    started.urls.clone(),
-                    self.folder.clone(),
-                    [
-                        u32::from(*nodes),
-                        partitions.unwrap_or(self.partitions),
-                        *replicas,
-                    ],
-                    durability.name(),
-                );
-                cluster = Some(started);
-                target
-            }
+            System::Cluster { .. } => return self.start_cluster(system, "", &[]),
+            System::Mount => return self.start_mount(),
             System::Postgres => {
                 local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;
                 Target::local_postgres()?
             }
             System::Peer(name) => peer(name)?,
+            System::TcpPeer(name) => {
+                let before = Transport::selected()?;
+                Transport::Tcp.select();
+                let target = peer(name);
+                before.select();
+                target?
+            }
             System::Ext4 { fsync: true } => peer(&in_folder("ext4-fsync"))?,
             System::Ext4 { fsync: false } => peer(&in_folder("ext4"))?,
             System::Bindfs { fsync: true } => peer(&in_folder("bindfs-fsync"))?,
@@ -369,7 +415,46 @@ impl Systems {
         };
         Ok(Up {
             target,
-            cluster,
+            cluster: None,
+            used: 0,
+        })
+    }
+
+    fn start_cluster(&self, system: &System, variant: &str, flags: &[&str]) -> anyhow::Result<Up> {
+        let System::Cluster {
+            nodes,
+            partitions,
+            replicas,
+            durability,
+        } = system
+        else {
+            bail!("{} is no cluster", system.name());
+        };
+        let cluster = Cluster::start(self, system, variant, flags)?;
+        let shape = [
+            u32::from(*nodes),
+            partitions.unwrap_or(self.partitions),
+            *replicas,
+        ];
+        let (urls, folder) = (cluster.urls.clone(), self.folder.clone());
+        Ok(Up {
+            target: Target::cluster(&cluster.name, urls, folder, shape, durability.name()),
+            cluster: Some(cluster),
+            used: 0,
+        })
+    }
+
+    fn start_mount(&self) -> anyhow::Result<Up> {
+        let cluster = Cluster::start(self, &System::one(Durability::Fsync), "mount-", &[])?;
+        let point = self.folder.join(MOUNT);
+        cluster.mount(&point).inspect_err(|_| cluster.destroy())?;
+        let target = Target::peer(&format!("ext4-fsync:{}", point.display()))?;
+        let mut target = target.context("there is no peer ext4-fsync")?;
+        // The disk is probed beside the mount, not through it.
+        target.folder = Some(self.folder.clone());
+        Ok(Up {
+            target,
+            cluster: Some(cluster),
             used: 0,
         })
     }
@@ -385,7 +470,14 @@ impl Systems {
         if let Some(up) = self.up.remove(system)
             && let Some(cluster) = &up.cluster
         {
+            if *system == System::Mount {
+                unmount(&cluster.launcher, &self.folder);
+            }
             cluster.destroy();
+        }
+        if let System::Ext4 { .. } = system {
+            // Linux would write their dirty pages during a later experiment.
+            let _ = std::fs::remove_dir_all(self.folder.join(bench::files::RETAINED));
         }
     }
 

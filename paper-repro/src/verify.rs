@@ -17,7 +17,8 @@ pub fn due(experiment: &Experiment, point: &Point, repeats: u32, records: &[Reco
         }
     }
     // What is run once has no median.
-    let more = if runs > 1 { slow.min(MORE) } else { 0 };
+    let replaced = runs > 1 && !experiment.is_figure();
+    let more = if replaced { slow.min(MORE) } else { 0 };
     // A further run that failed is done again, even if those that it was for are forgotten.
     begun.max(runs + more)
 }

@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 /// What a report says first if runs are missing.
 const INCOMPLETE: &str = "Not measured yet";
 /// Peers that a machine may lack, as their series are named.
-const MAY_LACK: [&str; 5] = ["Redis", "NATS", "etcd", "Slurm", "bindfs"];
+const MAY_LACK: [&str; 6] = ["Redis", "NATS", "etcd", "Slurm", "bindfs", "mount"];
 
 fn paper_repro(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_paper-repro"));
@@ -82,6 +82,23 @@ fn one_experiment_runs_on_a_real_node_and_is_reported() {
         "{summary}"
     );
     assert!(!out.join("clusters").exists());
+}
+
+#[test]
+fn a_figure_of_the_paper_gets_a_verdict() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path();
+    let flags = ["--scale", "smoke", "--only", "table-2", "--port", "26700"];
+    let ran = paper_repro(&[&flags[..], &["--out", out.to_str().unwrap()]].concat());
+    assert!(ran.status.success(), "{}", text(&ran));
+    check(out, "table-2");
+    let read = |name| std::fs::read_to_string(out.join(name)).unwrap();
+    assert!(read("report.html").contains(&read("plots/table-2.svg")));
+    let readme = read("headlines.md");
+    assert!(
+        readme.contains("| Table 2: ") && readme.contains("reproduced**"),
+        "{readme}"
+    );
 }
 
 #[test]

@@ -17,7 +17,7 @@ use anyhow::bail;
 use tokio::task::yield_now;
 
 use super::tree_walk::aggregate;
-use crate::files::{Layout, Shape, place};
+use crate::files::{Layout, RETAINED, Shape, place};
 use crate::load::ThreadOperation;
 
 /// Where the files go.
@@ -38,7 +38,9 @@ pub(crate) struct PreparedThreads {
 }
 
 struct Root {
-    folder: tempfile::TempDir,
+    folder: PathBuf,
+    /// Removes the folder on drop. A retained layout has none.
+    _temporary: Option<tempfile::TempDir>,
     directories: Vec<File>,
     layout: Layout,
     fsync: bool,
@@ -57,6 +59,7 @@ pub(crate) async fn prepare(
     match shape {
         Shape::Create => {}
         Shape::Delete => operations_max = Some(root.create_for(fill_for).await?),
+        _ if layout.reuses(root.count()?) => {}
         Shape::Aggregate => root.fill_tree().await?,
         Shape::SeqWrite | Shape::SeqRead => root.fill_streams(threads).await?,
         _ => root.fill().await?,
@@ -92,17 +95,23 @@ impl PreparedThreads {
 
 impl Root {
     fn new(folder: &Folder, layout: Layout) -> anyhow::Result<Self> {
-        let made = tempfile::Builder::new()
-            .prefix("dbos-bench-")
-            .tempdir_in(&folder.path)?;
+        let (made, temporary) = if layout.retained {
+            (folder.path.join(RETAINED).join(layout.key()), None)
+        } else {
+            let made = tempfile::Builder::new()
+                .prefix("dbos-bench-")
+                .tempdir_in(&folder.path)?;
+            (made.path().to_path_buf(), Some(made))
+        };
         let mut directories = Vec::new();
         for user in 0..layout.users {
-            let path = made.path().join(user.to_string());
-            fs::create_dir(&path)?;
+            let path = made.join(user.to_string());
+            fs::create_dir_all(&path)?;
             directories.push(File::open(path)?);
         }
         Ok(Self {
             folder: made,
+            _temporary: temporary,
             directories,
             layout,
             fsync: folder.fsync,
@@ -110,11 +119,11 @@ impl Root {
     }
 
     fn path(&self, user: u64, file: u64) -> PathBuf {
-        self.folder.path().join(format!("{user}/{file}"))
+        self.folder.join(format!("{user}/{file}"))
     }
 
     fn stream(&self, thread: u32) -> PathBuf {
-        self.folder.path().join(format!("0/stream{thread}"))
+        self.folder.join(format!("0/stream{thread}"))
     }
 
     fn create(&self, n: u64) -> std::io::Result<()> {
@@ -197,7 +206,7 @@ impl Root {
     fn count(&self) -> std::io::Result<u64> {
         let mut count = 0;
         for user in 0..self.layout.users {
-            count += fs::read_dir(self.folder.path().join(user.to_string()))?.count() as u64;
+            count += fs::read_dir(self.folder.join(user.to_string()))?.count() as u64;
         }
         Ok(count)
     }
@@ -228,17 +237,18 @@ impl Root {
     }
 
     fn operation(self: Arc<Self>, shape: Shape, thread: u32) -> ThreadOperation {
-        let mut data = vec![thread as u8; self.layout.block];
+        let mut data = vec![thread as u8; self.layout.request_bytes()];
         let step = AtomicU64::new(0);
         Box::new(move |n| {
             let done = match shape {
                 Shape::Create => self.create(n),
                 Shape::Delete => self.delete(n),
                 Shape::SeqWrite | Shape::SeqRead => {
-                    let block = step.fetch_add(1, Ordering::Relaxed) % self.layout.blocks;
+                    let block =
+                        step.fetch_add(self.layout.request, Ordering::Relaxed) % self.layout.blocks;
                     self.stream_step(shape, thread, block, &mut data)
                 }
-                Shape::Aggregate => aggregate(self.folder.path()).and_then(|sum| {
+                Shape::Aggregate => aggregate(&self.folder).and_then(|sum| {
                     let files = self.layout.users * self.layout.files;
                     match sum == crate::files::aggregate_sum(files) {
                         true => Ok(()),

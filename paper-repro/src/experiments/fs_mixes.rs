@@ -86,6 +86,7 @@ fn files(load: Load) -> String {
         files,
         blocks,
         block,
+        ..
     } = layout;
     format!("{users} users × {files} files × {blocks} blocks of {block} bytes")
 }

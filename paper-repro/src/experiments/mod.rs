@@ -1,9 +1,10 @@
-//! The experiments: what the papers claim, what they did, what is done here and why that differs.
+//! The type of an experiment, and the sweeps: experiments that run with `FULL=1` or by name. The
+//! default report consists of the [`crate::figures`].
 //!
 //! An experiment is data: points to run, charts to draw, published values to draw beside them, and a function that says
 //! what its results mean. The papers' numbers are in [`papers`].
 
-mod code_size;
+pub mod code_size;
 mod engine;
 mod fifo;
 mod files;
@@ -23,7 +24,7 @@ mod memory;
 mod messages;
 pub mod papers;
 mod reads;
-mod recovery;
+pub mod recovery;
 mod sched_deaths;
 mod sched_load;
 mod sched_multi;
@@ -63,6 +64,11 @@ pub struct Experiment {
 }
 
 impl Experiment {
+    /// A figure has a fixed number of runs, and every run counts.
+    pub fn is_figure(&self) -> bool {
+        crate::figures::find(self.name).is_some()
+    }
+
     /// What happens over seconds, in place of what one number tells.
     pub fn is_time_line(&self) -> bool {
         self.charts.iter().any(|chart| chart.each_repeat)
@@ -152,6 +158,8 @@ pub struct Point {
     pub once: bool,
     /// How long a run takes, roughly, for the time left that is shown.
     pub seconds: u64,
+    /// The same, not rounded.
+    pub planned: Duration,
 }
 
 impl Point {
@@ -173,6 +181,7 @@ impl Point {
             program: None,
             once: false,
             seconds: 1,
+            planned: Duration::from_secs(1),
         }
     }
 
@@ -182,7 +191,11 @@ impl Point {
 
     pub fn lasting(self, time: Duration) -> Self {
         let seconds = time.as_secs().max(1);
-        Self { seconds, ..self }
+        Self {
+            seconds,
+            planned: time,
+            ..self
+        }
     }
 
     /// Runs of it where each point has so many.
@@ -301,7 +314,7 @@ fn list(values: &[f64]) -> String {
     values.join("; ")
 }
 
-/// All experiments at a scale, in the order in which they are run.
+/// All sweeps at a scale, in the order in which they are run.
 pub fn all(scale: Scale) -> Vec<Experiment> {
     vec![
         engine::experiment(scale),

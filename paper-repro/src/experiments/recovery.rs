@@ -19,7 +19,7 @@ const IN_FLIGHT: u32 = 64;
 const CONNECTIONS: u32 = 4;
 const SERIES: &str = "3 nodes, fsync, FIFO";
 /// Verb, node, and when, as a share of the run.
-const PLAN: [(&str, u16, f64); 4] = [
+pub const PLAN: [(&str, u16, f64); 4] = [
     ("kill", 1, 0.2),
     ("restart", 1, 0.4),
     ("kill", 2, 0.6),
@@ -76,7 +76,7 @@ fn spec() -> Spec {
     }
 }
 
-fn action(length: Duration) -> Action {
+pub fn action(length: Duration) -> Action {
     Box::new(move |systems| {
         let system = System::three(Fsync);
         let cluster = systems.cluster(&system)?;

@@ -2,6 +2,7 @@
 
 mod axis;
 mod legend;
+pub mod panel;
 
 use plotters::prelude::*;
 

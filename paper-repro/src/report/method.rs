@@ -5,19 +5,26 @@ use std::fmt::Write as _;
 use super::{Parts, escaped};
 
 /// Terms and their HTML; the same for every run.
-pub const RULES: [(&str, &str); 7] = [
+pub const RULES: [(&str, &str); 8] = [
     (
         "Terms",
         "“fsync” means that every commit is on disk before its reply; “memory” means that replies \
-         do not wait for the disk. A ratio “A vs B” divides A's median by B's. A peer is a system \
-         that a user might choose instead.",
+         do not wait for the disk. A peer is a system that a user might choose instead. Clients \
+         reach a node, PostgreSQL and gRPC over a Unix socket, unless a setup names TCP.",
+    ),
+    (
+        "Ratios",
+        "In a figure, each repeat gives one pair of runs and one ratio. The report shows the \
+         median and the range of these ratios. Bars and dots are medians, and whiskers are ranges. \
+         In a sweep, a ratio “A vs B” divides A's median by B's.",
     ),
     (
         "Order",
         "Each repeat runs all systems at the first x, then at the next, so peers alternate with \
          DBOS. One thread generates the load, with the same driver, SQL and pipelining for every \
          database, on the same cores as the servers. An experiment's other systems stay up without \
-         load. A run starts when the machine is at least 90 % idle, or after ten seconds. A node \
+         load. A run starts when the machine is at least 90 % idle, or after two seconds (ten in a \
+         sweep). A node \
          may still compact files later; <code>dbos rocksdb</code> then appears in a peer's CPU \
          time.",
     ),
@@ -29,11 +36,10 @@ pub const RULES: [(&str, &str); 7] = [
     ),
     (
         "Disk",
-        "An fdatasync of 4 KiB is timed before and after each run. A run in which its median \
-         exceeds 0.5 ms is repeated, up to three times per point. Such runs are left out of the \
-         medians; if a point has no others, it is marked “slow disk”. The CSV files have all runs. \
-         The p99 at half load is divided by the worse of the disk's two p99 values, which favours \
-         DBOS.",
+        "An fdatasync of 4 KiB is timed before and after each run, and the CSV files have the \
+         times. In a figure every run counts. In a sweep, a run in which the median exceeds 0.5 ms \
+         is repeated, up to three times per point, and left out of the medians; if a point has no \
+         others, it is marked “slow disk”.",
     ),
     (
         "CPU time",
@@ -45,13 +51,15 @@ pub const RULES: [(&str, &str); 7] = [
     ),
     (
         "Papers",
-        "The papers are PVLDB 15(1) and CIDR 2022. Their values come from much larger machines, \
-         without replication or durability. Plots show them as dashed grey lines and crosses.",
+        "The figures follow PVLDB 15(1); the sweeps also cite CIDR 2022. The papers' values come \
+         from much larger machines, without replication or durability. Plots show them as dashed \
+         lines or crosses.",
     ),
     (
         "Rerun",
-        "<code>make repro</code> runs everything, and <code>make repro ONLY=name AGAIN=1</code> \
-         one experiment. Raw histograms (HdrHistogram V2) are in <code>histograms/</code> in the \
+        "<code>make repro</code> measures all figures, <code>FULL=1</code> adds the sweeps, and \
+         <code>make repro ONLY=name AGAIN=1</code> repeats one experiment. \
+         Raw histograms (HdrHistogram V2) are in <code>histograms/</code> in the \
          results folder.",
     ),
 ];
@@ -61,14 +69,11 @@ pub fn write(page: &mut String, parts: &Parts<'_>) {
     let seconds: f64 = parts.run.experiments.iter().map(|of| of.seconds).sum();
     let _ = write!(
         page,
-        "<h2>Method</h2><dl><dt>Machine</dt><dd>{} × {}, {} GiB, {}, {}</dd>\
+        "<h2 id=\"method\">Method</h2><dl><dt>Machine</dt><dd>{} × {}, {} GiB, {}, {}</dd>\
          <dt>Commit</dt><dd><code>{}</code></dd><dt>Versions</dt><dd>{}</dd>\
-         <dt>Scale</dt><dd>{}: {} of {} s for each point, after a warm-up of a fifth of that, \
-         unless the experiment says otherwise. Runs last {} s where scheduling rates are compared, \
-         and at least 2 s where an operation reads 100,000 rows. The whole run took {:.0} minutes, \
-         with setup and checks. <code>FULL=1</code> uses the papers' sweeps and file sizes, except \
-         for smaller files in fs-clients, fs-sizes and fs-parallel, and only n = 20 in \
-         ipc-batch-sizes. The default scale uses fewer points of each sweep.</dd>",
+         <dt>Scale</dt><dd>{}: {} of each point, each after a warm-up of a fifth of its length. \
+         All runs took {:.0} minutes, with their setup and checks. Runs are short, so the tables \
+         stay small; the sweep <code>memory</code> shows long runs.</dd>",
         machine.cores,
         escaped(&machine.processor),
         machine.memory_gib,
@@ -78,8 +83,6 @@ pub fn write(page: &mut String, parts: &Parts<'_>) {
         escaped(&versions(parts).join("; ")),
         scale.name(),
         parts.runs(),
-        scale.duration().as_secs_f64(),
-        scale.duration_compared().as_secs_f64(),
         seconds / 60.0,
     );
     for (term, text) in RULES {

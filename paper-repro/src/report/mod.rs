@@ -4,22 +4,33 @@
 //! and no figures from other runs.
 
 mod cpu;
+mod figures;
 mod method;
 #[cfg(test)]
 mod tests;
 
 use std::fmt::Write as _;
 
+pub use self::figures::RULE;
 use crate::experiments::{Experiment, Finding, show};
+use crate::figures::{Comparison, Data, Figure, View};
 use crate::plot;
 use crate::record::{Metric, Results, Status};
 use crate::run_info::RunInfo;
 use crate::scale::Scale;
 
-const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:980px;margin:2em auto;padding:0 1em;color:#222}\
-    table{border-collapse:collapse;margin:1em 0;font-size:14px}td,th{border:1px solid #ccc;padding:3px 8px;text-align:left;vertical-align:top}\
-    th{background:#f3f3f3}svg{max-width:100%;height:auto}figure{margin:1em 0}\
-    .error{color:#a00}small{color:#777;white-space:nowrap}td.n{text-align:right;white-space:nowrap}code{background:#f3f3f3;padding:0 3px}details{margin:.5em 0}dt{font-weight:600}";
+const STYLE: &str = include_str!("style.css");
+const TITLE: &str = "The DBOS paper, measured again";
+
+/// The ids of the page's headings, and their links at the top.
+const SECTIONS: [(&str, &str); 6] = [
+    ("speed", "Speed"),
+    ("paper", "The paper's figures"),
+    ("beyond", "What the paper lacks"),
+    ("projection", "Projection"),
+    ("sweeps", "Sweeps"),
+    ("method", "Method"),
+];
 
 /// The label of failures whose runs were repeated.
 pub const FAILED_BEFORE: &str = "Failed attempts that were repeated";
@@ -37,7 +48,52 @@ pub struct Parts<'a> {
     pub missing: &'a [String],
 }
 
+/// A figure that has records.
+pub struct Shown<'a> {
+    pub figure: &'static Figure,
+    pub experiment: &'a Experiment,
+    pub results: &'a Results,
+    pub view: View,
+}
+
+impl Shown<'_> {
+    /// One line for each series that could not run, with the reason.
+    pub fn gaps(&self) -> Vec<String> {
+        let gap = |series| Some(format!("{series}: {}", self.results.missing(series)?));
+        self.results.series().into_iter().filter_map(gap).collect()
+    }
+}
+
+/// The rows of the speed table, each with the name of its figure.
+pub fn comparisons<'a>(shown: &'a [Shown<'_>]) -> Vec<(&'static str, &'a Comparison)> {
+    let mut rows = Vec::new();
+    for Shown { figure, view, .. } in shown {
+        rows.extend(view.comparisons.iter().map(|row| (figure.name, row)));
+    }
+    rows.sort_by_key(|(_, row)| row.topic);
+    rows
+}
+
 impl Parts<'_> {
+    pub fn figures(&self) -> Vec<Shown<'_>> {
+        let (all, cores) = (
+            self.experiments.iter().zip(self.results),
+            self.run.machine.cores,
+        );
+        let shown = all.filter_map(|(experiment, results)| {
+            let figure = crate::figures::find(experiment.name)?;
+            let view = (figure.view)(&Data { results, cores });
+            Some(Shown {
+                figure,
+                experiment,
+                results,
+                view,
+            })
+        });
+        shown.collect()
+    }
+
+    /// The results of the sweeps.
     pub fn findings(&self) -> Vec<(&'static str, Finding)> {
         let all = self.experiments.iter().zip(self.results);
         all.flat_map(|(experiment, results)| {
@@ -64,33 +120,51 @@ impl Parts<'_> {
     }
 }
 
-/// The whole page; `plots` are each experiment's charts as SVG.
+/// The whole page; `plots` are each sweep's charts as SVG.
 pub fn html(parts: &Parts<'_>, plots: &[Vec<String>]) -> String {
     let mut page = format!(
-        "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\"><title>The DBOS papers, measured again</title>\
-         <style>{STYLE}</style></head><body><h1>The DBOS papers, measured again</h1>\n"
+        "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
+         <meta name=\"viewport\" content=\"width=device-width\"><title>{TITLE}</title>\
+         <style>{STYLE}</style></head><body><h1>{TITLE}</h1>\n"
     );
     overview(&mut page, parts);
-    method::write(&mut page, parts);
-    contents(&mut page, parts);
-    for ((experiment, results), plots) in parts.experiments.iter().zip(parts.results).zip(plots) {
-        section(&mut page, parts.run, experiment, results, plots);
+    let (shown, mut body) = (parts.figures(), String::new());
+    figures::verdicts(&mut body, &shown);
+    figures::sections(&mut body, parts, &shown);
+    sweeps(&mut body, parts, plots);
+    method::write(&mut body, parts);
+    page += "<nav>";
+    for (id, name) in SECTIONS {
+        if body.contains(&format!("<h2 id=\"{id}\">")) {
+            let _ = write!(page, "<a href=\"#{id}\">{name}</a>");
+        }
     }
-    page += "</body></html>\n";
-    page
+    page + "</nav>" + &body + "</body></html>\n"
+}
+
+fn sweeps(page: &mut String, parts: &Parts<'_>, plots: &[Vec<String>]) {
+    if parts.experiments.iter().all(Experiment::is_figure) {
+        return;
+    }
+    *page += "<h2 id=\"sweeps\">Sweeps</h2>";
+    findings(page, parts);
+    for ((experiment, results), plots) in parts.experiments.iter().zip(parts.results).zip(plots) {
+        if !experiment.is_figure() {
+            section(page, parts.run, experiment, results, plots);
+        }
+    }
 }
 
 fn overview(page: &mut String, parts: &Parts<'_>) {
-    *page += "<h2>Results</h2>";
     if parts.run.scale == Scale::Smoke {
         let _ = write!(page, "<p><b>{SMOKE_WARNING}</b></p>");
     }
     let machine = &parts.run.machine;
     let _ = write!(
         page,
-        "<p>Commit <code>{}</code> on {} cores ({}). Values are medians of {} \
-         <small>[min–max]</small>. The papers used much larger machines, without replication or \
-         durability.</p>",
+        "<p class=\"quiet\">Section 4 of “DBOS: A DBMS-oriented Operating System” (PVLDB 15(1)) \
+         used up to 8 machines of 40 cores. This run is of commit <code>{}</code>, on one machine \
+         with {} cores ({}). Values are medians of {} <small>[min–max]</small>.</p>",
         escaped(&machine.commit),
         machine.cores,
         escaped(&machine.processor),
@@ -102,23 +176,16 @@ fn overview(page: &mut String, parts: &Parts<'_>) {
     }
     faults(page, "Failed runs", parts.faults);
     faults(page, FAILED_BEFORE, &parts.run.failed_attempts);
-    findings(page, parts, |finding| finding.headline);
-    *page += "<h3>All results</h3>";
-    findings(page, parts, |finding| Some(finding.what.as_str()));
     absent(page, parts);
 }
 
-/// A table of the findings that have a `label`.
-fn findings(page: &mut String, parts: &Parts<'_>, label: fn(&Finding) -> Option<&str>) {
+fn findings(page: &mut String, parts: &Parts<'_>) {
     *page += "<table><tr><th>Result</th><th>Measured</th><th>Papers</th><th>Experiment</th></tr>";
     for (name, finding) in parts.findings() {
-        let Some(label) = label(&finding) else {
-            continue;
-        };
         let _ = writeln!(
             page,
             "<tr><td>{}</td><td>{}</td><td>{}</td><td><a href=\"#{name}\">{name}</a></td></tr>",
-            escaped(label),
+            escaped(&finding.what),
             small(&escaped(&finding.measured)),
             escaped(&finding.stated),
         );
@@ -168,19 +235,14 @@ fn absent(page: &mut String, parts: &Parts<'_>) {
     }
 }
 
-fn contents(page: &mut String, parts: &Parts<'_>) {
-    *page += "<h2>Experiments</h2><ol>";
-    for experiment in parts.experiments {
-        let usage = parts.run.usage(experiment.name);
-        let _ = write!(
-            page,
-            "<li><a href=\"#{}\">{}</a> <small>{:.0} s</small></li>",
-            experiment.name,
-            escaped(experiment.title),
-            usage.map_or(0.0, |usage| usage.seconds)
-        );
-    }
-    *page += "</ol>";
+/// The command that measures one experiment again, and its data file.
+fn rerun(scale: Scale, name: &str) -> String {
+    let flag = match scale {
+        Scale::Smoke => " SMOKE=1",
+        Scale::Default => "",
+        Scale::Full => " FULL=1",
+    };
+    format!("<code>make repro{flag} ONLY={name} AGAIN=1</code> · data: <code>{name}.csv</code>")
 }
 
 fn section(
@@ -190,16 +252,12 @@ fn section(
     results: &Results,
     plots: &[String],
 ) {
-    let flag = match run.scale {
-        Scale::Smoke => " SMOKE=1",
-        Scale::Default => "",
-        Scale::Full => " FULL=1",
-    };
     let _ = write!(
         page,
-        "<h2 id=\"{0}\">{1}</h2><p>Rerun: <code>make repro{flag} ONLY={0} AGAIN=1</code> · data: <code>{0}.csv</code></p><table>",
+        "<h2 id=\"{}\">{}</h2><p>Rerun: {}</p><table>",
         experiment.name,
-        escaped(experiment.title)
+        escaped(experiment.title),
+        rerun(run.scale, experiment.name)
     );
     for (term, text) in [
         ("The papers say", experiment.claim),
@@ -235,7 +293,8 @@ fn section(
 }
 
 fn table(page: &mut String, experiment: &Experiment, results: &Results) {
-    if experiment.is_time_line() {
+    // Such a record is a time line, or has a row for each query or cost.
+    if experiment.is_time_line() || results.records.iter().any(|r| r.rows.len() > 1) {
         return;
     }
     let _ = write!(

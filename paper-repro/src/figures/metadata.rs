@@ -1,0 +1,289 @@
+//! Tables 1 and 2: creating and deleting files, and a query over their sizes.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bench::files::{Layout, Shape};
+
+use super::data::{Data, bars};
+use super::view::Bound::{AtLeast, AtMost};
+use super::view::{cell, times};
+use super::{Check, Figure, Part, Plan, Table, View, rounded, runs};
+use crate::action::Action;
+use crate::experiments::code_size::lines_of_code;
+use crate::experiments::{Point, papers};
+use crate::plot::panel::Panel;
+use crate::record::{Metric, Spread};
+use crate::scale::Scale;
+use crate::systems::Durability::Memory;
+use crate::systems::System;
+
+const DBOS: &str = "DBOS";
+const CALLS: &str = "ext4, system calls";
+const PROCESSES: &str = "ext4, touch and rm";
+const WALK: &str = "walk over ext4";
+const THREADS: u32 = 40;
+/// 304,000 against 31,000 creations per second, and 302,000 against 31,000 deletions.
+const PAPER_RATIOS: [f64; 2] = [304.0 / 31.0, 302.0 / 31.0];
+
+pub const CREATE_DELETE: Figure = Figure {
+    name: "table-1",
+    part: Part::Paper("Table 1"),
+    title: "Create, delete",
+    claim: "About 10 × ext4's rate.",
+    papers: "40 threads create and delete files. The paper's artifact drives ext4 with touch and \
+             rm, so each operation starts a process.",
+    differ: "ext4 runs both ways, by processes and by system calls, and the checks cover both. \
+             Forty threads queue for this machine's cores, which raises every latency.",
+    unit: "files/s",
+    profiled: None,
+    plan: plan_names,
+    view: view_names,
+};
+
+pub const AGGREGATE: Figure = Figure {
+    name: "table-2",
+    part: Part::Paper("Table 2"),
+    title: "File analytics",
+    claim: "SQL takes 0.65 ms and 2 lines; a C++ walk takes 15 × as long and 98 lines.",
+    papers: "The total size of one user's files of at least 20 KB, among 4,000 files.",
+    differ: "The walk is written in Rust, and runs inside the load generator on a warm page cache.",
+    unit: "queries/s",
+    profiled: None,
+    plan: plan_aggregate,
+    view: view_aggregate,
+};
+
+/// One thread's files, each made or removed by a process. Returns how many it did in `duration`.
+fn by_processes(folder: &Path, shape: Shape, duration: Duration) -> anyhow::Result<u64> {
+    std::fs::create_dir_all(folder)?;
+    let (start, mut done) = (Instant::now(), 0);
+    while done == 0 || start.elapsed() < duration {
+        let path = folder.join(done.to_string());
+        let program = if shape == Shape::Create {
+            "touch"
+        } else {
+            "rm"
+        };
+        if shape == Shape::Delete {
+            // This system call takes a small part of the time that starting `rm` takes.
+            std::fs::File::create(&path)?;
+        }
+        let status = Command::new(program).arg(&path).status();
+        let status = status.with_context(|| format!("cannot start {program}"))?;
+        ensure!(status.success(), "{program} {}: {status}", path.display());
+        done += 1;
+    }
+    let left = std::fs::read_dir(folder)?.count() as u64;
+    let expected = if shape == Shape::Create { done } else { 0 };
+    ensure!(left == expected, "{left} files are there, not {expected}");
+    Ok(done)
+}
+
+fn processes(x: f64, shape: Shape, duration: Duration) -> Action {
+    Box::new(move |systems| {
+        let (root, start) = (systems.folder().join("processes"), Instant::now());
+        let done: anyhow::Result<u64> = std::thread::scope(|scope| {
+            let spawn = |thread: u32| {
+                let folder = root.join(thread.to_string());
+                scope.spawn(move || by_processes(&folder, shape, duration))
+            };
+            let threads: Vec<_> = (0..THREADS).map(spawn).collect();
+            let joined = threads.into_iter().map(|thread| thread.join().ok());
+            joined.map(|done| done.context("a thread panicked")?).sum()
+        });
+        let seconds = start.elapsed().as_secs_f64();
+        let removed = std::fs::remove_dir_all(&root);
+        let done = done?;
+        removed?;
+        Ok(runs::outcome(done, [(x, done as f64 / seconds)], ""))
+    })
+}
+
+fn plan_names(scale: Scale) -> Plan {
+    let (duration, mut points) = (runs::duration(scale, 500), Vec::new());
+    let shapes = [
+        (0.0, "create", Shape::Create),
+        (1.0, "delete", Shape::Delete),
+    ];
+    for (x, label, shape) in shapes {
+        for (series, system) in [
+            (DBOS, System::one(Memory)),
+            (CALLS, System::Ext4 { fsync: false }),
+        ] {
+            let kind = runs::files(shape, Layout::of_papers(shape));
+            let load = runs::load(system, kind, THREADS, duration);
+            points.push(runs::point(series, x, load, 900).labelled(label));
+        }
+        let point = Point::new(PROCESSES, x, processes(x, shape, duration));
+        points.push(runs::planned(point, duration, 0).labelled(label));
+    }
+    Plan {
+        ours: format!(
+            "{THREADS} clients create or delete empty files of {THREADS} users. The node has \
+             memory durability, and ext4 does not sync. The mean latency is {THREADS} divided by \
+             the rate."
+        ),
+        points,
+        setup_s: 2,
+    }
+}
+
+fn names_table(data: &Data<'_>) -> Table {
+    let paper = [
+        ["67 µs, 304,000/s", "", "657 µs, 31,000/s"],
+        ["66 µs, 302,000/s", "", "654 µs, 31,000/s"],
+    ];
+    let mut rows = Vec::new();
+    for ((x, operation), paper) in [(0.0, "create"), (1.0, "delete")].into_iter().zip(paper) {
+        for (series, paper) in [DBOS, CALLS, PROCESSES].into_iter().zip(paper) {
+            let rate = data.value((series, x));
+            let mean = rate.map(|rate| Spread::exactly(f64::from(THREADS) * 1e6 / rate.median));
+            rows.push(vec![
+                operation.into(),
+                series.into(),
+                cell(mean),
+                cell(rate),
+                paper.into(),
+            ]);
+        }
+    }
+    Table {
+        head: vec![
+            "Operation",
+            "System",
+            "Mean latency, µs",
+            "Operations/s",
+            "Paper",
+        ],
+        rows,
+    }
+}
+
+fn view_names(data: &Data<'_>) -> View {
+    let ratio = |x, peer| data.ratio((DBOS, x), (peer, x));
+    let check = |x: f64, quantity, peer| {
+        let statement = [
+            "Create: 304,000/s against 31,000/s",
+            "Delete: 302,000/s against 31,000/s",
+        ];
+        let bound = AtLeast(PAPER_RATIOS[x as usize]);
+        Check::ratio(statement[x as usize], quantity, bound, ratio(x, peer))
+    };
+    let summary = || {
+        Some(format!(
+            "Create runs at {} touch and {} ext4's system calls; delete at {} rm and {}.",
+            times(ratio(0.0, PROCESSES))?,
+            times(ratio(0.0, CALLS))?,
+            times(ratio(1.0, PROCESSES))?,
+            times(ratio(1.0, CALLS))?,
+        ))
+    };
+    let series = data.all(Metric::Value, |_| 1.0);
+    View {
+        summary: summary(),
+        panels: vec![Panel {
+            title: "Throughput of 40 clients",
+            ..bars(&["create", "delete"], "files/s", series)
+        }],
+        checks: vec![
+            check(0.0, "rate ÷ that of touch", PROCESSES),
+            check(0.0, "rate ÷ that of system calls", CALLS),
+            check(1.0, "rate ÷ that of rm", PROCESSES),
+            check(1.0, "rate ÷ that of system calls", CALLS),
+        ],
+        table: Some(names_table(data)),
+        comparisons: Vec::new(),
+    }
+}
+
+fn plan_aggregate(scale: Scale) -> Plan {
+    let layout = Layout {
+        files: if scale == Scale::Smoke { 10 } else { 400 },
+        retained: true,
+        ..Layout::of(Shape::Aggregate, None)
+    };
+    let systems = [
+        (DBOS, System::one(Memory)),
+        (WALK, System::Ext4 { fsync: false }),
+    ];
+    let point = |(series, system)| {
+        let kind = runs::files(Shape::Aggregate, layout);
+        runs::point(
+            series,
+            0.0,
+            runs::load(system, kind, 1, runs::duration(scale, 500)),
+            0,
+        )
+    };
+    Plan {
+        ours: format!(
+            "{} files in {} directories, of which half have at least 20 KB; one client. The \
+             statement is bench/sql/aggregate.sql, and the walk is bench/src/peers/tree_walk.rs. \
+             Every answer is checked.",
+            rounded((layout.users * layout.files) as f64),
+            layout.users
+        ),
+        points: systems.map(point).into(),
+        setup_s: 4,
+    }
+}
+
+fn view_aggregate(data: &Data<'_>) -> View {
+    let sql = lines_of_code(bench::files::AGGREGATE, "--") as f64;
+    let walk = lines_of_code(bench::files::TREE_WALK, "//") as f64;
+    let ms = |series| {
+        data.get((series, 0.0), Metric::P50)
+            .map(|us| us.times(1e-3))
+    };
+    let slower = data.ratio_of(Metric::P50, (WALK, 0.0), (DBOS, 0.0));
+    let row = |series: &'static str, lines: f64, paper: &str| {
+        vec![
+            series.into(),
+            cell(ms(series)),
+            rounded(lines),
+            paper.into(),
+        ]
+    };
+    View {
+        summary: ms(DBOS).zip(times(slower)).map(|(ms, slower)| {
+            let ms = rounded(ms.median);
+            format!(
+                "SQL takes {ms} ms and {sql} lines; a walk takes {slower} as long and {walk} lines."
+            )
+        }),
+        panels: vec![Panel {
+            title: "Median time",
+            ..bars(
+                &["sum of file sizes"],
+                "ms",
+                data.all(Metric::P50, |_| 1e-3),
+            )
+        }],
+        checks: vec![
+            Check::ratio(
+                "SQL takes 0.65 ms, and the walk 9.90 ms",
+                "the walk's time ÷ SQL's",
+                AtLeast(papers::AGGREGATE_US.1 / papers::AGGREGATE_US.0),
+                slower,
+            ),
+            Check::ratio(
+                "SQL takes 2 lines",
+                "length of the statement",
+                AtMost(papers::AGGREGATE_LINES.0),
+                Some(Spread::exactly(sql)),
+            )
+            .unit("lines"),
+        ],
+        table: Some(Table {
+            head: vec!["System", "Time, ms", "Lines of code", "Paper"],
+            rows: vec![
+                row(DBOS, sql, "0.65 ms, 2 lines"),
+                row(WALK, walk, "9.90 ms, 98 lines"),
+            ],
+        }),
+        comparisons: Vec::new(),
+    }
+}

@@ -1,0 +1,88 @@
+//! The mounted file system, against another FUSE file system and against ext4.
+
+use bench::files::{Layout, Shape};
+
+use super::data::{Data, bars};
+use super::view::times;
+use super::{Figure, Part, Plan, View, runs};
+use crate::plot::panel::Panel;
+use crate::record::Metric;
+use crate::scale::Scale;
+use crate::systems::System;
+
+const DBOS: &str = "DBOS mount";
+const BINDFS: &str = "bindfs (FUSE over ext4)";
+const EXT4: &str = "ext4";
+const THREADS: u32 = 4;
+/// A shape's index is its x.
+const SHAPES: [(&str, Shape); 4] = [
+    ("create", Shape::Create),
+    ("write 4 KiB", Shape::Write),
+    ("read 4 KiB", Shape::Read),
+    ("write 1 MiB", Shape::SeqWrite),
+];
+
+pub const FIGURE: Figure = Figure {
+    name: "mount",
+    part: Part::Beyond,
+    title: "The mount",
+    claim: "",
+    papers: "",
+    differ: "bindfs cannot sync a directory, so it has no durable create. Reads may come from the \
+             page cache. `make bench-mount` compares with MooseFS and SeaweedFS.",
+    unit: "operations/s",
+    profiled: None,
+    plan,
+    view,
+};
+
+fn plan(scale: Scale) -> Plan {
+    let mut points = Vec::new();
+    for (x, (label, shape)) in (0..).map(f64::from).zip(SHAPES) {
+        let mut layout = Layout::of(shape, None);
+        (layout.users, layout.blocks) = (layout.users.min(4), layout.blocks.min(4));
+        let sides = [
+            (DBOS, System::Mount, 500),
+            (BINDFS, System::Bindfs { fsync: true }, 0),
+            (EXT4, System::Ext4 { fsync: true }, 0),
+        ];
+        for (series, system, extra_ms) in sides {
+            if (series, shape) != (BINDFS, Shape::Create) {
+                let kind = runs::files(shape, layout);
+                let load = runs::load(system, kind, THREADS, runs::duration(scale, 400));
+                points.push(runs::point(series, x, load, extra_ms).labelled(label));
+            }
+        }
+    }
+    Plan {
+        ours: format!(
+            "{THREADS} threads use system calls on `dbos fs mount` of one node with fsync. Each \
+             operation opens and closes its file, and each change is synced."
+        ),
+        points,
+        setup_s: 3,
+    }
+}
+
+fn view(data: &Data<'_>) -> View {
+    let ratio = |x, peer| times(data.ratio((DBOS, x), (peer, x)));
+    let summary = || {
+        Some(format!(
+            "The mount creates files at {} ext4. Against bindfs it writes 4 KiB at {}, reads 4 \
+             KiB at {} and writes 1 MiB at {}.",
+            ratio(0.0, EXT4)?,
+            ratio(1.0, BINDFS)?,
+            ratio(2.0, BINDFS)?,
+            ratio(3.0, BINDFS)?,
+        ))
+    };
+    let series = data.all(Metric::Value, |_| 1.0);
+    View {
+        summary: summary(),
+        panels: vec![Panel {
+            log_y: true,
+            ..bars(&SHAPES.map(|(label, _)| label), "operations/s", series)
+        }],
+        ..View::default()
+    }
+}

@@ -1,0 +1,182 @@
+//! FIFO scheduling through pgbench, which has one call in flight on each connection.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use bench::Kind;
+use bench::peers::NotInstalled;
+use bench::sched::{Policy, Spec};
+use dbos_client::{Client, first_field, local_postgres};
+
+use super::data::{Data, lines};
+use super::view::{Topic, times};
+use super::{Comparison, Figure, Part, Plan, View, runs};
+use crate::action::{Outcome, block_on};
+use crate::experiments::Point;
+use crate::record::Metric;
+use crate::scale::Scale;
+use crate::systems::Durability::Fsync;
+use crate::systems::{System, Systems};
+
+const DBOS: &str = "DBOS, fsync";
+const POSTGRES: &str = "PostgreSQL, fsync";
+const CLIENTS: [u32; 3] = [8, 32, 128];
+/// Above the ids of the tasks that register the workers.
+const FIRST_TASK: i64 = 1 << 40;
+const SCRIPT: &str = "\\set key random(:first_key, :last_key)\n\
+    \\set n :n + 1024\n\\set id :n + :client_id\nSELECT sched_fifo(:key, :id);\n";
+const COUNT: &str = "SELECT count(*) FROM task WHERE p_key = $1 AND task_id >= $2";
+
+pub const FIGURE: Figure = Figure {
+    name: "pgbench",
+    part: Part::Speed,
+    title: "Scheduling through pgbench",
+    claim: "",
+    papers: "",
+    differ: "pgbench neither pipelines calls nor knows which event loop owns a key.",
+    unit: "tasks/s",
+    profiled: None,
+    plan,
+    view,
+};
+
+/// Beside PostgreSQL's server, or else in `PATH`.
+fn program() -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders = local_postgres::find_bin()
+        .into_iter()
+        .chain(std::env::split_paths(&path));
+    folders
+        .map(|folder| folder.join("pgbench"))
+        .find(|file| file.is_file())
+}
+
+/// The number that follows `label` in pgbench's output.
+fn reported(output: &str, label: &str) -> anyhow::Result<f64> {
+    let number = output
+        .split_once(label)
+        .and_then(|(_, rest)| rest.split_whitespace().next());
+    let number = number.and_then(|number| number.parse().ok());
+    number.with_context(|| format!("pgbench did not report {label:?}: {output}"))
+}
+
+/// Installs the scheduler and registers workers on new keys, by a very short benchmark.
+fn prepare(systems: &mut Systems, system: &System) -> anyhow::Result<(Spec, String)> {
+    let kind = Kind::Sched(Spec::new(Policy::Fifo));
+    let load = runs::on_new_keys(&runs::load(
+        system.clone(),
+        kind,
+        1,
+        Duration::from_millis(10),
+    ));
+    let (run, errors) = load.run(systems, &OnceLock::new())?;
+    ensure!(errors.is_empty(), "{}", errors.join("; "));
+    match load.kind {
+        Kind::Sched(spec) => Ok((spec, run.report.target_version)),
+        other => anyhow::bail!("{other:?} does not schedule tasks"),
+    }
+}
+
+async fn stored(url: &str, spec: Spec) -> anyhow::Result<i64> {
+    let client = Client::connect_with(&url.parse()?, dbos_client::Options::default()).await?;
+    let mut tasks = 0;
+    for key in spec.first_key..spec.first_key + spec.keys {
+        tasks += first_field::<i64>(&client.read_all(COUNT, &[&key, &FIRST_TASK]).await?)?;
+    }
+    Ok(tasks)
+}
+
+fn run(
+    systems: &mut Systems,
+    system: &System,
+    clients: u32,
+    seconds: u64,
+) -> anyhow::Result<Outcome> {
+    let program = program().ok_or_else(|| NotInstalled("no program pgbench".into()))?;
+    let (spec, version) = prepare(systems, system)?;
+    let url = systems
+        .target(system)?
+        .urls
+        .first()
+        .context("no URL")?
+        .clone();
+    let script = systems.folder().join("fifo.pgbench");
+    std::fs::write(&script, SCRIPT)?;
+    let mut command = Command::new(program);
+    command
+        .args(["-n", "-M", "prepared", "-j", "2", "-f"])
+        .arg(&script);
+    command.args(["-c", &clients.to_string(), "-T", &seconds.to_string()]);
+    command.args(["-D", &format!("first_key={}", spec.first_key)]);
+    command.args([
+        "-D",
+        &format!("last_key={}", spec.first_key + spec.keys - 1),
+    ]);
+    // PostgreSQL's URL names its Unix socket already. A node's is in the abstract folder @dbos.
+    let socket_url = url.replace("@127.0.0.1:", "@%40dbos:");
+    let url_used = if *system == System::Postgres {
+        &url
+    } else {
+        &socket_url
+    };
+    command.args(["-D", &format!("n={FIRST_TASK}"), url_used]);
+    let output = command
+        .stdin(Stdio::null())
+        .output()
+        .context("cannot start pgbench")?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "pgbench: {}", stderr.trim());
+    let text = String::from_utf8_lossy(&output.stdout);
+    let processed = reported(&text, "actually processed: ")? as i64;
+    let stored = block_on(stored(&url, spec))??;
+    ensure!(
+        stored == processed,
+        "{stored} tasks are there, {processed} were acknowledged"
+    );
+    let value = (f64::from(clients), reported(&text, "tps = ")?);
+    Ok(runs::outcome(processed as u64, [value], &version))
+}
+
+fn plan(scale: Scale) -> Plan {
+    let seconds = runs::duration(scale, 1000).as_secs().max(1);
+    let mut points = Vec::new();
+    for clients in CLIENTS {
+        for (series, system) in [(DBOS, System::one(Fsync)), (POSTGRES, System::Postgres)] {
+            let action = move |systems: &mut Systems| run(systems, &system, clients, seconds);
+            let point = Point::new(series, f64::from(clients), Box::new(action));
+            points.push(runs::planned(point, Duration::from_secs(seconds), 500));
+        }
+    }
+    Plan {
+        ours: format!(
+            "pgbench calls sched_fifo as a prepared statement, for {seconds} s on each of \
+             8, 32 and 128 connections over Unix sockets. The tables must have every task that it reports."
+        ),
+        points,
+        setup_s: 4,
+    }
+}
+
+fn view(data: &Data<'_>) -> View {
+    let best = data.best(DBOS).zip(data.best(POSTGRES));
+    let paired = best.and_then(|(ours, theirs)| data.paired(ours, theirs));
+    let ratio = times(paired.map(|paired| paired.ratio));
+    let series = data.all(Metric::Value, |_| 1.0);
+    View {
+        summary: best.zip(ratio).map(|(((_, ours), (_, theirs)), ratio)| {
+            format!("DBOS with {ours} clients runs at {ratio} PostgreSQL with {theirs}.")
+        }),
+        panels: vec![lines(("clients", &CLIENTS), "tasks/s", series)],
+        comparisons: vec![Comparison {
+            topic: Topic::Scheduling,
+            load: "FIFO through pgbench, fsync".into(),
+            against: "PostgreSQL, each at its best client count".into(),
+            unit: FIGURE.unit,
+            paired,
+        }],
+        ..View::default()
+    }
+}

@@ -1,0 +1,113 @@
+//! Builds the points of the figures, each with its planned time.
+
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::time::Duration;
+
+use bench::Kind;
+use bench::files::{Layout, Shape};
+use bench::sched::Spec;
+use dbos_client::Transport;
+
+use crate::action::{Load, Outcome};
+use crate::experiments::Point;
+use crate::record::Row;
+use crate::scale::Scale;
+use crate::systems::System;
+
+pub const CONNECTIONS: u32 = 4;
+/// What every run takes beside its load: the wait for a quiet machine and two probes of the disk.
+const OVERHEAD: Duration = Duration::from_millis(300);
+
+/// The measured time of a run that takes `default_ms` at the default scale.
+pub fn duration(scale: Scale, default_ms: u64) -> Duration {
+    match scale {
+        Scale::Smoke => scale.duration(),
+        Scale::Default => Duration::from_millis(default_ms),
+        Scale::Full => Duration::from_millis(default_ms * 5),
+    }
+}
+
+/// A closed loop.
+pub fn load(system: System, kind: Kind, in_flight: u32, duration: Duration) -> Load {
+    Load {
+        system,
+        kind,
+        connections: CONNECTIONS,
+        in_flight,
+        rate: None,
+        duration,
+    }
+}
+
+pub fn files(shape: Shape, layout: Layout) -> Kind {
+    Kind::Fs {
+        shape,
+        layout,
+        cache_bytes: 0,
+    }
+}
+
+/// `extra_ms` is the planned time for the run's own setup, check and cleanup.
+pub fn point(series: &str, x: f64, load: Load, extra_ms: u64) -> Point {
+    let time = load.duration.mul_f64(1.2);
+    planned(Point::load(series, x, load), time, extra_ms)
+}
+
+pub fn planned(point: Point, measured: Duration, extra_ms: u64) -> Point {
+    point.lasting(measured + OVERHEAD + Duration::from_millis(extra_ms))
+}
+
+/// Moves a scheduling load to keys that no run has used. Its rows stay, because deleting them
+/// takes longer than making them.
+pub fn on_new_keys(load: &Load) -> Load {
+    static NEXT: AtomicI32 = AtomicI32::new(1_100_000_000);
+    let mut load = load.clone();
+    if let Kind::Sched(spec) = &mut load.kind {
+        *spec = Spec {
+            first_key: NEXT.fetch_add(spec.keys, Ordering::SeqCst),
+            rows_stay: true,
+            ..*spec
+        };
+    }
+    load
+}
+
+/// A point whose runs schedule tasks, each on new keys.
+pub fn scheduling(series: &str, x: f64, load: Load, extra_ms: u64) -> Point {
+    let point = point(series, x, load.clone(), extra_ms);
+    Point {
+        action: Box::new(move |systems| on_new_keys(&load).action(x)(systems)),
+        ..point
+    }
+}
+
+/// Makes the point's clients use one transport, in place of the best that the server has.
+pub fn over(transport: Transport, point: Point) -> Point {
+    let action = point.action;
+    Point {
+        action: Box::new(move |systems| {
+            let before = Transport::selected()?;
+            transport.select();
+            let outcome = action(systems);
+            before.select();
+            outcome
+        }),
+        ..point
+    }
+}
+
+/// The result of a run that has no latencies. `values` has an x and a value for each row.
+pub fn outcome(count: u64, values: impl IntoIterator<Item = (f64, f64)>, version: &str) -> Outcome {
+    let row = |(x, value)| Row {
+        x,
+        count,
+        value,
+        ..Row::default()
+    };
+    Outcome {
+        rows: values.into_iter().map(row).collect(),
+        version: version.into(),
+        latency: None,
+        errors: Vec::new(),
+    }
+}

@@ -1,0 +1,214 @@
+//! Transactions across partitions, queues and workflows, each beside the same SQL on PostgreSQL.
+
+use bench::{Kind, queues, workflow};
+
+use super::data::{Data, bars};
+use super::view::times;
+use super::{Figure, Part, Plan, View, runs};
+use crate::action::Load;
+use crate::plot::panel::{Panel, XAxis};
+use crate::record::Metric;
+use crate::scale::Scale;
+use crate::systems::Durability::Fsync;
+use crate::systems::System;
+
+const DBOS: &str = "DBOS, fsync";
+const POSTGRES: &str = "PostgreSQL, fsync";
+const JETSTREAM: &str = "NATS JetStream, no sync per write";
+/// Shares of the transfers that span two partitions. A share's index is its x.
+const SHARES: [(&str, f64); 5] = [
+    ("0", 0.0),
+    ("0.1 %", 0.001),
+    ("1 %", 0.01),
+    ("10 %", 0.1),
+    ("100 %", 1.0),
+];
+const QUEUE_COUNTS: [(&str, u32); 2] = [("1 queue", 1), ("16 queues", 16)];
+const WORKFLOW_SHAPES: [(&str, workflow::Shape); 3] = [
+    ("one step", workflow::Shape::Step),
+    ("workflow", workflow::Shape::Direct),
+    ("queued workflow", workflow::Shape::Queue),
+];
+
+pub const TRANSFERS: Figure = Figure {
+    name: "cross-partition",
+    part: Part::Beyond,
+    title: "Transactions across partitions",
+    claim: "",
+    papers: "",
+    differ: "PostgreSQL has no partitions, so the share does not matter to it.",
+    unit: "transfers/s",
+    profiled: None,
+    plan: plan_transfers,
+    view: view_transfers,
+};
+
+pub const QUEUES: Figure = Figure {
+    name: "queues",
+    title: "Queues",
+    differ: "JetStream runs with its default, a sync every two minutes, so it promises less than \
+             the two databases. A sync per write needs nats-server 2.10, which Debian 12 lacks.",
+    unit: "batches of 100 messages/s",
+    plan: plan_queues,
+    view: view_queues,
+    ..TRANSFERS
+};
+
+pub const WORKFLOWS: Figure = Figure {
+    name: "workflows",
+    title: "Durable workflows",
+    differ: "The load replays the library's statements. The library itself would limit the rate.",
+    unit: "operations/s",
+    plan: plan_workflows,
+    view: view_workflows,
+    ..TRANSFERS
+};
+
+/// The same load on one durable node and on PostgreSQL, which gets a connection per core and more.
+fn both(kind: &Kind, in_flight: u32, scale: Scale, default_ms: u64) -> [(&'static str, Load); 2] {
+    let load = |system| {
+        runs::load(
+            system,
+            kind.clone(),
+            in_flight,
+            runs::duration(scale, default_ms),
+        )
+    };
+    let postgres = Load {
+        connections: 16,
+        ..load(System::Postgres)
+    };
+    [(DBOS, load(System::one(Fsync))), (POSTGRES, postgres)]
+}
+
+fn plan_transfers(scale: Scale) -> Plan {
+    let mut points = Vec::new();
+    for (x, (label, share)) in (0..).map(f64::from).zip(SHARES) {
+        let kind = Kind::Txn {
+            multi_partition: share,
+            accounts: 10_000,
+            hot: false,
+        };
+        for (series, load) in both(&kind, 64, scale, 400) {
+            points.push(runs::point(series, x, load, 300).labelled(label));
+        }
+    }
+    Plan {
+        ours: format!(
+            "Transfers among 10,000 accounts, with 64 calls in flight. A share of them spans two \
+             of the node's {} partitions, and uses two-phase commit. The sum of all balances is \
+             checked after each run.",
+            scale.partitions()
+        ),
+        points,
+        setup_s: 4,
+    }
+}
+
+fn view_transfers(data: &Data<'_>) -> View {
+    let summary = || {
+        Some(format!(
+            "With 1 % of the transfers across partitions, the rate is {} that with none. With \
+             all of them it is {}, or {} PostgreSQL.",
+            times(data.ratio((DBOS, 2.0), (DBOS, 0.0)))?,
+            times(data.ratio((DBOS, 4.0), (DBOS, 0.0)))?,
+            times(data.ratio((DBOS, 4.0), (POSTGRES, 4.0)))?,
+        ))
+    };
+    let series = data.all(Metric::Value, |_| 1.0);
+    View {
+        summary: summary(),
+        panels: vec![Panel {
+            x_label: "transfers that span two partitions",
+            x: XAxis::Categories(SHARES.map(|(label, _)| label.into()).into()),
+            ..bars(&[], "transfers/s", series)
+        }],
+        ..View::default()
+    }
+}
+
+fn plan_queues(scale: Scale) -> Plan {
+    let kind = Kind::Queue(queues::Spec {
+        shape: queues::Shape::Batch,
+        size: 256,
+        stored: 0,
+        consumers: 0,
+    });
+    let mut points = Vec::new();
+    for (x, (label, count)) in (0..).map(f64::from).zip(QUEUE_COUNTS) {
+        let [ours, postgres] = both(&kind, count, scale, 700);
+        let jetstream = Load {
+            system: System::Peer("jetstream-nosync"),
+            ..ours.1.clone()
+        };
+        for (series, load) in [ours, postgres, (JETSTREAM, jetstream)] {
+            points.push(runs::point(series, x, load, 200).labelled(label));
+        }
+    }
+    Plan {
+        ours: "Each client has a queue of its own. It sends, receives and acknowledges batches of \
+               100 messages of 256 bytes."
+            .into(),
+        points,
+        setup_s: 4,
+    }
+}
+
+fn view_queues(data: &Data<'_>) -> View {
+    let [postgres, jetstream] =
+        [POSTGRES, JETSTREAM].map(|peer| times(data.ratio((DBOS, 1.0), (peer, 1.0))));
+    let series = data.all(Metric::Value, |_| queues::BATCH as f64);
+    View {
+        summary: postgres.zip(jetstream).map(|(postgres, jetstream)| {
+            format!(
+                "Sixteen durable queues run at {postgres} the same SQL on PostgreSQL, and at \
+                 {jetstream} JetStream without syncs."
+            )
+        }),
+        panels: vec![bars(
+            &QUEUE_COUNTS.map(|(label, _)| label),
+            "messages/s",
+            series,
+        )],
+        ..View::default()
+    }
+}
+
+fn plan_workflows(scale: Scale) -> Plan {
+    let mut points = Vec::new();
+    for (x, (label, shape)) in (0..).map(f64::from).zip(WORKFLOW_SHAPES) {
+        let kind = Kind::Workflow(workflow::Spec { shape, stored: 0 });
+        for (series, load) in both(&kind, 64, scale, 700) {
+            points.push(runs::point(series, x, load, 700).labelled(label));
+        }
+    }
+    Plan {
+        ours: "64 clients send the statements of DBOS Transact for Python. A workflow has three \
+               steps. A queued one is also enqueued and dequeued, and its result is read."
+            .into(),
+        points,
+        setup_s: 4,
+    }
+}
+
+fn view_workflows(data: &Data<'_>) -> View {
+    let ratio = |x| times(data.ratio((DBOS, x), (POSTGRES, x)));
+    let summary = || {
+        Some(format!(
+            "Steps run at {} PostgreSQL, workflows at {}, and queued workflows at {}.",
+            ratio(0.0)?,
+            ratio(1.0)?,
+            ratio(2.0)?
+        ))
+    };
+    let series = data.all(Metric::Value, |_| 1.0);
+    View {
+        summary: summary(),
+        panels: vec![bars(
+            &WORKFLOW_SHAPES.map(|(label, _)| label),
+            "per second",
+            series,
+        )],
+        ..View::default()
+    }
+}

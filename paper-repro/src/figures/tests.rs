@@ -1,0 +1,205 @@
+//! Verdicts and ratios follow from the records, and from nothing else.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::plot::panel;
+use crate::record::tests::{record, results};
+use crate::record::{Record, Results};
+
+const CORES: usize = 2;
+
+/// Five runs of every point. `measured` gives the value and the latency in µs at a series and x.
+fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<Record> {
+    let mut all = Vec::new();
+    for point in figure.experiment(Scale::Default).points {
+        for repeat in 1..=point.runs(5) {
+            let mut run = record(&point.series, point.x, repeat, 0.0, 100);
+            // One run of these figures gives a row for each query or cost.
+            let rows = match figure.name {
+                "model" | "failover" => 6,
+                _ => 1,
+            };
+            let row = |index: u32| {
+                let mut row = run.rows[0].clone();
+                row.x += f64::from(index);
+                let (value, us) = measured(&point.series, row.x);
+                let (p50, p95, p99, p999, max) = (us, us, us, us, us);
+                (row.value, row.latency) = (
+                    value,
+                    Some(bench::Latency {
+                        p50,
+                        p95,
+                        p99,
+                        p999,
+                        max,
+                    }),
+                );
+                row
+            };
+            run.rows = (0..rows).map(row).collect();
+            all.push(run);
+        }
+    }
+    all
+}
+
+fn view_of(figure: &Figure, results: &Results) -> View {
+    (figure.view)(&Data {
+        results,
+        cores: CORES,
+    })
+}
+
+fn view(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> View {
+    view_of(figure, &results(records(figure, measured)))
+}
+
+#[test]
+fn the_papers_nine_come_first_under_their_numbers() {
+    let numbers = ALL.iter().map_while(|figure| match figure.part {
+        Part::Paper(number) => Some(number.replace("Figure ", "F").replace("Table ", "T")),
+        _ => None,
+    });
+    assert_eq!(
+        numbers.collect::<Vec<_>>().join(" "),
+        "F5 F6 F7 F8 F10 F11 F12 T1 T2"
+    );
+}
+
+#[test]
+fn points_can_be_told_apart_in_a_csv_file() {
+    for scale in [Scale::Smoke, Scale::Default, Scale::Full] {
+        for figure in ALL {
+            let points = figure.experiment(scale).points;
+            let labels: BTreeSet<_> = points.iter().map(|p| (&p.series, &p.label)).collect();
+            let xs: BTreeSet<_> = points.iter().map(|p| (&p.series, p.x.to_bits())).collect();
+            assert_eq!(
+                [labels.len(), xs.len()],
+                [points.len(); 2],
+                "{}",
+                figure.name
+            );
+            let profiled = figure
+                .profiled
+                .map(|(series, x)| (series.to_string(), x.to_bits()));
+            assert!(profiled.is_none_or(|(series, x)| xs.contains(&(&series, x))));
+            assert!(!figure.unit.contains(','), "{}", figure.name);
+        }
+    }
+}
+
+#[test]
+fn every_view_is_complete_with_its_planned_runs_and_empty_without() {
+    for figure in ALL {
+        let (name, view) = (figure.name, view(figure, |_, _| (5000.0, 300)));
+        assert!(view.summary.is_some() && !view.panels.is_empty(), "{name}");
+        assert!(
+            view.comparisons.iter().all(|row| row.paired.is_some()),
+            "{name}"
+        );
+        let judged = view.verdict() != Verdict::NotMeasured;
+        assert_eq!(judged, matches!(figure.part, Part::Paper(_)), "{name}");
+        assert!(!panel::svg(&view.panels).contains("NaN"), "{name}");
+
+        let empty = view_of(figure, &Results::default());
+        assert_eq!(
+            (&empty.summary, empty.verdict()),
+            (&None, Verdict::NotMeasured),
+            "{name}"
+        );
+        assert!(
+            empty.comparisons.iter().all(|row| row.paired.is_none()),
+            "{name}"
+        );
+        assert!(!panel::svg(&empty.panels).contains("NaN"), "{name}");
+    }
+}
+
+#[test]
+fn a_verdict_follows_the_papers_bounds() {
+    let verdict = |rate, us| {
+        let ours = |series: &str| series == messages::DBOS;
+        view(&messages::FAN_OUT, |series, _| {
+            if ours(series) {
+                (rate, us)
+            } else {
+                (100.0, 100)
+            }
+        })
+        .verdict()
+    };
+    assert_eq!(verdict(231.0, 35), Verdict::Reproduced);
+    assert_eq!(verdict(231.0, 37), Verdict::Partly);
+    assert_eq!(verdict(229.0, 35), Verdict::Partly);
+    assert_eq!(verdict(229.0, 37), Verdict::Not);
+}
+
+#[test]
+fn one_slow_case_fails_a_statement_about_all_cases() {
+    let view = view(&messages::PING_PONG, |series, x| match (series, x) {
+        (messages::DBOS, 3.0) => (50.0, 100),
+        _ => (100.0, 100),
+    });
+    let passed: Vec<_> = view.checks.iter().filter_map(Check::passed).collect();
+    assert_eq!(passed, [false, true, true]);
+}
+
+#[test]
+fn scheduling_is_judged_per_core_and_only_under_the_tail() {
+    let passed = |rate: f64, tail_from: f64| {
+        let measured = |_: &str, x: f64| (rate * x, if x < tail_from { 100 } else { 2000 });
+        let checks = view(&scheduling::FIGURE, measured).checks;
+        checks.iter().filter_map(Check::passed).collect::<Vec<_>>()
+    };
+    // Two cores need 18,750 tasks/s for the tail, and 25,000 for the median.
+    assert_eq!(passed(2000.0, 40.0), [true, true, true]);
+    assert_eq!(passed(2000.0, 16.0), [false, false, true]);
+    assert_eq!(passed(120.0, 1000.0), [true, false, true]);
+    assert_eq!(passed(2000.0, 0.0), [false, false, true]);
+}
+
+#[test]
+fn a_ratio_is_the_median_of_its_pairs() {
+    let runs = [(1, 10.0, 1.0), (2, 20.0, 10.0), (3, 90.0, 30.0)].into_iter();
+    let pair = |(repeat, a, b)| {
+        [
+            record("a", 0.0, repeat, a, 1),
+            record("b", 0.0, repeat, b, 1),
+        ]
+    };
+    let results = results(runs.flat_map(pair).collect());
+    let data = Data {
+        results: &results,
+        cores: CORES,
+    };
+    // The medians alone would give 2.
+    assert_eq!(
+        ranged(data.ratio(("a", 0.0), ("b", 0.0)).unwrap(), "×"),
+        "3 × [2–10]"
+    );
+}
+
+#[test]
+fn postgres_is_compared_at_its_best() {
+    for best in durability::POSTGRES {
+        let rate = |series: &str| match series {
+            durability::FSYNC => 600.0,
+            _ if series == best => 100.0,
+            _ => 50.0,
+        };
+        let view = view(&durability::FIGURE, |series, _| (rate(series), 1));
+        assert_eq!(view.comparisons[0].ratio(), "6 × [6–6]", "{best}");
+    }
+}
+
+#[test]
+fn numbers_have_three_digits() {
+    let texts = [0.0, 0.01234, 0.456, 2.3, 12.34, 99.0, 9375.0, 123_456.0].map(rounded);
+    assert_eq!(
+        texts,
+        [
+            "0", "0.012", "0.46", "2.30", "12.3", "99", "9,380", "123,000"
+        ]
+    );
+}

@@ -1,0 +1,196 @@
+//! What a figure shows, and the rule that turns its checks into a verdict.
+
+use crate::experiments::{NOT_MEASURED, number};
+use crate::plot::panel::Panel;
+use crate::record::Spread;
+
+/// Where the paper says "slightly", "match", "fill" or "almost", this share of the value counts.
+pub const NEARLY: f64 = 0.8;
+
+#[derive(Default)]
+pub struct View {
+    /// The result in one sentence. `None` if a run that it needs is missing.
+    pub summary: Option<String>,
+    /// The overview shows the last one.
+    pub panels: Vec<Panel>,
+    pub checks: Vec<Check>,
+    pub table: Option<Table>,
+    /// Rows for the speed table.
+    pub comparisons: Vec<Comparison>,
+}
+
+pub struct Table {
+    pub head: Vec<&'static str>,
+    pub rows: Vec<Vec<String>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Reproduced,
+    Partly,
+    Not,
+    NotMeasured,
+}
+
+impl Verdict {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Reproduced => "reproduced",
+            Self::Partly => "partly reproduced",
+            Self::Not => "not reproduced",
+            Self::NotMeasured => NOT_MEASURED,
+        }
+    }
+}
+
+impl View {
+    /// Reproduced if all checks pass, partly if some do, and not if none does.
+    pub fn verdict(&self) -> Verdict {
+        let passed: Option<Vec<bool>> = self.checks.iter().map(Check::passed).collect();
+        match passed.filter(|passed| !passed.is_empty()) {
+            None => Verdict::NotMeasured,
+            Some(passed) if !passed.contains(&false) => Verdict::Reproduced,
+            Some(passed) if passed.contains(&true) => Verdict::Partly,
+            Some(_) => Verdict::Not,
+        }
+    }
+
+    pub fn summary(&self) -> &str {
+        self.summary.as_deref().unwrap_or("Not measured.")
+    }
+}
+
+#[derive(Clone, Copy)]
+pub enum Bound {
+    AtLeast(f64),
+    AtMost(f64),
+}
+
+/// One statement of the paper, as a bound on the median of a measured quantity.
+pub struct Check {
+    pub statement: &'static str,
+    pub quantity: &'static str,
+    pub bound: Bound,
+    pub unit: &'static str,
+    pub measured: Option<Spread>,
+}
+
+impl Check {
+    /// A check of a ratio.
+    pub fn ratio(
+        statement: &'static str,
+        quantity: &'static str,
+        bound: Bound,
+        measured: Option<Spread>,
+    ) -> Self {
+        Self {
+            statement,
+            quantity,
+            bound,
+            unit: "×",
+            measured,
+        }
+    }
+
+    pub fn unit(self, unit: &'static str) -> Self {
+        Self { unit, ..self }
+    }
+
+    pub fn passed(&self) -> Option<bool> {
+        let median = self.measured?.median;
+        Some(match self.bound {
+            Bound::AtLeast(bound) => median >= bound,
+            Bound::AtMost(bound) => median <= bound,
+        })
+    }
+
+    /// The bound that [`Check::passed`] applies, as text.
+    pub fn needed(&self) -> String {
+        let (sign, bound) = match self.bound {
+            Bound::AtLeast(bound) => ("≥", bound),
+            Bound::AtMost(bound) => ("≤", bound),
+        };
+        let bound = if bound < 100.0 {
+            rounded(bound)
+        } else {
+            number(bound)
+        };
+        format!("{sign} {bound} {}", self.unit)
+    }
+}
+
+/// Orders the speed table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    Scheduling,
+    Messages,
+    Files,
+}
+
+/// Two rates and the ratios of their pairs.
+#[derive(Clone, Copy)]
+pub struct Paired {
+    pub ours: Spread,
+    pub theirs: Spread,
+    pub ratio: Spread,
+}
+
+/// One row of the speed table.
+pub struct Comparison {
+    pub topic: Topic,
+    pub load: String,
+    pub against: String,
+    pub unit: &'static str,
+    pub paired: Option<Paired>,
+}
+
+impl Comparison {
+    pub fn ratio(&self) -> String {
+        let ratio = self.paired.map(|paired| ranged(paired.ratio, "×"));
+        ratio.unwrap_or(NOT_MEASURED.into())
+    }
+
+    pub fn rates(&self) -> String {
+        self.paired.map_or(String::new(), |paired| {
+            let [ours, theirs] = [paired.ours, paired.theirs].map(|rate| rounded(rate.median));
+            format!("{ours} vs {theirs} {}", self.unit)
+        })
+    }
+}
+
+/// Three significant digits, or two below 1.
+pub fn rounded(value: f64) -> String {
+    if value == 0.0 || !value.is_finite() {
+        return value.to_string();
+    }
+    let magnitude = value.abs().log10().floor() as i32;
+    if magnitude >= 2 {
+        let step = 10f64.powi(magnitude - 2);
+        return number((value / step).round() * step);
+    }
+    let decimals = (if magnitude < 0 { 1 } else { 2 } - magnitude) as usize;
+    match value.fract() == 0.0 {
+        true => value.to_string(),
+        false => format!("{value:.decimals$}"),
+    }
+}
+
+/// A median with its unit, and the range if there are several runs.
+pub fn ranged(spread: Spread, unit: &str) -> String {
+    let [median, min, max] = [spread.median, spread.min, spread.max].map(rounded);
+    let median = format!("{median} {unit}");
+    match spread.runs {
+        1 => median.trim_end().into(),
+        _ => format!("{} [{min}–{max}]", median.trim_end()),
+    }
+}
+
+/// The median of a ratio, as "1.25 ×".
+pub fn times(ratio: Option<Spread>) -> Option<String> {
+    Some(format!("{} ×", rounded(ratio?.median)))
+}
+
+/// A table cell with a median.
+pub fn cell(value: Option<Spread>) -> String {
+    value.map_or("–".into(), |value| rounded(value.median))
+}
