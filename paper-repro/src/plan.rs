@@ -51,9 +51,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_report_is_planned_well_within_30_minutes() {
+    fn the_default_report_is_planned_for_about_23_minutes() {
         let minutes = planned(Scale::Default, Scale::Default.repeats()).as_secs_f64() / 60.0;
-        assert!((18.0..23.5).contains(&minutes), "{minutes}");
+        assert!((21.0..24.0).contains(&minutes), "{minutes}");
     }
 
     #[test]

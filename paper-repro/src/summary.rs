@@ -7,7 +7,8 @@ use crate::report::{self, FAILED_BEFORE, Parts, RULE, SMOKE_WARNING, Shown};
 use crate::scale::Scale;
 
 const PAPERS: &str = "The papers used much larger machines, without replication or durability.";
-const PAIRS: &str = "Each ratio is the median of alternating pairs of runs, with its range.";
+const PAIRS: &str = "Each ratio is the median of alternating pairs of runs, with its range. \
+    Messages use memory durability.";
 
 /// Every result, with its range.
 pub fn whole(parts: &Parts<'_>) -> String {

@@ -46,6 +46,8 @@ pub enum System {
         replicas: u32,
         durability: Durability,
     },
+    /// One node in memory, with this many event loops.
+    Cores(u32),
     /// System calls with fsync, on the mounted file system of one durable node.
     Mount,
     Postgres,
@@ -111,6 +113,7 @@ impl System {
             Self::Cluster {
                 nodes, durability, ..
             } => format!("{nodes} nodes, {}", durability.name()),
+            Self::Cores(cores) => format!("1 node, {cores} cores, memory"),
             Self::Mount => "mount".into(),
             Self::Postgres => "PostgreSQL".into(),
             Self::Peer("etcd") => "etcd, 3 nodes".into(),
@@ -395,6 +398,10 @@ impl Systems {
         let in_folder = |kind: &str| format!("{kind}:{}", self.folder.display());
         let target = match system {
             System::Cluster { .. } => return self.start_cluster(system, "", &[]),
+            System::Cores(cores) => {
+                let (one, cores) = (System::one(Durability::Memory), cores.to_string());
+                return self.start_cluster(&one, &format!("cores{cores}-"), &["--cores", &cores]);
+            }
             System::Mount => return self.start_mount(),
             System::Postgres => {
                 local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;

@@ -17,6 +17,7 @@ use crate::systems::System;
 
 pub const DBOS: &str = "DBOS, TCP";
 const DBOS_UNIX: &str = "DBOS, Unix socket";
+const DBOS_SHARED: &str = "DBOS, shared memory";
 const GRPC: &str = "gRPC, TCP";
 const GRPC_UNIX: &str = "gRPC, Unix socket";
 const STREAM: &str = "gRPC stream, TCP";
@@ -101,6 +102,7 @@ fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
     let mut sides = vec![
         (DBOS, System::one(Memory), Transport::Tcp),
         (DBOS_UNIX, System::one(Memory), Transport::Unix),
+        (DBOS_SHARED, System::one(Memory), Transport::SharedMemory),
         (GRPC, System::TcpPeer("grpc"), Transport::Tcp),
         (GRPC_UNIX, System::Peer("grpc"), Transport::Unix),
     ];
@@ -122,7 +124,8 @@ fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
     Plan {
         ours: "The paper's cases, on one node with memory durability. A message is a row, and \
                one transaction sends a batch or a fan-out. DBOS and gRPC (tonic) run over TCP and \
-               over a Unix socket. Throughput counts the payload of both directions."
+               over a Unix socket, and DBOS also over shared memory. \
+               Throughput counts the payload of both directions."
             .into(),
         points,
         setup_s: 2,
@@ -168,15 +171,19 @@ fn comparisons(
     against: &str,
     peers: [&str; 2],
 ) -> Vec<Comparison> {
-    let ours = [(DBOS, "TCP"), (DBOS_UNIX, "Unix socket")];
-    let row = |((ours, transport), peer): ((&str, &str), &str)| Comparison {
+    let ours = [
+        (DBOS, "TCP", 0),
+        (DBOS_UNIX, "Unix socket", 1),
+        (DBOS_SHARED, "shared memory", 1),
+    ];
+    let row = |(series, transport, peer): (&str, &str, usize)| Comparison {
         topic: Topic::Messages,
-        load: format!("{load}, 64 B, memory, {transport}"),
-        against: format!("{against}, {transport}"),
+        load: format!("{load}, 64 B, {transport}"),
+        against: format!("{against}, {}", ours[peer].1),
         unit: "rounds/s",
-        paired: data.paired((ours, x), (peer, x)),
+        paired: data.paired((series, x), (peers[peer], x)),
     };
-    ours.into_iter().zip(peers).map(row).collect()
+    ours.map(row).into()
 }
 
 fn ping_pong(data: &Data<'_>) -> View {

@@ -4,6 +4,8 @@
 //! turns their records into panels, checks and ratios. A view reads nothing but the records, so
 //! the published CSV files are enough to render it again. "The paper" is PVLDB 15(1).
 
+mod analytics;
+mod cores;
 mod data;
 mod durability;
 mod failover;
@@ -70,7 +72,7 @@ pub struct Plan {
 }
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 19] = [
+pub const ALL: [&Figure; 22] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -87,9 +89,12 @@ pub const ALL: [&Figure; 19] = [
     &mount::FIGURE,
     &services::QUEUES,
     &services::WORKFLOWS,
+    &analytics::FIGURE,
     &pgbench::FIGURE,
+    &cores::FIGURE,
     &parallel_files::OF_DISK,
     &model::FIGURE,
+    &analytics::GROWTH,
 ];
 
 /// The figure of an experiment. A sweep has none.

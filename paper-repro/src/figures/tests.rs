@@ -17,7 +17,7 @@ fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<R
             let mut run = record(&point.series, point.x, repeat, 0.0, 100);
             // One run of these figures gives a row for each query or cost.
             let rows = match figure.name {
-                "model" | "failover" => 6,
+                "analytics" | "analytics-growth" | "model" | "failover" => 6,
                 _ => 1,
             };
             let row = |index: u32| {

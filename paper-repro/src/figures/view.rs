@@ -124,6 +124,8 @@ impl Check {
 pub enum Topic {
     Scheduling,
     Messages,
+    Cores,
+    Analytics,
     Files,
 }
 

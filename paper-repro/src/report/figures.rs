@@ -107,7 +107,7 @@ fn speed(page: &mut String, shown: &[Shown<'_>]) {
     }
     *page += "<h2 id=\"speed\">Speed</h2><p>Each ratio is the median of alternating pairs of runs, \
         with its range. Above 1, DBOS is faster. The cluster has one node unless the row says \
-        otherwise.</p><div class=\"scroll\"><table><tr><th>Load</th><th>Against</th><th>Ratio</th>\
+        otherwise, and messages use memory durability.</p><div class=\"scroll\"><table><tr><th>Load</th><th>Against</th><th>Ratio</th>\
         <th>Median rates</th></tr>";
     for (name, row) in rows {
         let _ = writeln!(

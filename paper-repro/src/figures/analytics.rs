@@ -1,0 +1,159 @@
+//! Five everyday queries over a large table, against PostgreSQL and against a larger table.
+
+use std::time::Duration;
+
+use anyhow::Context;
+
+use super::data::{Data, bars};
+use super::view::{Topic, times};
+use super::{Comparison, Figure, Part, Plan, View, runs};
+use crate::action::{Action, block_on};
+use crate::experiments::{Point, number};
+use crate::plot::panel::Panel;
+use crate::record::Metric;
+use crate::scale::Scale;
+use crate::systems::Durability::Fsync;
+use crate::systems::System;
+
+const DBOS: &str = "DBOS";
+const POSTGRES: &str = "PostgreSQL";
+const SMALL: &str = "DBOS, base table";
+const LARGE: &str = "DBOS, ten times the rows";
+/// A query's index is the x of its row. The geometric mean follows them.
+const QUERIES: [&str; 5] = ["count", "group-by", "join", "top-10", "window"];
+const MEAN: f64 = QUERIES.len() as f64;
+
+pub const FIGURE: Figure = Figure {
+    name: "analytics",
+    part: Part::Beyond,
+    title: "Analytics",
+    claim: "",
+    papers: "",
+    differ: "One client runs one query at a time, and both servers may use every core.",
+    unit: "million rows/s",
+    profiled: None,
+    plan,
+    view,
+};
+
+pub const GROWTH: Figure = Figure {
+    name: "analytics-growth",
+    part: Part::Speed,
+    title: "Analytics on ten times the rows",
+    differ: "Loading the larger table takes minutes, so this is one pair of runs, not five.",
+    plan: plan_growth,
+    view: view_growth,
+    ..FIGURE
+};
+
+fn rows(scale: Scale) -> u32 {
+    match scale {
+        Scale::Smoke => 2000,
+        Scale::Default | Scale::Full => 1_000_000,
+    }
+}
+
+/// Runs all queries. The first run loads the tables.
+fn queries(system: System, rows: u32, duration: Duration) -> Action {
+    Box::new(move |systems| {
+        let target = systems.target(&system)?;
+        let report = block_on(bench::analytics::run(target, rows, duration, &|_| ()))??;
+        let mut times_ms = Vec::new();
+        for name in QUERIES {
+            let query = report.queries.iter().find(|query| query.name == name);
+            times_ms.push(query.with_context(|| format!("no query {name}"))?.median_ms);
+        }
+        times_ms.push(report.geometric_mean_ms);
+        let rates = times_ms.iter().map(|ms| f64::from(rows) / ms / 1e3);
+        let values = (0..).map(f64::from).zip(rates);
+        Ok(runs::outcome(rows.into(), values, &report.target_version))
+    })
+}
+
+fn plan(scale: Scale) -> Plan {
+    let point = |(series, system)| {
+        let action = queries(system, rows(scale), runs::duration(scale, 1000));
+        runs::planned(Point::new(series, 0.0, action), Duration::from_secs(4), 0)
+    };
+    Plan {
+        ours: format!(
+            "The queries of `dbos bench analytics` over {} rows, on one node and on PostgreSQL. A \
+             run takes the median of at least three executions of each, and checks every answer.",
+            number(rows(scale).into())
+        ),
+        points: [(DBOS, System::one(Fsync)), (POSTGRES, System::Postgres)]
+            .map(point)
+            .into(),
+        setup_s: 20,
+    }
+}
+
+fn panel(data: &Data<'_>) -> Panel {
+    let names = [&QUERIES[..], &["geometric\nmean"]].concat();
+    bars(&names, "million rows/s", data.all(Metric::Value, |_| 1.0))
+}
+
+fn view(data: &Data<'_>) -> View {
+    let ratios = (0..).map(f64::from).zip(QUERIES).map(|(x, name)| {
+        let ratio = times(data.ratio((DBOS, x), (POSTGRES, x)))?;
+        Some(format!("{name} {ratio}"))
+    });
+    let ratios: Option<Vec<String>> = ratios.collect();
+    let mean = times(data.ratio((DBOS, MEAN), (POSTGRES, MEAN)));
+    View {
+        summary: mean.zip(ratios).map(|(mean, ratios)| {
+            format!(
+                "Queries run at {mean} PostgreSQL's speed: {}.",
+                ratios.join(", ")
+            )
+        }),
+        panels: vec![panel(data)],
+        comparisons: vec![Comparison {
+            topic: Topic::Analytics,
+            load: "Five queries over a million rows, geometric mean".into(),
+            against: POSTGRES.into(),
+            unit: FIGURE.unit,
+            paired: data.paired((DBOS, MEAN), (POSTGRES, MEAN)),
+        }],
+        ..View::default()
+    }
+}
+
+fn plan_growth(scale: Scale) -> Plan {
+    let point = |(series, rows, seconds)| {
+        let action = queries(System::one(Fsync), rows, runs::duration(scale, 1000));
+        runs::planned(
+            Point::new(series, 0.0, action).once(),
+            Duration::from_secs(seconds),
+            0,
+        )
+    };
+    let (small, large) = (rows(scale), rows(scale) * 10);
+    Plan {
+        ours: format!(
+            "The same queries on one node, over {} rows and then over {}. Equal rates per row mean \
+             linear growth.",
+            number(small.into()),
+            number(large.into())
+        ),
+        points: [(SMALL, small, 14), (LARGE, large, 130)].map(point).into(),
+        setup_s: 3,
+    }
+}
+
+fn view_growth(data: &Data<'_>) -> View {
+    let paired = data.paired((LARGE, MEAN), (SMALL, MEAN));
+    View {
+        summary: times(paired.map(|paired| paired.ratio))
+            .map(|ratio| format!("Ten times the rows are scanned at {ratio} the rate per row.")),
+        panels: vec![panel(data)],
+        comparisons: vec![Comparison {
+            topic: Topic::Analytics,
+            load: "The same over ten million rows (one pair)".into(),
+            against: "DBOS on a million rows, per row".into(),
+            unit: FIGURE.unit,
+            paired,
+        }],
+        ..View::default()
+    }
+}

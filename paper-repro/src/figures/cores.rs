@@ -1,0 +1,61 @@
+//! A compute-heavy procedure on one event loop and on two.
+
+use bench::Kind;
+
+use super::data::{Data, bars};
+use super::view::{Topic, times};
+use super::{Comparison, Figure, Part, Plan, View, runs};
+use crate::record::Metric;
+use crate::scale::Scale;
+use crate::systems::System;
+
+const DBOS: &str = "DBOS, memory";
+/// Iterations of the procedure's loop.
+const STEPS: u32 = 5000;
+
+pub const FIGURE: Figure = Figure {
+    name: "cores",
+    part: Part::Speed,
+    title: "One core and two",
+    claim: "",
+    papers: "",
+    differ: "On a machine with two cores, the load generator takes its time from the event loops.",
+    unit: "calls/s",
+    profiled: None,
+    plan,
+    view,
+};
+
+fn plan(scale: Scale) -> Plan {
+    let point = |cores: u32| {
+        let (kind, duration) = (Kind::Compute { steps: STEPS }, runs::duration(scale, 1000));
+        let load = runs::load(System::Cores(cores), kind, 64, duration);
+        runs::point(DBOS, f64::from(cores - 1), load, 0).labelled(cores.to_string())
+    };
+    Plan {
+        ours: format!(
+            "`dbos bench compute`: a PL/pgSQL loop of {STEPS} steps, with 64 calls in flight over \
+             all partitions of one node."
+        ),
+        points: [1, 2].map(point).into(),
+        setup_s: 3,
+    }
+}
+
+fn view(data: &Data<'_>) -> View {
+    let paired = data.paired((DBOS, 1.0), (DBOS, 0.0));
+    let series = data.all(Metric::Value, |_| 1.0);
+    View {
+        summary: times(paired.map(|paired| paired.ratio))
+            .map(|ratio| format!("Two event loops run at {ratio} the rate of one.")),
+        panels: vec![bars(&["cores = 1", "cores = 2"], "calls/s", series)],
+        comparisons: vec![Comparison {
+            topic: Topic::Cores,
+            load: "A compute-heavy procedure on two cores".into(),
+            against: "DBOS on one core".into(),
+            unit: FIGURE.unit,
+            paired,
+        }],
+        ..View::default()
+    }
+}
