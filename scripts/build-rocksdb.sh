@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds librocksdb.a from the sources that the crate librocksdb-sys ships, ten files to one
 # compilation unit. Parsing headers is most of RocksDB's compile time, so this takes a third of what
-# the crate's own build script needs and gives the same library. The crate links the result when
+# the crate's own build script needs. The crate links the result when
 # ROCKSDB_LIB_DIR and ROCKSDB_STATIC are set (the Makefile sets them).
 #
 # usage: build-rocksdb.sh OUT_DIR
@@ -18,7 +18,9 @@ manifest=$(cargo metadata --format-version 1 --locked --offline --manifest-path 
 [ -n "$manifest" ] || { echo "rocksdb: librocksdb-sys is not in Cargo.lock" >&2; exit 1; }
 src=$(dirname "$manifest")
 
-flags=(-std=c++20 -O2 -fPIC -include cstdint -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION
+# The library goes only into programs. -fPIE lets the compiler inline functions and address
+# thread-local variables directly, which -fPIC does not. Nothing reads RocksDB's I/O counters.
+flags=(-std=c++20 -O2 -fPIE -DNIOSTATS_CONTEXT -include cstdint -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION
   -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT
   -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT
   -I"$src" -I"$src/rocksdb/include" -I"$src/rocksdb" -w)
