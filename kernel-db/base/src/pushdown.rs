@@ -32,6 +32,8 @@ pub struct Request {
 pub enum Pace {
     /// The reader may stop early, so the slices start small and grow.
     Growing,
+    /// As `Growing`, for a reader that only estimates a size. The rows count towards no limit.
+    Probe,
     /// The reader needs all rows. Only the first slice is small, for the sake of small tables.
     Whole,
     /// The reader needs all rows, and knows that they are many.

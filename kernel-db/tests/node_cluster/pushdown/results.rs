@@ -107,6 +107,15 @@ async fn limits_on_rows_and_on_temporary_files_name_their_settings() {
         assert_eq!(error.code().code(), "54000", "{error}");
         assert!(error.hint().unwrap().contains(setting), "{error}");
     }
-    let within = "SELECT count(*) FROM t WHERE k <= 1900";
-    assert_eq!(query(&client, within).await, "1900");
+    // Rows that are read ahead, or to estimate a table's size, do not count.
+    query(&client, "CREATE TABLE u (k int4 PRIMARY KEY)").await;
+    query(&client, "INSERT INTO u SELECT generate_series(1, 50)").await;
+    for (rows, count) in [
+        ("t WHERE k <= 1900", "1900"),
+        ("(SELECT k FROM t WHERE k % 2 = 0 LIMIT 600) first", "600"),
+        ("t JOIN u USING (k) WHERE t.k <= 1800", "50"),
+    ] {
+        let within = format!("SELECT count(*) FROM {rows}");
+        assert_eq!(query(&client, &within).await, count);
+    }
 }

@@ -124,6 +124,8 @@ struct Partition {
     fetches: UnboundedSender<Fetch>,
     cancel: Arc<AtomicBool>,
     quota: Arc<Quota>,
+    /// The rows of the last slice. They count when the reader asks for more, and so has needed them.
+    uncharged: u64,
 }
 
 impl Partition {
@@ -163,16 +165,19 @@ impl Partition {
 
 impl Slices for Partition {
     fn next(&mut self) -> Result<Option<Slice>> {
+        self.quota.charge(std::mem::take(&mut self.uncharged))?;
         let page = match std::mem::replace(&mut self.next, Next::End) {
             Next::Inline(state) => run(&*state, self.request(), Arc::clone(&self.cancel))?,
             Next::Running(response) => response.blocking_recv().unwrap_or_else(|_| Err(gone()))?,
             Next::End => return Ok(None),
         };
-        self.quota.charge(page.scanned)?;
+        if self.pace != Pace::Probe {
+            self.uncharged = page.scanned;
+        }
         if let Some(resume) = &page.resume {
             self.scan.from = resume.clone();
             self.scan.limit = match self.pace {
-                Pace::Growing => (self.scan.limit * GROWTH).min(SLICE_ROWS_MAX),
+                Pace::Growing | Pace::Probe => (self.scan.limit * GROWTH).min(SLICE_ROWS_MAX),
                 Pace::Whole | Pace::Large => SLICE_ROWS_MAX,
             };
             self.start_slice()?;
@@ -209,7 +214,7 @@ impl Pushdown for ClusterStore {
                     from: request.from.clone(),
                     to: request.to.clone(),
                     limit: match request.pace {
-                        Pace::Growing => GROWING_ROWS_FIRST,
+                        Pace::Growing | Pace::Probe => GROWING_ROWS_FIRST,
                         Pace::Whole => INLINE_ROWS_MAX,
                         Pace::Large => SLICE_ROWS_MAX,
                     },
@@ -220,6 +225,7 @@ impl Pushdown for ClusterStore {
                 fetches: self.fetches.clone(),
                 cancel: Arc::clone(&self.cancel),
                 quota: Arc::clone(&self.quota),
+                uncharged: 0,
             };
             partition.start_slice()?;
             Ok(Box::new(partition) as Box<dyn Slices>)
