@@ -225,6 +225,25 @@ pub fn decode_column(row: &Bytes, rest: &mut &[u8], data_type: DataType) -> Resu
     }
 }
 
+/// Overwrites an `int4` or `int8` with the integer of a stored field of the same type. False if
+/// the value or the field is something else. This is faster than assigning a decoded value.
+#[inline(always)]
+pub fn overwrite_int(value: &mut Value, field: &[u8]) -> bool {
+    let int = match *field {
+        [tag::ZERO] => 0,
+        [tag::INT1, a] => i32::from(a as i8),
+        [tag::INT2, a, b] => i32::from(i16::from_le_bytes([a, b])),
+        [tag::INT4, a, b, c, d] => i32::from_le_bytes([a, b, c, d]),
+        _ => return false,
+    };
+    match value {
+        Value::Int4(old) => *old = int,
+        Value::Int8(old) => *old = int.into(),
+        _ => return false,
+    }
+    true
+}
+
 fn decode_other(row: &Bytes, rest: &mut &[u8], tag: u8, data_type: DataType) -> Result<Value> {
     match (tag, data_type) {
         (tag::FALSE, DataType::Bool) => Ok(Value::Bool(false)),

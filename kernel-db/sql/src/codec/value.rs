@@ -213,6 +213,20 @@ pub fn take(whole: &Bytes, rest: &mut &[u8]) -> Option<Value> {
     take_nested(whole, rest, 0)
 }
 
+/// As [`take`], and appends the value to `out`. The most common values are written in place.
+#[inline(always)]
+pub fn take_into(whole: &Bytes, rest: &mut &[u8], out: &mut Vec<Value>) -> Option<()> {
+    let (&tag, mut tail) = rest.split_first()?;
+    match tag {
+        tag::NULL => out.push(Value::Null),
+        tag::INT4 => out.push(Value::Int4(i32::from_le_bytes(fixed(&mut tail)?))),
+        tag::INT8 => out.push(Value::Int8(i64::from_le_bytes(fixed(&mut tail)?))),
+        _ => return take(whole, rest).map(|value| out.push(value)),
+    }
+    *rest = tail;
+    Some(())
+}
+
 /// Takes a `text`, or a `bytea` if `or_bytea`, without copying it. Any other value stays in `rest`.
 pub fn take_borrowed<'r>(rest: &mut &'r [u8], or_bytea: bool) -> Option<&'r [u8]> {
     let (&tag, mut tail) = rest.split_first()?;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::RocksState;
-use super::keys::{be_u64, rocks_error};
+use super::keys::{be_u64, current_bounds, rocks_error};
 use super::past::AsOf;
 use super::rows::page_bounds;
 use crate::gaps::successor;
@@ -34,12 +34,13 @@ impl RocksState {
         batch.clear();
         snapshot_too_old(ts, self.history_start())?;
         let (mut resume, mut left) = (Some(from.to_vec()), limit);
+        let mut was_stored = false;
         while left > 0
             && batch.bytes() < BATCH_BYTES
             && let Some(start) = &resume
         {
             let keys = left.min(PIECE_KEYS);
-            resume = self.add_piece((start, to), keys, ts, batch)?;
+            resume = self.add_piece((start, to), keys, ts, batch, &mut was_stored)?;
             left -= keys;
         }
         let end = resume.clone().unwrap_or_else(|| to.to_vec());
@@ -52,20 +53,26 @@ impl RocksState {
     }
 
     /// Visits at most `keys` keys, and appends the current rows that were there at `ts`. Returns the
-    /// key to resume at.
+    /// key to resume at. `was_stored`: RocksDB had all keys of the last piece, and then of this one.
     fn add_piece(
         &self,
         (from, to): (&[u8], &[u8]),
         keys: usize,
         ts: u64,
         batch: &mut RowBatch,
+        was_stored: &mut bool,
     ) -> Result<Option<Vec<u8>>> {
         if from >= to {
             return Ok(None);
         }
         // The lock comes first: the iterator then sees what a flush takes out of the recent changes.
         let recent = self.read_recent();
-        let bounds = page_bounds(&recent, (from, to), false, keys, ts);
+        // Close bounds cost a walk over recent keys, and pay only among them. Without them RocksDB
+        // may pass a run of deleted rows, but only once: the next piece then has close bounds.
+        let bounds = match std::mem::replace(was_stored, true) {
+            true => current_bounds(from, to),
+            false => page_bounds(&recent, (from, to), false, keys, ts),
+        };
         let mut stored = self.db.raw_iterator_opt(bounds);
         stored.seek_to_first();
         let mut slots = recent.range(from, to);
@@ -86,7 +93,7 @@ impl RocksState {
                 if let Some(row) = row.filter(|row| row.ts <= ts) {
                     batch.push(key, &row.value);
                 }
-                slot = slots.next();
+                (slot, *was_stored) = (slots.next(), false);
             } else if let Some((_, row)) = head
                 && be_u64(row, 0)? <= ts
             {

@@ -3,7 +3,9 @@
 //! The planner has no statistics. The gateway therefore first reads a little of the scanned table
 //! to see that it is large, and gives up on the other table if that is large too.
 
+use std::collections::HashSet;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use super::fragment::{Fragment, Join, Output, Reader};
 use super::key_index::KeyIndex;
@@ -33,7 +35,7 @@ pub fn is_large(
     let no_row = Some(Expr::Const(Value::Bool(false)));
     let probe = Fragment::new(scan.0, no_row, Output::Rows, ctx)?;
     let mut scanned = 0;
-    for mut partition in probe.start(scan, Pace::Growing, frame, ctx)? {
+    for mut partition in probe.start(scan, Pace::Probe, frame, ctx)? {
         while let Some(slice) = partition.next()? {
             scanned += slice.scanned;
             if scanned >= LARGE_ROWS_MIN {
@@ -152,6 +154,7 @@ impl<'f> JoinTable<'f> {
                 lasts.push(row);
             }
         }
+        share_texts(&mut values);
         Ok(Self {
             join,
             index,
@@ -171,8 +174,25 @@ impl<'f> JoinTable<'f> {
     pub fn fill(&self, number: usize, row: &mut [Value]) -> Option<usize> {
         let places = &self.join.places;
         for (place, value) in places.iter().zip(&self.values[number * places.len()..]) {
-            row[*place] = value.clone();
+            match (&mut row[*place], value) {
+                (Value::Int4(old), Value::Int4(new)) => *old = *new,
+                (Value::Int8(old), Value::Int8(new)) => *old = *new,
+                (old, new) => *old = new.clone(),
+            }
         }
         self.nexts[number].map(|next| next as usize)
+    }
+}
+
+/// Makes equal texts share their memory, so that probes miss the processor's cache less often.
+fn share_texts(values: &mut [Value]) {
+    let mut known: HashSet<Arc<str>> = HashSet::new();
+    for value in values {
+        if let Value::Text(text) = value {
+            match known.get(text) {
+                Some(first) => *text = Arc::clone(first),
+                None => drop(known.insert(Arc::clone(text))),
+            }
+        }
     }
 }

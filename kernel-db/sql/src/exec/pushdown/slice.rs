@@ -87,6 +87,10 @@ impl<'a> Stored<'a> {
         static NO_BYTES: Bytes = Bytes::new();
         for index in indexes {
             let (column, mut field) = (&self.columns[*index], self.fields[*index]);
+            // The place holds this column's value of an earlier row, or NULL.
+            if row::overwrite_int(&mut row[column.place], field) {
+                continue;
+            }
             row[column.place] = match column.data_type {
                 _ if field.is_empty() => column.missing.clone(),
                 // Byte strings share the memory that they are decoded from.

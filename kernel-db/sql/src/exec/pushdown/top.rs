@@ -3,7 +3,7 @@
 use super::fragment::Top;
 use super::slice::{Operator, Stored};
 use crate::Value;
-use crate::exec::eval::eval;
+use crate::exec::eval::{eval, peek, value};
 use crate::exec::spill::put_sort_key;
 use crate::exec::{ExecCtx, Frame};
 use crate::plan::Expr;
@@ -89,7 +89,8 @@ impl Operator for TopRows<'_> {
         }
         self.key.clear();
         for (key, desc, nulls_first) in &self.top.keys {
-            put_sort_key(&mut self.key, &eval(key, &frame, ctx)?, *desc, *nulls_first);
+            value!(value, key, &frame, ctx);
+            put_sort_key(&mut self.key, value, *desc, *nulls_first);
         }
         self.offer(stored);
         Ok(())

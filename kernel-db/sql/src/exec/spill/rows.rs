@@ -39,7 +39,7 @@ impl Held {
             return Ok(());
         }
         for _ in 0..number {
-            row.push(value::take(buffer, &mut rest).ok_or_else(damaged)?);
+            value::take_into(buffer, &mut rest, row).ok_or_else(damaged)?;
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ const IO_BYTES_MAX: usize = 256 << 10;
 /// A record starts with the lengths of its key and its payload (u32 LE each).
 const HEADER_BYTES: usize = 8;
 const PREFIX_BYTES: usize = 16;
+const PREFETCHED_RECORDS: usize = 64;
 
 pub(super) fn put_record(out: &mut Vec<u8>, key: &[u8], payload: &[u8]) -> Result<()> {
     for part in [key, payload] {
@@ -187,6 +188,9 @@ impl Run {
                 let Some(entry) = entries.next() else {
                     return Ok(false);
                 };
+                if entries.len() % PREFETCHED_RECORDS == 0 {
+                    prefetch(&self.buffer, entries.as_slice());
+                }
                 let record = record_at(&self.buffer, entry.at as usize);
                 (self.key, self.payload) = record.ok_or_else(damaged)?;
                 return Ok(true);
@@ -216,6 +220,16 @@ impl Run {
             (unread.start, at) = (start + length, 0);
         }
     }
+}
+
+/// Reads the next records in one tight loop, so that their cache misses overlap.
+fn prefetch(data: &[u8], entries: &[Entry]) {
+    let starts = entries.iter().take(PREFETCHED_RECORDS).map(|entry| {
+        let at = entry.at as usize;
+        let payload = at + HEADER_BYTES + entry.key_bytes as usize;
+        data.get(at).unwrap_or(&0) ^ data.get(payload).unwrap_or(&0)
+    });
+    std::hint::black_box(starts.fold(0, |all, byte| all ^ byte));
 }
 
 /// Of equal keys, the one of the earlier run comes first.

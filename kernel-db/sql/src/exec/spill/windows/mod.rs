@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use super::rows::SortedRows;
 use super::{ENCODED_ROWS_MIN, RowSorter, damaged, put_key, put_sort_key};
 use crate::Value;
-use crate::exec::eval::eval;
+use crate::exec::eval::{eval, peek, value};
 use crate::exec::kept::Kept;
 use crate::exec::steps::RowSink;
 use crate::exec::{ExecCtx, Frame, window};
@@ -142,14 +142,17 @@ impl<'q> Pass<'q> {
         let (call, width) = (&self.calls[0], row.len());
         self.key.clear();
         for key in &call.partition {
-            put_key(&mut self.key, &eval(key, &frame.with_row(row), ctx)?);
+            let frame = frame.with_row(row);
+            value!(value, key, &frame, ctx);
+            put_key(&mut self.key, value);
         }
         let partition_bytes = i32::try_from(self.key.len()).map_err(|_| damaged())?;
         for (key, desc, nulls_first) in &call.order {
-            let value = eval(key, &frame.with_row(row), ctx)?;
-            put_sort_key(&mut self.key, &value, *desc, *nulls_first);
+            let frame = frame.with_row(row);
+            value!(value, key, &frame, ctx);
+            put_sort_key(&mut self.key, value, *desc, *nulls_first);
             if !self.is_running {
-                row.push(value);
+                row.push(value.clone());
             }
         }
         if !self.is_first {
