@@ -11,7 +11,7 @@ use super::apply::payload::{
 use super::encode;
 use super::named::Named;
 use super::sessions::Outcome;
-use crate::txn::messages::Answer;
+use crate::txn::messages::{Answer, Write};
 use kernel_base::error::Result;
 use kernel_storage::{Op, Section};
 
@@ -53,7 +53,9 @@ pub struct Batch {
     /// `LogPayload.sessions`, encoded.
     pub sessions: Vec<u8>,
     pub evicted: Vec<Bytes>,
-    /// Bytes of kept outcomes; the tip counts those of rows.
+    /// The writes of each prepared record of this batch, by the record's key.
+    prepared: HashMap<Bytes, Vec<Write>>,
+    /// Bytes of kept outcomes and prepared writes; the tip counts those of rows.
     pub bytes: usize,
     /// An entry is wanted even without changes: to raise the ceiling, or to tell the floor.
     pub wanted: bool,
@@ -80,11 +82,13 @@ const HELD_RESERVED_MAX: usize = 256;
 const SESSIONS_RESERVED_BYTES_MAX: usize = 16 << 10;
 
 impl Batch {
-    /// Leaves an empty batch with room for as much as this one has.
+    /// Leaves an empty batch with room for twice as much as this one has.
     pub fn take(&mut self) -> Self {
         let next = Self {
-            held: Vec::with_capacity(self.held.len().min(HELD_RESERVED_MAX)),
-            sessions: Vec::with_capacity(self.sessions.len().min(SESSIONS_RESERVED_BYTES_MAX)),
+            held: Vec::with_capacity((2 * self.held.len()).min(HELD_RESERVED_MAX)),
+            sessions: Vec::with_capacity(
+                (2 * self.sessions.len()).min(SESSIONS_RESERVED_BYTES_MAX),
+            ),
             ..Self::default()
         };
         std::mem::replace(self, next)
@@ -94,6 +98,12 @@ impl Batch {
         let (tag, reply) = outcome.parts();
         self.bytes += reply.len() + 32;
         encode::session_reply(&mut self.sessions, session, number, tag, reply);
+    }
+
+    /// The entry will have `writes` in the prepared record that the overlay has under `key`.
+    pub fn add_prepared(&mut self, key: Bytes, writes: Vec<Write>) {
+        self.bytes += encode::writes_len(&writes);
+        self.prepared.insert(key, writes);
     }
 
     pub fn add_eviction(&mut self, session: u128) {
@@ -130,12 +140,16 @@ impl Batch {
             ..LogPayload::default()
         };
         // A message may come in pieces: the fields with many parts are encoded without being built first.
-        let changes: usize = ops.iter().map(encode::op_len).sum();
+        let writes = |op: &Op| match op {
+            Op::Put { key, .. } => self.prepared.get(key).map_or(&[][..], Vec::as_slice),
+            _ => &[],
+        };
+        let changes: usize = ops.iter().map(|op| encode::op_len(op, writes(op))).sum();
         let length = rare.encoded_len() + changes + self.sessions.len();
         let mut data = Vec::with_capacity(length);
         rare.encode_raw(&mut data);
         for op in &ops {
-            encode::op(&mut data, op);
+            encode::op(&mut data, op, writes(op));
         }
         data.append(&mut self.sessions);
         data

@@ -3,8 +3,9 @@
 //!
 //! What holds: `LogPayload::decode` gives back what was written here.
 
-use prost::encoding::{encode_varint, encoded_len_varint};
+use prost::encoding::{encode_varint, encoded_len_varint, message};
 
+use crate::txn::messages::Write;
 use kernel_storage::Op;
 
 /// Keys of fields that hold bytes: number, wire type 2.
@@ -30,6 +31,8 @@ const RANGE_TO: u8 = bytes_field(2);
 const SESSION_ID: u8 = bytes_field(1);
 const SESSION_NUMBER: u8 = number_field(2);
 const SESSION_REPLY: u8 = bytes_field(3);
+/// The field number of `PreparedRecord::writes`.
+const RECORD_WRITES: u32 = 3;
 
 /// Bytes of a field that holds `length` bytes.
 fn field_len(length: usize) -> usize {
@@ -46,11 +49,17 @@ fn put_head(out: &mut Vec<u8>, field: u8, length: usize) {
     encode_varint(length as u64, out);
 }
 
+/// Bytes that `writes` add to a prepared record.
+pub fn writes_len(writes: &[Write]) -> usize {
+    message::encoded_len_repeated(RECORD_WRITES, writes)
+}
+
 /// Bytes of an `Op` message and of the message in it.
-fn op_lens(op: &Op) -> (usize, usize) {
+fn op_lens(op: &Op, writes: &[Write]) -> (usize, usize) {
     match op {
         Op::Put { key, value, fresh } => {
-            let put = field_len(key.len()) + field_len(value.len()) + 2 * usize::from(*fresh);
+            let value_len = value.len() + writes_len(writes);
+            let put = field_len(key.len()) + field_len(value_len) + 2 * usize::from(*fresh);
             (field_len(put), put)
         }
         Op::Delete { key } => (field_len(key.len()), key.len()),
@@ -62,19 +71,21 @@ fn op_lens(op: &Op) -> (usize, usize) {
 }
 
 /// Bytes that `op` appends.
-pub fn op_len(op: &Op) -> usize {
-    field_len(op_lens(op).0)
+pub fn op_len(op: &Op, writes: &[Write]) -> usize {
+    field_len(op_lens(op, writes).0)
 }
 
-/// Appends one of `LogPayload.ops`.
-pub fn op(out: &mut Vec<u8>, op: &Op) {
-    let (outer, inner) = op_lens(op);
+/// Appends one of `LogPayload.ops`. If it puts a prepared record, `writes` are added to the record.
+pub fn op(out: &mut Vec<u8>, op: &Op, writes: &[Write]) {
+    let (outer, inner) = op_lens(op, writes);
     put_head(out, PAYLOAD_OP, outer);
     match op {
         Op::Put { key, value, fresh } => {
             put_head(out, OP_PUT, inner);
             put_field(out, PUT_KEY, key);
-            put_field(out, PUT_VALUE, value);
+            put_head(out, PUT_VALUE, value.len() + writes_len(writes));
+            out.extend_from_slice(value);
+            message::encode_repeated(RECORD_WRITES, writes, out);
             if *fresh {
                 out.extend_from_slice(&[PUT_FRESH, 1]);
             }
@@ -109,6 +120,7 @@ mod tests {
     use prost::Message as _;
 
     use super::super::apply::payload;
+    use super::super::records::PreparedRecord;
     use super::*;
 
     fn bytes() -> impl Strategy<Value = Bytes> {
@@ -129,6 +141,23 @@ mod tests {
 
     proptest! {
         #[test]
+        fn a_prepared_record_gets_its_writes(
+            writes in proptest::collection::vec((bytes(), proptest::option::of(bytes())), 0..8),
+        ) {
+            let mut record = PreparedRecord { coordinator: 2, staged: true, ..Default::default() };
+            let put = Op::Put { key: "k".into(), value: record.encode_to_vec().into(), fresh: true };
+            record.writes = writes.into_iter().map(|(key, value)| Write { key, value }).collect();
+            let mut data = Vec::new();
+            op(&mut data, &put, &record.writes);
+            prop_assert_eq!(data.len(), op_len(&put, &record.writes));
+            let mut read = payload::LogPayload::decode(Bytes::from(data)).unwrap();
+            let Some(payload::op::Kind::Put(put)) = read.ops.remove(0).kind else {
+                panic!("not a put");
+            };
+            prop_assert!(PreparedRecord::decode(put.value).unwrap() == record);
+        }
+
+        #[test]
         fn what_is_written_decodes(
             ops in proptest::collection::vec(any_op(), 0..20),
             replies in proptest::collection::vec((any::<u128>(), any::<u64>(), any::<u8>(), bytes()), 0..20),
@@ -136,8 +165,8 @@ mod tests {
             let mut data = Vec::new();
             for op in &ops {
                 let before = data.len();
-                super::op(&mut data, op);
-                prop_assert_eq!(data.len() - before, op_len(op));
+                super::op(&mut data, op, &[]);
+                prop_assert_eq!(data.len() - before, op_len(op, &[]));
             }
             for (session, number, tag, reply) in &replies {
                 session_reply(&mut data, *session, *number, *tag, reply);

@@ -69,21 +69,22 @@ impl<S: StateStore> Executor<S> {
             locks.retain(|lock| lock.mode >= LockMode::NoKeyUpdate as i32);
             self.release(part.txn);
         }
-        let record = PreparedRecord {
+        let mut record = PreparedRecord {
             coordinator: prepare.coordinator,
             deadline_ts: part.deadline_ts,
-            writes: part.writes.clone(),
+            writes: Vec::new(),
             locks,
             staged: part.staged,
         };
-        // Read back, so that what is kept shares the record's bytes instead of the message's.
-        let bytes = Bytes::from(record.encode_to_vec());
-        let record = PreparedRecord::decode(bytes.clone())
-            .map_err(|error| Error::internal(format!("a prepared record: {error}")))?;
-        let row = (prepared_key(part.txn), Some(bytes));
+        // The overlay gets the record without its writes, which the batch copies straight into the
+        // log entry. Nothing reads a prepared record from the overlay.
+        let key = prepared_key(part.txn);
+        let row = (key.clone(), Some(record.encode_to_vec().into()));
         if let Some(step) = self.put_all(std::iter::once(row))? {
             return Ok(step);
         }
+        record.writes = part.writes.iter().map(own).collect();
+        self.batch.add_prepared(key, record.writes.clone());
         in_doubt::lock(&mut self.locks, part.txn, &record, now.mono_us);
         if config.planted.is(Mutation::EarlyLockRelease) {
             self.release(part.txn);
