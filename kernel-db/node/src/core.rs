@@ -7,6 +7,7 @@
 mod members;
 mod shrink;
 mod siblings;
+mod turn;
 mod waiters;
 
 use members::Leaving;
@@ -17,7 +18,6 @@ use waiters::{Waiter, Waiters};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -95,6 +95,7 @@ pub struct Core {
     inbox: RefCell<Vec<(u32, Input)>>,
     /// Requests that the last turn had no time for.
     late: RefCell<Vec<(u32, Input)>>,
+    buffers: Cell<turn::Buffers>,
     wake: Notify,
     waiting: RefCell<Waiters>,
     next_id: Cell<u64>,
@@ -136,6 +137,7 @@ impl Core {
             opener,
             inbox: RefCell::default(),
             late: RefCell::default(),
+            buffers: Cell::default(),
             wake: Notify::new(),
             waiting: RefCell::default(),
             next_id: Cell::new(1),
@@ -359,64 +361,6 @@ impl Core {
             }
             Report::Applied { group, report } => inbox.push((group, Input::Applied(report))),
             Report::Fatal(error) => fatal(&error),
-        }
-    }
-
-    /// A turn that panics ends the process: left half-way, it would lead and never commit, and others would wait for its answers.
-    fn turn(&self) {
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.take_turn())) {
-            fatal(&panicked("core", &*panic));
-        }
-    }
-
-    /// Steps everything that waits, and what follows from writes that are done at once.
-    fn take_turn(&self) {
-        let end_us = (self.started.elapsed() + TURN).as_micros() as u64;
-        let mut inputs = std::mem::take(&mut *self.late.borrow_mut());
-        loop {
-            inputs.append(&mut self.inbox.borrow_mut());
-            self.step_all(std::mem::take(&mut inputs), end_us);
-            // Followers write side by side with this node.
-            self.peers.flush();
-            let writes = std::mem::take(&mut *self.writes.borrow_mut());
-            if !writes.is_empty() {
-                let done = self.threads.borrow().write(writes);
-                done.into_iter().for_each(|report| self.put(report));
-            }
-            self.siblings.send_responses();
-            if self.inbox.borrow().is_empty() {
-                break;
-            }
-        }
-        if !self.late.borrow().is_empty() {
-            self.wake.notify_one();
-        }
-        self.forget_left();
-        self.activity.note();
-    }
-
-    fn step_all(&self, inputs: Vec<(u32, Input)>, end_us: u64) {
-        let mut outputs = Vec::new();
-        let mut touched = Vec::new();
-        for (number, input) in inputs {
-            let now = self.now();
-            if matches!(input, Input::Request(_)) && now.mono_us >= end_us {
-                self.late.borrow_mut().push((number, input));
-                continue;
-            }
-            let Some(group) = self.group(number) else {
-                self.refuse(input);
-                continue;
-            };
-            if !touched.contains(&number) {
-                touched.push(number);
-            }
-            self.step(number, &group, now, input, &mut outputs);
-        }
-        for number in touched {
-            if let Some(group) = self.group(number) {
-                self.step(number, &group, self.now(), Input::Flush, &mut outputs);
-            }
         }
     }
 

@@ -8,7 +8,7 @@ use super::table::Base;
 use super::{InFlight, Record, Tip};
 use kernel_storage::{Op, Section, StateStore};
 
-/// A batch begins with room for as many records as the last one had, up to this number.
+/// A batch reuses the memory of the last one's records, up to this number of them.
 const RECORDS_RESERVED_MAX: usize = 1024;
 
 impl<S: StateStore> Tip<S> {
@@ -36,8 +36,7 @@ impl<S: StateStore> Tip<S> {
     /// Closes the open batch, which becomes entry `index`: its net effect against the state before it. A key whose value
     /// is as before yields nothing. Empty if the batch changed nothing.
     pub fn close_batch(&mut self, index: u64) -> Vec<Op> {
-        let next = Vec::with_capacity(self.records.len().min(RECORDS_RESERVED_MAX));
-        let mut records = std::mem::replace(&mut self.records, next);
+        let mut records = std::mem::take(&mut self.records);
         if std::mem::take(&mut self.removed) {
             records = one_per_key(records);
         }
@@ -51,7 +50,7 @@ impl<S: StateStore> Tip<S> {
         }
         let mut deleted = Vec::new();
         self.rewritten.clear();
-        for Record { key, base, value } in records {
+        for Record { key, base, value } in records.drain(..) {
             let in_range = |(from, to): &(Bytes, Bytes)| *from <= key && *to > key;
             if value.is_none() {
                 deleted.push(key.clone());
@@ -65,6 +64,8 @@ impl<S: StateStore> Tip<S> {
             }
             ops.extend(net_effect(key, value, &base, dropped));
         }
+        records.shrink_to(RECORDS_RESERVED_MAX);
+        self.records = records;
         self.inflight.push_back(InFlight {
             batch: self.batch,
             index,

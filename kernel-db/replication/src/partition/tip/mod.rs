@@ -15,6 +15,7 @@ mod close;
 mod evict;
 mod filter;
 mod keys;
+mod row_key;
 pub(super) mod table;
 #[cfg(test)]
 mod tests;
@@ -260,9 +261,14 @@ impl<S: StateStore> Tip<S> {
                 let read = self
                     .store
                     .scan(&from, &to, false, ROWS_MAX + 1, &mut stored);
+                // The overlay holds a prepared record without its writes.
+                let compared = |(key, value): (Bytes, Bytes)| {
+                    let value = (!super::records::is_prepared_key(&key)).then_some(value);
+                    (key, value)
+                };
                 let stored = stored.into_iter().map(|(key, row)| (key, row.value));
                 assert!(
-                    read.is_err() || stored.eq(table.rows()),
+                    read.is_err() || stored.map(compared).eq(table.rows().map(compared)),
                     "table {id} differs from the state store"
                 );
             }

@@ -1,0 +1,83 @@
+//! One turn of an event loop: it steps all inputs that wait, and then flushes each touched group.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use super::{Core, Input, Output, TURN, fatal, panicked};
+
+/// Empty vectors whose memory the turns reuse.
+#[derive(Default)]
+pub(super) struct Buffers {
+    inputs: Vec<(u32, Input)>,
+    outputs: Vec<Output>,
+    touched: Vec<u32>,
+}
+
+impl Core {
+    /// A panic ends the process. A loop that stopped half-way would lead and never commit.
+    pub(super) fn turn(&self) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.take_turn())) {
+            fatal(&panicked("core", &*panic));
+        }
+    }
+
+    /// Steps all inputs, and those that follow from writes that complete at once.
+    fn take_turn(&self) {
+        let end_us = (self.started.elapsed() + TURN).as_micros() as u64;
+        let mut buffers = self.buffers.take();
+        buffers.inputs.append(&mut self.late.borrow_mut());
+        loop {
+            let mut inbox = self.inbox.borrow_mut();
+            match buffers.inputs.is_empty() {
+                true => std::mem::swap(&mut buffers.inputs, &mut inbox),
+                false => buffers.inputs.append(&mut inbox),
+            }
+            drop(inbox);
+            self.step_all(&mut buffers, end_us);
+            // Followers write in parallel with this node.
+            self.peers.flush();
+            let writes = std::mem::take(&mut *self.writes.borrow_mut());
+            if !writes.is_empty() {
+                let done = self.threads.borrow().write(writes);
+                done.into_iter().for_each(|report| self.put(report));
+            }
+            self.siblings.send_responses();
+            if self.inbox.borrow().is_empty() {
+                break;
+            }
+        }
+        self.buffers.set(buffers);
+        if !self.late.borrow().is_empty() {
+            self.wake.notify_one();
+        }
+        self.forget_left();
+        self.activity.note();
+    }
+
+    fn step_all(&self, buffers: &mut Buffers, end_us: u64) {
+        let Buffers {
+            inputs,
+            outputs,
+            touched,
+        } = buffers;
+        for (number, input) in inputs.drain(..) {
+            let now = self.now();
+            if matches!(input, Input::Request(_)) && now.mono_us >= end_us {
+                self.late.borrow_mut().push((number, input));
+                continue;
+            }
+            let Some(group) = self.group(number) else {
+                self.refuse(input);
+                continue;
+            };
+            if !touched.contains(&number) {
+                touched.push(number);
+            }
+            self.step(number, &group, now, input, outputs);
+        }
+        for number in touched.drain(..) {
+            if let Some(group) = self.group(number) {
+                self.step(number, &group, self.now(), Input::Flush, outputs);
+            }
+        }
+    }
+}
