@@ -15,8 +15,7 @@ use super::socket::StdSocket;
 use super::startup::Hello;
 use kernel_base::error::{Error, Result};
 
-/// The startup option that names the partition whose loop is to serve the connection. Its prefix is
-/// not `dbos`, so a server without this option accepts it as a custom setting.
+/// The startup option that names the partition whose loop is to serve the connection.
 pub const PARTITION: &str = "dbos_client.partition";
 
 /// What the accepting loop sends to a serving loop. The connection limit bounds their number.

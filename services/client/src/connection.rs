@@ -67,13 +67,30 @@ pub struct Connection {
 
 impl Connection {
     pub async fn open(endpoint: &Endpoint, session: Option<SessionStart>) -> Result<Self, Failure> {
+        match Self::open_for(endpoint, session, true).await {
+            // Release 46ffae7 refuses the option that names the partition.
+            Err(Failure::Answered(error) | Failure::NotSent(error))
+                if endpoint.partition.is_some() && error.sqlstate() == Some("42704") =>
+            {
+                Self::open_for(endpoint, session, false).await
+            }
+            opened => opened,
+        }
+    }
+
+    async fn open_for(
+        endpoint: &Endpoint,
+        session: Option<SessionStart>,
+        names_partition: bool,
+    ) -> Result<Self, Failure> {
         let mut config = endpoint.config.clone();
         let session_options = session.map(|SessionStart { id, next }| {
             format!(
                 "-c dbos.session={id:032x} -c dbos.request={next} -c dbos.pipeline_order=partition"
             )
         });
-        let partition = (endpoint.partition).map(|p| format!("-c dbos_client.partition={p}"));
+        let partition = endpoint.partition.filter(|_| names_partition);
+        let partition = partition.map(|p| format!("-c dbos_client.partition={p}"));
         let options: Vec<String> = session_options.into_iter().chain(partition).collect();
         if !options.is_empty() {
             config.options(options.join(" "));

@@ -16,6 +16,7 @@ mod eval;
 mod foreign_keys;
 mod group;
 mod hashed;
+mod in_query;
 mod insert;
 mod kept;
 pub(super) mod keys;

@@ -2,9 +2,11 @@
 //! starts with a state of its own.
 
 use std::collections::HashMap;
+use std::rc::Rc;
 
 use super::ExecCtx;
 use super::hashed::Cached;
+use super::spill::DiskTable;
 use super::with::Snapshot;
 use crate::explain::{Actuals, Operator};
 
@@ -12,6 +14,8 @@ use crate::explain::{Actuals, Operator};
 pub(super) struct StatementState {
     /// The rows of lasting steps, by the step's address.
     pub steps: HashMap<usize, Cached>,
+    /// The spilled rows of IN subqueries, by the query's address.
+    pub in_sets: HashMap<usize, Rc<DiskTable>>,
     /// Present under EXPLAIN ANALYZE.
     pub actuals: Option<Actuals>,
     pub snapshot: Snapshot,

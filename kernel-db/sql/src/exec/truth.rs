@@ -1,9 +1,7 @@
 //! Truth of conditions, in SQL's three-valued logic.
 
-use std::cmp::Ordering;
-
 use super::eval::{eval, kept, kept_at, peek, value};
-use super::kept::Kept;
+use super::in_query::in_query;
 use super::{ExecCtx, Frame, cost, query};
 use crate::compare::{compare, not_distinct, sql_compare};
 use crate::plan::{AnyOf, CompareOp, Expr, InList, Query, SubqueryKind};
@@ -112,13 +110,13 @@ pub(super) fn holds(op: CompareOp, order: std::cmp::Ordering) -> bool {
 }
 
 /// Values to be looked for with `is_among`.
-fn in_order(mut values: Vec<Value>) -> Value {
+pub(super) fn in_order(mut values: Vec<Value>) -> Value {
     values.sort_by(compare);
     Value::Record(values.into())
 }
 
 /// `wanted IN (values)`, of what `in_order` made.
-fn is_among(wanted: &Value, values: &[Value]) -> Option<bool> {
+pub(super) fn is_among(wanted: &Value, values: &[Value]) -> Option<bool> {
     match values.binary_search_by(|value| compare(value, wanted)) {
         _ if values.is_empty() => Some(false),
         _ if wanted.is_null() => None,
@@ -188,104 +186,6 @@ fn any_of(any: &AnyOf, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Optio
         }
     }
     Ok((!unknown).then_some(any.all))
-}
-
-/// As `in_query`, where the query is the same for all rows: it runs once.
-fn in_kept(
-    wanted: &Expr,
-    query: &Query,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<Option<bool>> {
-    let is_row = query.columns.len() > 1;
-    let values = kept(query, true, ctx, |ctx| {
-        // Rows with a NULL field are kept apart: they make some comparisons unknown.
-        let (mut values, mut partial) = (Vec::new(), Vec::new());
-        let (mut bound, mut fits) = (Kept::new("IN"), true);
-        query::run(query, &frame.inner(), ctx, &mut |ctx, row| {
-            fits = match bound.add(ctx, &row) {
-                Err(error) if error.sqlstate() != "54000" => return Err(error),
-                added => added.is_ok(),
-            };
-            match is_row {
-                false => values.extend(row),
-                true if row.iter().any(Value::is_null) => partial.push(Value::Record(row.into())),
-                true => values.push(Value::Record(row.into())),
-            }
-            Ok(fits)
-        })?;
-        let both = || Value::Record(vec![in_order(values), in_order(partial)].into());
-        Ok(fits.then(both).unwrap_or(Value::Null))
-    })?;
-    let [values, partial] = fields(&values) else {
-        // More than may be kept: they are compared as they come.
-        return in_query(wanted, query, false, frame, ctx);
-    };
-    let (values, partial) = (fields(values), fields(partial));
-    value!(wanted, wanted, frame, ctx);
-    let found = is_among(wanted, values);
-    if !is_row || found == Some(true) {
-        return Ok(found);
-    }
-    let has_null = fields(wanted).iter().any(Value::is_null);
-    let whole = if has_null { values } else { &[] };
-    for row in partial.iter().chain(whole) {
-        ctx.step()?;
-        let mut pairs = fields(wanted).iter().zip(fields(row));
-        if pairs.all(|(a, b)| sql_compare(a, b).is_none_or(Ordering::is_eq)) {
-            return Ok(None);
-        }
-    }
-    Ok(Some(false))
-}
-
-fn fields(record: &Value) -> &[Value] {
-    match record {
-        Value::Record(fields) => fields,
-        _ => &[],
-    }
-}
-
-fn in_query(
-    wanted: &Expr,
-    query: &Query,
-    once: bool,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<Option<bool>> {
-    if once {
-        return in_kept(wanted, query, frame, ctx);
-    }
-    let (mut found, mut unknown) = (false, false);
-    let inner = Frame {
-        params: frame.params,
-        row: &[],
-        outer: Some(frame),
-    };
-    let wanted = eval(wanted, frame, ctx)?;
-    let wanted = match &wanted {
-        Value::Record(fields) if query.columns.len() > 1 => &fields[..],
-        one => std::slice::from_ref(one),
-    };
-    query::run(query, &inner, ctx, &mut |_, row| {
-        let mut same = wanted
-            .iter()
-            .zip(&row)
-            .map(|(w, item)| sql_compare(w, item));
-        // A field that differs decides, whatever is unknown.
-        if same.clone().all(|order| order.is_none_or(Ordering::is_eq)) {
-            match same.all(|order| order.is_some()) {
-                true => found = true,
-                false => unknown = true,
-            }
-        }
-        Ok(!found)
-    })?;
-    Ok(match (found, unknown) {
-        (true, _) => Some(true),
-        (false, true) => None,
-        (false, false) => Some(false),
-    })
 }
 
 /// AND and OR: `decisive` ends it at once, unknown counts only if nothing decided.

@@ -1,6 +1,7 @@
 //! Scans that are cancelled, time out, or lose a node.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use kernel_db::node::Durability;
 use tokio_postgres::{Client, NoTls};
@@ -39,6 +40,31 @@ async fn a_cancel_and_a_timeout_end_a_scan() {
         query(&client, "RESET statement_timeout").await;
         // This needs the scan threads of all nodes.
         assert_eq!(query(&client, COUNT).await, "8000");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_join_with_many_matches_does_not_hold_up_other_scans() {
+    let (cluster, client) = cluster(|_| {}).await;
+    let other = cluster.connect(2).await;
+    create_table(&client).await;
+    query(&other, "SET statement_timeout = '20s'").await;
+    // Each row has 640,000 matches, or 64 million.
+    for small in [800, 8000] {
+        let sql = format!(
+            "SELECT max(t.k) FROM t JOIN t a ON a.k * 0 = t.k * 0 AND a.k + 0 <= {small}
+             JOIN t b ON b.k * 0 = t.k * 0 AND b.k + 0 <= {small}"
+        );
+        assert!(pushed_down(&client, &sql).await.contains("aggregate"));
+        let count = async {
+            until_runs(&other, "SELECT max").await;
+            for _ in 0..3 {
+                tokio::time::sleep(Duration::from_millis(200)).await;
+                assert_eq!(query(&other, COUNT).await, "8000");
+            }
+            client.cancel_token().cancel_query(NoTls).await.unwrap();
+        };
+        assert_eq!(tokio::join!(state(&client, &sql), count).0, "57014");
     }
 }
 

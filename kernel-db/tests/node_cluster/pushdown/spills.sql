@@ -10,6 +10,9 @@ SELECT x.id, y.id FROM o x LEFT JOIN o y ON x.a = y.cu AND y.pad < x.pad WHERE x
 SELECT count(*), sum(a), max(pad) FROM (SELECT a, pad, rank() OVER (PARTITION BY cu ORDER BY a DESC) r FROM o) t WHERE r <= 3
 SELECT id, sum(a) OVER (PARTITION BY s ORDER BY cu), dense_rank() OVER (ORDER BY a), row_number() OVER (ORDER BY pad) FROM o ORDER BY id
 SELECT id, lag(a) OVER w, sum(a) OVER (w ROWS 2 PRECEDING), ntile(3) OVER w FROM o WINDOW w AS (PARTITION BY cu ORDER BY pad) ORDER BY id
+SELECT id, pad IN (SELECT pad FROM o WHERE id % 50 > 0) FROM o
+SELECT id, nullif(pad, repeat(md5('7'), 4)) NOT IN (SELECT CASE WHEN id % 50 > 0 THEN pad END FROM o) FROM o
+SELECT id, (pad, a::int8) IN (SELECT pad, CASE WHEN id % 40 > 0 THEN a END FROM o WHERE id % 50 > 0) FROM o WHERE id < 2000
 
 -- plan: partial aggregate
 SELECT count(*), sum(k * k) FROM (SELECT pad, sum(a) k FROM o GROUP BY pad) t

@@ -25,6 +25,8 @@ const LARGE_ROWS_MIN: u64 = 4096;
 /// The bounds of one broadcast table.
 const ROWS_MAX: usize = 65_536;
 const BYTES_MAX: usize = 8 << 20;
+/// The joined rows that one scanned row may make. A slice cannot end among them.
+const FAN_OUT_MAX: usize = 1 << 20;
 
 /// True if the range has many rows, whatever the conditions on them are.
 pub fn is_large(
@@ -84,6 +86,16 @@ pub fn join(
             rows: rows.into(),
         }),
     )
+}
+
+/// True if no scanned row can make so many joined rows that it holds a scan thread for long.
+pub fn is_bounded(joins: &[Join]) -> Result<bool> {
+    let mut fan_out = 1_usize;
+    // `ROWS_MAX` bounds a single join.
+    for join in joins.iter().filter(|_| joins.len() > 1) {
+        fan_out = fan_out.saturating_mul(JoinTable::new(join)?.matches_max().max(1));
+    }
+    Ok(fan_out <= FAN_OUT_MAX)
 }
 
 /// The encoded rows of a table. None if they are too many.
@@ -162,6 +174,13 @@ impl<'f> JoinTable<'f> {
             nexts,
             values,
         })
+    }
+
+    /// The most rows with one key.
+    fn matches_max(&self) -> usize {
+        let next = |row: &usize| self.nexts[*row].map(|next| next as usize);
+        let matches = |first: &usize| std::iter::successors(Some(*first), next).count();
+        self.firsts.iter().map(matches).max().unwrap_or(0)
     }
 
     #[inline]

@@ -112,7 +112,7 @@ fn choose_scan<'q>(
             }
         }
         if joins.len() == steps.len() - 1 {
-            return Ok(Some(first));
+            return Ok(broadcast::is_bounded(joins)?.then_some(first));
         }
     }
     if let Some(range) = plan::swapped(steps)

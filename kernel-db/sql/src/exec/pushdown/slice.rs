@@ -21,6 +21,8 @@ use kernel_base::transaction::Budget;
 const BATCH_ROWS: usize = 16 << 10;
 /// Rows between two checks of the time and of the cancel flag.
 const CHECKED_ROWS: usize = 256;
+/// The time is also checked after this many steps, which joins and costly expressions take.
+const CHECKED_STEPS: u64 = 4096;
 /// Bytes of stored rows in one slice. This also bounds the values that `min` and `max` keep.
 const INPUT_BYTES_MAX: usize = 32 << 20;
 
@@ -212,7 +214,7 @@ impl Scan<'_> {
         let (early, late) = self.decoded(&operator);
         let mut row = vec![Value::Null; self.fragment.width];
         let (mut batch, mut resume) = (RowBatch::default(), Some(self.from.to_vec()));
-        let (mut scanned, mut input_bytes) = (0, 0);
+        let (mut scanned, mut input_bytes, mut checked_at) = (0, 0, 0);
         'slice: while let Some(from) = &resume {
             ctx.step()?;
             resume = self
@@ -226,9 +228,12 @@ impl Scan<'_> {
                 fields,
             };
             for (key, value) in batch.rows() {
-                let is_checked = scanned % CHECKED_ROWS == CHECKED_ROWS - 1;
+                let mut is_checked = scanned % CHECKED_ROWS == CHECKED_ROWS - 1;
                 if is_checked {
                     ctx.steps(CHECKED_ROWS as u64)?;
+                }
+                if scanned > 0 && ctx.env.budget.used() - checked_at >= CHECKED_STEPS {
+                    (is_checked, checked_at) = (true, ctx.env.budget.used());
                 }
                 if operator.bytes() > limits.output_bytes || is_checked && self.input.is_due() {
                     resume = Some(key.to_vec());

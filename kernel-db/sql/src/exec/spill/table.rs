@@ -118,10 +118,10 @@ impl DiskTable {
             put_hashed(&mut hashed, key);
             let hash = hash_of(&hashed);
             let first = self.blocks.partition_point(|block| block.first_hash < hash);
-            let same = self.blocks[first..]
-                .iter()
-                .take_while(|block| block.first_hash == hash);
-            blocks = first.saturating_sub(1)..first + same.count();
+            let end = self
+                .blocks
+                .partition_point(|block| block.first_hash <= hash);
+            blocks = first.saturating_sub(1)..end;
         }
         let mut row = Vec::new();
         for index in blocks {

@@ -139,6 +139,11 @@ impl Connection {
                     .to_owned(),
             )
         };
+        // As release 46ffae7 does.
+        if setting("dbos_client.partition").is_some() {
+            self.error("42704", "unrecognized configuration parameter");
+            return self.stream.write_all(&self.out).await;
+        }
         self.session = setting("dbos.session");
         self.next = setting("dbos.request").map_or(1, |next| next.parse().unwrap());
         self.given = self.next;
