@@ -113,6 +113,7 @@ async fn limits_on_rows_and_on_temporary_files_name_their_settings() {
     for (rows, count) in [
         ("t WHERE k <= 1900", "1900"),
         ("(SELECT k FROM t WHERE k % 2 = 0 LIMIT 600) first", "600"),
+        ("(SELECT k FROM t WHERE k + 0 = 9 LIMIT 1) first", "1"),
         ("t JOIN u USING (k) WHERE t.k <= 1800", "50"),
     ] {
         let within = format!("SELECT count(*) FROM {rows}");

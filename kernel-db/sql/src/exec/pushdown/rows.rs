@@ -17,12 +17,14 @@ use crate::exec::{ExecCtx, Frame};
 use crate::explain::Operator;
 use crate::plan::{Access, Expr, Query, QueryBody, RangeAccess, Step};
 use kernel_base::error::Result;
-use kernel_base::pushdown::{Pace, Slices};
+use kernel_base::pushdown::{Pace, Slice, Slices};
 
 /// With a larger LIMIT, a slice would drop too few rows to pay for sorting them.
 const TOP_ROWS_MAX: usize = 10_000;
-/// While the merge waits for one partition, the others read on until they have this much waiting.
+/// Partitions read ahead until they have this much waiting.
 const WAITING_BYTES_MAX: usize = 64 << 10;
+/// After a slice of this many rows without a match, the other partitions read ahead.
+const LONG_SLICE_ROWS: u64 = 16 << 10;
 
 /// Functions read short ranges under one key again and again, and a fragment would not pay.
 pub fn is_enabled(range: &RangeAccess, ctx: &ExecCtx<'_>) -> bool {
@@ -144,17 +146,36 @@ fn bind_top(
 }
 
 /// The rows of one partition.
+///
+/// Between two slices a cursor has no row, and its key is where the next slice starts. The merge
+/// asks for that slice only when no other partition has an earlier row. A reader that stops early
+/// therefore never waits for a partition without matches.
 struct Cursor {
     /// None after the last slice.
     slices: Option<Box<dyn Slices>>,
-    waiting: VecDeque<Bytes>,
+    waiting: VecDeque<Slice>,
+    /// The output of the current slice. Between two slices it holds the key.
     output: Bytes,
+    resume: Option<Bytes>,
+    is_between: bool,
     /// The current row, in `output`.
     key: Range<usize>,
     fields: Range<usize>,
 }
 
 impl Cursor {
+    fn new(slices: Box<dyn Slices>) -> Self {
+        Self {
+            slices: Some(slices),
+            waiting: VecDeque::new(),
+            output: Bytes::new(),
+            resume: None,
+            is_between: true,
+            key: 0..0,
+            fields: 0..0,
+        }
+    }
+
     fn fetch(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let Some(slices) = &mut self.slices else {
             return Ok(());
@@ -162,12 +183,36 @@ impl Cursor {
         match slices.next()? {
             Some(slice) => {
                 ctx.steps(slice.scanned)?;
-                self.waiting
-                    .extend(Some(slice.output).filter(|output| !output.is_empty()));
+                self.waiting.push_back(slice);
             }
             None => self.slices = None,
         }
         Ok(())
+    }
+
+    /// Begins the next slice, and returns how many rows it has scanned.
+    fn enter(&mut self, ctx: &mut ExecCtx<'_>) -> Result<u64> {
+        if self.waiting.is_empty() {
+            self.fetch(ctx)?;
+        }
+        let slice = self.waiting.pop_front().ok_or_else(malformed)?;
+        (self.output, self.resume) = (slice.output, slice.resume);
+        (self.fields, self.is_between) = (0..0, false);
+        Ok(slice.scanned)
+    }
+
+    /// Moves to the next row, or to the end of the slice. False at the end of the partition.
+    #[inline]
+    fn advance(&mut self, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+        if self.fields.end < self.output.len() {
+            return self.take_row().ok_or_else(malformed).map(|()| true);
+        }
+        let Some(resume) = self.resume.take() else {
+            // This tells the store that the last slice was needed.
+            return self.fetch(ctx).map(|()| false);
+        };
+        (self.key, self.output, self.is_between) = (0..resume.len(), resume, true);
+        Ok(true)
     }
 
     #[inline]
@@ -194,38 +239,18 @@ impl Cursor {
     }
 }
 
-/// Moves one cursor to its next row. False at its end.
-#[inline]
-fn advance(cursors: &mut [Cursor], index: usize, ctx: &mut ExecCtx<'_>) -> Result<bool> {
-    if cursors[index].fields.end == cursors[index].output.len() {
-        let Some(output) = next_output(cursors, index, ctx)? else {
-            return Ok(false);
-        };
-        (cursors[index].output, cursors[index].fields) = (output, 0..0);
-    }
-    cursors[index]
-        .take_row()
-        .ok_or_else(malformed)
-        .map(|()| true)
-}
-
-fn next_output(
-    cursors: &mut [Cursor],
-    index: usize,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<Option<Bytes>> {
-    if cursors[index].waiting.is_empty() {
-        cursors[index].fetch(ctx)?;
-    }
-    // After an empty slice all partitions read on, or a selective filter would run in one at a time.
-    while cursors[index].waiting.is_empty() && cursors[index].slices.is_some() {
-        for cursor in cursors.iter_mut() {
-            if cursor.waiting.iter().map(Bytes::len).sum::<usize>() < WAITING_BYTES_MAX {
-                cursor.fetch(ctx)?;
-            }
+/// Lets all partitions but one scan another slice.
+fn read_ahead(cursors: &mut [Cursor], except: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    for (index, cursor) in cursors.iter_mut().enumerate() {
+        let waiting = cursor
+            .waiting
+            .iter()
+            .map(|slice| slice.output.len() + size_of::<Slice>());
+        if index != except && waiting.sum::<usize>() < WAITING_BYTES_MAX {
+            cursor.fetch(ctx)?;
         }
     }
-    Ok(cursors[index].waiting.pop_front())
+    Ok(())
 }
 
 #[inline]
@@ -242,33 +267,29 @@ fn merge(
     ctx: &mut ExecCtx<'_>,
     f: &mut Consumer<'_>,
 ) -> Result<ControlFlow<()>> {
-    let cursor = |slices| Cursor {
-        slices: Some(slices),
-        waiting: VecDeque::new(),
-        output: Bytes::new(),
-        key: 0..0,
-        fields: 0..0,
-    };
-    let mut cursors: Vec<Cursor> = partitions.into_iter().map(cursor).collect();
-    let mut filled = Vec::with_capacity(cursors.len());
-    for index in 0..cursors.len() {
-        if advance(&mut cursors, index, ctx)? {
-            filled.push(index);
-        }
-    }
-    let mut heap = Heap::new(filled, |a, b| is_less(&cursors, a, b));
+    let mut cursors: Vec<Cursor> = partitions.into_iter().map(Cursor::new).collect();
+    let mut heap = Heap::new((0..cursors.len()).collect(), |a, b| is_less(&cursors, a, b));
     while let Some(first) = heap.first() {
         ctx.step()?;
-        let flow = f(ctx, &|row| {
-            let start = row.len();
-            row.resize_with(start + fragment.width - offset, || Value::Null);
-            cursors[first].decode(&fragment.columns, &mut row[start..], offset)
-        })?;
-        if flow.is_break() {
-            return Ok(flow);
+        let mut scanned = 0;
+        if cursors[first].is_between {
+            scanned = cursors[first].enter(ctx)?;
+        } else {
+            let flow = f(ctx, &|row| {
+                let start = row.len();
+                row.resize_with(start + fragment.width - offset, || Value::Null);
+                cursors[first].decode(&fragment.columns, &mut row[start..], offset)
+            })?;
+            if flow.is_break() {
+                return Ok(flow);
+            }
         }
-        let has_more = advance(&mut cursors, first, ctx)?;
+        let has_more = cursors[first].advance(ctx)?;
         heap.advanced(has_more, |a, b| is_less(&cursors, a, b));
+        // Otherwise a selective filter runs in one partition at a time if their keys do not interleave.
+        if scanned >= LONG_SLICE_ROWS && cursors[first].is_between && heap.first() == Some(first) {
+            read_ahead(&mut cursors, first, ctx)?;
+        }
     }
     Ok(ControlFlow::Continue(()))
 }
