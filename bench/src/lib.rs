@@ -3,8 +3,8 @@
 //! A benchmark installs the service's SQL on the target, offers load ([`load`]), and checks at the end that the target's
 //! tables hold what was acknowledged. It measures; it never judges speed.
 
-mod compute;
 pub mod analytics;
+mod compute;
 pub mod fdatasync;
 pub mod files;
 pub mod load;
