@@ -7,10 +7,10 @@
 #   make uninstall   remove them [PREFIX=/usr/local]
 #   make dist        leave a .deb and a tarball in target/dist
 #
-#   make check       format, clippy, rustdoc, ruff, mypy, ESLint, licences and repository rules
+#   make check       format, clippy, rustdoc, ruff, mypy, ESLint, tsc, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug
-#   make test-long   seed searches, torture, all clients, file system suites and the report's smoke run [MINUTES=10]
+#   make test-long   seed searches, torture, all clients, file system suites, the dashboard in Chromium and the report's smoke run [MINUTES=10]
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -136,7 +136,8 @@ check: setup-check rocksdb
 	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/workflows scripts/mount-bench ipc/examples
 	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/workflows scripts/mount-bench ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples scripts/mount-bench ipc/examples
-	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows
+	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
+	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
 	if [ "$$(rustc --version | cut -d. -f2)" -ge 95 ]; then $(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings; \
 	  else echo "check: clippy skips transact_rust, which needs Rust 1.95" >&2; fi

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs pinned tools for the client suite (kernel-db/tests/clients) into FOLDER: a Python virtual
-# environment; for the checks ESLint; for the long tests the Node.js packages and the source package
-# with the tests of DBOS Transact. It does nothing if they are up to date.
+# environment; for the checks ESLint and tsc; for the long tests the Node.js packages and the source
+# package with the tests of DBOS Transact. It does nothing if they are up to date.
 #
 # usage: clients.sh check|test|long FOLDER
 set -euo pipefail

@@ -46,13 +46,15 @@ has_libclang || missing+=(libclang-dev)
 [[ $goal != @(test|long) ]] || has_postgres || missing+=(postgresql)
 # The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
 [[ $goal == @(build|dist) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
-# The checks run ESLint.
+# The checks run ESLint and tsc.
 [[ $goal != @(check|long) ]] || command -v npm >/dev/null || missing+=(npm)
 if [ "$goal" = long ]; then
   # The mount's long tests run these programs, and pjdfstest links libacl.
   for program in git rsync sqlite3; do
     command -v $program >/dev/null || missing+=("$program")
   done
+  # The dashboard's tests run a browser. DBOS_CHROMIUM names one that is installed elsewhere.
+  command -v "${DBOS_CHROMIUM:-chromium}" >/dev/null || missing+=(chromium)
   [ -e /usr/include/sys/acl.h ] || missing+=(libacl1-dev)
   command -v javac >/dev/null || missing+=(default-jdk-headless)
   [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)

@@ -1,1 +1,28 @@
-//! The web dashboard.
+//! The web dashboard: an HTTP server that is one more stateless SQL client of the cluster.
+//!
+//! The pages in `web/` run in the browser. Each panel names a query in `sql/` and sends its
+//! parameters, and the server returns the rows with the query's text. Both folders are embedded in
+//! the binary. The server keeps only idle connections, so killing it loses nothing.
+//!
+//! * Values reach the database only as parameters, and the browser only as JSON.
+//! * Panels run on read-only connections, and move to another node if theirs stops responding.
+//! * [`Access`] decides which requests are served. Actions and the console need its token.
+//!
+//! Left out: TLS and user accounts, which the database does not have either.
+
+mod access;
+mod actions;
+mod assets;
+mod cluster;
+mod console;
+mod database;
+mod error;
+mod export;
+mod panels;
+mod routes;
+mod table;
+
+pub use access::{Access, new_token};
+pub use cluster::{Cluster, NodeAction, Process, ProcessState};
+pub use panels::names as panel_names;
+pub use routes::serve;

@@ -7,6 +7,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::cluster::{ClusterCommand, DownArgs, UpArgs};
+use crate::dashboard::DashboardArgs;
 use crate::exit;
 use crate::fs::args::FsCommand;
 use crate::jobs::args::{CronCommand, JobCommand, PoolArgs, RunArgs, ServiceCommand};
@@ -26,13 +27,25 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Start a local cluster with the scheduler, the file system, messaging and workers
+    /// Start a local cluster with the scheduler, the file system, messaging, workers and a dashboard
     ///
     /// Creates the cluster or resumes it on its data, installs the services that are missing, and
-    /// starts one worker per node in the background. It is safe to run again at any time.
-    Up(UpArgs),
-    /// Stop what `dbos up` started: the workers, then the nodes. The data is kept
+    /// starts one worker per node and the dashboard in the background. It is safe to run again at
+    /// any time.
+    Up {
+        #[command(flatten)]
+        args: UpArgs,
+        /// Do not start the dashboard
+        #[arg(long)]
+        no_dashboard: bool,
+    },
+    /// Stop what `dbos up` started: the dashboard, the workers and the nodes. The data is kept
     Down(DownArgs),
+    /// Serve the web dashboard in the foreground until Ctrl-C
+    ///
+    /// The printed address holds a token, which the buttons and the SQL console need. `dbos up`
+    /// starts a dashboard in the background, and `dbos cluster status` prints its address.
+    Dashboard(DashboardArgs),
     /// Start, inspect and stop clusters on this machine
     Cluster {
         #[command(subcommand)]

@@ -3,6 +3,7 @@
 mod args;
 mod bench;
 mod cluster;
+mod dashboard;
 mod db;
 mod demo;
 mod escape;
@@ -55,8 +56,9 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<()> {
     match command {
-        Command::Up(args) => block_on(cluster::system::up(args)),
+        Command::Up { args, no_dashboard } => block_on(cluster::system::up(args, !no_dashboard)),
         Command::Down(args) => block_on(cluster::system::down(args)),
+        Command::Dashboard(args) => block_on(dashboard::run(args)),
         Command::Node { config } => node::run(&config),
         Command::Config { .. } => {
             print!("{}", kernel_db::node::NodeConfig::default_toml());

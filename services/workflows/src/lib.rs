@@ -22,4 +22,4 @@ pub use error::{Error, Result};
 pub use inspect::Filter;
 pub use manage::{Fork, Outcome, Placement};
 pub use recovery::BusyExecutor;
-pub use schema::{Workflows, schemas};
+pub use schema::{Workflows, schemas, show_query};

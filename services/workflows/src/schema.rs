@@ -46,22 +46,36 @@ pub async fn schemas(client: &Client) -> Result<Vec<String>> {
 impl Workflows {
     /// Reads the layout of the tables in `schema`, which is one of [`schemas`].
     pub async fn open(client: Client, schema: &str) -> Result<Self> {
-        let sql = include_str!("../sql/columns.sql");
-        let rows = client.query(sql, &[&schema]).await?;
-        let columns = rows.iter().map(|row| row.try_get(0));
-        let columns = columns.collect::<Result<HashSet<String>, _>>()?;
-        if let Some(column) = REQUIRED_COLUMNS.iter().find(|c| !columns.contains(**c)) {
-            return Err(Error::OldSchema {
-                schema: schema.into(),
-                column: column.to_string(),
-            });
-        }
-        let schema = Schema::new(schema, columns);
+        let schema = Schema::read(&client, schema).await?;
         Ok(Self { client, schema })
     }
 }
 
+/// The query of [`Workflows::show`], for a connection whose search path is `schema`.
+pub async fn show_query(client: &Client, schema: &str) -> Result<String> {
+    let template = include_str!("../sql/show.sql").replace("{schema}.", "");
+    let query = Schema::read(client, schema).await?.render(&template);
+    let lines = query
+        .lines()
+        .map(|line| line.split_once(" -- ").map_or(line, |(code, _)| code));
+    Ok(lines.collect::<Vec<_>>().join("\n"))
+}
+
 impl Schema {
+    async fn read(client: &Client, name: &str) -> Result<Self> {
+        let sql = include_str!("../sql/columns.sql");
+        let rows = client.query(sql, &[&name]).await?;
+        let columns = rows.iter().map(|row| row.try_get(0));
+        let columns = columns.collect::<Result<HashSet<String>, _>>()?;
+        if let Some(column) = REQUIRED_COLUMNS.iter().find(|c| !columns.contains(**c)) {
+            return Err(Error::OldSchema {
+                schema: name.into(),
+                column: column.to_string(),
+            });
+        }
+        Ok(Self::new(name, columns))
+    }
+
     fn new(name: &str, columns: HashSet<String>) -> Self {
         Self {
             quoted_name: format!("\"{}\"", name.replace('"', "\"\"")),

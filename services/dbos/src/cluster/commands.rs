@@ -9,7 +9,7 @@ use super::args::{ClusterCommand, LogSource, Name};
 use super::confirm::Confirmation;
 use super::home::ClusterSpec;
 use super::lock::Lock;
-use super::{background, members, ports, process, rollback, status, system, up};
+use super::{background, dashboard, members, ports, process, rollback, status, system, up};
 use crate::escape;
 use crate::exit::{Failure, Result, tell, written};
 use crate::interrupts::Interrupts;
@@ -292,6 +292,7 @@ fn to_destroy(name: &str) -> Result<Option<ClusterSpec>> {
 pub fn destroy(spec: &ClusterSpec) -> Result<()> {
     spec.owns_data()?;
     let _progress = spinner(format!("removing cluster {}", spec.name));
+    dashboard::remove(spec)?;
     for worker in background::all(spec) {
         worker.kill_with_descendants()?;
     }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::home::ClusterSpec;
-use super::{background, process};
+use super::{background, dashboard, process};
 use crate::db;
 use crate::escape;
 use crate::exit::Result;
@@ -45,6 +45,9 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
             let state = pid.map_or("stopped".into(), |pid| format!("pid {pid}"));
             println!("worker of node {node}: {state}");
         }
+    }
+    if let Some(url) = dashboard::url(spec) {
+        println!("dashboard: {url}");
     }
     match tables {
         Some(tables) => tables
@@ -112,6 +115,7 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
         "durability": spec.durability(),
         "worker": worker(spec).map(|pid| background::as_json(spec, pid)),
         "workers": background::list_json(spec),
+        "dashboard": dashboard::url(spec),
         "data": spec.data,
         "nodes": spec.ids().into_iter().map(node).collect::<Vec<_>>(),
         "answers": tables.is_some(),

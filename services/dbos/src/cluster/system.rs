@@ -1,4 +1,4 @@
-//! `dbos up` and `dbos down`: the nodes, the three services and the background workers as one unit.
+//! `dbos up` and `dbos down`: the nodes, the services, the workers and the dashboard as one unit.
 //!
 //! Each step of `up` looks at what exists and does only what is missing. Running it again is
 //! therefore the recovery from any interruption.
@@ -10,7 +10,7 @@ use super::args::{DownArgs, UpArgs};
 use super::home::{ClusterSpec, check_name};
 use super::lock::Lock;
 use super::up::Started;
-use super::{background, commands, process, up};
+use super::{background, commands, dashboard, process, up};
 use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::install::{self, Outcome};
@@ -18,7 +18,7 @@ use crate::interrupts::Interrupts;
 use crate::output::spinner;
 use crate::service;
 
-pub async fn up(args: UpArgs) -> Result<()> {
+pub async fn up(args: UpArgs, with_dashboard: bool) -> Result<()> {
     check_name(&args.name)?;
     let _lock = Lock::take(&args.name).await?;
     let mut interrupts = Interrupts::listen()?;
@@ -33,9 +33,17 @@ pub async fn up(args: UpArgs) -> Result<()> {
             )));
         }
     };
+    // The cluster is usable without the dashboard, so its failure is only reported.
+    let dashboard = match with_dashboard {
+        true => dashboard::ensure_running(&nodes.spec)
+            .await
+            .inspect_err(Failure::print)
+            .ok(),
+        false => None,
+    };
     match args.json {
-        true => print_json(&nodes, &services, &workers),
-        false => print_text(&nodes, &services, &workers),
+        true => print_json(&nodes, &services, &workers, dashboard),
+        false => print_text(&nodes, &services, &workers, dashboard),
     }
     Ok(())
 }
@@ -75,7 +83,12 @@ fn url(spec: &ClusterSpec) -> String {
         .map_or_else(|| spec.first_url(), |node| spec.url(*node))
 }
 
-fn print_text(nodes: &Started, services: &[Outcome], workers: &[background::Running]) {
+fn print_text(
+    nodes: &Started,
+    services: &[Outcome],
+    workers: &[background::Running],
+    dashboard: Option<String>,
+) {
     let spec = &nodes.spec;
     let flag = spec.name_flag();
     commands::print_started(nodes);
@@ -96,6 +109,9 @@ fn print_text(nodes: &Started, services: &[Outcome], workers: &[background::Runn
             worker.node, worker.pid
         );
     }
+    if let Some(url) = dashboard {
+        println!("\nOpen the dashboard:\n  {url}");
+    }
     println!("\nConnect:\n  dbos sql{flag}\n  psql {}", url(spec));
     println!("\nTry a job, a file and a message:");
     for example in examples(spec) {
@@ -104,7 +120,12 @@ fn print_text(nodes: &Started, services: &[Outcome], workers: &[background::Runn
     println!("\nStop everything and keep the data:\n  dbos down{flag}");
 }
 
-fn print_json(nodes: &Started, services: &[Outcome], workers: &[background::Running]) {
+fn print_json(
+    nodes: &Started,
+    services: &[Outcome],
+    workers: &[background::Running],
+    dashboard: Option<String>,
+) {
     let spec = &nodes.spec;
     let service =
         |outcome: &Outcome| json!({"name": outcome.service, "installed": outcome.installed});
@@ -116,6 +137,7 @@ fn print_json(nodes: &Started, services: &[Outcome], workers: &[background::Runn
         report["worker"]["started"] = first.started.into();
     }
     report["workers"] = background::list_json(spec);
+    report["dashboard"] = dashboard.into();
     report["examples"] = json!(examples(spec));
     println!("{report}");
 }
@@ -123,6 +145,7 @@ fn print_json(nodes: &Started, services: &[Outcome], workers: &[background::Runn
 /// Stops the workers while they can still report to the nodes, then stops the nodes.
 pub async fn down(args: DownArgs) -> Result<()> {
     let (spec, _lock) = commands::to_change(&args.name).await?;
+    dashboard::stop(&spec)?;
     let workers_stopped = background::stop(&spec)?;
     let stopped = process::stop(&spec, spec.ids().into_iter())?;
     if args.json {

@@ -3,6 +3,7 @@
 mod cli;
 mod cluster;
 mod cookbook;
+mod dashboard;
 mod demo;
 mod environment;
 mod files;

@@ -1,0 +1,6 @@
+-- Each node with its replicas. The lag counts committed log entries that it has not applied.
+SELECT n.node_id, n.alive, n.sql_address, n.version, n.memory_bytes,
+       count(r.node_id) AS replicas, count(*) FILTER (WHERE r.role = 'leader') AS leaders,
+       max(r.lag) AS lag
+FROM dbos.nodes n LEFT JOIN dbos.replicas r ON r.node_id = n.node_id
+GROUP BY 1, 2, 3, 4, 5 ORDER BY 1

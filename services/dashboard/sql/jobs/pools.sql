@@ -1,0 +1,2 @@
+-- The pools of workers.
+SELECT pool FROM sched.pool ORDER BY pool LIMIT 1000

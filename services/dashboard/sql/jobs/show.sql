@@ -1,0 +1,8 @@
+-- Job $2 of pool $1 with its first step. Its environment may hold secrets and is left out.
+SELECT j.name, j.user_name, j.kind, j.state, j.priority, j.cron, j.tasks, j.running, j.succeeded,
+       j.failed, j.cancelled, j.aborted, j.submitted_at, j.started_at, j.finished_at,
+       to_jsonb(s.command)::text AS command, s.cwd, s.cpus, s.memory, s.time_limit_s, s.retries,
+       (SELECT jsonb_agg(d.after_job_id)::text FROM sched.dependency d
+        WHERE d.pool = $1 AND d.job_id = $2) AS after
+FROM sched.job j LEFT JOIN sched.step s ON s.pool = $1 AND s.job_id = $2 AND s.step = 0
+WHERE j.pool = $1::int4 AND j.job_id = $2::int8

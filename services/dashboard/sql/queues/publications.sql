@@ -1,0 +1,4 @@
+-- The newest messages of topic $1 with an offset below $2.
+SELECT id, key, sent_at, length(payload) AS size, encode(substr(payload, 1, 1024), 'base64') AS payload
+FROM mq.publication WHERE home = 'sub' AND topic = $1::text AND id < $2::int8
+ORDER BY id DESC LIMIT 51

@@ -1,0 +1,5 @@
+-- The shards of the queue or subscription $1, with their messages by state.
+SELECT s.shard, s.depth, s.ready, s.leased, s.delayed, s.blocked, s.dead, s.sent, s.acked,
+       s.redeliveries, s.oldest_at, s.lease_s, s.max_deliveries, s.pattern
+FROM mq.shards_of($1::text) AS own (name),
+     LATERAL (SELECT * FROM mq.shards WHERE home = mq.home(own.name) AND shard = own.name) s

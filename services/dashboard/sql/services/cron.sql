@@ -1,0 +1,6 @@
+-- The schedules of pool $1, without the first $3. $2 selects one schedule.
+SELECT c.name, c.schedule, c.time_zone, (c.spec -> 'command')::text AS command, c.next_at,
+       c.last_job_id, j.state AS last_state, c.error
+FROM sched.cron c LEFT JOIN sched.job j ON j.pool = $1 AND j.job_id = c.last_job_id
+WHERE c.pool = $1::int4 AND ($2::text IS NULL OR c.name = $2)
+ORDER BY c.name LIMIT 51 OFFSET $3::int8

@@ -1,0 +1,12 @@
+-- The running attempts of pool $1, and the last 1,000 that ended within $2 seconds.
+SELECT a.*, left(j.name, 100) AS name, w.name AS worker_name
+FROM ((SELECT worker_id, job_id, task_index, started_at, finished_at, cause, exit_code
+       FROM sched.attempt
+       WHERE pool = $1::int4 AND finished_at > now() - $2::int4 * interval '1 second'
+       ORDER BY finished_at DESC LIMIT 1000)
+      UNION ALL
+      (SELECT worker_id, job_id, task_index, started_at, NULL, NULL, NULL
+       FROM sched.running WHERE pool = $1 LIMIT 1000)) a
+LEFT JOIN sched.job j ON j.pool = $1 AND j.job_id = a.job_id
+LEFT JOIN sched.worker w ON w.pool = $1 AND w.worker_id = a.worker_id
+ORDER BY a.worker_id, a.started_at

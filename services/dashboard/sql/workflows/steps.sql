@@ -1,0 +1,7 @@
+-- The recorded steps of workflow $1 after step $2. Values are cut at 2,000 characters.
+SELECT function_id AS step, function_name AS name, left(output, 2000) AS output,
+       left(error, 2000) AS error, child_workflow_id AS child,
+       to_timestamp(started_at_epoch_ms / 1000.0) AS started_at,
+       to_timestamp(completed_at_epoch_ms / 1000.0) AS completed_at
+FROM operation_outputs WHERE workflow_uuid = $1::text AND function_id > $2::int4
+ORDER BY function_id LIMIT 51

@@ -1,0 +1,167 @@
+//! The buttons: each does what the `dbos` command of the same name does.
+
+use std::process::Stdio;
+
+use serde::{Deserialize, Serialize};
+use tokio_postgres::Client;
+use workflows::{Fork, Outcome, Placement, Workflows};
+
+use crate::cluster::{Cluster, NodeAction};
+use crate::database::{Database, Scope};
+use crate::error::{Error, Result};
+
+#[derive(Deserialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+pub enum Action {
+    CancelJob {
+        pool: i32,
+        job: i64,
+    },
+    RetryJob {
+        pool: i32,
+        job: i64,
+    },
+    CancelWorkflow(Workflow),
+    ResumeWorkflow(Workflow),
+    ForkWorkflow {
+        #[serde(flatten)]
+        workflow: Workflow,
+        step: u32,
+    },
+    Node {
+        command: NodeAction,
+        node: u16,
+    },
+}
+
+#[derive(Deserialize)]
+pub struct Workflow {
+    database: String,
+    schema: String,
+    id: String,
+}
+
+#[derive(Serialize)]
+pub struct Done {
+    message: String,
+    /// The id of a new workflow.
+    id: Option<String>,
+}
+
+impl From<String> for Done {
+    fn from(message: String) -> Self {
+        Self { message, id: None }
+    }
+}
+
+pub async fn run(action: Action, database: &Database, cluster: &dyn Cluster) -> Result<Done> {
+    let default = Scope::default();
+    match action {
+        Action::CancelJob { pool, job } => {
+            let cancel = |client: Client| async move {
+                let row = client
+                    .query_one("SELECT sched.cancel($1, $2)", &[&pool, &job])
+                    .await?;
+                Ok(match row.try_get(0)? {
+                    true => format!("job {job} cancelled"),
+                    false => format!("job {job} had already ended"),
+                })
+            };
+            database.write(&default, cancel).await.map(Done::from)
+        }
+        Action::RetryJob { pool, job } => {
+            let retry = |client: Client| async move {
+                let row = client
+                    .query_one("SELECT sched.retry($1, $2)", &[&pool, &job])
+                    .await?;
+                Ok(format!(
+                    "job {job} retried; tasks to run: {}",
+                    row.try_get::<_, i64>(0)?
+                ))
+            };
+            database.write(&default, retry).await.map(Done::from)
+        }
+        Action::CancelWorkflow(workflow) => workflow.change(database, Change::Cancel).await,
+        Action::ResumeWorkflow(workflow) => workflow.change(database, Change::Resume).await,
+        Action::ForkWorkflow { workflow, step } => {
+            let step = i32::try_from(step).map_err(|_| Error::refused("the step is too large"))?;
+            workflow.change(database, Change::Fork(step)).await
+        }
+        Action::Node { command, node } => control_node(cluster, command, node).await,
+    }
+}
+
+enum Change {
+    Cancel,
+    Resume,
+    Fork(i32),
+}
+
+impl Workflow {
+    async fn change(&self, database: &Database, change: Change) -> Result<Done> {
+        let scope = Scope {
+            database: Some(self.database.clone()),
+            ..Scope::default()
+        };
+        database
+            .write(&scope, |client| self.apply(client, change))
+            .await
+    }
+
+    async fn apply(&self, client: Client, change: Change) -> Result<Done> {
+        if !workflows::schemas(&client).await?.contains(&self.schema) {
+            return Err(Error::refused(format!(
+                "the schema {} has no workflows",
+                self.schema
+            )));
+        }
+        let mut workflows = Workflows::open(client, &self.schema).await?;
+        let (ids, placement) = ([self.id.clone()], Placement::default());
+        match change {
+            Change::Cancel => Ok(report(&workflows.cancel(&ids, false).await?, "cancelled")),
+            Change::Resume => Ok(report(
+                &workflows.resume(&ids, &placement).await?,
+                "resumed",
+            )),
+            Change::Fork(step) => {
+                let fork = Fork {
+                    original_id: self.id.clone(),
+                    new_id: uuid::Uuid::new_v4().to_string(),
+                    step,
+                    application_version: None,
+                    timeout_ms: None,
+                    placement,
+                };
+                let copied = workflows.fork(&fork).await?;
+                let message = format!("workflow forked; steps copied: {copied}");
+                Ok(Done {
+                    message,
+                    id: Some(fork.new_id),
+                })
+            }
+        }
+    }
+}
+
+fn report(outcomes: &[Outcome], verb: &str) -> Done {
+    match outcomes.iter().find(|outcome| !outcome.changed) {
+        Some(outcome) => format!("the workflow was not {verb}: it is {}", outcome.status).into(),
+        None => format!("workflow {verb}").into(),
+    }
+}
+
+/// The command runs to its end even if the browser goes away.
+async fn control_node(cluster: &dyn Cluster, action: NodeAction, node: u16) -> Result<Done> {
+    let command = cluster.node_command(action, node);
+    let mut command =
+        command.ok_or_else(|| Error::refused("only a local cluster's nodes can be controlled"))?;
+    let output = tokio::task::spawn_blocking(move || command.stdin(Stdio::null()).output()).await;
+    let output = output
+        .map_err(Error::refused)?
+        .map_err(|error| Error::refused(format!("cannot run dbos: {error}")))?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    match output.status.success() {
+        true => Ok(text(&output.stdout).into()),
+        false => Err(Error::refused(text(&output.stderr))),
+    }
+}

@@ -1,0 +1,48 @@
+//! What the dashboard needs to know about its cluster, apart from SQL.
+
+use std::process::Command;
+
+use serde::{Deserialize, Serialize};
+
+/// The cluster behind a dashboard. The methods may read files, but must not wait for a node.
+pub trait Cluster: Send + Sync + 'static {
+    /// The name in the page header.
+    fn name(&self) -> String;
+
+    /// What the commands that the pages suggest need to reach this cluster, such as ` --name a`.
+    fn flags(&self) -> String;
+
+    /// The connection strings of the current nodes.
+    fn urls(&self) -> Vec<String>;
+
+    /// The nodes' processes. Empty unless the cluster is local.
+    fn processes(&self) -> Vec<Process>;
+
+    /// The command that applies `action` to a node. `None` unless the cluster is local.
+    fn node_command(&self, action: NodeAction, node: u16) -> Option<Command>;
+}
+
+/// The process of one node of a local cluster.
+#[derive(Debug, Serialize)]
+pub struct Process {
+    pub node: u16,
+    pub state: ProcessState,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ProcessState {
+    Running,
+    Paused,
+    Stopped,
+}
+
+/// The `dbos cluster` command of the same name.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeAction {
+    Kill,
+    Pause,
+    Resume,
+    Restart,
+}

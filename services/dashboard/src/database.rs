@@ -1,0 +1,281 @@
+//! Connections to the cluster, and failover between its nodes.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use futures::future::BoxFuture;
+use serde::Deserialize;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Config, NoTls};
+
+use crate::cluster::Cluster;
+use crate::error::{Error, Result};
+
+/// The nodes leave connections with this name out of their statistics.
+const APPLICATION_NAME: &str = "dbos-dashboard";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// While a read runs, its node is checked at this interval and has this long to respond.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The connections that one read tries.
+const ATTEMPTS_MAX: usize = 3;
+/// Requests that use the database at once. Others wait for at most [`QUEUE_TIMEOUT`].
+const REQUESTS_MAX: usize = 16;
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+const IDLE_CONNECTIONS_MAX: usize = 8;
+/// How long after its statement timeout a request stops waiting for the node.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// Where and when a request's statements run.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+pub struct Scope {
+    pub database: Option<String>,
+    /// Replaces the search path.
+    pub schema: Option<String>,
+    /// An earlier moment, in any spelling that `dbos.as_of` accepts.
+    pub at: Option<String>,
+}
+
+/// What a connection is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// The dashboard's own queries. They leave no session state, so the connection is reused.
+    Panel,
+    /// A user's query.
+    Read,
+    Write,
+}
+
+impl Purpose {
+    fn time_limit(self) -> Duration {
+        Duration::from_secs(if self == Self::Panel { 10 } else { 30 })
+    }
+}
+
+/// Closes the socket when dropped, even if a statement is running.
+struct Socket(JoinHandle<()>);
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+struct Connection {
+    client: Client,
+    url: String,
+    scope: Scope,
+    socket: Socket,
+}
+
+#[derive(Default)]
+struct Pool {
+    idle: Vec<Connection>,
+    /// The node that accepted the last connection.
+    preferred_url: String,
+}
+
+pub struct Database {
+    cluster: Arc<dyn Cluster>,
+    pool: Mutex<Pool>,
+    permits: Semaphore,
+}
+
+impl Database {
+    pub fn new(cluster: Arc<dyn Cluster>) -> Self {
+        Self {
+            cluster,
+            pool: Mutex::default(),
+            permits: Semaphore::new(REQUESTS_MAX),
+        }
+    }
+
+    /// Runs `work` on a read-only connection, and again on another if its node fails.
+    pub async fn read<T>(
+        &self,
+        scope: &Scope,
+        purpose: Purpose,
+        work: impl Fn(&Client) -> BoxFuture<'_, Result<T>>,
+    ) -> Result<T> {
+        let _permit = self.permit().await?;
+        let is_reusable = purpose == Purpose::Panel && scope.at.is_none();
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let connection = match is_reusable.then(|| self.take_idle(scope)).flatten() {
+                Some(connection) => connection,
+                None => self.connect(scope, purpose).await?,
+            };
+            let result = tokio::select! {
+                result = work(&connection.client) => result,
+                () = silence(&connection.url) => Err(Error::unavailable("the node does not respond")),
+                () = sleep(purpose.time_limit() + GRACE) => return Err(no_response()),
+            };
+            match result {
+                Err(error) if error.is_unavailable() => {
+                    self.forget(&connection.url);
+                    if attempts == ATTEMPTS_MAX {
+                        return Err(error);
+                    }
+                }
+                result => {
+                    if is_reusable {
+                        self.put_idle(connection);
+                    }
+                    return result;
+                }
+            }
+        }
+    }
+
+    /// Runs `work` once, on a connection of its own that may write.
+    pub async fn write<T, F>(&self, scope: &Scope, work: impl FnOnce(Client) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let _permit = self.permit().await?;
+        let Connection { client, socket, .. } = self.connect(scope, Purpose::Write).await?;
+        let result = timeout(Purpose::Write.time_limit() + GRACE, work(client)).await;
+        drop(socket);
+        result
+            .unwrap_or_else(|_| Err(no_response()))
+            .map_err(Error::after_write)
+    }
+
+    async fn permit(&self) -> Result<SemaphorePermit<'_>> {
+        let permit = timeout(QUEUE_TIMEOUT, self.permits.acquire()).await;
+        permit.ok().and_then(Result::ok).ok_or_else(|| {
+            let message = format!("the dashboard is already running {REQUESTS_MAX} queries");
+            Error::new(StatusCode::TOO_MANY_REQUESTS, message)
+        })
+    }
+
+    fn pool(&self) -> MutexGuard<'_, Pool> {
+        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn take_idle(&self, scope: &Scope) -> Option<Connection> {
+        let idle = &mut self.pool().idle;
+        idle.retain(|connection| !connection.client.is_closed());
+        let found = idle
+            .iter()
+            .rposition(|connection| connection.scope == *scope);
+        found.map(|index| idle.remove(index))
+    }
+
+    /// A connection to another database is closed, because it would block `DROP DATABASE`.
+    fn put_idle(&self, connection: Connection) {
+        let idle = &mut self.pool().idle;
+        if connection.scope.database.is_none() && idle.len() < IDLE_CONNECTIONS_MAX {
+            idle.push(connection);
+        }
+    }
+
+    fn forget(&self, url: &str) {
+        self.pool().idle.retain(|connection| connection.url != url);
+    }
+
+    async fn connect(&self, scope: &Scope, purpose: Purpose) -> Result<Connection> {
+        let mut urls = self.cluster.urls();
+        let preferred = self.pool().preferred_url.clone();
+        urls.sort_by_key(|url| *url != preferred);
+        let attempts = urls.into_iter().map(|url| open(url, scope, purpose));
+        let connection = dbos_client::first_success(attempts.collect()).await;
+        let connection = connection.map_err(|last| match last {
+            Some(error) if error.code().is_some() => error,
+            _ => Error::unavailable("no node of the cluster responds").hint(&format!(
+                "`dbos up{}` starts a local cluster",
+                self.cluster.flags()
+            )),
+        })?;
+        self.pool().preferred_url.clone_from(&connection.url);
+        let entered = timeout(CONNECT_TIMEOUT, enter(&connection.client, scope)).await;
+        entered.unwrap_or_else(|_| Err(no_response()))?;
+        Ok(connection)
+    }
+}
+
+fn no_response() -> Error {
+    Error::unavailable("the node did not respond in time")
+}
+
+async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection> {
+    let mut config: Config = url.parse()?;
+    let options = format!(
+        "{} -c statement_timeout={} -c default_transaction_read_only={}",
+        config.get_options().unwrap_or(""),
+        purpose.time_limit().as_millis(),
+        if purpose == Purpose::Write {
+            "off"
+        } else {
+            "on"
+        },
+    );
+    config.options(options).application_name(APPLICATION_NAME);
+    if let Some(database) = &scope.database {
+        config.dbname(database);
+    }
+    let connected = timeout(CONNECT_TIMEOUT, config.connect(NoTls)).await;
+    let (client, connection) = connected.map_err(|_| no_response())??;
+    // The client reports the connection's error to the statement that is running.
+    let socket = Socket(tokio::spawn(async { drop(connection.await) }));
+    let scope = scope.clone();
+    Ok(Connection {
+        client,
+        url,
+        scope,
+        socket,
+    })
+}
+
+async fn enter(client: &Client, scope: &Scope) -> Result<()> {
+    // The kernel falls back to the database `dbos` for a name that it does not know.
+    if let Some(name) = &scope.database {
+        let row = client
+            .query_one("SELECT current_database()::text", &[])
+            .await?;
+        if row.try_get::<_, &str>(0)? != name {
+            return Err(Error::refused(format!("there is no database {name}")));
+        }
+    }
+    if let Some(schema) = &scope.schema {
+        let sql = "SELECT set_config('search_path', quote_ident($1), false)";
+        client.execute(sql, &[schema]).await?;
+    }
+    if let Some(at) = &scope.at {
+        // PostgreSQL would accept the setting and ignore it.
+        if let Err(error) = client
+            .batch_execute("SELECT 1 FROM dbos.tables LIMIT 0")
+            .await
+        {
+            return Err(match error.code() {
+                Some(&SqlState::UNDEFINED_TABLE) => {
+                    Error::refused("only DBOS can show an earlier moment")
+                }
+                _ => error.into(),
+            });
+        }
+        client
+            .execute("SELECT set_config('dbos.as_of', $1, false)", &[at])
+            .await?;
+    }
+    Ok(())
+}
+
+/// Returns once the node fails to accept a new connection. A paused node keeps its sockets open,
+/// so a statement that it holds looks like a slow one.
+async fn silence(url: &str) {
+    loop {
+        sleep(PROBE_INTERVAL).await;
+        let scope = Scope::default();
+        match timeout(PROBE_INTERVAL, open(url.to_owned(), &scope, Purpose::Panel)).await {
+            Ok(Ok(_)) => {}
+            // A refusal, such as too many connections, is a response.
+            Ok(Err(error)) if error.code().is_some() => {}
+            _ => return,
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! The HTTP routes. docs/dashboard.md lists them.
+
+use std::sync::Arc;
+
+use axum::extract::rejection::JsonRejection;
+use axum::extract::{DefaultBodyLimit, Path, Request, State};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use crate::access::Access;
+use crate::actions::{self, Action, Done};
+use crate::cluster::Cluster;
+use crate::database::Database;
+use crate::error::{Error, Result};
+use crate::table::Table;
+use crate::{assets, console, export, panels};
+
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+/// The policy forbids inline scripts and all other origins, as a second defence against markup.
+const RESPONSE_HEADERS: [(&str, &str); 5] = [
+    (
+        "content-security-policy",
+        "default-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; \
+         frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+struct Server {
+    access: Access,
+    cluster: Arc<dyn Cluster>,
+    database: Database,
+}
+
+type Shared = State<Arc<Server>>;
+type Body<T> = Result<Json<T>, JsonRejection>;
+
+/// Serves the dashboard until the future is dropped.
+pub async fn serve(
+    listener: TcpListener,
+    access: Access,
+    cluster: Arc<dyn Cluster>,
+) -> std::io::Result<()> {
+    let database = Database::new(Arc::clone(&cluster));
+    let server = Arc::new(Server {
+        access,
+        cluster,
+        database,
+    });
+    let router = Router::new()
+        .route("/api/state", get(state))
+        .route("/api/panels/{*name}", post(panel))
+        .route("/api/examples", get(async || Json(panels::examples())))
+        .route("/api/console", post(run_console))
+        .route("/api/console.csv", post(download))
+        .route("/api/actions", post(act))
+        .fallback(get(assets::serve))
+        .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
+        .layer(middleware::from_fn_with_state(Arc::clone(&server), guard))
+        .with_state(server);
+    axum::serve(listener, router).await
+}
+
+/// Checks a request before its body is read. A new API route needs the token unless listed here.
+async fn guard(State(server): Shared, request: Request, next: Next) -> Response {
+    let (access, headers, path) = (&server.access, request.headers(), request.uri().path());
+    let is_page = path == "/" && request.method() == Method::GET;
+    let allowed = access
+        .check_origin(headers, is_page)
+        .and_then(|()| match path {
+            "/api/state" | "/api/examples" => access.check_reader(headers),
+            _ if path.starts_with("/api/panels/") => access.check_reader(headers),
+            _ if path.starts_with("/api/") => access.check_token(headers),
+            _ => Ok(()),
+        });
+    let mut response = match allowed {
+        Ok(()) => next.run(request).await,
+        Err(error) => error.into_response(),
+    };
+    for (name, value) in RESPONSE_HEADERS {
+        response
+            .headers_mut()
+            .insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn state(State(server): Shared, headers: HeaderMap) -> Json<Value> {
+    Json(json!({
+        "name": server.cluster.name(),
+        "flags": server.cluster.flags(),
+        "processes": server.cluster.processes(),
+        "has_token": server.access.check_token(&headers).is_ok(),
+        "now_ms": chrono::Utc::now().timestamp_millis(),
+    }))
+}
+
+async fn panel(
+    State(server): Shared,
+    Path(name): Path<String>,
+    body: Body<panels::Request>,
+) -> Result<Json<panels::Response>> {
+    panels::run(&server.database, &name, body?.0)
+        .await
+        .map(Json)
+}
+
+async fn run_console(State(server): Shared, body: Body<console::Request>) -> Result<Json<Table>> {
+    console::run(&server.database, body?.0, console::PAGE)
+        .await
+        .map(Json)
+}
+
+async fn download(State(server): Shared, body: Body<console::Request>) -> Result<Response> {
+    let Json(request) = body?;
+    if request.write {
+        return Err(Error::new(
+            StatusCode::BAD_REQUEST,
+            "a download cannot write",
+        ));
+    }
+    let table = console::run(&server.database, request, export::LIMITS).await?;
+    let headers = [
+        (header::CONTENT_TYPE, "text/csv; charset=utf-8"),
+        (
+            header::CONTENT_DISPOSITION,
+            "attachment; filename=\"result.csv\"",
+        ),
+    ];
+    Ok((headers, export::csv(&table)?).into_response())
+}
+
+async fn act(State(server): Shared, body: Body<Action>) -> Result<Json<Done>> {
+    actions::run(body?.0, &server.database, &*server.cluster)
+        .await
+        .map(Json)
+}

@@ -1,0 +1,288 @@
+// Uses the dashboard in headless Chromium, as a person would. The cluster has three nodes, and
+// populate.sh has filled it.
+//
+// usage: node browser.cjs DBOS URL TEXT SCREENSHOT_FOLDER
+
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+const { chromium } = require("playwright-core");
+
+const [program, url, text, screenshots] = process.argv.slice(2);
+const origin = new URL(url).origin;
+const workflows = { database: "shop", schema: "dbos" };
+
+/** Each page, its parameters, and texts that it must show. */
+const PAGES = [
+  ["cluster", {}, ["leader", "Statements per second", "schema change"]],
+  ["node", { id: 1 }, ["Connections", "Committed"]],
+  ["partition", { id: 0 }, ["follower", "Table sizes"]],
+  ["activity", {}, ["sched.submit", "partition 3"]],
+  ["procedure", { database: "dbos", name: "sched.submit" }, ["up to"]],
+  ["jobs", {}, [text, "a worker that fits"]],
+  ["job", { id: 1 }, [text, "exit 0"]],
+  ["job", { id: 2 }, ["publish", "broken", "exit 3", text]],
+  ["job", { id: 2, task: 2 }, ["broken"]],
+  ["job", { id: 3 }, ["absent", text]],
+  ["workers", { period: 3600 }, ["node-1", "succeeded"]],
+  ["worker", { id: 1 }, ["ready"]],
+  ["services", {}, ["healthy", "30 2 1 1 *", "onerror"]],
+  ["service", { name: "web" }, ["web-0"]],
+  ["schedule", { name: "nightly" }, ["UTC"]],
+  ["files", {}, [text, "in 4 files"]],
+  ["files", { user: "dbos" }, [text, "8 B in 2 files"]],
+  ["files", { user: "dbos", path: `/${text}/${text}` }, [text, "Preview"]],
+  ["files", { user: "dbos", path: "/docs/deep/b.bin" }, ["00 01 02 03 04"]],
+  ["queues", {}, ["orders", "news", "reader"]],
+  ["queue", { name: "orders" }, [text, "ready"]],
+  ["queue", { name: "sub:reader" }, ["Depth"]],
+  ["topic", { name: "news" }, [text, "reader"]],
+  ["workflows", {}, [text, "paid"]],
+  ["workflow", { ...workflows, id: text }, [text, "charge", "ValueError"]],
+  ["sql", {}, [text, "Who used the processors"]],
+];
+
+const dbos = (...args) => execFileSync(program, args, { encoding: "utf8" }).trim();
+const address = (name, params = {}) => `${origin}/#/${name}?${new URLSearchParams(params)}`;
+const region = (page, name) => page.getByRole("region", { name, exact: true });
+const sees = (scope, words) => scope.getByText(words).filter({ visible: true }).first().waitFor();
+const press = (scope, name) => scope.getByRole("button", { name, exact: true }).first().click();
+
+async function confirm(page, scope, name) {
+  await press(scope, name);
+  await press(page.getByRole("dialog"), name);
+}
+
+async function loaded(page) {
+  await page.waitForFunction(
+    () => document.querySelector(".panel") && !document.querySelector(".loading"),
+  );
+}
+
+async function everyPageShowsItsData(page) {
+  const looks = [
+    ["light", 1360],
+    ["dark", 1360],
+    ["light", 390],
+  ];
+  for (const [colorScheme, width] of looks) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    for (const [index, [name, params, expected]] of PAGES.entries()) {
+      await page.goto(address(name, params));
+      for (const words of expected) await sees(page.locator(".panels"), words);
+      await loaded(page);
+      assert.deepEqual(await page.locator(".failure").allTextContents(), [], name);
+      assert.equal(await page.locator("main img").count(), 0, `${name} has markup from the data`);
+      assert.equal(await page.locator("html").getAttribute("data-theme"), colorScheme);
+      const overflow = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
+      assert.ok(overflow <= 0, `${name} is ${overflow} pixels too wide`);
+      const file = path.join(screenshots, `${colorScheme}-${width}-${index}-${name}.png`);
+      await page.screenshot({ path: file, fullPage: true });
+    }
+  }
+  await page.setViewportSize({ width: 1360, height: 900 });
+}
+
+async function everyPanelOpensInTheConsole(page) {
+  for (const [name, params] of PAGES.filter(([name]) => name !== "sql")) {
+    await page.goto(address(name, params));
+    await loaded(page);
+    const links = page.getByRole("link", { name: "Open in console" });
+    const count = await page.locator(".panel").count();
+    for (let index = 0; index < count; index++) {
+      await page.goto(address(name, params));
+      const [response] = await Promise.all([
+        page.waitForResponse("**/api/console"),
+        links.nth(index).click(),
+      ]);
+      assert.equal(response.status(), 200, `${name} ${index}: ${await response.text()}`);
+      await page.locator('.result[aria-busy="false"]').waitFor();
+    }
+  }
+}
+
+async function aJobIsFollowedToItsEnd(page) {
+  const gate = path.join(screenshots, "gate");
+  fs.rmSync(gate, { force: true });
+  const script = 'echo first; until [ -e "$0" ]; do sleep 0.1; done; echo sec"ond"';
+  await page.goto(address("jobs"));
+  dbos("job", "submit", "--job-name", "followed", "--", "sh", "-c", script, gate);
+  await region(page, "Jobs").getByRole("link", { name: "followed" }).click();
+  await sees(region(page, "Output"), "first");
+  await confirm(page, page, "Cancel job");
+  await sees(region(page, "Details"), /^cancelled$/);
+  await press(page, "Retry job");
+  await sees(region(page, "Output"), "attempt 2");
+  fs.writeFileSync(gate, "");
+  await sees(region(page, "Output"), "second");
+  await sees(region(page, "Details"), /^succeeded$/);
+}
+
+async function longListsHavePages(page) {
+  dbos("sql", "-c", `SELECT sched.submit(5, '{"command": ["true"]}') FROM generate_series(1, 52)`);
+  await page.goto(address("jobs", { pool: 5 }));
+  await press(region(page, "Jobs"), "Next");
+  await sees(region(page, "Jobs"), "Page 2");
+  assert.deepEqual(await region(page, "Jobs").locator("td:first-child").allInnerTexts(), [
+    "2",
+    "1",
+  ]);
+}
+
+async function workflowsAreCancelledResumedAndForked(page) {
+  await page.goto(address("workflow", { ...workflows, id: "waiting" }));
+  await confirm(page, page, "Cancel workflow");
+  await sees(region(page, "Details"), /^cancelled$/);
+  await confirm(page, page, "Resume");
+  await sees(region(page, "Details"), /^enqueued$/);
+  await page.goto(address("workflow", { ...workflows, id: text }));
+  await confirm(page, region(page, "Steps").getByRole("row", { name: "charge" }), "Fork from here");
+  await sees(region(page, "Details"), "Forked from");
+  await sees(region(page, "Steps"), "success");
+  assert.equal(await region(page, "Steps").locator("tbody tr").count(), 1);
+}
+
+async function theConsoleWorksByKeyboard(page) {
+  await page.goto(address("cluster"));
+  await loaded(page);
+  await page.keyboard.type("g9");
+  const run = async (sql) => {
+    await page.getByLabel("SQL", { exact: true }).fill(sql);
+    await page.keyboard.press("Control+Enter");
+  };
+  const result = region(page, "Result");
+  await run("CREATE TABLE typed (a int PRIMARY KEY)");
+  await sees(result, "Allow writes");
+  await page.getByLabel("Allow writes").press("Space");
+  await run("CREATE TABLE typed (a int PRIMARY KEY)");
+  await sees(result, "Done.");
+  await page.getByLabel("Allow writes").press("Space");
+  await run("SELECT n, n * n AS square, '=1+1' AS formula FROM generate_series(1, 300) n");
+  await press(result, "Next");
+  await sees(result, "Rows 201 to 300");
+  await press(result, "Chart");
+  await result.locator("canvas").waitFor();
+  await press(result, "Table");
+  const [download] = await Promise.all([
+    page.waitForEvent("download"),
+    press(result, "Download CSV"),
+  ]);
+  assert.match(fs.readFileSync(await download.path(), "utf8"), /\n300,90000,"'=1\+1"\n$/);
+  await run("SELECT * FROM typed");
+  await sees(result, "0 rows");
+  await press(page, "Explain");
+  await result.locator("pre").getByText("typed").waitFor();
+  await sees(region(page, "History"), "generate_series");
+}
+
+async function aLinkRunsNothingAndNeedsTheToken(page) {
+  const stranger = await page.context().browser().newPage();
+  await stranger.goto(address("job", { id: 3 }));
+  await sees(stranger, "This view is read-only");
+  assert.ok(await stranger.getByRole("button", { name: "Cancel job" }).isDisabled());
+  await stranger.close();
+  await page.goto(address("sql", { q: "SELECT 42" }));
+  await page.reload();
+  await sees(page, "Write one, or pick an example");
+  assert.equal(await page.getByLabel("SQL", { exact: true }).inputValue(), "SELECT 42");
+}
+
+async function pagesShowAnEarlierMoment(page) {
+  const at = new Date().toISOString();
+  dbos("fs", "rm", "/docs/a.txt");
+  await page.goto(address("files", { user: "dbos", path: "/docs/a.txt" }));
+  await sees(page, "There is no such file");
+  await page.goto(address("files", { user: "dbos", path: "/docs/a.txt", at }));
+  await sees(region(page, "Preview"), /^abc$/);
+  for (const [name, params] of PAGES) {
+    await page.goto(address(name, { ...params, at }));
+    await loaded(page);
+    assert.deepEqual(await page.locator(".failure").allTextContents(), [], name);
+  }
+  await page.goto(address("jobs", { at: "2001-01-01T00:00:00Z" }));
+  await sees(region(page, "Queue"), "72000");
+  await press(page, "Back to live");
+  await sees(region(page, "Queue"), "a worker that fits");
+  await press(page, "−10 s");
+  await page.waitForURL(/at=/);
+}
+
+async function aFailoverIsSeenLive(page) {
+  await page.goto(address("cluster"));
+  const node = (id) => page.getByRole("article", { name: `Node ${id}` });
+  const leaders = region(page, "Partitions").locator("td:nth-child(2)");
+  const ledWithout = (id) =>
+    leaders
+      .filter({ hasText: new RegExp(`node ${id}|no leader`) })
+      .first()
+      .waitFor({ state: "detached" });
+  await sees(leaders, "node 1");
+  // The dashboard is connected to node 1.
+  await confirm(page, node(1), "Kill");
+  await sees(node(1), "down");
+  await sees(region(page, "Events").locator("table"), /^failover$/);
+  await ledWithout(1);
+  await page.screenshot({ path: path.join(screenshots, "failover.png"), fullPage: true });
+  await press(node(1), "Restart");
+  await sees(leaders, "node 1");
+  await press(node(2), "Pause");
+  await sees(node(2), "paused");
+  await ledWithout(2);
+  await sees(leaders, "node 1");
+  await press(node(2), "Resume");
+  await sees(node(2), "live");
+}
+
+async function main() {
+  const executablePath = execFileSync("sh", ["-c", 'command -v "${DBOS_CHROMIUM:-chromium}"'], {
+    encoding: "utf8",
+  }).trim();
+  const browser = await chromium.launch({ executablePath });
+  try {
+    const page = await (await browser.newContext()).newPage();
+    page.setDefaultTimeout(60_000);
+    const problems = [];
+    page.on("pageerror", (error) => problems.push(error.stack));
+    page.on("dialog", (dialog) => problems.push(`a script opened a dialog: ${dialog.message()}`));
+    page.on(
+      "console",
+      (message) => /Content Security Policy/.test(message.text()) && problems.push(message.text()),
+    );
+    page.on(
+      "request",
+      (request) => request.url().includes(origin) || problems.push(`request to ${request.url()}`),
+    );
+    await page.goto(url);
+    await loaded(page);
+    assert.ok(!page.url().includes("token"));
+    const checks = [
+      everyPageShowsItsData,
+      everyPanelOpensInTheConsole,
+      aJobIsFollowedToItsEnd,
+      longListsHavePages,
+      theConsoleWorksByKeyboard,
+      aLinkRunsNothingAndNeedsTheToken,
+      pagesShowAnEarlierMoment,
+      workflowsAreCancelledResumedAndForked,
+      aFailoverIsSeenLive,
+    ];
+    for (const check of checks) {
+      await check(page).catch(async (error) => {
+        await page.screenshot({ path: path.join(screenshots, "failed.png"), fullPage: true });
+        throw error;
+      });
+      assert.deepEqual(problems, [], check.name);
+      console.log(`ok ${check.name}`);
+    }
+  } finally {
+    await browser.close();
+  }
+}
+
+fs.mkdirSync(screenshots, { recursive: true });
+main().catch((error) => {
+  console.error(error);
+  process.exitCode = 1;
+});

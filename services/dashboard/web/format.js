@@ -1,0 +1,152 @@
+// Numbers, times and bytes as text. A missing value is a dash.
+
+const DASH = "–";
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const compact = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
+
+/** @typedef {number | null | undefined} Amount */
+
+/**
+ * @param {Amount} value
+ * @returns {string}
+ */
+export function count(value) {
+  return value === null || value === undefined ? DASH : whole.format(value);
+}
+
+/**
+ * @param {number} value
+ * @returns {string}
+ */
+export function rounded(value) {
+  return compact.format(value);
+}
+
+/**
+ * @param {Amount} value
+ * @returns {string}
+ */
+export function bytes(value) {
+  if (value === null || value === undefined) return DASH;
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+  const power = Math.floor(Math.log2(Math.max(1, value)) / 10);
+  return `${short.format(value / 1024 ** power)} ${units[power]}`;
+}
+
+/**
+ * @param {Amount} ms
+ * @returns {string}
+ */
+export function duration(ms) {
+  if (ms === null || ms === undefined || Number.isNaN(ms)) return DASH;
+  if (ms > 0 && ms < 1) return `${short.format(ms * 1000)} µs`;
+  if (ms < 1000) return `${short.format(Math.max(0, ms))} ms`;
+  if (ms < 60_000) return `${short.format(ms / 1000)} s`;
+  const minutes = Math.floor(ms / 60_000);
+  if (minutes < 60) return `${minutes} min ${Math.floor(ms / 1000) % 60} s`;
+  const hours = Math.floor(minutes / 60);
+  return hours < 48
+    ? `${hours} h ${minutes % 60} min`
+    : `${Math.floor(hours / 24)} d ${hours % 24} h`;
+}
+
+/**
+ * @param {Amount} value
+ * @returns {string}
+ */
+export function seconds(value) {
+  return value === null || value === undefined ? DASH : duration(value * 1000);
+}
+
+/**
+ * The local date and time as `2030-01-31T08:00:00`.
+ * @param {number} ms
+ * @returns {string}
+ */
+export function localIso(ms) {
+  return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+}
+
+/**
+ * The local time, with the date unless it is today.
+ * @param {string | number | null} value
+ * @returns {string}
+ */
+export function time(value) {
+  const ms = typeof value === "number" ? value : Date.parse(value ?? "");
+  if (Number.isNaN(ms)) return String(value ?? DASH);
+  const [day, clock] = localIso(ms).split("T");
+  return localIso(Date.now()).startsWith(day) ? clock : `${day} ${clock}`;
+}
+
+/**
+ * A JSON array of arguments as a shell line.
+ * @param {string | null} json
+ * @returns {string}
+ */
+export function commandLine(json) {
+  const words = JSON.parse(json ?? "null");
+  const quote = (/** @type {string} */ word) =>
+    /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  return Array.isArray(words) ? words.map(String).map(quote).join(" ") : DASH;
+}
+
+/**
+ * @param {string | null} base64
+ * @returns {Uint8Array}
+ */
+export function fromBase64(base64) {
+  return Uint8Array.from(atob(base64 ?? ""), (character) => character.charCodeAt(0));
+}
+
+/**
+ * Drops a terminal's colour codes, and makes other control characters visible.
+ * @param {string} text
+ * @returns {string}
+ */
+export function printable(text) {
+  return text
+    .replace(/\p{Cc}\[[\d;]*m/gu, (code) => (code.startsWith("\x1b") ? "" : code))
+    .replaceAll("\r\n", "\n")
+    .replace(/[^\P{Cc}\n\t]|[\u202a-\u202e\u2066-\u2069]/gu, (character) => {
+      const code = character.charCodeAt(0);
+      return code < 32 ? String.fromCharCode(0x2400 + code) : `\\u{${code.toString(16)}}`;
+    });
+}
+
+/**
+ * The text of UTF-8 data, which may end inside a character; null if it is binary.
+ * @param {Uint8Array} data
+ * @returns {string | null}
+ */
+export function asText(data) {
+  try {
+    if (data.includes(0)) return null;
+    return printable(new TextDecoder("utf-8", { fatal: true }).decode(data, { stream: true }));
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * @param {Uint8Array} data
+ * @returns {string}
+ */
+export function hex(data) {
+  return Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
+}
+
+/**
+ * @param {Uint8Array} data
+ * @returns {string}
+ */
+export function hexDump(data) {
+  const lines = [];
+  for (let offset = 0; offset < data.length; offset += 16) {
+    const line = data.subarray(offset, offset + 16);
+    const letters = String.fromCharCode(...line).replace(/[^ -~]/g, ".");
+    lines.push(`${offset.toString(16).padStart(6, "0")}  ${hex(line).padEnd(47)}  ${letters}`);
+  }
+  return lines.join("\n");
+}

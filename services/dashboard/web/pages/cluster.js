@@ -1,0 +1,219 @@
+// The cluster's overview, and the pages of a node and of a partition.
+
+import * as format from "../format.js";
+import { moment, param } from "../route.js";
+import { query, server } from "../store.js";
+import { actionButton } from "../ui/actions.js";
+import { panel } from "../ui/panel.js";
+import { listPanel, numberColumn, table, textColumn } from "../ui/table.js";
+import { badge, empty, link, nodeLink, partitionLink } from "../ui/widgets.js";
+import { html, nothing } from "../vendor/lit-html.min.js";
+import { hotKeysPanel, tablesPanel } from "./activity.js";
+import { eventsPanel } from "./events.js";
+import { loadPanels } from "./load.js";
+
+/**
+ * The tables of the present have no history, so the past comes from the nodes' samples.
+ * @param {string} name
+ * @returns {Query}
+ */
+function state(name) {
+  return query(moment() ? `cluster/${name}_past` : `cluster/${name}`, [], { steady: true });
+}
+
+/**
+ * @param {number} node
+ * @param {string} process
+ * @returns {View[]}
+ */
+function nodeButtons(node, process) {
+  /** @type {(label: string, options?: object) => View} */
+  const button = (label, options) =>
+    actionButton(label, { action: "node", command: label.toLowerCase(), node }, options);
+  const kill = button("Kill", {
+    danger: true,
+    question: `Kill node ${node} with SIGKILL? Its data stays on disk.`,
+  });
+  if (process === "stopped") return [button("Restart")];
+  return [button("Restart"), button(process === "paused" ? "Resume" : "Pause"), kill];
+}
+
+/**
+ * @param {Row} node
+ * @returns {View}
+ */
+function nodeCard(node) {
+  const process = moment()
+    ? undefined
+    : server.processes.find((item) => item.node === node.node_id)?.state;
+  const isLive = node.alive ?? process === "running";
+  const shown = process === "paused" ? "paused" : isLive && process !== "stopped" ? "live" : "down";
+  const figures = [
+    ["Leads", node.alive ? `${node.leaders} of ${node.replicas}` : "–"],
+    ["Lag", format.count(node.lag)],
+    ["Memory", format.bytes(node.memory_bytes)],
+  ];
+  return html`<article class="node" aria-label="Node ${node.node_id}">
+    <header>
+      <h3>${nodeLink(node.node_id)}</h3>
+      ${badge(shown)}<code>${node.sql_address}</code>
+    </header>
+    <dl>
+      ${figures.map(
+        ([name, value]) =>
+          html`<div>
+            <dt>${name}</dt>
+            <dd>${value}</dd>
+          </div>`,
+      )}
+    </dl>
+    ${process ? html`<div class="buttons">${nodeButtons(node.node_id, process)}</div>` : nothing}
+  </article>`;
+}
+
+/**
+ * @param {string | null} only
+ * @returns {View}
+ */
+function nodesPanel(only) {
+  const source = state("nodes");
+  const cards = (/** @type {Row[]} */ nodes) => {
+    const shown = nodes.filter((node) => only === null || String(node.node_id) === only);
+    return shown.length > 0
+      ? html`<div class="nodes">${shown.map(nodeCard)}</div>`
+      : empty("There is no such node.");
+  };
+  // With all nodes down there is no result, but their buttons must stay.
+  const restart = (/** @type {{node: number, state: string}} */ { node, state }) =>
+    actionButton(`${state === "paused" ? "Resume" : "Restart"} node ${node}`, {
+      action: "node",
+      command: state === "paused" ? "resume" : "restart",
+      node,
+    });
+  const tools = source.error
+    ? server.processes.filter(({ state }) => state !== "running").map(restart)
+    : nothing;
+  return panel(only === null ? "Nodes" : "State", source, cards, {
+    tools,
+    empty: empty("No node has a sample of this moment."),
+  });
+}
+
+/**
+ * One row per partition, one column per node.
+ * @param {Row[]} replicas
+ * @returns {View}
+ */
+function partitionTable(replicas) {
+  /** @type {Map<number, Row>} */
+  const partitions = new Map();
+  for (const replica of replicas) {
+    partitions.set(replica.partition_id, {
+      ...replica,
+      ...partitions.get(replica.partition_id),
+      [`node ${replica.node_id}`]: replica,
+    });
+  }
+  const nodes = [...new Set(replicas.map((replica) => replica.node_id))]
+    .filter((id) => id !== null)
+    .sort((a, b) => a - b);
+  const cell = (/** @type {Row | undefined} */ replica) =>
+    replica
+      ? html`${badge(replica.role, replica.role === "leader" ? "busy" : "plain")}
+          <span class="muted">lag ${format.count(replica.lag)}</span>`
+      : "–";
+  return table(
+    [
+      { title: "Partition", cell: (row) => partitionLink(row.partition_id) },
+      {
+        title: "Leader",
+        cell: (row) => (row.leader === null ? badge("no leader") : nodeLink(row.leader)),
+      },
+      numberColumn("Term", "term"),
+      ...nodes.map((id) => ({
+        title: `Node ${id}`,
+        cell: (/** @type {Row} */ row) => cell(row[`node ${id}`]),
+      })),
+    ],
+    [...partitions.values()],
+  );
+}
+
+/**
+ * @param {string} column
+ * @param {string | null} id
+ * @returns {View}
+ */
+function replicasPanel(column, id) {
+  /** @type {Column[]} */
+  const columns = [
+    { title: "Partition", cell: (row) => partitionLink(row.partition_id) },
+    { title: "Node", cell: (row) => nodeLink(row.node_id) },
+    {
+      title: "Role",
+      cell: (row) => badge(row.role ?? "down", row.role === "leader" ? "busy" : "plain"),
+    },
+    numberColumn("Term", "term"),
+    numberColumn("Committed", "commit_index"),
+    numberColumn("Applied", "applied_index"),
+    numberColumn("Lag", "lag"),
+  ];
+  return panel("Replicas", state("replicas"), (rows) => {
+    const own = rows.filter((row) => String(row[column]) === id);
+    return own.length > 0 ? table(columns, own) : empty("No replica responds.");
+  });
+}
+
+/** @returns {Page} */
+export function clusterPage() {
+  const partitions = panel("Partitions", state("replicas"), partitionTable, {
+    empty: empty("No node has a sample of this moment."),
+  });
+  return {
+    title: "Cluster",
+    section: "cluster",
+    body: [nodesPanel(null), loadPanels(null), partitions, eventsPanel(null, null)],
+  };
+}
+
+/** @returns {Page} */
+export function nodePage() {
+  const id = param("id");
+  const connections = listPanel("Connections", {
+    query: "cluster/sessions",
+    params: (offset) => [id, offset],
+    options: { presentOnly: true },
+    columns: [
+      textColumn("Session", "session_id"),
+      textColumn("Client", "client"),
+      textColumn("State", "state"),
+      numberColumn("Statements", "statements"),
+    ],
+    empty: empty("No client is connected to this node.", "dbos sql{}"),
+  });
+  const body = [
+    nodesPanel(id),
+    loadPanels(id),
+    replicasPanel("node_id", id),
+    eventsPanel(id, null),
+    connections,
+  ];
+  return { title: `Node ${id}`, section: "cluster", trail: [link("Cluster", "cluster")], body };
+}
+
+/** @returns {Page} */
+export function partitionPage() {
+  const id = param("id");
+  const body = [
+    replicasPanel("partition_id", id),
+    hotKeysPanel(id),
+    tablesPanel(id),
+    eventsPanel(null, id),
+  ];
+  return {
+    title: `Partition ${id}`,
+    section: "cluster",
+    trail: [link("Cluster", "cluster")],
+    body,
+  };
+}

@@ -1,0 +1,138 @@
+// The SQL console's editor. The address may hold a query `q` and its parameters `p`.
+
+import { resultPanel } from "../console/result.js";
+import { execute, load, parameters, session } from "../console/session.js";
+import { sidebar } from "../console/sidebar.js";
+import { change, moment, param } from "../route.js";
+import { drawNow, query } from "../store.js";
+import { handover } from "../ui/panel.js";
+import { valueOf } from "../ui/widgets.js";
+import { html, nothing } from "../vendor/lit-html.min.js";
+
+/** The query of the address that was last loaded. */
+let loaded = "";
+/** @type {string | null} */
+let shownMoment = null;
+
+/** @returns {(string | null)[]} */
+function addressParameters() {
+  try {
+    return JSON.parse(param("p") ?? "[]").map((/** @type {unknown} */ value) =>
+      value === null ? null : String(value),
+    );
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * A query from a link that someone else has made is loaded, but not run.
+ * @returns {void}
+ */
+function followAddress() {
+  const [sql, wanted] = [param("q"), JSON.stringify([param("q"), param("p")])];
+  const isHandedOver = handover.address === location.hash;
+  if (sql !== null && (wanted !== loaded || isHandedOver))
+    load({ sql, params: addressParameters() });
+  const last = session.result?.sent;
+  const isNewMoment =
+    moment() !== shownMoment && last?.sql === session.sql && !last.write && !session.write;
+  [loaded, shownMoment, handover.address] = [wanted, moment(), ""];
+  if (isHandedOver || isNewMoment) execute();
+}
+
+/** @returns {View} */
+function databaseMenu() {
+  const databases = query("console/databases", [], { presentOnly: true, every: 10_000 }).rows ?? [];
+  const isSelected = (/** @type {Row} */ row) =>
+    param("database") === null ? row.is_default : row.name === param("database");
+  return html`<select
+    aria-label="Database"
+    @change=${(/** @type {Event} */ event) => change({ database: valueOf(event), schema: null })}
+  >
+    ${databases.map((row) => html`<option value=${row.name} .selected=${isSelected(row)}>${row.name}</option>`)}
+  </select>`;
+}
+
+/**
+ * An emptied field means NULL.
+ * @returns {View}
+ */
+function parameterFields() {
+  const field = (/** @type {string | null} */ value, /** @type {number} */ index) => {
+    const edit = (/** @type {Event} */ event) => {
+      session.params[index] = valueOf(event) || null;
+      drawNow();
+    };
+    return html`<label
+      >$${index + 1}
+      <input
+        .value=${value ?? ""}
+        placeholder=${value === null ? "NULL" : "empty text"}
+        @input=${edit}
+    /></label>`;
+  };
+  const values = parameters();
+  return values.length > 0 ? html`<div class="parameters">${values.map(field)}</div>` : nothing;
+}
+
+/** @returns {View} */
+function editor() {
+  const edit = (/** @type {Event} */ event) => {
+    session.sql = valueOf(event);
+    drawNow();
+  };
+  const runByKey = (/** @type {KeyboardEvent} */ event) =>
+    event.key === "Enter" && (event.ctrlKey || event.metaKey) && execute();
+  const switchWrites = () => {
+    session.write = !session.write;
+    drawNow();
+  };
+  return html`<section class="panel editor" aria-label="Query" @keydown=${runByKey}>
+    <textarea
+      aria-label="SQL"
+      rows="9"
+      spellcheck="false"
+      autocapitalize="off"
+      placeholder="SELECT * FROM dbos.nodes"
+      .value=${session.sql}
+      @input=${edit}
+    ></textarea>
+    ${parameterFields()}
+    <header>
+      <button
+        class="primary"
+        title="Ctrl+Enter"
+        aria-busy=${session.running !== null}
+        @click=${() => execute()}
+      >
+        Run
+      </button>
+      <button @click=${() => execute(true)}>Explain</button>
+      ${session.running ? html`<button @click=${() => session.running?.abort()}>Stop</button>` : nothing}
+      <div class="tools">
+        ${param("schema") ? html`<span class="muted">schema ${param("schema")}</span>` : nothing}
+        ${databaseMenu()}
+        <label class=${session.write ? "badge warn" : ""}>
+          <input
+            type="checkbox"
+            .checked=${session.write}
+            ?disabled=${moment() !== null}
+            @change=${switchWrites}
+          />
+          Allow writes
+        </label>
+      </div>
+    </header>
+  </section>`;
+}
+
+/** @returns {Page} */
+export function consolePage() {
+  followAddress();
+  const body = html`<div class="console">
+    <div class="stack">${editor()}${resultPanel()}</div>
+    ${sidebar()}
+  </div>`;
+  return { title: "SQL console", section: "sql", body };
+}

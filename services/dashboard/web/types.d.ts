@@ -1,0 +1,98 @@
+// Types that the modules share. The browser never loads this file.
+
+/** Anything that lit-html can render. It renders a string as text. */
+type View = object | string | number | symbol | null | undefined;
+
+/** A row by column name. The panel's query decides the types. */
+type Row = Record<string, any>;
+
+type Param = string | number | null | undefined;
+type Params = Record<string, Param>;
+
+interface Failure {
+  message: string;
+  code?: string | null;
+  detail?: string | null;
+  hint?: string | null;
+}
+
+interface ResultTable {
+  columns: { name: string; type: string }[];
+  rows: (string | number | boolean | null)[][];
+  more: boolean;
+  count: number | null;
+}
+
+type Reply<T> =
+  { value: T; error?: undefined } | { value?: undefined; error: Failure; sql?: string };
+
+interface Scope {
+  database?: string | null;
+  schema?: string | null;
+}
+
+interface QueryOptions extends Scope {
+  /** The shortest time between two runs, in milliseconds. */
+  every?: number;
+  /** Keeps that interval even if the query is slow, as it is during a failover. */
+  steady?: boolean;
+  /** Its tables have no history, so it is not run for an earlier moment. */
+  presentOnly?: boolean;
+}
+
+interface Query {
+  name: string;
+  params: (string | null)[];
+  options: QueryOptions;
+  at: string | null;
+  /** Undefined until the first response. */
+  rows?: Row[];
+  error?: Failure;
+  sql?: string;
+  /** True if the server has left rows out. */
+  more?: boolean;
+  /** The time until the next run, in milliseconds. */
+  interval: number;
+  lastDuration: number;
+  due: number;
+  isRunning: boolean;
+}
+
+interface Column {
+  title: string;
+  cell: (row: Row) => View;
+  /** `number` aligns to the right; `text` wraps and takes the spare width. */
+  kind?: "number" | "text";
+}
+
+interface Page {
+  title: string;
+  /** The entry of the navigation that the page belongs to. */
+  section: string;
+  body: View;
+  /** Links that lead to the page. */
+  trail?: View[];
+  actions?: View;
+}
+
+interface ChartSpec {
+  label: string;
+  /** Seconds since 1970 if `isTime`. */
+  x: number[];
+  isTime: boolean;
+  series: { label: string; values: (number | null)[] }[];
+  format: (value: number) => string;
+  /** Positions on the x axis to mark with a line. */
+  marks?: number[];
+}
+
+/** The part of uPlot's interface that the dashboard uses. */
+declare class uPlot {
+  constructor(options: object, data: (number | null)[][], target: HTMLElement);
+  ctx: CanvasRenderingContext2D;
+  bbox: { left: number; top: number; width: number; height: number };
+  setData(data: (number | null)[][]): void;
+  setSize(size: { width: number; height: number }): void;
+  valToPos(value: number, scale: string, inCanvasPixels: boolean): number;
+  destroy(): void;
+}

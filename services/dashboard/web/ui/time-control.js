@@ -1,0 +1,52 @@
+// Selects the moment that all pages show.
+
+import * as format from "../format.js";
+import { change, moment } from "../route.js";
+import { presentTime, server, shownTime } from "../store.js";
+import { html } from "../vendor/lit-html.min.js";
+import { valueOf } from "./widgets.js";
+
+/** A little less than the nodes' default `history_window_s`. The date field reaches further. */
+const REACH_S = 280;
+
+/**
+ * @param {number} ms
+ * @returns {void}
+ */
+function select(ms) {
+  change({ at: ms < presentTime() - 500 ? new Date(ms).toISOString() : null });
+}
+
+/** @returns {View} */
+export function timeControl() {
+  const isPast = moment() !== null;
+  const offset = isPast ? Math.round((shownTime() - presentTime()) / 1000) : 0;
+  const slide = (/** @type {Event} */ event) =>
+    select(presentTime() + Number(valueOf(event)) * 1000);
+  const enter = (/** @type {Event} */ event) =>
+    valueOf(event) && select(new Date(valueOf(event)).getTime());
+  const state = server.isReachable ? "Live" : "Offline";
+  return html`<div class="time ${isPast ? "past" : ""}" role="group" aria-label="Time">
+    <button title="Ten seconds earlier" @click=${() => select(shownTime() - 10_000)}>−10 s</button>
+    <input
+      type="range"
+      aria-label="Seconds before now"
+      min=${-REACH_S}
+      max="0"
+      .value=${String(offset)}
+      @change=${slide}
+    />
+    ${
+      isPast
+        ? html`<input
+              type="datetime-local"
+              step="1"
+              aria-label="Moment"
+              .value=${format.localIso(shownTime())}
+              @change=${enter}
+            />
+            <button class="primary" @click=${() => change({ at: null })}>Back to live</button>`
+        : html`<span class="badge ${server.isReachable ? "good" : "bad"}">${state}</span>`
+    }
+  </div>`;
+}

@@ -1,0 +1,162 @@
+//! Every panel's SQL, in the present and in the past, and the buttons.
+
+use std::collections::BTreeSet;
+
+use chrono::Utc;
+use serde_json::{Value, json};
+use testkit::{Home, wait_until};
+
+use super::{Dashboard, HOSTILE, populate, up};
+
+const NEWEST: &str = "9223372036854775807";
+/// `HOSTILE` and a line end in base64.
+const HOSTILE_LINE: &str = "PGltZyBzcmM9eCBvbmVycm9yPWFsZXJ0KDEpPiciOyAtLSAkKGlkKQo=";
+
+/// A panel, its parameters, and fields that one of its rows must have.
+type Case = (&'static str, Value, Value);
+
+#[rustfmt::skip]
+fn present_cases() -> Vec<Case> {
+    vec![
+        ("cluster/nodes", json!([]), json!({"node_id": 1, "alive": true, "leaders": 4})),
+        ("cluster/replicas", json!([]), json!({"partition_id": 3, "leader": 1, "role": "leader"})),
+        ("cluster/sessions", json!(["1", "0"]), json!({"state": "active"})),
+        ("activity/procedures", json!(["0"]), json!({"procedure_name": "sched.submit", "calls": 3})),
+        ("activity/latencies", json!(["dbos", "sched.submit"]), json!({})),
+        ("activity/hot_keys", json!([null]), json!({"key": "0"})),
+        ("activity/tables", json!([null, "0"]), json!({"table_schema": "sched", "table_name": "job"})),
+        ("activity/partitions", json!([]), json!({"partition_id": 3})),
+        ("console/databases", json!([]), json!({"name": "shop", "is_default": false})),
+        ("console/tables", json!([HOSTILE]), json!({"table_name": HOSTILE})),
+        ("console/columns", json!(["public", HOSTILE]), json!({"column_name": HOSTILE, "type": "text"})),
+        ("workflows/schemas", json!([]), json!({"name": "dbos"})),
+    ]
+}
+
+#[rustfmt::skip]
+fn cases_with_history(home: &str) -> Vec<Case> {
+    let hostile_directory = format!("/{HOSTILE}");
+    vec![
+        ("cluster/nodes_past", json!([]), json!({"node_id": 1, "alive": true, "leaders": 4})),
+        ("cluster/replicas_past", json!([]), json!({"partition_id": 3, "leader": 1})),
+        ("cluster/load", json!([]), json!({"node_id": 1})),
+        ("cluster/events", json!(["1", "2", "election", "0"]), json!({"kind": "election"})),
+        ("jobs/pools", json!([]), json!({"pool": 0})),
+        ("jobs/summary", json!(["0"]), json!({"queued": 60, "running": 0, "workers": 1})),
+        ("jobs/list", json!(["0", NEWEST]), json!({"job_id": 1, "name": HOSTILE, "state": "succeeded"})),
+        ("jobs/search", json!(["0", NEWEST, "succeeded", HOSTILE, HOSTILE]), json!({"job_id": 1})),
+        ("jobs/queue", json!(["0", "0"]), json!({"job_id": 3, "tasks": 60, "hold": "unfit"})),
+        ("jobs/show", json!(["0", "2"]), json!({"kind": "graph", "failed": 1, "aborted": 1})),
+        ("jobs/why", json!(["0", "3"]), json!({"tasks": 60, "reason": "no_worker"})),
+        ("jobs/graph", json!(["0", "2"]), json!({"name": "fetch", "next": "[1, 2]"})),
+        ("jobs/attempts", json!(["0", "2", "0", NEWEST, "0"]), json!({"task_name": "check", "exit_code": 3})),
+        ("jobs/log", json!(["0", "1", NEWEST]), json!({"stream": "stderr", "data": HOSTILE_LINE})),
+        ("jobs/task_log", json!(["0", "2", NEWEST, "1"]), json!({"data": HOSTILE_LINE, "is_first": true})),
+        ("workers/list", json!(["0", "1", "0"]), json!({"name": "node-1", "state": "ready"})),
+        ("workers/timeline", json!(["0", "3600"]), json!({"job_id": 2, "exit_code": 3})),
+        ("services/list", json!(["0", null, "0"]), json!({"name": "web", "healthy": 1})),
+        ("services/replicas", json!(["0", "web", "0"]), json!({"instance": "web-0", "healthy": true})),
+        ("services/cron", json!(["0", "nightly", "0"]), json!({"schedule": "30 2 1 1 *"})),
+        ("files/users", json!([""]), json!({"user_name": HOSTILE})),
+        ("files/home", json!([HOSTILE]), json!({})),
+        ("files/space_by_user", json!([]), json!({"user_name": "dbos", "files": 4, "bytes": 16 + HOSTILE.len()})),
+        ("files/space_by_directory", json!(["dbos", "/", home]), json!({"name": "docs", "files": 2, "bytes": 8})),
+        ("files/space_by_directory", json!(["dbos", "/docs", home]), json!({"name": "", "bytes": 3})),
+        ("files/list", json!(["dbos", "/", home, ""]), json!({"path": hostile_directory, "type": "directory"})),
+        ("files/show", json!(["dbos", "/docs", home, "a.txt"]), json!({"type": "file", "size": 3})),
+        ("files/preview", json!(["dbos", hostile_directory, home, HOSTILE]), json!({"data": HOSTILE_LINE})),
+        ("files/preview", json!(["dbos", "/docs/deep", home, "b.bin"]), json!({"data": "AAECAwQ="})),
+        ("queues/list", json!([""]), json!({"queue": "orders", "depth": 1, "dead": 1, "sent": 2})),
+        ("queues/show", json!(["orders"]), json!({"ready": 1, "dead": 1})),
+        ("queues/messages", json!(["orders", "0"]), json!({"state": "ready", "size": HOSTILE.len()})),
+        ("queues/dead_letters", json!(["orders", "0"]), json!({"reason": HOSTILE, "key": HOSTILE})),
+        ("queues/topics", json!([null, "0"]), json!({"topic": "news", "subscriptions": 1})),
+        ("queues/publications", json!(["news", NEWEST]), json!({"key": HOSTILE})),
+        ("queues/subscriptions", json!(["news", "0"]), json!({"subscription": "reader", "lag": 1})),
+        ("workflows/list", json!(["ERROR", HOSTILE, "0"]), json!({"id": HOSTILE})),
+        ("workflows/show", json!(["paid"]), json!({"status": "SUCCESS", "output": "\"charged\""})),
+        ("workflows/steps", json!(["paid", "-1"]), json!({"name": HOSTILE, "error": null})),
+    ]
+}
+
+/// The nodes' statistics may lag, so this waits for the row.
+fn check(dashboard: &Dashboard, (name, params, expected): &Case, at: Option<&str>) {
+    let mut request = json!({"params": params, "at": at});
+    if name.starts_with("workflows/") {
+        (request["database"], request["schema"]) = ("shop".into(), "dbos".into());
+    }
+    let fields = expected.as_object().unwrap();
+    let matches = |row: &Value| fields.iter().all(|(name, value)| row[name] == *value);
+    let first = dashboard.panel(name, request.clone());
+    wait_until(
+        &format!("{name} at {at:?} to have {expected}, unlike {first:?}"),
+        || dashboard.panel(name, request.clone()).iter().any(matches),
+    );
+}
+
+#[test]
+fn every_panel_shows_its_data_and_every_button_works() {
+    let home = Home::new();
+    let dashboard = up(&home, "1");
+    populate(&home);
+    let files_home = &dashboard.panel("files/home", json!({"params": ["dbos"]}))[0]["home"];
+    let with_history = cases_with_history(files_home.to_string().trim_matches('"'));
+    let all = [present_cases(), with_history.clone()].concat();
+    let covered: BTreeSet<&str> = all.iter().map(|case| case.0).collect();
+    assert_eq!(covered, dashboard::panel_names().collect());
+    for case in &all {
+        check(&dashboard, case, None);
+    }
+    let examples = dashboard.send("GET /api/examples", &[], "").ok();
+    assert!(examples.as_array().unwrap().len() > 5);
+
+    let at = Utc::now().to_rfc3339();
+    use_the_buttons(&dashboard);
+    home.dbos(&["fs", "rm", "-r", "/docs"]);
+    home.dbos(&["queue", "rm", "--force", "orders"]);
+    for case in &with_history {
+        check(&dashboard, case, Some(&at));
+    }
+    let too_old = json!({"params": ["0"], "at": "2001-01-01T00:00:00Z"});
+    dashboard
+        .post("panels/jobs/summary", too_old)
+        .fails(422, "72000");
+    for sql in examples.as_array().unwrap() {
+        // One example reads a table as of ten seconds ago.
+        wait_until(&format!("{sql} to run"), || {
+            dashboard.post("console", json!({"sql": sql})).status == 200
+        });
+    }
+}
+
+fn use_the_buttons(dashboard: &Dashboard) {
+    let job = |action: &str, job: i64| {
+        dashboard.post("actions", json!({"action": action, "pool": 0, "job": job}))
+    };
+    let state = || dashboard.panel("jobs/show", json!({"params": ["0", "3"]}))[0]["state"].clone();
+    job("cancel_job", 3).ok();
+    assert_eq!(state(), "cancelled");
+    job("retry_job", 3).ok();
+    assert_eq!(state(), "pending");
+    job("cancel_job", 3).ok();
+    job("retry_job", 1).fails(422, "job 1 is succeeded");
+    job("cancel_job", 99).fails(422, "P0002");
+
+    let workflow = |action: &str, schema: &str, id: &str| {
+        let body =
+            json!({"action": action, "database": "shop", "schema": schema, "id": id, "step": 2});
+        dashboard.post("actions", body)
+    };
+    let show = |id: &Value| {
+        let request = json!({"params": [id], "database": "shop", "schema": "dbos"});
+        dashboard.panel("workflows/show", request).remove(0)
+    };
+    workflow("cancel_workflow", "dbos", "waiting").ok();
+    assert_eq!(show(&"waiting".into())["status"], "CANCELLED");
+    workflow("resume_workflow", "dbos", "waiting").ok();
+    assert_eq!(show(&"waiting".into())["status"], "ENQUEUED");
+    let fork = workflow("fork_workflow", "dbos", HOSTILE).ok();
+    assert_eq!(fork["message"], "workflow forked; steps copied: 1");
+    assert_eq!(show(&fork["id"])["forked_from"], HOSTILE);
+    workflow("cancel_workflow", HOSTILE, "paid").fails(422, "has no workflows");
+}

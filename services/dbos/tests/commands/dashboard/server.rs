@@ -1,0 +1,191 @@
+//! The server's life, its guards, and its failover between nodes.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Child, Stdio};
+
+use serde_json::{Value, json};
+use testkit::{Home, wait_until};
+
+use super::{Dashboard, up};
+
+/// `dbos dashboard`, which is killed on drop.
+pub struct Foreground {
+    child: Child,
+    pub dashboard: Dashboard,
+}
+
+impl Foreground {
+    pub fn start(home: &Home, flags: &[&str]) -> Self {
+        let mut command = home.command(&[&["dashboard", "--json"], flags].concat());
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        let line = BufReader::new(child.stdout.take().unwrap()).lines().next();
+        let dashboard = Dashboard::of(&line.unwrap().unwrap(), "url");
+        Self { child, dashboard }
+    }
+}
+
+impl Drop for Foreground {
+    fn drop(&mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+}
+
+#[test]
+fn up_starts_a_guarded_dashboard_and_down_stops_it() {
+    let home = Home::new();
+    let dashboard = up(&home, "1");
+    assert!(dashboard.address.starts_with("127.0.0.1:"));
+    assert!(home.dbos(&["up"]).contains(&dashboard.url));
+    assert!(home.dbos(&["cluster", "status"]).contains(&dashboard.url));
+    let data = home.path().join("dbos/default");
+    let record = fs::metadata(data.join("dashboard.json")).unwrap();
+    assert_eq!(record.permissions().mode() & 0o777, 0o600);
+    check_pages(&dashboard);
+    check_guards(&dashboard);
+    let port = dashboard.address.rsplit(':').next().unwrap();
+    let second = home.output(&["dashboard", "--port", port]);
+    assert!(
+        second.code == Some(1) && second.stderr.contains("cannot listen"),
+        "{second:?}"
+    );
+
+    home.dbos(&["down"]);
+    assert!(TcpStream::connect(&dashboard.address).is_err());
+    let without: Value = home
+        .dbos(&["up", "--no-dashboard", "--json"])
+        .parse()
+        .unwrap();
+    assert_eq!(without["dashboard"], Value::Null);
+    let again = up(&home, "1");
+    assert_eq!(again.panel("cluster/nodes", json!({})).len(), 1);
+    // Another test may have taken the port meanwhile.
+    assert_eq!(
+        again.token == dashboard.token,
+        again.address == dashboard.address
+    );
+    home.dbos(&["cluster", "destroy", "--yes"]);
+    assert!(TcpStream::connect(&again.address).is_err() && !data.exists());
+}
+
+fn check_pages(dashboard: &Dashboard) {
+    let page = dashboard.send("GET /?token=x", &["Sec-Fetch-Site: cross-site"], "");
+    assert!(page.head.contains("default-src 'self'") && page.head.contains("text/html"));
+    let quoted = page.body.split('"');
+    let files: Vec<&str> = quoted
+        .filter(|word| word.ends_with(".js") || word.ends_with(".css"))
+        .collect();
+    assert!(files.len() > 5);
+    for file in files {
+        assert_eq!(
+            dashboard.send(&format!("GET /{file}"), &[], "").status,
+            200,
+            "{file}"
+        );
+    }
+    dashboard
+        .send("GET /../Cargo.toml", &[], "")
+        .fails(404, "no such page");
+    dashboard
+        .post("panels/absent", json!({}))
+        .fails(404, "no such panel");
+    dashboard
+        .post("panels/jobs/show", json!({}))
+        .fails(422, "has 2 parameters");
+    dashboard
+        .post("panels/jobs/show", json!({"params": ["0", "1 OR true"]}))
+        .fails(422, "22P02");
+    dashboard
+        .post("actions", json!({"action": "explode"}))
+        .fails(422, "explode");
+    dashboard
+        .send("POST /api/panels/cluster/nodes", &[], "{")
+        .fails(400, "JSON");
+    dashboard
+        .post("console", json!({"sql": " ".repeat(1 << 20)}))
+        .fails(413, "limit");
+}
+
+fn check_guards(dashboard: &Dashboard) {
+    let token = dashboard.authorization();
+    let routes = [
+        "GET /api/state",
+        "POST /api/panels/cluster/nodes",
+        "POST /api/console",
+        "GET /app.js",
+    ];
+    for route in routes {
+        dashboard
+            .send(route, &[&token, "Host: other.example"], "")
+            .fails(403, "Host");
+        for header in [
+            "Origin: http://127.0.0.1:1",
+            "Origin: null",
+            "Sec-Fetch-Site: same-site",
+        ] {
+            dashboard
+                .send(route, &[&token, header], "")
+                .fails(403, "another origin");
+        }
+    }
+    dashboard
+        .send("GET /", &["Host: other.example"], "")
+        .fails(403, "Host");
+    for route in [
+        "POST /api/console",
+        "POST /api/console.csv",
+        "POST /api/actions",
+    ] {
+        for headers in [&[][..], &["Authorization: Bearer"], &[&format!("{token}0")]] {
+            dashboard.send(route, headers, "").fails(401, "token");
+        }
+    }
+    let origin = format!("Origin: http://{}", dashboard.address);
+    assert_eq!(
+        dashboard.send("GET /api/state", &[&origin], "").ok()["has_token"],
+        false
+    );
+    assert_eq!(
+        dashboard.send("GET /api/state", &[&token], "").ok()["has_token"],
+        true
+    );
+}
+
+#[test]
+fn panels_keep_working_while_the_buttons_kill_and_pause_their_node() {
+    let home = Home::new();
+    home.dbos(&["cluster", "up", "--durability", "memory"]);
+    let server = Foreground::start(&home, &[]);
+    let dashboard = &server.dashboard;
+    let control = |command: &str, node: u16| {
+        dashboard.post(
+            "actions",
+            json!({"action": "node", "command": command, "node": node}),
+        )
+    };
+    let alive = |expected: [bool; 3]| {
+        wait_until(&format!("the nodes to be {expected:?}"), || {
+            let nodes = dashboard.panel("cluster/nodes", json!({}));
+            nodes.iter().map(|node| &node["alive"]).eq(expected.iter())
+        });
+    };
+    let processes = || dashboard.send("GET /api/state", &[], "").ok()["processes"].clone();
+    alive([true; 3]);
+    control("kill", 1).ok();
+    alive([false, true, true]);
+    assert_eq!(processes()[0], json!({"node": 1, "state": "stopped"}));
+    control("restart", 1).ok();
+    alive([true; 3]);
+    control("pause", 2).ok();
+    alive([true, false, true]);
+    assert_eq!(processes()[1]["state"], "paused");
+    control("resume", 2).ok();
+    control("kill", 9).fails(422, "9");
+    home.dbos(&["down"]);
+    dashboard
+        .post("panels/cluster/nodes", json!({}))
+        .fails(503, "no node");
+}
