@@ -54,6 +54,7 @@ impl From<String> for Done {
     }
 }
 
+/// Blocks its thread while a command of the cluster runs.
 pub async fn run(action: Action, database: &Database, cluster: &dyn Cluster) -> Result<Done> {
     let default = Scope::default();
     match action {
@@ -87,7 +88,7 @@ pub async fn run(action: Action, database: &Database, cluster: &dyn Cluster) -> 
             let step = i32::try_from(step).map_err(|_| Error::refused("the step is too large"))?;
             workflow.change(database, Change::Fork(step)).await
         }
-        Action::Node { command, node } => control_node(cluster, command, node).await,
+        Action::Node { command, node } => control_node(cluster, command, node),
     }
 }
 
@@ -150,15 +151,12 @@ fn report(outcomes: &[Outcome], verb: &str) -> Done {
     }
 }
 
-/// The command runs to its end even if the browser goes away.
-async fn control_node(cluster: &dyn Cluster, action: NodeAction, node: u16) -> Result<Done> {
+fn control_node(cluster: &dyn Cluster, action: NodeAction, node: u16) -> Result<Done> {
     let command = cluster.node_command(action, node);
     let mut command =
         command.ok_or_else(|| Error::refused("only a local cluster's nodes can be controlled"))?;
-    let output = tokio::task::spawn_blocking(move || command.stdin(Stdio::null()).output()).await;
-    let output = output
-        .map_err(Error::refused)?
-        .map_err(|error| Error::refused(format!("cannot run dbos: {error}")))?;
+    let output = command.stdin(Stdio::null()).output();
+    let output = output.map_err(|error| Error::refused(format!("cannot run dbos: {error}")))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     match output.status.success() {
         true => Ok(text(&output.stdout).into()),

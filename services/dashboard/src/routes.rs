@@ -138,8 +138,10 @@ async fn download(State(server): Shared, body: Body<console::Request>) -> Result
     Ok((headers, export::csv(&table)?).into_response())
 }
 
+/// An action has a thread of its own, so it runs to its end even if the browser goes away.
 async fn act(State(server): Shared, body: Body<Action>) -> Result<Json<Done>> {
-    actions::run(body?.0, &server.database, &*server.cluster)
-        .await
-        .map(Json)
+    let (Json(action), runtime) = (body?, tokio::runtime::Handle::current());
+    let work = move || runtime.block_on(actions::run(action, &server.database, &*server.cluster));
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(Error::refused)?.map(Json)
 }

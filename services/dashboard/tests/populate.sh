@@ -4,7 +4,7 @@
 # usage: populate.sh DBOS PYTHON TEXT
 set -euo pipefail
 program=$1 python=$2 text=$3
-dbos() { "$program" "$@"; }
+dbos() { command "$program" "$@"; }
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$(mktemp -d)"
 json=$("$python" -c 'import json, sys; print(json.dumps(sys.argv[1]))' "$text")

@@ -5,7 +5,7 @@ FROM ((SELECT worker_id, job_id, task_index, started_at, finished_at, cause, exi
        WHERE pool = $1::int4 AND finished_at > now() - $2::int4 * interval '1 second'
        ORDER BY finished_at DESC LIMIT 1000)
       UNION ALL
-      (SELECT worker_id, job_id, task_index, started_at, NULL, NULL, NULL
+      (SELECT worker_id, job_id, task_index, started_at, NULL::timestamptz, NULL::text, NULL::int4
        FROM sched.running WHERE pool = $1 LIMIT 1000)) a
 LEFT JOIN sched.job j ON j.pool = $1 AND j.job_id = a.job_id
 LEFT JOIN sched.worker w ON w.pool = $1 AND w.worker_id = a.worker_id
