@@ -143,6 +143,8 @@ impl<'a> FromSql<'a> for Cell {
                 other => other.to_string().into(),
             },
             Type::TIMESTAMPTZ => timestamp(i64::from_sql(kind, raw)?).into(),
+            // The first byte is the version of the format.
+            Type::JSONB => str::from_utf8(raw.get(1..).unwrap_or_default())?.into(),
             _ => <&str>::from_sql(kind, raw)?.into(),
         }))
     }
@@ -154,7 +156,7 @@ impl<'a> FromSql<'a> for Cell {
     fn accepts(kind: &Type) -> bool {
         let fixed = [Type::BOOL, Type::INT2, Type::INT4, Type::INT8, Type::FLOAT8];
         fixed.contains(kind)
-            || matches!(*kind, Type::TIMESTAMPTZ | Type::VOID)
+            || matches!(*kind, Type::TIMESTAMPTZ | Type::JSONB | Type::VOID)
             || <&str as FromSql>::accepts(kind)
     }
 }

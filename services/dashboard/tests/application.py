@@ -9,7 +9,12 @@ from dbos import DBOS, DBOSPortableJSONSerializer, SetEnqueueOptions, SetWorkflo
 
 url, text = sys.argv[1:]
 DBOS(
-    config={"name": "shop", "system_database_url": url, "serializer": DBOSPortableJSONSerializer()}
+    config={
+        "name": "shop",
+        "log_level": "CRITICAL",
+        "system_database_url": url,
+        "serializer": DBOSPortableJSONSerializer(),
+    }
 )
 
 

@@ -27,7 +27,7 @@ dbos job wait 2 || true
 dbos service create web --replicas 1 --wait -- sh -c 'echo "$0"; exec sleep 1000' "$text"
 dbos cron add nightly '30 2 1 1 *' -- echo "$text"
 
-dbos fs mkdir -p /docs/deep /docs-old "/$text"
+for directory in /docs/deep /docs-old "/$text"; do dbos fs mkdir -p "$directory"; done
 echo "$text" | dbos fs put - "/$text/$text"
 printf 'abc' | dbos fs put - /docs/a.txt
 printf '\0\1\2\3\4' | dbos fs put --parallel - /docs/deep/b.bin

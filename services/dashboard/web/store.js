@@ -8,7 +8,7 @@ import { moment } from "./route.js";
 
 const EVERY_MS = 2000;
 /** A query waits this many times its own duration, which bounds the load that it causes. */
-const IDLE_FACTOR = 100;
+const IDLE_FACTORS = { steady: 0, bounded: 10, scan: 100 };
 const INTERVAL_MS_MAX = 120_000;
 
 /** @type {Map<string, Query>} */
@@ -80,7 +80,7 @@ export async function run(item) {
   if (item.isRunning) return;
   item.isRunning = true;
   item.due = Infinity;
-  const { database, schema, every = EVERY_MS, steady } = item.options;
+  const { database, schema, every = EVERY_MS, pace = "bounded" } = item.options;
   const started = performance.now();
   const reply = await request(`panels/${item.name}`, {
     params: item.params,
@@ -94,9 +94,9 @@ export async function run(item) {
   item.rows = reply.value && byName(/** @type {ResultTable} */ (reply.value));
   item.more = reply.value?.more;
   // One slow run, as during a failover, does not slow the panel down.
-  const cost = steady ? 0 : Math.min(duration, item.lastDuration);
+  const cost = Math.min(duration, item.lastDuration) * IDLE_FACTORS[pace];
   const isOutage = reply.error && reply.error.code !== "57014";
-  item.interval = Math.min(INTERVAL_MS_MAX, Math.max(every, isOutage ? 0 : cost * IDLE_FACTOR));
+  item.interval = Math.min(INTERVAL_MS_MAX, Math.max(every, isOutage ? 0 : cost));
   item.lastDuration = duration;
   // The past does not change. `refresh` may have asked for another run meanwhile.
   if (item.due > 0 && (!item.at || reply.error)) item.due = performance.now() + item.interval;

@@ -34,8 +34,11 @@ interface Scope {
 interface QueryOptions extends Scope {
   /** The shortest time between two runs, in milliseconds. */
   every?: number;
-  /** Keeps that interval even if the query is slow, as it is during a failover. */
-  steady?: boolean;
+  /**
+   * `bounded`, the default, reads a limited number of rows. A `scan` may read a whole table, and
+   * slows down most. A `steady` query keeps its interval even during a failover.
+   */
+  pace?: "steady" | "bounded" | "scan";
   /** Its tables have no history, so it is not run for an earlier moment. */
   presentOnly?: boolean;
 }

@@ -18,7 +18,7 @@ import { loadPanels } from "./load.js";
  * @returns {Query}
  */
 function state(name) {
-  return query(moment() ? `cluster/${name}_past` : `cluster/${name}`, [], { steady: true });
+  return query(moment() ? `cluster/${name}_past` : `cluster/${name}`, [], { pace: "steady" });
 }
 
 /**

@@ -73,7 +73,7 @@ export function eventsPanel(node, partition) {
   return listPanel("Events", {
     query: "cluster/events",
     params: (offset) => [node, partition, param("kind"), offset],
-    options: { steady: true },
+    options: { pace: "steady" },
     tools: choiceFilter("kind", "Kind of event", choices("All kinds", KINDS)),
     above: eventTimeline,
     columns: [

@@ -10,8 +10,8 @@ import { code, empty, facts, link } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 
 const FIRST_FILE = "echo hello | dbos fs put{} - /hello.txt";
-/** These queries read every file's row. */
-const SCAN = { every: 10_000 };
+/** @type {QueryOptions} */
+const SCAN = { every: 10_000, pace: "scan" };
 const BINARY_BYTES_SHOWN = 4096;
 
 /**

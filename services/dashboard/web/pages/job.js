@@ -69,9 +69,14 @@ function whyPanel(id) {
     { title: "Reason", cell: (row) => badge(row.reason) },
     { title: "Explanation", kind: "text", cell: (row) => format.printable(row.explanation ?? "") },
   ];
-  return panel("Why tasks wait", query("jobs/why", [pool(), id]), (rows) => table(columns, rows), {
-    empty: empty("No task is waiting."),
-  });
+  return panel(
+    "Why tasks wait",
+    query("jobs/why", [pool(), id], { pace: "scan" }),
+    (rows) => table(columns, rows),
+    {
+      empty: empty("No task is waiting."),
+    },
+  );
 }
 
 /**

@@ -79,6 +79,7 @@ function jobList() {
   return listPanel("Jobs", {
     query: isFiltered ? "jobs/search" : "jobs/list",
     key: ["job_id", NEWEST],
+    options: { pace: isFiltered ? "scan" : "bounded" },
     params: (before) => [pool(), before, ...(isFiltered ? filters : [])],
     tools: [
       textFilter("name", "Name"),

@@ -101,9 +101,9 @@ function latency(samples, marks) {
  * @returns {View[]}
  */
 export function loadPanels(node) {
-  const source = query("cluster/load", [], { steady: true });
+  const source = query("cluster/load", [], { pace: "steady" });
   const failovers =
-    query("cluster/events", [null, null, "failover", 0], { steady: true }).rows ?? [];
+    query("cluster/events", [null, null, "failover", 0], { pace: "steady" }).rows ?? [];
   const marks = failovers.map(({ at }) => Date.parse(at) / 1000);
   const chart = (/** @type {typeof latency} */ draw) => (/** @type {Row[]} */ all) => {
     const rows = all.filter((row) => node === null || String(row.node_id) === node);

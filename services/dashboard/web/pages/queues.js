@@ -84,6 +84,7 @@ function subscriptionsPanel(topic) {
   return listPanel("Subscriptions", {
     query: "queues/subscriptions",
     params: (offset) => [topic, offset],
+    options: { pace: "scan" },
     columns: (rows) => [
       {
         title: "Subscription",
@@ -174,7 +175,11 @@ export function queuePage() {
     ],
     empty: empty("There are no dead letters."),
   });
-  const body = [panel("State", query("queues/show", [name]), queueState), messages, dead];
+  const body = [
+    panel("State", query("queues/show", [name], { pace: "scan" }), queueState),
+    messages,
+    dead,
+  ];
   return { title: name, section: "queues", trail: [link("Queues and topics", "queues")], body };
 }
 

@@ -60,7 +60,7 @@ function workflowList(scope) {
   return listPanel("Workflows", {
     query: "workflows/list",
     params: (offset) => [param("status"), param("name"), offset],
-    options: scope,
+    options: { ...scope, pace: "scan" },
     tools: [
       textFilter("name", "Exact name"),
       choiceFilter("status", "Status", choices("All statuses", STATUSES)),
