@@ -32,6 +32,7 @@ echo "$text" | dbos fs put - "/$text/$text"
 printf 'abc' | dbos fs put - /docs/a.txt
 printf '\0\1\2\3\4' | dbos fs put --parallel - /docs/deep/b.bin
 printf 'outside' | dbos fs put - /docs-old/c.txt
+dbos fs install --user "$text"
 printf 'x' | dbos fs put --user "$text" - /x
 
 dbos queue create orders

@@ -165,6 +165,14 @@ impl Dialect for Grammar {
             parser.next_token();
             return Some(Ok(Expr::IsNull(left())));
         }
+        // sqlparser accepts COLLATE only after a primary expression, not after a cast or subscript.
+        if parser.parse_keyword(Keyword::COLLATE) {
+            let collation = parser.parse_object_name(false);
+            return Some(collation.map(|collation| Expr::Collate {
+                expr: left(),
+                collation,
+            }));
+        }
         let negated = parser.parse_keywords(&[NOT, BETWEEN, SYMMETRIC]);
         if negated || parser.parse_keywords(&[BETWEEN, SYMMETRIC]) {
             return Some(parser.parse_between(expr.clone(), negated).map(symmetric));

@@ -50,6 +50,7 @@ SELECT int4(now());
 SELECT 1::text(3);
 SELECT '{}'::json = '{}'::json;
 SELECT 'a' COLLATE "C" < 'B' COLLATE "C", 'a' COLLATE pg_catalog."default", 1 OPERATOR(pg_catalog.*) 2, 6 OPERATOR(pg_catalog.&) 3;
+SELECT 'a' < 'B'::text COLLATE "C", (ARRAY['a'])[1] COLLATE "C" < 'B';
 -- Variables have modifiers too.
 CREATE FUNCTION fitted(x numeric) RETURNS text LANGUAGE plpgsql AS $$ DECLARE n numeric(4, 1) := x; c char(3) := 'a'; r real := x; BEGIN RETURN concat(n, c, r); END $$;
 SELECT fitted(1.26);

@@ -6,7 +6,7 @@ FROM (SELECT parent, count(*) AS files,
              sum(CASE WHEN is_alias THEN 0 ELSE least(size, blocks * block_size) END) AS bytes
       FROM directory
       WHERE home = $3::int8 AND user_name = $1::text AND kind <> 0
-        AND parent >= ($2::text) COLLATE "C" AND parent < (rtrim($2, '/') || '0') COLLATE "C"
+        AND parent >= $2::text COLLATE "C" AND parent < (rtrim($2, '/') || '0') COLLATE "C"
       GROUP BY parent) d
 WHERE parent = $2 OR starts_with(parent, rtrim($2, '/') || '/')
 GROUP BY 1 ORDER BY bytes DESC, name LIMIT 20
