@@ -25,6 +25,8 @@ pub struct Clock {
     timer: Option<&'static dyn Timer>,
     /// The statement's start, if it is not the transaction's.
     pub statement_us: Option<i64>,
+    /// The statement runs at an earlier time, from which the clock moves only by sleeping.
+    is_past: bool,
     /// The sum of the sleeps of this run of the statement.
     requested_us: u64,
     /// How long all runs of the statement have slept together.
@@ -48,12 +50,20 @@ impl Clock {
         }
     }
 
+    /// A clock for a statement that runs as of an earlier time. Its sleeps are real.
+    pub fn in_the_past(self) -> Self {
+        Self {
+            is_past: true,
+            ..self
+        }
+    }
+
     /// The current time. It is never before `start_us`, the start of the transaction.
     pub fn now_us(&self, start_us: i64) -> i64 {
         let start_us = self.statement_us.unwrap_or(start_us);
         match self.timer {
-            Some(timer) => timer.wall_us().max(start_us),
-            None => start_us.saturating_add_unsigned(self.requested_us),
+            Some(timer) if !self.is_past => timer.wall_us().max(start_us),
+            _ => start_us.saturating_add_unsigned(self.requested_us),
         }
     }
 

@@ -119,6 +119,17 @@ pub enum Lane {
     Alone,
 }
 
+/// What a connection's settings allow its statements.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Access {
+    #[default]
+    ReadWrite,
+    /// `default_transaction_read_only`. An explicit transaction follows its own mode instead.
+    ReadOnly,
+    /// `dbos.as_of`, with its commit stamp. It holds inside explicit transactions too.
+    Past(u64),
+}
+
 /// A transaction submitted and not answered yet.
 #[derive(Clone, Debug)]
 pub struct Running {
@@ -149,6 +160,7 @@ pub struct ConnInfo {
     /// Transactions of the connection take effect in their order, whatever happens to one of them. Else only while all goes well, and
     /// those of different partitions do not wait for each other. Set by `SET dbos.pipeline_order`.
     pub ordered: Cell<bool>,
+    pub access: Cell<Access>,
     /// Transactions submitted since the start.
     pub submitted: Cell<u64>,
     /// Nothing more comes from the client: it is gone, or only listens for what it has asked.
@@ -174,6 +186,7 @@ impl ConnInfo {
             statement_timeout_ms: Cell::new(0),
             lock_timeout_ms: Cell::new(0),
             ordered: Cell::new(true),
+            access: Cell::default(),
             submitted: Cell::new(0),
             hung_up: Arc::default(),
             running: RefCell::default(),

@@ -1,6 +1,6 @@
 //! Executes statements about the connection itself.
 
-use super::backend::{Isolation, Outcome};
+use super::backend::{Access, Isolation, Outcome};
 use super::block::{BlockCommand, Modes, aborted, done};
 use super::queue::Reply;
 use super::reader::Reader;
@@ -9,7 +9,8 @@ use super::settings::{Changed, Settings, severity_rank};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
-use kernel_sql::settings::{check, shown, unrecognized};
+use kernel_sql::settings::{AS_OF, as_of_stamp, check, shown, unrecognized};
+use kernel_sql::time::style;
 
 /// SET LOCAL where there is nothing that could end.
 const NO_LOCAL: (&str, &str) = ("25P01", "SET LOCAL can only be used in transaction blocks");
@@ -72,7 +73,10 @@ impl Reader {
             Command::ShowAll => rows = self.show_all(),
             Command::DiscardAll => self.discard_all().await?,
             Command::Deallocate { name } => self.deallocate(name.as_deref())?,
-            Command::Characteristics(modes) => self.characteristics(*modes)?,
+            Command::Characteristics(modes) => {
+                self.run_under_this_context().await?;
+                self.characteristics(*modes)?;
+            }
             Command::DiscardNothing { .. } | Command::Block(_) => {}
         }
         Ok(Outcome {
@@ -96,6 +100,8 @@ impl Reader {
 
     fn set(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
         self.save_settings();
+        // A time without a zone is in the session's.
+        let _style = style::enter(Some(&self.info.context()));
         let changed = self.settings.assign(name, check(name, value)?, local)?;
         self.took_effect_all(changed.as_slice());
         Ok(())
@@ -205,6 +211,14 @@ impl Reader {
         self.took_effect_all(&changed);
     }
 
+    fn access(&self) -> Access {
+        match self.settings.get(AS_OF).ok().and_then(as_of_stamp) {
+            Some(stamp) => Access::Past(stamp),
+            None if self.is_read_only_by_default() => Access::ReadOnly,
+            None => Access::ReadWrite,
+        }
+    }
+
     /// Carries a setting to where it is used.
     pub(super) fn took_effect(&mut self, changed: &Changed) {
         let value = self
@@ -225,6 +239,7 @@ impl Reader {
                 .set(severity_rank(&value).unwrap_or(0)),
             "dbos.pipeline_flush" => self.queue.flushes_last.set(value == "last"),
             "dbos.pipeline_order" => self.info.ordered.set(value == "connection"),
+            AS_OF | "default_transaction_read_only" => self.info.access.set(self.access()),
             _ => {}
         }
         if changed.reported {

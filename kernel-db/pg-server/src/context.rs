@@ -7,13 +7,13 @@
 
 use std::rc::Rc;
 
-use super::backend::{Bound, Effect, Outcome};
+use super::backend::{Access, Bound, Effect, Outcome};
 use super::outcome;
 use super::reader::{Reader, wait};
 use kernel_base::context::{Context, SettingChange};
 use kernel_base::error::Result;
 use kernel_base::sequence::Drawn;
-use kernel_sql::settings::{COMMIT_ACTIONS, DISCARD_TEMP, TEMPORARY, WITH_COMMIT_ACTIONS};
+use kernel_sql::settings::{AS_OF, COMMIT_ACTIONS, DISCARD_TEMP, TEMPORARY, WITH_COMMIT_ACTIONS};
 
 impl Reader {
     fn setting_is(&self, name: &str, value: &str) -> bool {
@@ -54,7 +54,7 @@ impl Reader {
 
     /// Runs the collected statements before a SET that could change their results.
     pub(super) async fn before_setting(&mut self, name: &str) -> Result<()> {
-        if name.starts_with("dbos.") || name.ends_with("_timeout") {
+        if name.starts_with("dbos.") && name != AS_OF || name.ends_with("_timeout") {
             return Ok(());
         }
         self.run_under_this_context().await
@@ -72,7 +72,7 @@ impl Reader {
         }
         let statement = &bound.statement;
         let writes = !matches!(statement.effect, Effect::Reads | Effect::Past);
-        if writes && self.block.is_none() && self.is_read_only_by_default() {
+        if writes && self.block.is_none() && self.info.access.get() == Access::ReadOnly {
             Box::pin(self.run_schema_change()).await?;
         }
         if statement.uses_session || self.has_commit_actions() {
@@ -151,8 +151,11 @@ impl Reader {
         let queue = self.queue.clone();
         wait(|| queue.is_idle()).await;
         let bound = self.plan_internal(sql).await?;
-        let done = self.backend.submit(&self.info, vec![bound], None).await;
-        for mut done in outcome::read(done).map_err(|failed| failed.error)? {
+        // The connection's own housekeeping is not subject to what the client may do.
+        let access = self.info.access.take();
+        let running = self.backend.submit(&self.info, vec![bound], None);
+        self.info.access.set(access);
+        for mut done in outcome::read(running.await).map_err(|failed| failed.error)? {
             self.apply_setting_changes(&mut done)?;
         }
         Ok(())

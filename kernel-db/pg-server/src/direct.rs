@@ -15,7 +15,7 @@ use std::task::{self, Poll};
 use bytes::{BufMut, Bytes, BytesMut};
 use pgwire::messages::response::TransactionStatus;
 
-use super::backend::{Column, Effect, Failed, Lane, Outcome, Statement};
+use super::backend::{Access, Column, Effect, Failed, Lane, Outcome, Statement};
 use super::format::{self, Formats};
 use super::frame::Bind;
 use super::queue::{Columns, Cursor, Part, Reply};
@@ -173,7 +173,7 @@ impl Reader {
         if allowed.is_some_and(|allowed| Arc::ptr_eq(allowed, &context)) {
             return true;
         }
-        let is_allowed = !self.is_read_only_by_default() && !self.has_commit_actions();
+        let is_allowed = self.info.access.get() == Access::ReadWrite && !self.has_commit_actions();
         self.scratch.allowed = is_allowed.then(|| Arc::clone(&context));
         is_allowed
     }

@@ -41,8 +41,8 @@ mod words;
 
 pub use activity::Activity;
 pub use backend::{
-    Admission, Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed, Isolation, Lane,
-    Notice, Outcome, Running, Statement,
+    Access, Admission, Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed,
+    Isolation, Lane, Notice, Outcome, Running, Statement,
 };
 pub use budget::Budget;
 pub use direct::{DirectCalls, DirectReply};

@@ -348,6 +348,20 @@ impl Prepared {
         with_notices(&mut ctx, outcome)
     }
 
+    /// Runs under the setting `dbos.as_of`. `store` and `env` show that time.
+    pub fn execute_in_the_past(
+        &self,
+        store: &mut dyn Store,
+        env: &mut TxnEnv,
+        catalog: &Arc<Catalog>,
+        params: &[Value],
+        system: Option<&dyn SystemTables>,
+    ) -> Result<Outcome> {
+        let mut ctx = ExecCtx::new(store, env, catalog, system);
+        ctx.reads_past = true;
+        self.run_alone(&mut ctx, params)
+    }
+
     /// Runs as a statement of a transaction that is under way: its notices are with its outcome, or its error.
     pub fn run_alone(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
         let outcome = self.run(ctx, params);

@@ -2,6 +2,7 @@
 
 mod activity;
 mod advisory;
+mod as_of;
 mod blocks;
 mod cancel;
 mod clocks;
@@ -22,6 +23,7 @@ mod numbers;
 mod past;
 mod pipeline;
 mod pushdown;
+mod read_only;
 mod retries;
 mod rollback;
 mod routes;

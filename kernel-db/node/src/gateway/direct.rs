@@ -286,6 +286,7 @@ impl Calls {
             },
             info: Rc::clone(&self.info),
             ordered: call.ordered,
+            access: kernel_pg_server::Access::ReadWrite,
             lock_wait: call.lock_wait,
             harmless: Rc::default(),
             described: None,

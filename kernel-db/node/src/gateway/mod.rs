@@ -6,6 +6,7 @@
 //! core. DDL is a transaction over the system group and all partitions (`schema`).
 
 mod activity;
+mod as_of;
 mod calls;
 mod cluster_store;
 mod cluster_view;

@@ -223,7 +223,7 @@ impl Gateway {
         let groups: Vec<u32> = self.placement.partition_groups().collect();
         if ts > self.newest_of(&groups, deadline).await? {
             return Err(Error::new("22023", "AS OF SYSTEM TIME is in the future")
-                .hint("omit the clause to read current data, or give an earlier time"));
+                .hint("give an earlier time, or none to read current data"));
         }
         Ok(())
     }
@@ -279,7 +279,11 @@ impl ClusterStore {
 
     /// If the schema was another at the time that is read: the statement planned for it, and until
     /// when its rows can be read, in microseconds since the epoch.
-    fn go_back(&mut self, groups: &[u32], plan: &Plan) -> Result<Option<(Prepared, i64)>> {
+    pub(super) fn go_back(
+        &mut self,
+        groups: &[u32],
+        plan: &Plan,
+    ) -> Result<Option<(Prepared, i64)>> {
         let (oldest, newest) = self.schemas(groups)?;
         if oldest >= plan.catalog.version {
             return Ok(None);
@@ -291,7 +295,7 @@ impl ClusterStore {
 }
 
 /// After the last read: the rows that a TRUNCATE took are there until `until_us`.
-fn check_retained(until_us: i64) -> Result<()> {
+pub(super) fn check_retained(until_us: i64) -> Result<()> {
     match wall_us() > until_us {
         true => Err(Error::new(
             "72000",

@@ -22,7 +22,7 @@ use super::txn::{cancelled, cancelled_by, is_too_long};
 use super::{Gateway, lock_wait};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result, caught};
-use kernel_pg_server::{Bound, ConnInfo, Failed, Lane, Outcome};
+use kernel_pg_server::{Access, Bound, ConnInfo, Failed, Lane, Outcome};
 use kernel_replication::gateway::Bounds;
 use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
 use kernel_sql::Value;
@@ -49,6 +49,8 @@ pub(super) struct Txn {
     pub info: Rc<ConnInfo>,
     /// As `ConnInfo::ordered` when it was sent.
     pub ordered: bool,
+    /// As `ConnInfo::access` when it was sent.
+    pub access: Access,
     /// For each lock.
     pub lock_wait: Option<Duration>,
     /// It runs beside the cores and has not begun to commit: to give it up means that nothing happened.
@@ -59,6 +61,9 @@ pub(super) struct Txn {
 
 impl Gateway {
     pub(super) fn lane_of(&self, info: &ConnInfo, txn: &[Bound]) -> Lane {
+        if matches!(info.access.get(), Access::Past(_)) {
+            return Lane::Alone;
+        }
         let params = txn.iter().map(|b| b.params.as_slice());
         let lane = |plans: &[Arc<Plan>]| match self.target(plans, params, None) {
             Ok(Target::Here) => Lane::Any,
@@ -102,6 +107,7 @@ impl Gateway {
             overtime: super::overtime(info),
             info: Rc::clone(info),
             ordered: info.ordered.get(),
+            access: info.access.get(),
             lock_wait: lock_wait(info),
             harmless: Rc::default(),
             described,
@@ -250,6 +256,13 @@ impl Gateway {
     /// One attempt; submitted when this returns.
     fn attempt(&self, txn: &Rc<Txn>, ticket: &Ticket) -> Attempt {
         txn.harmless.set(false);
+        match txn.access {
+            Access::Past(ts) => return Attempt::Other(self.read_as_of(ts, txn)),
+            Access::ReadOnly if txn.plans.iter().any(|plan| plan.prepared.writes()) => {
+                return Attempt::Other(std::future::ready(Err(began_to_write())).boxed_local());
+            }
+            Access::ReadOnly | Access::ReadWrite => {}
+        }
         Attempt::Other(match self.target(&txn.plans, txn.params(), txn.session) {
             // No partition says that the schema changed since: functions may have.
             Ok(Target::Here) if self.is_planned_before(&txn.plans) => {
@@ -506,6 +519,14 @@ fn overtaken() -> Error {
         "the partition's leader changed, and later pipelined statements may have run already",
     )
     .hint("this statement had no effect: send it again")
+}
+
+/// A read-only connection runs what may write in a read-only block. It submits such a statement
+/// only if a function has been replaced since the statement was prepared.
+fn began_to_write() -> Error {
+    let message = "cannot run a statement that now may write in a read-only transaction";
+    Error::new("25006", message)
+        .hint("the schema changed since the statement was prepared: prepare it again")
 }
 
 fn timed_out(writes: bool) -> Error {

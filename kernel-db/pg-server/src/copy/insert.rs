@@ -9,10 +9,11 @@ use std::rc::Rc;
 use kernel_base::error::{Class, Error, Result};
 use kernel_sql::Value;
 use kernel_sql::cast::{self, CastContext};
+use kernel_sql::settings::write_in_the_past;
 
 use super::load::Load;
 use super::statement::Options;
-use crate::backend::{Bound, Column, Statement};
+use crate::backend::{Access, Bound, Column, Statement};
 use crate::block::done;
 use crate::frame::{Frontend, protocol};
 use crate::queue::Reply;
@@ -31,6 +32,9 @@ impl Reader {
             return Err(Error::unsupported("COPY into a table without columns"));
         }
         self.enter_transaction().await?;
+        if matches!(self.info.access.get(), Access::Past(_)) {
+            return Err(write_in_the_past("execute COPY FROM"));
+        }
         if self.read_only() {
             let message = "cannot execute COPY FROM in a read-only transaction";
             return Err(Error::new("25006", message));

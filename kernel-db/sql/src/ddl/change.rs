@@ -50,6 +50,7 @@ pub struct Change<'a> {
 impl DdlPlan {
     /// Runs the statement and returns its command tag. Notices are left in `ctx`.
     pub fn run(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<String> {
+        ctx.require_present("change the schema")?;
         ctx.step()?;
         let before = Arc::clone(ctx.catalog());
         let depth = ctx.depth();

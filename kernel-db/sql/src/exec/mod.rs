@@ -22,6 +22,7 @@ mod kept;
 pub(super) mod keys;
 mod limit;
 pub(super) mod notify;
+mod past;
 pub mod pushdown;
 mod query;
 pub(super) mod rebuild;
@@ -97,6 +98,8 @@ pub struct ExecCtx<'a> {
     pub notices: Vec<Notice>,
     /// `Store::is_overlay`.
     pub(super) is_overlay: bool,
+    /// The statement runs under the setting `dbos.as_of`.
+    pub(super) reads_past: bool,
     /// Applies the session's time zone and styles to this thread.
     _style: crate::time::style::Scope,
     /// Bytes of the notices of all statements so far.
@@ -132,6 +135,7 @@ impl<'a> ExecCtx<'a> {
         Self {
             _style: crate::time::style::enter_shared(env.context.as_ref()),
             is_overlay: store.is_overlay(),
+            reads_past: false,
             store,
             env,
             committed: catalog,
@@ -187,6 +191,7 @@ impl<'a> ExecCtx<'a> {
             budget: &mut self.env.budget,
             context: &mut self.env.context,
             definer: owner.map(|owner| owner.unwrap_or(DEFAULT_USER)),
+            is_nested: self.depth > 0,
         }
     }
 
@@ -359,6 +364,9 @@ fn run_statement(
         Plan::Do(call, verb) => {
             query::run(call, &Frame::new(params), ctx, &mut |_, _| Ok(true))?;
             Ok(Done::new(verb, 0, Vec::new()))
+        }
+        Plan::Insert(_) | Plan::Update(_) | Plan::Delete(_) if ctx.reads_past => {
+            Err(crate::settings::write_in_the_past("change rows"))
         }
         Plan::Insert(insert) => insert::insert(insert, ctx, params),
         Plan::Update(update) => write::update(update, ctx, params),

@@ -82,8 +82,11 @@ fn run_own(
         ctx.count(query, Operator::Body, 0, 1);
         Ok::<_, Error>(new)
     };
-    if !query.locks.is_empty() && ctx.store.may_be_locked() {
-        return row_locks::body(query, frame, ctx, &mut last);
+    if !query.locks.is_empty() {
+        ctx.require_present("lock rows")?;
+        if ctx.store.may_be_locked() {
+            return row_locks::body(query, frame, ctx, &mut last);
+        }
     }
     if query.sort.is_empty() {
         return body(query, frame, ctx, &mut |ctx, row| {

@@ -87,6 +87,7 @@ pub fn position(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> 
 }
 
 pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+    ctx.require_present("change a sequence")?;
     require_reach(false, ctx)?;
     ctx.step()?;
     let known = ctx.sequences.all.iter().find(|e| e.id == sequence.id);
@@ -110,6 +111,7 @@ pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
 }
 
 pub fn set_value(sequence: &Sequence, position: Position, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+    ctx.require_present("change a sequence")?;
     let Sequence { name, min, max, .. } = sequence;
     if !(*min..=*max).contains(&position.last) {
         let value = position.last;

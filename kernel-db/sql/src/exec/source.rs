@@ -39,6 +39,7 @@ pub(super) fn rows(
             }
         },
         Source::System { table } => {
+            ctx.check_system_relation(table)?;
             let rows = crate::introspect::rows(ctx, table)?;
             listed(&rows, ctx, f)
         }

@@ -95,6 +95,8 @@ pub struct FnCtx<'a> {
     pub context: &'a mut Option<Arc<Context>>,
     /// The owner of the SECURITY DEFINER function that is running.
     pub definer: Option<&'a str>,
+    /// The caller is a function, a trigger or a DO block.
+    pub is_nested: bool,
 }
 
 impl FnCtx<'_> {

@@ -123,6 +123,10 @@ fn set_config(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let Some(name) = args.first().and_then(Value::as_str) else {
         return Err(Error::new("22004", "SET requires parameter name"));
     };
+    if ctx.is_nested {
+        // The rest of the function would go on reading at the old time.
+        settings::refuse_as_of(name, "inside a function")?;
+    }
     let change = SettingChange {
         name: name.to_lowercase(),
         value: settings::check(name, args.get(1).and_then(Value::as_str))?,

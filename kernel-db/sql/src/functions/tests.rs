@@ -13,6 +13,7 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
         catalog: &CATALOG,
         ret: Unknown,
         wall_us: 1_000_000,
+        is_nested: false,
         seed,
         wait: None,
         lease: None,

@@ -162,6 +162,7 @@ impl Lookup {
     }
 
     pub fn eval(self, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
+        ctx.check_lookup(self)?;
         if self == Self::Notify {
             return notify::send(args, ctx);
         } else if args.iter().any(Value::is_null) {

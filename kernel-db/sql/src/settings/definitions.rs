@@ -5,7 +5,7 @@ use super::checks::{
     min_messages, one_of, only, positive_real, search_path, synchronous_commit,
 };
 use super::path::DEFAULT_PATH;
-use super::{Check, Definition, SERVER_VERSION};
+use super::{AS_OF, Check, Definition, SERVER_VERSION, as_of};
 use crate::time::style::{date_style_setting, interval_style_setting, time_zone_setting};
 
 const fn fixed(name: &'static str, default: &'static str, kind: &'static str) -> Definition {
@@ -79,6 +79,7 @@ pub static DEFINITIONS: &[Definition] = &[
     reported(free("client_encoding", "UTF8", "string", encoding)),
     free("client_min_messages", "notice", "enum", min_messages),
     reported(free("DateStyle", "ISO, MDY", "string", date_style_setting)),
+    free(AS_OF, "", "string", as_of::check),
     free("dbos.pipeline_flush", "each", "enum", |v| {
         only(v, &["each", "last"])
     }),

@@ -4,6 +4,7 @@
 //! Other values are refused with 0A000. A name with a dot is a custom setting and takes any text;
 //! the prefix `dbos.` is reserved.
 
+mod as_of;
 mod checks;
 mod definitions;
 mod function;
@@ -17,6 +18,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::DEFAULT_USER;
 
 pub use crate::ddl::{COMMIT_ACTIONS, DISCARD_TEMP};
+pub use as_of::{AS_OF, as_of_stamp, refuse_as_of, write_in_the_past};
 pub use checks::severity_rank;
 pub use definitions::DEFINITIONS;
 pub use function::{Overridden, clause, parse_clause};

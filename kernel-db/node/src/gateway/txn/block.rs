@@ -17,7 +17,7 @@ use super::cancelled_by;
 use super::open::{OpenTxn, Request};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::{Block, BlockMode, Bound, ConnInfo, Isolation, Outcome};
+use kernel_pg_server::{Access, Block, BlockMode, Bound, ConnInfo, Isolation, Outcome};
 use kernel_replication::gateway::{self, Bounds, Recorded, cancelled, may_pass};
 use kernel_replication::partition::{TxnEnv, encode_outcome};
 use kernel_replication::txn::two_phase::Ended;
@@ -76,12 +76,13 @@ impl Gateway {
         params: Vec<Value>,
         bounds: Bounds,
     ) -> Result<Outcome> {
-        if mode.read_only {
-            refuse_write(&plan.prepared.kind)?;
-        }
-        if plan.prepared.is_timed() && mode.read_only {
+        let reads_past = matches!(info.access.get(), Access::Past(_));
+        if reads_past || plan.prepared.is_timed() && mode.read_only {
             let past = self.past_statement((&open.env, info), plan, params, &bounds);
             return within(&bounds, past).await;
+        }
+        if mode.read_only {
+            refuse_write(&plan.prepared.kind)?;
         }
         let system = match plan.reads_system() {
             true => within(&bounds, self.view_with(&plan.system_tables).map(Ok)).await?,
@@ -131,7 +132,7 @@ impl Gateway {
         }
     }
 
-    /// AS OF SYSTEM TIME names its own snapshot: nothing of the block is in it, and it writes nothing.
+    /// AS OF SYSTEM TIME and `dbos.as_of` name their own snapshot. It has none of the block's writes.
     async fn past_statement(
         &self,
         (env, info): (&TxnEnv, &Rc<ConnInfo>),
@@ -139,7 +140,7 @@ impl Gateway {
         params: Vec<Value>,
         bounds: &Bounds,
     ) -> Result<Outcome> {
-        if plan.reads_system() {
+        if plan.prepared.is_timed() && plan.reads_system() {
             return Err(Error::unsupported(
                 "AS OF SYSTEM TIME over tables of schema dbos",
             ));
@@ -158,22 +159,27 @@ impl Gateway {
             overtime: bounds.overtime.clone(),
             info: Rc::clone(info),
             ordered: false,
+            access: info.access.get(),
             lock_wait: bounds.lock_wait,
             harmless: Rc::default(),
             described: None,
         };
-        let mut done = self.read(scope.to_vec(), &past).await.map_err(|error| {
-            match error.is_retry(SCHEMA_CHANGED) {
+        let read = match past.access {
+            Access::Past(ts) => self.read_as_of(ts, &past),
+            Access::ReadOnly | Access::ReadWrite => self.read(scope.to_vec(), &past),
+        };
+        let mut done = read
+            .await
+            .map_err(|error| match error.is_retry(SCHEMA_CHANGED) {
                 true => schema_changed(),
                 false => error,
-            }
-        })?;
+            })?;
         done.pop()
             .ok_or_else(|| Error::internal("a statement without an outcome"))
     }
 
     /// Partitions that statements may touch.
-    pub(super) fn scope<'s>(
+    pub(in super::super) fn scope<'s>(
         &self,
         statements: impl IntoIterator<Item = (&'s Prepared, &'s [Value])>,
         env: &TxnEnv,

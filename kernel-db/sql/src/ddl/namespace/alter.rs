@@ -87,6 +87,7 @@ impl Change<'_> {
     }
 
     fn setting_value(&self, name: &str, value: &SettingValue) -> Result<Option<String>> {
+        settings::refuse_as_of(name, "for a database or a function")?;
         let text = match value {
             SettingValue::List(values) => settings::joined(name, values),
             SettingValue::FromCurrent => settings::shown(self.env.context.as_deref(), name)
@@ -107,6 +108,7 @@ impl Change<'_> {
                 )
             }
         };
+        settings::refuse_as_of(&name, "for a function")?;
         Ok(settings::clause(&name, &value.unwrap_or_default()))
     }
 
