@@ -33,6 +33,7 @@ use super::State;
 use super::busy_poll::Activity;
 use super::clock::{NodeClock, wall_us};
 use super::metrics::Counters;
+use super::monitor::Leadership;
 use super::peers::Peers;
 use super::placement::{Placement, SYSTEM};
 use super::threads::{Report, Threads, WriteJob, panicked};
@@ -58,6 +59,7 @@ pub struct Group {
     replica: RefCell<Replica<State>>,
     pub store: Arc<State>,
     role: Cell<RoleChange>,
+    pub leadership: RefCell<Leadership>,
     /// Bytes written to the log since the state was last flushed.
     pub unflushed_bytes: Cell<u64>,
     /// Until then reads at a snapshot may need what is overwritten, if it is kept for them alone.
@@ -76,6 +78,7 @@ impl Group {
             replica: RefCell::new(replica),
             store,
             role: Cell::new(role),
+            leadership: RefCell::default(),
             unflushed_bytes: Cell::new(0),
             read_until: Cell::new(Instant::now()),
         }
@@ -420,12 +423,22 @@ impl Core {
                     self.peers.set_leader(number, role.leader);
                     group.role.set(role);
                     self.announce(number);
+                    self.record_election(number, group);
                 }
                 chore @ (Output::Resolve { .. } | Output::Finish { .. }) => {
                     self.delegate(number, chore)
                 }
                 Output::Truncate { index } => self.truncate(number, index),
             }
+        }
+    }
+
+    fn record_election(&self, number: u32, group: &Group) {
+        let mut leadership = group.leadership.borrow_mut();
+        if number != SYSTEM
+            && let Some(event) = leadership.observe(number - 1, group.role.get())
+        {
+            self.loops().history.record(event);
         }
     }
 

@@ -9,6 +9,7 @@
 //! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
 //! * `upkeep` does what is due by the clock.
 //! * `reclaim` returns disk space.
+//! * `monitor` records events, samples and statistics for the tables of the schema `dbos`.
 //!
 //! * `placement` knows the nodes and where every replica is; `arrivals` fetches checkpoints.
 //! * `admin` asks a running node to change the nodes.
@@ -30,6 +31,7 @@ mod huge_pages;
 mod logging;
 mod loops;
 mod metrics;
+mod monitor;
 mod open;
 mod peers;
 mod placement;

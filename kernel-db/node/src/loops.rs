@@ -17,6 +17,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::NodeConfig;
 use super::event_loop::EventLoop;
+use super::monitor::History;
 use kernel_replication::partition::{Input, Unsent};
 
 /// Work that one loop hands to another. Jobs start in the order of their posting.
@@ -41,6 +42,7 @@ pub struct Loops {
     pub recovering: AtomicUsize,
     /// Held while a loop writes the file `TOPOLOGY`.
     pub topology_file: Mutex<()>,
+    pub history: Arc<History>,
 }
 
 struct Mailbox {
@@ -76,6 +78,7 @@ impl Loops {
             pollers: Semaphore::new((machine / 2).max(1)),
             recovering: AtomicUsize::new(count),
             topology_file: Mutex::default(),
+            history: Arc::new(History::new(config.node_id)),
         };
         (Arc::new(loops), receivers)
     }

@@ -14,6 +14,7 @@ use super::disks::Disks;
 use super::event_loop::{EventLoop, LoopThreads, block_on};
 use super::loops::Loops;
 use super::metrics::Metrics;
+use super::monitor::Recorder;
 use super::open::{open, open_log};
 use super::{NodeConfig, do_without_huge_pages, logging};
 use kernel_base::error::{Error, Result};
@@ -81,6 +82,7 @@ where
     threads.start().await?;
     storage.remove_orphans();
     let first = EventLoop::start(first, server);
+    let recorder = Recorder::start(&config, &first);
     tokio::task::spawn_local(Rc::clone(&first.server).run(peers, disks));
     if let Some(listener) = metrics {
         let metrics = Metrics {
@@ -95,6 +97,7 @@ where
     shutdown.await;
     tracing::info!("stopping");
     stop.cancel();
+    recorder.stop().await;
     if stop_loops(&loops).await? {
         dir.stopped_cleanly();
     }

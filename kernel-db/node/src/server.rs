@@ -208,6 +208,11 @@ impl PeerServer {
             // The leader says it again.
             tracing::warn!(group, "cannot create a replica: {error}");
         }
+        if message.get_msg_type() == MessageType::MsgTimeoutNow
+            && let Some(replica) = self.core.group(group)
+        {
+            replica.leadership.borrow_mut().note_handover(message.term);
+        }
         if message.get_msg_type() == MessageType::MsgSnapshot {
             self.arrivals.arrive(group, message);
         } else {

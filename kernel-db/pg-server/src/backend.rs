@@ -329,6 +329,9 @@ pub trait Backend {
         false
     }
 
+    /// Reports that a statement of the client could not be prepared.
+    fn rejected(&self, _conn: &ConnInfo) {}
+
     /// Releases the advisory locks of the connection's session.
     fn unlock_all(&self, _conn: &ConnInfo) {}
 

@@ -331,7 +331,7 @@ impl Reader {
             self.run_schema_change().await?;
             planned = self.backend.prepare(&self.info, sql, oids).await;
         }
-        planned
+        planned.inspect_err(|_| self.backend.rejected(&self.info))
     }
 
     fn bind(&mut self, message: &Bytes) -> Result<()> {

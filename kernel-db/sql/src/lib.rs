@@ -27,6 +27,7 @@ pub mod record;
 pub mod schema;
 pub mod settings;
 #[doc(hidden)]
+pub mod subject;
 pub mod testing;
 pub mod text;
 pub mod time;

@@ -158,6 +158,8 @@ pub struct Prepared {
     pub(super) as_of: Option<Expr>,
     /// A run of it has waited for a change: the next ones probably do.
     pub(super) has_waited: AtomicBool,
+    /// The function of its outermost call, if the plan holds the body instead of the call.
+    pub(super) inlined_call: Option<u32>,
     /// It reads, and calls nothing that may wait, lease or write: any snapshot will do.
     pub is_plain_read: bool,
     /// The newest run of it took more steps than a core allows: the next one probably does.

@@ -3,7 +3,7 @@
 //! Each reads the partition's version row. If a later schema change may concern what the work was
 //! planned against, it ends with `DB001` and changes nothing. The gateway then plans it again.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use super::prepare::Prepared;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::{is_unaffected, version_of};
-use kernel_base::transaction::{Store, Transaction, TxnEnv};
+use kernel_base::transaction::{LeaseAsk, Store, Transaction, TxnEnv};
 
 /// SQLSTATE of "the schema has changed since the statement was planned" (class Retry).
 pub const SCHEMA_CHANGED: &str = "DB001";
@@ -57,6 +57,20 @@ pub struct SqlTransaction {
     pub label: Arc<str>,
     /// Becomes `TxnEnv::context`.
     pub context: Option<Arc<Context>>,
+    runs: Runs,
+}
+
+/// What the runs of a transaction on this node have done. A copy has not run.
+#[derive(Debug, Default)]
+struct Runs {
+    succeeded: AtomicBool,
+    waited: AtomicBool,
+}
+
+impl Clone for Runs {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
 }
 
 impl SqlTransaction {
@@ -68,7 +82,21 @@ impl SqlTransaction {
             schema_version,
             label: label.into(),
             context: None,
+            runs: Runs::default(),
         }
+    }
+
+    /// Whether it has waited for a change. None if no run on this node has waited or succeeded.
+    #[inline]
+    pub fn has_waited(&self) -> Option<bool> {
+        let waited = self.runs.waited.load(Ordering::Relaxed);
+        (waited || self.runs.succeeded.load(Ordering::Relaxed)).then_some(waited)
+    }
+
+    /// Forgets its runs, so that it can be reused for another call.
+    #[inline]
+    pub fn forget_runs(&mut self) {
+        self.runs = Runs::default();
     }
 
     /// The same transaction at a later version, in which its plans are still valid.
@@ -97,7 +125,13 @@ impl Transaction for SqlTransaction {
             && let Some((first, _)) = self.statements.first()
         {
             first.has_waited.store(true, Ordering::Relaxed);
+            self.runs.waited.store(true, Ordering::Relaxed);
         }
+        let lease = env.lease.as_ref().and_then(|lease| lease.asked.as_ref());
+        if matches!(lease, Some(LeaseAsk::Recalls { .. })) {
+            self.runs.waited.store(true, Ordering::Relaxed);
+        }
+        self.runs.succeeded.store(result.is_ok(), Ordering::Relaxed);
         result
     }
 

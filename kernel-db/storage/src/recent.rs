@@ -14,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::gaps::Gaps;
+use super::rocks::sizes::Growth;
 use super::state::{SESSION_RING, SessionRecord, Versioned, has_history};
 
 /// What a current row costs beside its bytes: key, value, timestamps, its share of tree nodes.
@@ -88,6 +89,7 @@ pub(super) struct Recent {
     sessions: HashMap<(u128, u64), (u64, Bytes)>,
     bytes: usize,
     superseded: Superseded,
+    growth: Growth,
     /// Of these rows over RocksDB's. Readers add to them, which is why they have a lock.
     gaps: Mutex<Gaps>,
 }
@@ -105,6 +107,19 @@ impl Recent {
 
     pub(super) fn superseded(&self) -> Superseded {
         self.superseded
+    }
+
+    pub(super) fn growth(&self) -> &Growth {
+        &self.growth
+    }
+
+    fn note_growth(&mut self, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
+        // RocksDB stores a timestamp of eight bytes with each row.
+        let bytes = |value: Option<&Bytes>| value.map_or(0, |v| (key.len() + 8 + v.len()) as i64);
+        let change = bytes(new) - bytes(old);
+        if let Some(table) = key.first_chunk().filter(|_| change != 0) {
+            *self.growth.entry(u32::from_be_bytes(*table)).or_default() += change;
+        }
     }
 
     /// Records have more than so many bytes in the mean.
@@ -159,6 +174,7 @@ impl Recent {
                 old
             }
         };
+        self.note_growth(key, old.as_ref().map(|old| &old.value), value);
         let row_bytes = key.len() + value.map_or(0, Bytes::len);
         self.bytes += row_bytes;
         self.superseded.largest_row_bytes = self.superseded.largest_row_bytes.max(row_bytes as u64);

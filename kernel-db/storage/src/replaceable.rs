@@ -180,6 +180,16 @@ impl ReplaceableState {
         remove_dir(&dropped_dir(dir))
     }
 
+    /// See [`RocksState::table_bytes`].
+    pub fn table_bytes(&self, tables: &[u32]) -> Vec<u64> {
+        self.held().state.table_bytes(tables)
+    }
+
+    /// See [`RocksState::total_bytes`].
+    pub fn total_bytes(&self) -> u64 {
+        self.held().state.total_bytes()
+    }
+
     /// See [`RocksState::reclaim`].
     pub fn reclaim(&self) -> Result<bool> {
         self.held().state.reclaim()

@@ -17,6 +17,7 @@ mod large_writes;
 mod life;
 mod locks;
 mod members;
+mod monitor;
 mod notify;
 mod numbers;
 mod past;

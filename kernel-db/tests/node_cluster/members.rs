@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use kernel_db::node::admin::Administration;
 use kernel_db::node::{Durability, NodeConfig};
 
-use crate::cluster::{Cluster, PATIENCE, query};
+use crate::cluster::{Cluster, PATIENCE, eventually, query};
 
 /// Waits until the cluster has these nodes, and nothing is left to move.
 async fn settled(cluster: &Cluster, asked: Administration<'_>, nodes: &[u64]) {
@@ -46,8 +46,13 @@ async fn groups_without_copies_move_to_another_node() {
         query(client, &format!("INSERT INTO t VALUES {rows}")).await;
     }
     assert_eq!(query(&first, "SELECT count(*) FROM t").await, "8");
+    let events =
+        "SELECT string_agg(detail, ', ' ORDER BY at) FROM dbos.events WHERE kind = 'membership'";
+    eventually(&second, events, |all| all == "node 2 was added").await;
     asked(2).remove(1).await.unwrap();
     settled(&cluster, asked(2), &[2]).await;
+    let expected = "node 2 was added, node 1 is leaving, node 1 was removed";
+    eventually(&second, events, |all| all == expected).await;
     cluster.kill(1);
     assert_eq!(query(&second, "SELECT count(*) FROM t").await, "8");
 }

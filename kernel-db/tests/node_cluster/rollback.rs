@@ -8,7 +8,7 @@ use kernel_db::node::admin::{Administration, RollbackProgress, RollbackStage};
 use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::Client;
 
-use crate::cluster::{Cluster, PATIENCE, query, stamp, state};
+use crate::cluster::{Cluster, PATIENCE, eventually, query, stamp, state};
 
 async fn begin(cluster: &Cluster, node: u64, to: &str) -> kernel_db::Result<()> {
     let config = config(cluster, node);
@@ -101,6 +101,9 @@ async fn undone_and_undone_again(
     // Nothing changed since: nothing is written.
     let none = roll_back(cluster, 1, "-0s").await;
     assert_eq!((none.failure, none.tables.len()), (None, 0));
+    let events = "SELECT string_agg(node_id::text, ' ' ORDER BY at) FROM dbos.events
+        WHERE kind = 'rollback'";
+    eventually(client, events, |nodes| nodes == "2 1 3 1").await;
 
     // Refused, with nothing changed.
     assert_eq!(refused(cluster, "-400s").await, "72000");

@@ -13,6 +13,7 @@ use crate::jobs::args::{CronCommand, JobCommand, PoolArgs, RunArgs, ServiceComma
 use crate::jobs::replay::TraceArgs;
 use crate::mq::args::{Common, QueueCommand, TopicCommand};
 use crate::msg::MsgCommand;
+use crate::top::TopArgs;
 use crate::worker::WorkerArgs;
 use crate::workflow::args::WorkflowArgs;
 
@@ -58,6 +59,10 @@ pub enum Command {
     /// Scripts and the shell understand psql's common \d commands, \timing and \watch; \? lists
     /// them. The shell completes keywords and names with Tab.
     Sql(SqlArgs),
+    /// Watch nodes, partitions, load, jobs, busy procedures, hot keys and events; q ends it
+    ///
+    /// If standard output is not a terminal, it prints the overview once.
+    Top(TopArgs),
     /// Run a command as a job, print its output, and exit with its code; Ctrl-C cancels it
     ///
     /// The job runs in the current directory and environment. Its standard input is empty.

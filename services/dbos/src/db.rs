@@ -115,7 +115,7 @@ fn noticed(notice: &DbError) -> String {
 }
 
 /// Message, SQLSTATE and hint of an error.
-fn describe(error: &tokio_postgres::Error) -> String {
+pub fn describe(error: &tokio_postgres::Error) -> String {
     match error.as_db_error() {
         Some(db) => {
             let hint = db

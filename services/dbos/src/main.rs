@@ -20,6 +20,7 @@ mod output;
 mod service;
 mod sql;
 mod task;
+mod top;
 mod worker;
 mod workflow;
 
@@ -66,6 +67,7 @@ fn run(command: Command) -> Result<()> {
         Command::Man { directory } => help::man_pages(&directory),
         Command::Cluster { command } => block_on(cluster::run(command)),
         Command::Sql(args) => block_on(sql::run(args)),
+        Command::Top(args) => block_on(top::run(args)),
         Command::Task { command, target } => block_on(task::run(command, &target)),
         Command::Run(args) => block_on(jobs::run::run(*args)),
         Command::Job { command, pool } => block_on(jobs::job::run(command, &pool)),

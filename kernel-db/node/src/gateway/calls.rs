@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::LocalBoxFuture;
+use prost::Message as _;
 use tokio::time::Instant;
 
 use super::Gateway;
@@ -99,6 +100,10 @@ impl Gateway {
                 Ok(work) => reply(self.core.submit_work(group, work, None)),
                 Err(error) => failed(error),
             },
+            call::Body::PullHistory(pull) => {
+                let page = self.core.loops().history.page(&pull).encode_to_vec();
+                std::future::ready(Ok(answer::Body::Reply(page.into()))).boxed_local()
+            }
             call::Body::Ping(_) => {
                 std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
             }

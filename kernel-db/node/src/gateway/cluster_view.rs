@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::Gateway;
 use super::cluster_store::ClusterStore;
 use super::leader::gone;
+use crate::monitor::History;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, TOO_LONG};
 use kernel_sql::Value;
@@ -31,30 +32,37 @@ pub(super) struct ClusterView {
     /// Holds at most one job for each thread that runs a statement.
     jobs: UnboundedSender<Job>,
     event_loop: ThreadId,
+    history: Arc<History>,
     /// The relations that the statement names, gathered in one round before it runs.
     gathered: HashMap<String, Vec<Vec<Value>>>,
 }
 
 impl ClusterView {
     /// Must be called on the event loop. [`Gateway::serve_view`] takes the receiver.
-    pub fn new() -> (Arc<Self>, UnboundedReceiver<Job>) {
+    pub fn new(history: Arc<History>) -> (Arc<Self>, UnboundedReceiver<Job>) {
         let (jobs, receiver) = unbounded_channel();
         let view = Self {
             jobs,
             event_loop: thread::current().id(),
+            history,
             gathered: HashMap::new(),
         };
         (Arc::new(view), receiver)
+    }
+
+    fn check_thread(&self) -> Result<()> {
+        if thread::current().id() == self.event_loop {
+            let message = "the nodes' state cannot be read on the event loop";
+            return Err(Error::retry(TOO_LONG, message));
+        }
+        Ok(())
     }
 
     fn ask<T: Send + 'static>(
         &self,
         work: impl AsyncFnOnce(&Gateway) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        if thread::current().id() == self.event_loop {
-            let message = "the nodes' state cannot be read on the event loop";
-            return Err(Error::retry(TOO_LONG, message));
-        }
+        self.check_thread()?;
         let (reply, response) = oneshot::channel();
         let job: Job = Box::new(|gateway| {
             // The statement's thread waits for the reply unless the node is stopping.
@@ -70,12 +78,16 @@ impl SystemTables for ClusterView {
         if let Some(rows) = self.gathered.get(table) {
             return Ok(rows.clone());
         }
+        self.check_thread()?;
+        if let Some(rows) = self.history.rows(table) {
+            return Ok(rows);
+        }
         let table = table.to_string();
         self.ask(async move |gateway| {
             Ok(match table.as_str() {
                 LOCKS => gateway.lock_rows().await,
                 BLOCKERS => gateway.blocker_rows().await,
-                table => (gateway.gather(&[table]).await.remove(table)).unwrap_or_default(),
+                table => gateway.gathered_rows(table).await,
             })
         })
     }
@@ -101,6 +113,7 @@ impl Gateway {
         Arc::new(ClusterView {
             jobs: self.view.jobs.clone(),
             event_loop: self.view.event_loop,
+            history: Arc::clone(&self.view.history),
             gathered,
         })
     }

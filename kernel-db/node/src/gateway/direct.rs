@@ -23,6 +23,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::counting::latency_us;
 use super::leader::Attempt;
 use super::order::{Order, Ticket};
 use super::plans::{Plan, work_of};
@@ -105,6 +106,7 @@ impl Work {
             return false;
         };
         *cancel.get_mut() = false;
+        txn.forget_runs();
         let params = &mut txn.statements[0].1;
         params.clear();
         params.capacity() <= SPARE_PARAMS_MAX
@@ -300,6 +302,15 @@ impl Calls {
         };
     }
 
+    /// Counts a call that has succeeded. The general path counts the others.
+    fn count(&self, call: &Call) {
+        if let Some(gateway) = self.gateway.upgrade() {
+            let Work { plan, txn, .. } = &call.work;
+            let latency_us = latency_us(txn, call.began);
+            gateway.count_statement(&self.info, (plan, &txn.statements[0].1), latency_us, false);
+        }
+    }
+
     fn wake(&self) {
         if let Some(waker) = self.waker.take() {
             waker.wake();
@@ -329,6 +340,7 @@ impl ReplySink for Calls {
             (Slot::Open(_), Ok(reply)) => {
                 if let Slot::Open(mut call) = std::mem::replace(slot, Slot::Committed(reply)) {
                     call.ticket.answered();
+                    self.count(&call);
                     let mut spares = self.spares.borrow_mut();
                     if spares.len() < SPARES_MAX && call.work.recycle() {
                         spares.push(call.work);

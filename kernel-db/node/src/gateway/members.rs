@@ -20,6 +20,7 @@ use super::Gateway;
 use super::leader::{Upkeep, gone};
 use crate::NodeAddress;
 use crate::datadir;
+use crate::monitor::EventKind;
 use crate::peers::OnLoss;
 use crate::placement::SYSTEM;
 use crate::protocol::{Admin, Advance, admin, answer, call, maintain};
@@ -104,12 +105,14 @@ impl Gateway {
 
     /// Writes the next version and tells everybody. 40001 if somebody else did.
     async fn write_topology(&self, next: Topology) -> Result<()> {
+        let known = self.placement.topology();
         let work = Upkeep {
             wire: maintain::Work::TopologyWrite(next.to_bytes()?.into()),
             txn: Arc::new(WriteTopology(next.clone())),
         };
         self.upkeep(SYSTEM, &work, Instant::now() + STEP_TIMEOUT)
             .await?;
+        self.record_membership(&known, &next);
         let bytes = Bytes::from(next.to_bytes()?);
         self.adopt_topology(next);
         let told = self.peers.nodes().into_iter().map(|node| {
@@ -119,6 +122,22 @@ impl Gateway {
         // Whoever does not hear it asks.
         let _ = tokio::time::timeout(TELL_TIMEOUT, join_all(told)).await;
         Ok(())
+    }
+
+    fn record_membership(&self, old: &Topology, new: &Topology) {
+        let ids = |of: &Topology| of.nodes.iter().map(|node| node.id).collect::<Vec<u64>>();
+        let record = |nodes: &[u64], except: &[u64], change: &str| {
+            for node in nodes.iter().filter(|node| !except.contains(node)) {
+                self.record_event(
+                    EventKind::Membership,
+                    *node,
+                    &format!("node {node} {change}"),
+                );
+            }
+        };
+        record(&ids(new), &ids(old), "was added");
+        record(&new.leaving, &old.leaving, "is leaving");
+        record(&ids(old), &ids(new), "was removed");
     }
 
     /// Writes what `change` makes of the newest topology: again if a move has changed it meanwhile.

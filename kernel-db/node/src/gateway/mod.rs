@@ -10,6 +10,7 @@ mod calls;
 mod cluster_store;
 mod cluster_view;
 mod contexts;
+mod counting;
 mod databases;
 mod direct;
 mod leader;
@@ -20,6 +21,7 @@ mod plans;
 mod reads;
 mod reshape;
 mod schema;
+mod statistics;
 mod submit;
 mod system;
 mod target;
@@ -40,6 +42,7 @@ use tokio::time::Instant;
 
 use super::NodeConfig;
 use super::core::Core;
+use super::monitor::{Event, EventKind, Usage};
 use super::peers::Peers;
 use super::placement::Placement;
 use kernel_base::error::{Error, Result};
@@ -123,6 +126,7 @@ pub struct Gateway {
     /// Reads of blocking threads for the core to fetch from other nodes.
     fetches: UnboundedSender<cluster_store::Fetch>,
     view: Arc<cluster_view::ClusterView>,
+    pub(crate) usage: RefCell<Usage>,
     this: Weak<Self>,
 }
 
@@ -130,7 +134,8 @@ impl Gateway {
     /// Starts the gateway's own tasks on the current `LocalSet`.
     pub fn start(config: Rc<NodeConfig>, core: Rc<Core>, peers: Rc<Peers>) -> Rc<Self> {
         let (fetches, jobs) = tokio::sync::mpsc::unbounded_channel();
-        let (view, view_jobs) = cluster_view::ClusterView::new();
+        let history = Arc::clone(&core.loops().history);
+        let (view, view_jobs) = cluster_view::ClusterView::new(history);
         let gateway = Rc::new_cyclic(|this: &Weak<Self>| Self {
             placement: core.placement().clone(),
             txns: txn::start(this, &core, &config),
@@ -150,6 +155,7 @@ impl Gateway {
             rollback: RefCell::default(),
             fetches,
             view,
+            usage: RefCell::default(),
             this: Weak::clone(this),
         });
         tokio::task::spawn_local(Rc::clone(&gateway).serve_fetches(jobs));
@@ -178,6 +184,12 @@ impl Gateway {
 
     fn catalog(&self) -> Arc<Catalog> {
         Arc::clone(&self.catalog.borrow())
+    }
+
+    /// Adds a row to `dbos.events`.
+    fn record_event(&self, kind: EventKind, node: u64, detail: &str) {
+        let history = &self.core.loops().history;
+        history.record(Event::now(kind, node, detail));
     }
 
     /// Plans `text` at the catalogue's present version.
@@ -320,6 +332,10 @@ impl Backend for Gateway {
             }
             result => std::future::ready(result.and_then(|plan| statement(&plan))).boxed_local(),
         }
+    }
+
+    fn rejected(&self, conn: &ConnInfo) {
+        self.count_failure(conn);
     }
 
     fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {

@@ -13,6 +13,7 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::catalog::{Catalog, NameScope};
 use kernel_sql::prepare::{Kind, Prepared, prepare};
+use kernel_sql::subject::Subject;
 use kernel_sql::transaction::SqlTransaction;
 use kernel_sql::{DataType, Value};
 
@@ -30,6 +31,8 @@ pub struct Plan {
     pub catalog: Arc<Catalog>,
     /// Tables of schema `dbos` that it mentions, whose rows must be gathered before it runs.
     pub system_tables: Vec<&'static str>,
+    /// What its runs are counted under.
+    pub subject: Option<Subject>,
     /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
     next: Mutex<Option<Arc<Plan>>>,
 }
@@ -40,6 +43,7 @@ impl Plan {
             text: text.into(),
             param_oids: param_oids.to_vec(),
             system_tables: mentioned(text),
+            subject: prepared.subject(),
             catalog: Arc::clone(prepared.catalog()),
             prepared: Arc::new(prepared),
             next: Mutex::default(),
@@ -55,6 +59,7 @@ impl Plan {
                 prepared: Arc::clone(&self.prepared),
                 catalog: catalog.scoped(self.scope()),
                 system_tables: self.system_tables.clone(),
+                subject: self.subject,
                 next: Mutex::default(),
             })
         })

@@ -115,6 +115,17 @@ impl Gateway {
 
     pub(super) async fn finish(
         self: Rc<Self>,
+        txn: Rc<Txn>,
+        first: Option<Attempt>,
+        ticket: Ticket,
+    ) -> Result<Vec<Outcome>> {
+        let result = self.repeat_attempts(Rc::clone(&txn), first, ticket).await;
+        self.count_transaction(&txn, &result);
+        result
+    }
+
+    async fn repeat_attempts(
+        &self,
         mut txn: Rc<Txn>,
         first: Option<Attempt>,
         ticket: Ticket,

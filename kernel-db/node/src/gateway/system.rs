@@ -99,6 +99,7 @@ impl Gateway {
     /// This node's part of `tables`; of all if none is named, as nodes of an earlier version ask.
     pub(super) async fn node_status(&self, tables: Vec<String>) -> NodeStatus {
         let mut status = self.loop_status(&tables);
+        status.tables.extend(self.node_statistics(&tables).await);
         let of_other =
             move |other: &EventLoop| std::future::ready(other.gateway.loop_status(&tables));
         // A table may occur several times: `gather` joins its parts.
@@ -139,16 +140,16 @@ impl Gateway {
                 .map(|r| encode_values(r))
                 .collect::<Vec<Bytes>>(),
         };
-        NodeStatus {
-            tables: vec![
-                table("nodes", own),
-                table("replicas", replicas),
-                table(LEADERS, leaders),
-                table("sessions", sessions),
-                table("statements", statements),
-                table(ACTIVITY, activity),
-            ],
-        }
+        let mut parts = vec![
+            table("nodes", own),
+            table("replicas", replicas),
+            table(LEADERS, leaders),
+            table("sessions", sessions),
+            table("statements", statements),
+            table(ACTIVITY, activity),
+        ];
+        parts.extend(self.loop_statistics(tables));
+        NodeStatus { tables: parts }
     }
 
     fn node_row(&self, node: &crate::NodeAddress, alive: bool) -> Vec<Value> {

@@ -206,6 +206,12 @@ impl Binder<'_> {
                 Flag::DYNAMIC.note();
             }
         }
+        if matches!(
+            call.name.as_str(),
+            "wait_for_change" | "wait_in_line" | "lease_recalls"
+        ) {
+            Flag::WAITS.note();
+        }
         check_has_over(&call.name)?;
         if !is_function(&call.name) {
             // A type's name, called with one argument, is a cast.
@@ -475,7 +481,9 @@ impl Binder<'_> {
         self.uses.push(def.id);
         let cast = self.routine_arguments(chosen, args)?;
         let data_type = def.returns.data_type;
-        if let Some(body) = inlined(def, self.catalog, &cast) {
+        let body = inlined(def, self.catalog, &cast);
+        self.inlined_call = body.is_some().then_some(def.id);
+        if let Some(body) = body {
             return self
                 .assign(body, data_type, None)
                 .map(|e| Typed::new(e, data_type));

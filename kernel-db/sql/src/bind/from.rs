@@ -217,7 +217,7 @@ impl Binder<'_> {
         {
             return self.cte(position, alias);
         }
-        let table = match self.catalog.relation(schema.as_deref(), &plain) {
+        let table = match self.catalog.readable_relation(schema.as_deref(), &plain) {
             Some(Relation::Table(table)) => Arc::clone(table),
             Some(Relation::View(view)) => {
                 let mut factor = self.derived_by(false, None, |binder| binder.view_query(view))?;
@@ -391,7 +391,8 @@ impl Binder<'_> {
     /// The table a statement writes to.
     pub(super) fn target(&self, name: &ast::ObjectName) -> Result<Arc<Table>> {
         let (schema, plain) = object_name(name)?;
-        let Some(table) = self.catalog.table(schema.as_deref(), &plain) else {
+        let found = self.catalog.readable_relation(schema.as_deref(), &plain);
+        let Some(Relation::Table(table)) = found else {
             if self.catalog.view(schema.as_deref(), &plain).is_some() {
                 return Err(Error::unsupported("writing to a view in this position")
                     .hint("write to its table"));

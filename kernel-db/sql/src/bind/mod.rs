@@ -148,6 +148,8 @@ pub(super) struct Binder<'a> {
     writes: bool,
     /// Ids of the functions and sequences that were named.
     uses: Vec<u32>,
+    /// The function of the last call that was bound, if its body has replaced the call.
+    inlined_call: Option<u32>,
     /// Of the columns that the next SELECT's rows go into.
     target_types: Vec<DataType>,
     /// While a view is being defined.
@@ -277,6 +279,7 @@ impl<'a> Binder<'a> {
             nodes_left: NODES_MAX,
             writes: false,
             uses: Vec::new(),
+            inlined_call: None,
             target_types: Vec::new(),
             resolved: None,
             in_view: false,
@@ -387,6 +390,7 @@ impl<'a> Binder<'a> {
             ddl: None,
             dependencies: Dependencies::default(),
             has_waited: AtomicBool::new(false),
+            inlined_call: self.inlined_call,
             is_plain_read: !writes && !calls,
             is_long: AtomicBool::new(false),
         }

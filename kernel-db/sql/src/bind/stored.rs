@@ -160,7 +160,7 @@ impl<'a> Renamer<'a> {
     }
 
     fn relation(&mut self, schema: Option<&str>, name: &str) -> Option<ObjectName> {
-        match self.old.relation(schema, name)? {
+        match self.old.readable_relation(schema, name)? {
             Relation::Table(table) if table.is_system => {
                 let parts = vec![identifier(&table.schema), identifier(&table.name)];
                 Some(ObjectName::from(parts))

@@ -46,6 +46,8 @@ impl Flag {
     pub const DYNAMIC: Self = Self(1);
     /// It may change a setting, or ask for the id or the modes of its transaction.
     pub const SESSION: Self = Self(2);
+    /// It may wait for a change.
+    pub const WAITS: Self = Self(4);
 
     /// Marks the statement or function that is being planned on this thread.
     pub fn note(self) {

@@ -127,6 +127,15 @@ impl Catalog {
         })
     }
 
+    /// As [`Catalog::relation`], for a statement that reads. It also finds the fallback relations
+    /// of the schema `dbos`, which DDL does not see.
+    pub fn readable_relation(&self, schema: Option<&str>, name: &str) -> Option<Relation<'_>> {
+        self.relation(schema, name).or_else(|| {
+            let is_searched = self.search(schema).contains(&KERNEL_SCHEMA);
+            (system::fallback(name).filter(|_| is_searched)).map(Relation::Table)
+        })
+    }
+
     /// The stored relation of this name in the schema with this oid.
     pub fn relation_in(&self, schema: u32, name: &str) -> Option<Relation<'_>> {
         match self.first_named(Space::Relation, schema, name) {

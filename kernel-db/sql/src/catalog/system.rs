@@ -13,6 +13,8 @@ pub const TABLE_OID: &str = "tableoid";
 struct Definitions {
     by_oid: BTreeMap<u32, Arc<Table>>,
     by_name: BTreeMap<&'static str, BTreeMap<&'static str, u32>>,
+    /// The oids of the fallback relations, which are all in the schema `dbos`.
+    fallbacks: BTreeMap<&'static str, u32>,
 }
 
 static DEFINITIONS: LazyLock<Definitions> = LazyLock::new(|| {
@@ -25,6 +27,7 @@ static DEFINITIONS: LazyLock<Definitions> = LazyLock::new(|| {
         }
     }
     let (mut by_oid, mut by_name) = (BTreeMap::new(), BTreeMap::<_, BTreeMap<_, _>>::new());
+    let mut fallbacks = BTreeMap::new();
     for (head, mut columns) in entries {
         let [schema, name, oid, kind] = head.split(['.', ' ']).collect::<Vec<_>>()[..] else {
             unreachable!("system.txt: {head}");
@@ -43,9 +46,16 @@ static DEFINITIONS: LazyLock<Definitions> = LazyLock::new(|| {
             ..Table::default()
         };
         by_oid.insert(id, Arc::new(table));
-        by_name.entry(schema).or_default().insert(name, id);
+        match kind {
+            "f" => fallbacks.insert(name, id),
+            _ => by_name.entry(schema).or_default().insert(name, id),
+        };
     }
-    Definitions { by_oid, by_name }
+    Definitions {
+        by_oid,
+        by_name,
+        fallbacks,
+    }
 });
 
 /// Reads `name:type`, where `!` after the type means NOT NULL.
@@ -66,6 +76,15 @@ fn column(word: &str) -> ColumnDef {
 
 pub fn table(schema: &str, name: &str) -> Option<&'static Arc<Table>> {
     by_oid(*DEFINITIONS.by_name.get(schema)?.get(name)?)
+}
+
+/// The fallback relation `dbos.name`; `system.txt` explains the term.
+pub fn fallback(name: &str) -> Option<&'static Arc<Table>> {
+    by_oid(*DEFINITIONS.fallbacks.get(name)?)
+}
+
+pub fn is_fallback(table: &Table) -> bool {
+    table.is_system && DEFINITIONS.fallbacks.get(table.name.as_str()) == Some(&table.id)
 }
 
 /// The oid of a system relation is its `Table::id`.

@@ -72,7 +72,7 @@ impl DdlStatement for LockTable {
         let mut locks = Vec::with_capacity(self.names.len());
         for name in &self.names {
             let (schema, name) = object_name(name)?;
-            match change.catalog.relation(schema.as_deref(), &name) {
+            match change.catalog.readable_relation(schema.as_deref(), &name) {
                 Some(Relation::Table(table)) if table.is_system => {}
                 Some(Relation::Table(table)) => {
                     // Exclusive lockers queue at the object, or each could get some partitions.

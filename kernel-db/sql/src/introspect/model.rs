@@ -27,6 +27,16 @@ pub(super) fn lists_kernel_schema(catalog: &Catalog) -> bool {
     catalog.scope().database == DEFAULT_DATABASE || catalog.schema(KERNEL_SCHEMA).is_some()
 }
 
+/// True if `pg_class` shows this system relation. Once users have created the schema `dbos`, it
+/// omits the fallback relations: a program that looks before it creates must find their names free.
+pub(super) fn is_listed(catalog: &Catalog, table: &Table) -> bool {
+    if table.schema != KERNEL_SCHEMA {
+        return true;
+    }
+    let is_left_to_users = system::is_fallback(table) && catalog.schema(KERNEL_SCHEMA).is_some();
+    lists_kernel_schema(catalog) && !is_left_to_users
+}
+
 pub(super) fn schema_names(catalog: &Catalog) -> impl Iterator<Item = &str> {
     let fixed = oid::FIXED_SCHEMAS.into_iter().map(|(_, name)| name);
     let built_in = fixed.filter(|name| match *name {
@@ -165,8 +175,7 @@ impl<'a> Class<'a> {
             let indexes = indexes(table).map(move |index| Relation::Index(table, index));
             [Relation::Table(table)].into_iter().chain(indexes)
         });
-        let kernel = lists_kernel_schema(catalog);
-        let listed = system::all().filter(move |table| kernel || table.schema != KERNEL_SCHEMA);
+        let listed = system::all().filter(|table| is_listed(catalog, table));
         tables
             .chain(catalog.views().map(Relation::View))
             .chain(catalog.sequences().map(Relation::Sequence))
@@ -191,7 +200,7 @@ impl<'a> Class<'a> {
 
     /// True if the unqualified name means this relation.
     pub fn is_visible(self, catalog: &Catalog) -> bool {
-        let found = catalog.relation(None, self.name);
+        let found = catalog.readable_relation(None, self.name);
         found.is_some_and(|found| Class::of(catalog, found).schema == self.schema)
     }
 

@@ -5,12 +5,15 @@ use std::sync::Arc;
 use sqlparser::ast;
 
 use super::model::{
-    Class, enum_of, function_by_oid, object_by_oid, qualified, schema_by_oid, sequence_owner,
+    Class, enum_of, function_by_oid, is_listed, object_by_oid, qualified, schema_by_oid,
+    sequence_owner,
 };
 use super::oid;
 use super::relations::types::io_functions;
 use crate::bind::parse::parse_expression;
-use crate::catalog::{Catalog, EnumDef, FunctionDef, PG_CATALOG, Sequence, Table, no_schema};
+use crate::catalog::{
+    Catalog, EnumDef, FunctionDef, PG_CATALOG, Relation, Sequence, Table, no_schema,
+};
 use crate::functions::quoted_identifier;
 use crate::settings::identifier_list;
 use crate::{DataType, Value};
@@ -104,7 +107,12 @@ fn split_name(catalog: &Catalog, text: &str) -> Result<(Option<String>, String)>
 
 pub(super) fn relation<'a>(catalog: &'a Catalog, text: &str) -> Result<Class<'a>> {
     let (schema, name) = split_name(catalog, text)?;
-    let found = catalog.relation(schema.as_deref(), &name).ok_or_else(|| {
+    let listed_fallback = || {
+        let found = catalog.readable_relation(schema.as_deref(), &name);
+        found.filter(|found| matches!(found, Relation::Table(table) if is_listed(catalog, table)))
+    };
+    let found = catalog.relation(schema.as_deref(), &name);
+    let found = found.or_else(listed_fallback).ok_or_else(|| {
         let shown = schema.map_or_else(|| name.clone(), |schema| format!("{schema}.{name}"));
         missing("42P01", "relation", &shown)
     })?;

@@ -3,6 +3,7 @@
 mod access;
 mod fetch;
 mod rows;
+mod summary;
 mod uncommitted;
 mod work;
 

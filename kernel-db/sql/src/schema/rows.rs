@@ -94,6 +94,8 @@ pub struct CommitRows {
     /// For the system group. None deletes the row.
     pub writes: Vec<(Bytes, Option<Bytes>)>,
     pub garbage: Vec<Garbage>,
+    /// Names the changed objects. None if all of them are temporary.
+    pub summary: Option<String>,
 }
 
 impl Uncommitted {
@@ -139,6 +141,7 @@ impl Uncommitted {
             version_row: next_row(version_row, &keys),
             writes,
             garbage,
+            summary: self.summary(committed),
         })
     }
 }

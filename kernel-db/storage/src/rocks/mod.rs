@@ -25,6 +25,7 @@ mod reclaim_tests;
 mod rows;
 mod sessions;
 mod shared;
+pub(crate) mod sizes;
 #[cfg(test)]
 mod tests;
 mod torn_blobs;
@@ -89,6 +90,7 @@ pub struct RocksState {
     /// The last timestamp whose changes left no history.
     forgotten: AtomicU64,
     reclaim: Reclaim,
+    unflushed: Mutex<sizes::Unflushed>,
 }
 
 #[derive(Default)]
@@ -147,6 +149,7 @@ impl RocksState {
             forgetful: AtomicBool::new(false),
             forgotten: AtomicU64::new(0),
             reclaim: Reclaim::new(),
+            unflushed: Mutex::default(),
         };
         if forgetful {
             state.drop_history(last_ts)?;
@@ -195,6 +198,10 @@ impl RocksState {
         // Freed behind the lock: readers on the core would wait for it.
         let spilled = std::mem::take(&mut *self.write_recent());
         self.reclaim.estimate().add_spill(spilled.superseded());
+        if by_flush && !spilled.growth().is_empty() {
+            let growth = spilled.growth().clone();
+            self.unflushed().push_back((meta.applied_index, growth));
+        }
         drop(spilled);
         self.count(writer, 0);
         Ok(())

@@ -37,8 +37,8 @@ const GARBAGE_BYTES_MIN: u64 = 256 << 10;
 const WRITE_SECONDS: f64 = 600.0;
 
 const SORTED_BYTES: &str = "rocksdb.live-sst-files-size";
-const BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
-const BLOB_GARBAGE_BYTES: &str = "rocksdb.live-blob-file-garbage-size";
+pub(super) const BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
+pub(super) const BLOB_GARBAGE_BYTES: &str = "rocksdb.live-blob-file-garbage-size";
 
 /// What a store tracks in order to reclaim space.
 pub(super) struct Reclaim {
@@ -187,7 +187,7 @@ impl RocksState {
         }
     }
 
-    fn file_bytes(&self) -> u64 {
+    pub(super) fn file_bytes(&self) -> u64 {
         self.property(SORTED_BYTES) + self.property(BLOB_BYTES)
     }
 

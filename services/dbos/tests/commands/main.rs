@@ -16,5 +16,6 @@ mod output;
 mod package;
 mod services;
 mod sql_scripts;
+mod top;
 mod tutorial;
 mod workflows;

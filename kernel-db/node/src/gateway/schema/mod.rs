@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use super::Gateway;
 use super::leader::Upkeep;
+use crate::monitor::EventKind;
 use crate::peers::OnLoss;
 use crate::placement::SYSTEM;
 use crate::protocol::{Publish, call, maintain};
@@ -94,6 +95,9 @@ impl Gateway {
     /// Makes a committed change known on every node, then removes its garbage in the background.
     /// It runs as a task of its own, so that it also ends when the client is gone.
     pub(super) async fn publish(&self, committed: CommitRows) {
+        if let Some(summary) = &committed.summary {
+            self.record_event(EventKind::SchemaChange, self.config.node_id, summary);
+        }
         let (gateway, version) = (self.own(), committed.version);
         let task = tokio::task::spawn_local(async move {
             let notify = |node| {

@@ -9,6 +9,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
+use super::super::counting::elapsed_us;
 use super::super::plans::{Plan, work_of};
 use super::super::reshape::{Described, described, show_columns};
 use super::super::submit::{Txn, plan_of};
@@ -208,6 +209,8 @@ impl Block for GatewayBlock {
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
             let cancel = Arc::clone(&bounds.cancel);
+            let (counted, params) = (Arc::clone(&plan.0), statement.params.clone());
+            let began = Instant::now();
             let run = gateway.block_statement(
                 (&mut state, &connection.info),
                 mode,
@@ -216,6 +219,8 @@ impl Block for GatewayBlock {
                 bounds,
             );
             let result = run.await;
+            let (latency_us, failed) = (Some(elapsed_us(began)), result.is_err());
+            gateway.count_statement(&connection.info, (&counted, &params), latency_us, failed);
             // It is over, although its flag lives on in the transaction: a cancel is for the next one.
             cancel.store(true, Ordering::Relaxed);
             *cell.borrow_mut() = (!state.is_broken()).then_some(state);
@@ -270,7 +275,8 @@ impl Block for GatewayBlock {
         async move {
             let state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
-            match gateway.commit_open(state, record, &bounds).await {
+            let ended = gateway.commit_open(state, record, &bounds).await;
+            match ended.inspect_err(|_| gateway.count_failure(&connection.info)) {
                 // The first execution's rows were not stored, and those of this one are undone.
                 Ok(Ended::Repeated(_)) if has_rows => Err(Error::unknown(
                     "the request was already executed, but its result was not stored",

@@ -21,6 +21,7 @@ use super::super::cluster_store::ClusterStore;
 use super::super::leader::gone;
 use super::body::schema_guard;
 use crate::clock::wall_us;
+use crate::monitor::EventKind;
 use crate::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
 use kernel_replication::gateway::{self, RollbackEvent};
@@ -43,6 +44,16 @@ pub struct Progress {
     pub before: Option<u64>,
     pub tables: Vec<Restored>,
     pub failure: Option<Failure>,
+}
+
+impl Progress {
+    /// The detail of its row in `dbos.events`.
+    fn summary(&self) -> String {
+        let restored: u64 = self.tables.iter().map(|table| table.restored).sum();
+        let removed: u64 = self.tables.iter().map(|table| table.removed).sum();
+        let to = self.to;
+        format!("rolled back to stamp {to}; rows restored: {restored}, removed: {removed}")
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,6 +163,11 @@ impl Gateway {
                     progress.stage = Stages::Settling;
                     progress.before = Some(commit_ts - 1);
                     progress.tables = self.named(&totals.borrow());
+                    self.record_event(
+                        EventKind::Rollback,
+                        self.config.node_id,
+                        &progress.summary(),
+                    );
                 }
             }
         };

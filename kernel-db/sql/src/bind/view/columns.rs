@@ -128,7 +128,7 @@ impl Finder<'_> {
         let Ok((Some(schema), name)) = object_name(name) else {
             return false;
         };
-        let found = self.catalog.relation(Some(&schema), &name);
+        let found = self.catalog.readable_relation(Some(&schema), &name);
         found.and_then(Relation::oid) == Some(self.oid)
     }
 

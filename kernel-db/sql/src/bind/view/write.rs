@@ -131,7 +131,7 @@ impl Binder<'_> {
             ));
         }
         let (schema, plain) = object_name(&name)?;
-        let base_columns = match self.catalog.relation(schema.as_deref(), &plain) {
+        let base_columns = match self.catalog.readable_relation(schema.as_deref(), &plain) {
             Some(Relation::Table(table)) => &table.columns,
             Some(Relation::View(view)) => &view.columns,
             _ => return Err(refused()),

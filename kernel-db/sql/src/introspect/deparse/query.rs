@@ -149,7 +149,10 @@ fn relation<'a>(catalog: &'a Catalog, factor: &TableFactor) -> Option<(Class<'a>
         return None;
     }
     let (schema, name) = object_name(name).ok()?;
-    let class = Class::of(catalog, catalog.relation(schema.as_deref(), &name)?);
+    let class = Class::of(
+        catalog,
+        catalog.readable_relation(schema.as_deref(), &name)?,
+    );
     Some((class, alias.as_ref().map(|alias| ident(&alias.name))))
 }
 

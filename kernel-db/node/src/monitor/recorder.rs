@@ -1,0 +1,148 @@
+//! The periodic work of the monitor, on the node's first event loop.
+
+use std::cell::Cell;
+use std::future::ready;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::task::spawn_local;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::event_file::EventFile;
+use super::events::{Event, EventKind};
+use super::history::History;
+use super::pull::Puller;
+use super::reachability::Reachability;
+use super::usage::Second;
+use super::{SECOND_US, samples};
+use crate::NodeConfig;
+use crate::clock::wall_us;
+use crate::event_loop::EventLoop;
+use crate::metrics::resident_bytes;
+use crate::placement::SYSTEM;
+use crate::protocol::{ReplicaSample, Sample};
+
+/// From taking a sample to pulling those of the peers, which take theirs at the same time.
+const PULL_DELAY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Dropping it ends its tasks.
+pub struct Recorder {
+    saver: Rc<Saver>,
+    _tasks: [AbortOnDropHandle<()>; 2],
+}
+
+impl Recorder {
+    /// Loads the saved events, records the node's start, and spawns the tasks.
+    pub fn start(config: &NodeConfig, first: &Rc<EventLoop>) -> Self {
+        let (node, history) = (config.node_id, Arc::clone(&first.core.loops().history));
+        let file = EventFile::load(&config.data_dir, &history);
+        let detail = format!("node {node} started as process {}", std::process::id());
+        history.record(Event::now(EventKind::NodeStarted, node, &detail));
+        let saver = Rc::new(Saver {
+            history,
+            file: Arc::new(Mutex::new(file)),
+            is_saving: Cell::new(false),
+        });
+        let sampling = spawn_local(sample_and_pull(node, Rc::clone(first)));
+        let watching = spawn_local(watch_and_save(node, Rc::clone(first), Rc::clone(&saver)));
+        Self {
+            saver,
+            _tasks: [sampling, watching].map(AbortOnDropHandle::new),
+        }
+    }
+
+    /// Ends the tasks and saves the last events.
+    pub async fn stop(self) {
+        let saver = Rc::clone(&self.saver);
+        drop(self);
+        saver.save().await;
+    }
+}
+
+struct Saver {
+    history: Arc<History>,
+    file: Arc<Mutex<EventFile>>,
+    is_saving: Cell<bool>,
+}
+
+impl Saver {
+    fn is_due(&self) -> bool {
+        let is_behind = || (self.file.try_lock()).is_ok_and(|file| file.is_behind(&self.history));
+        !self.is_saving.get() && is_behind()
+    }
+
+    async fn save(self: Rc<Self>) {
+        let (file, history) = (Arc::clone(&self.file), Arc::clone(&self.history));
+        let save = move || (file.lock().unwrap_or_else(PoisonError::into_inner)).save(&history);
+        self.is_saving.set(true);
+        // The task fails only when the node stops.
+        let _ = tokio::task::spawn_blocking(save).await;
+        self.is_saving.set(false);
+    }
+}
+
+async fn watch_and_save(node: u64, first: Rc<EventLoop>, saver: Rc<Saver>) {
+    let mut reachability = Reachability::default();
+    loop {
+        reachability.check(node, &first.peers, &saver.history);
+        if saver.is_due() {
+            // A slow disk must not delay the next check.
+            spawn_local(Rc::clone(&saver).save());
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+async fn sample_and_pull(node: u64, first: Rc<EventLoop>) {
+    let (history, mut puller) = (&first.core.loops().history, Puller::default());
+    loop {
+        let began = wall_us();
+        let rest = SECOND_US - began.rem_euclid(SECOND_US);
+        tokio::time::sleep(Duration::from_micros(rest.unsigned_abs())).await;
+        let now = wall_us();
+        if now / SECOND_US == began / SECOND_US {
+            // The wall clock is slower than the timer.
+            continue;
+        }
+        let sample = take_sample(node, (now / SECOND_US - 1) * SECOND_US, &first).await;
+        history.samples().add(sample);
+        history.samples().expire(now);
+        tokio::time::sleep(PULL_DELAY).await;
+        puller.pull(&first.peers, history);
+    }
+}
+
+async fn take_sample(node: u64, at_us: i64, first: &EventLoop) -> Sample {
+    let (mut second, mut replicas) = end_second(first);
+    let others = first.core.ask_others(|other| ready(end_second(other)));
+    for (part, more_replicas) in others.await {
+        second.statements += part.statements;
+        second.errors += part.errors;
+        second.latencies.merge(&part.latencies);
+        replicas.extend(more_replicas);
+    }
+    replicas.sort_by_key(|replica| replica.partition);
+    Sample {
+        at_us,
+        node,
+        statements: second.statements,
+        errors: second.errors,
+        p50_ms: second.latencies.quantile_ms(0.5),
+        p99_ms: second.latencies.quantile_ms(0.99),
+        memory_bytes: resident_bytes(),
+        replicas,
+    }
+}
+
+/// One loop's part of a sample.
+fn end_second(event_loop: &EventLoop) -> (Second, Vec<ReplicaSample>) {
+    let groups = event_loop.core.groups();
+    let partitions = groups.keys().filter(|group| **group != SYSTEM);
+    let statuses = partitions.filter_map(|group| event_loop.core.status(*group));
+    (
+        event_loop.gateway.usage.borrow_mut().end_second(),
+        statuses.map(|s| samples::of_replica(&s)).collect(),
+    )
+}

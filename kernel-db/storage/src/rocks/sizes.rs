@@ -1,0 +1,127 @@
+//! Estimates of the space that tables take, without scanning them.
+//!
+//! A table's bytes are in four places:
+//!
+//! * Sorted files. RocksDB estimates a key range from their indexes, to within a block.
+//! * Blob files, which RocksDB cannot size by key. The table's first rows show how many bytes in
+//!   blobs belong to each byte in sorted files.
+//! * The memtable and the recent changes. Apply counts by how much they grow each table.
+//!
+//! A table that ends within its first rows is measured exactly. Overwritten and deleted rows in
+//! files count until a compaction removes them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{MutexGuard, PoisonError};
+
+use rocksdb::Range;
+
+use super::RocksState;
+use super::keys::{current_bounds, current_key};
+use super::reclaim::{BLOB_BYTES, BLOB_GARBAGE_BYTES};
+use super::shared::BLOB_BYTES_MIN;
+use crate::state::StateStore;
+
+/// Bounds on the rows that are read from the start of a key range.
+const PROBE_ROWS_MAX: usize = 32;
+const PROBE_BYTES_MAX: u64 = 128 << 10;
+const PROBE_DELETED_MAX: u64 = 256;
+/// RocksDB's estimate of a range is good enough from this size on.
+const ESTIMATE_BYTES_MIN: u64 = 64 << 10;
+/// What a sorted file holds for a value in a blob file, about.
+const BLOB_REFERENCE_BYTES: u64 = 24;
+
+/// The net change of each table's size in bytes, by storage id.
+pub(crate) type Growth = BTreeMap<u32, i64>;
+
+/// The spills that may still be in the memtable, each with its applied index.
+pub(super) type Unflushed = VecDeque<(u64, Growth)>;
+
+/// The first rows of a key range.
+#[derive(Default)]
+struct Probe {
+    bytes: u64,
+    /// The part of `bytes` in values that are large enough for blob files.
+    blob_bytes: u64,
+    /// The range has no other rows.
+    is_complete: bool,
+}
+
+impl RocksState {
+    /// The estimated bytes of the rows and index entries under each storage id. It may block.
+    pub fn table_bytes(&self, tables: &[u32]) -> Vec<u64> {
+        let recent = self.read_recent().growth().clone();
+        let mut unflushed = Growth::new();
+        for (table, bytes) in self.unflushed().iter().flat_map(|(_, growth)| growth) {
+            *unflushed.entry(*table).or_default() += bytes;
+        }
+        let blobs = (self.property(BLOB_BYTES)).saturating_sub(self.property(BLOB_GARBAGE_BYTES));
+        let estimate = |table: &u32| {
+            let (first, end) = (table.to_be_bytes(), table.saturating_add(1).to_be_bytes());
+            let first_index = [&first[..], &1u16.to_be_bytes()].concat();
+            let (rows, rows_are_exact) = self.range_bytes(&first, &first_index, blobs);
+            let (indexes, indexes_are_exact) = self.range_bytes(&first_index, &end, 0);
+            let growth = |of: &Growth| of.get(table).copied().unwrap_or(0);
+            let in_memory = match rows_are_exact && indexes_are_exact {
+                true => growth(&recent),
+                false => growth(&recent) + growth(&unflushed),
+            };
+            (rows + indexes).saturating_add_signed(in_memory)
+        };
+        tables.iter().map(estimate).collect()
+    }
+
+    /// The estimated bytes of the whole store, with old versions and stored responses.
+    pub fn total_bytes(&self) -> u64 {
+        let recent = self.read_recent().bytes() as u64;
+        self.file_bytes() + self.property("rocksdb.cur-size-all-mem-tables") + recent
+    }
+
+    /// Forgets the spills that RocksDB has flushed, and returns the others.
+    pub(super) fn unflushed(&self) -> MutexGuard<'_, Unflushed> {
+        let durable = self.durable_index();
+        let mut spills = (self.unflushed.lock()).unwrap_or_else(PoisonError::into_inner);
+        spills.retain(|(applied, _)| *applied > durable);
+        spills
+    }
+
+    /// The bytes of a key range in RocksDB, and whether all its rows were read. Only then do they
+    /// include the memtable.
+    fn range_bytes(&self, from: &[u8], to: &[u8], blob_bytes_max: u64) -> (u64, bool) {
+        let (start, end) = (current_key(from), current_key(to));
+        let sizes = self.db.get_approximate_sizes(&[Range::new(&start, &end)]);
+        let sorted = sizes.first().copied().unwrap_or(0);
+        if sorted >= ESTIMATE_BYTES_MIN && blob_bytes_max == 0 {
+            return (sorted, false);
+        }
+        let probe = self.probe(from, to);
+        if probe.is_complete {
+            return (probe.bytes, true);
+        }
+        let probed_sorted = (probe.bytes - probe.blob_bytes).max(1);
+        let blobs = (sorted.max(probed_sorted)).saturating_mul(probe.blob_bytes) / probed_sorted;
+        ((sorted + blobs.min(blob_bytes_max)).max(probe.bytes), false)
+    }
+
+    fn probe(&self, from: &[u8], to: &[u8]) -> Probe {
+        let mut options = current_bounds(from, to);
+        options.set_max_skippable_internal_keys(PROBE_DELETED_MAX);
+        let mut rows = self.db.raw_iterator_opt(options);
+        rows.seek_to_first();
+        let mut probe = Probe::default();
+        for _ in 0..PROBE_ROWS_MAX {
+            let Some((key, value)) = rows.item() else {
+                probe.is_complete = rows.status().is_ok();
+                break;
+            };
+            probe.bytes += (key.len() + value.len()) as u64;
+            if value.len() as u64 >= BLOB_BYTES_MIN {
+                probe.blob_bytes += value.len() as u64 - BLOB_REFERENCE_BYTES;
+            }
+            if probe.bytes >= PROBE_BYTES_MAX {
+                break;
+            }
+            rows.next();
+        }
+        probe
+    }
+}

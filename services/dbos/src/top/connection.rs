@@ -1,0 +1,157 @@
+//! One connection to any node, replaced when that node dies or stops responding.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tokio_postgres::config::Host;
+use tokio_postgres::{Client, Config, NoTls};
+
+use crate::db::describe;
+use crate::exit::{Failure, Result};
+use crate::output::Rows;
+use crate::sql::query;
+
+/// The nodes leave connections of this name out of their statistics.
+const APPLICATION_NAME: &str = "dbos-top";
+/// A node that works responds within its statement timeout, if only with an error.
+const SETTINGS: &str = "SET statement_timeout = '4s'; SET TimeZone = 'UTC'; SET DateStyle = 'ISO'";
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+
+pub enum QueryError {
+    /// The node responded with an error.
+    Refused(tokio_postgres::Error),
+    /// No node responded.
+    Lost(Failure),
+}
+
+pub struct Connection {
+    /// The node to try first is at the front.
+    nodes: Vec<Config>,
+    open: Option<Open>,
+}
+
+struct Open {
+    client: Client,
+    driver: JoinHandle<Result<(), tokio_postgres::Error>>,
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+impl Connection {
+    pub fn new(urls: &[String]) -> Result<Self> {
+        let parse = |url: &String| url.parse().map_err(|e| Failure::usage(describe(&e)));
+        Ok(Self {
+            nodes: urls.iter().map(parse).collect::<Result<_>>()?,
+            open: None,
+        })
+    }
+
+    /// Adds the cluster's other nodes as fallbacks. It adds none if the cluster does not list the
+    /// connected address, because the addresses then belong to another network.
+    pub fn learn(&mut self, addresses: &[SocketAddr]) {
+        let is_known = |nodes: &[Config], new| nodes.iter().any(|node| address(node) == Some(new));
+        let Some(model) = self.nodes.first().cloned() else {
+            return;
+        };
+        if !address(&model).is_some_and(|own| addresses.contains(&own)) {
+            return;
+        }
+        for &new in addresses {
+            if !is_known(&self.nodes, new) {
+                self.nodes.push(at_address(&model, new));
+            }
+        }
+    }
+
+    /// Runs a query. If the node is lost meanwhile, it runs the query once more on another one.
+    pub async fn rows(&mut self, sql: &str) -> Result<Rows, QueryError> {
+        match self.try_rows(sql).await {
+            Err(QueryError::Lost(_)) if self.nodes.len() > 1 => self.try_rows(sql).await,
+            result => result,
+        }
+    }
+
+    async fn try_rows(&mut self, sql: &str) -> Result<Rows, QueryError> {
+        let open = match self.open.take() {
+            Some(open) => open,
+            None => self.connect().await.map_err(QueryError::Lost)?,
+        };
+        let mut rows = Rows::default();
+        let response = query(&open.client, sql, true, |answer| rows = answer.rows);
+        let cause = match timeout(SILENCE_MAX, response).await {
+            Ok(Err(error)) if error.code().is_none() || open.client.is_closed() => describe(&error),
+            Ok(response) => {
+                self.open = Some(open);
+                return response.map(|()| rows).map_err(QueryError::Refused);
+            }
+            Err(_) => silence(),
+        };
+        self.nodes.rotate_left(1);
+        let message = format!("the connection was lost: {cause}");
+        Err(QueryError::Lost(Failure::new(message)))
+    }
+
+    async fn connect(&mut self) -> Result<Open> {
+        let attempts = self.nodes.iter().cloned().enumerate();
+        let attempts = attempts.map(|(index, config)| async move {
+            match timeout(SILENCE_MAX, open(config)).await {
+                Ok(opened) => opened.map(|open| (index, open)).map_err(|e| describe(&e)),
+                Err(_) => Err(silence()),
+            }
+        });
+        let connected = dbos_client::first_success(attempts.collect()).await;
+        let (index, open) = connected.map_err(|cause| {
+            let cause = cause.unwrap_or_default();
+            Failure::new(format!("cannot connect to any node: {cause}"))
+        })?;
+        self.nodes.rotate_left(index);
+        Ok(open)
+    }
+}
+
+fn silence() -> String {
+    format!("no answer within {SILENCE_MAX:?}")
+}
+
+async fn open(mut config: Config) -> Result<Open, tokio_postgres::Error> {
+    let config = config.application_name(APPLICATION_NAME);
+    let (client, driver) = config.connect(NoTls).await?;
+    let driver = tokio::spawn(driver);
+    let open = Open { client, driver };
+    open.client.batch_execute(SETTINGS).await?;
+    Ok(open)
+}
+
+fn address(config: &Config) -> Option<SocketAddr> {
+    let ([Host::Tcp(host)], [port]) = (config.get_hosts(), config.get_ports()) else {
+        return None;
+    };
+    let host = if host == "localhost" {
+        "127.0.0.1"
+    } else {
+        host
+    };
+    Some(SocketAddr::new(host.parse().ok()?, *port))
+}
+
+/// The user and the database of `model`, at another address.
+fn at_address(model: &Config, address: SocketAddr) -> Config {
+    let mut config = Config::new();
+    config.host(address.ip().to_string()).port(address.port());
+    if let Some(user) = model.get_user() {
+        config.user(user);
+    }
+    if let Some(password) = model.get_password() {
+        config.password(password);
+    }
+    if let Some(database) = model.get_dbname() {
+        config.dbname(database);
+    }
+    config
+}
