@@ -71,7 +71,7 @@ async function everyPageShowsItsData(page) {
     await page.setViewportSize({ width, height: 900 });
     for (const [index, [name, params, expected]] of PAGES.entries()) {
       await page.goto(address(name, params));
-      for (const words of expected) await sees(page.locator(".panels"), words);
+      for (const words of expected) await sees(page.locator("main"), words);
       await loaded(page);
       assert.deepEqual(await page.locator(".failure").allTextContents(), [], name);
       assert.equal(await page.locator("main img").count(), 0, `${name} has markup from the data`);

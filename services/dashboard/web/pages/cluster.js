@@ -9,7 +9,7 @@ import { listPanel, numberColumn, table, textColumn } from "../ui/table.js";
 import { badge, empty, link, nodeLink, partitionLink } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { hotKeysPanel, tablesPanel } from "./activity.js";
-import { eventsPanel } from "./events.js";
+import { eventPanels } from "./events.js";
 import { loadPanels } from "./load.js";
 
 /**
@@ -172,7 +172,7 @@ export function clusterPage() {
   return {
     title: "Cluster",
     section: "cluster",
-    body: [nodesPanel(null), loadPanels(null), partitions, eventsPanel(null, null)],
+    body: [nodesPanel(null), loadPanels(null), partitions, eventPanels(null, null)],
   };
 }
 
@@ -195,7 +195,7 @@ export function nodePage() {
     nodesPanel(id),
     loadPanels(id),
     replicasPanel("node_id", id),
-    eventsPanel(id, null),
+    eventPanels(id, null),
     connections,
   ];
   return { title: `Node ${id}`, section: "cluster", trail: [link("Cluster", "cluster")], body };
@@ -208,7 +208,7 @@ export function partitionPage() {
     replicasPanel("partition_id", id),
     hotKeysPanel(id),
     tablesPanel(id),
-    eventsPanel(null, id),
+    eventPanels(null, id),
   ];
   return {
     title: `Partition ${id}`,

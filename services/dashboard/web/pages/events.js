@@ -2,7 +2,8 @@
 
 import * as format from "../format.js";
 import { param } from "../route.js";
-import { shownTime } from "../store.js";
+import { query, shownTime } from "../store.js";
+import { panel } from "../ui/panel.js";
 import { listPanel, timeColumn } from "../ui/table.js";
 import { timeline } from "../ui/timeline.js";
 import {
@@ -37,29 +38,22 @@ function trackOf({ kind }) {
 }
 
 /**
- * @param {Row[]} events Newest first.
+ * @param {Row[]} events Oldest first.
  * @returns {View}
  */
 function eventTimeline(events) {
-  const span = (/** @type {Row} */ { at, kind, detail }) => {
+  const span = (/** @type {Row} */ { at, kind, events: count, detail }) => {
     const start = Date.parse(at);
-    return {
-      start,
-      end: start,
-      tone: tone(kind),
-      title: `${format.time(at)} ${kind}: ${detail ?? ""}`,
-    };
+    const title = `${format.time(at)} ${kind}: ${detail ?? ""}${count > 1 ? `, and ${count - 1} more` : ""}`;
+    return { start, end: start, tone: tone(kind), title };
   };
   const tracks = TRACKS.map((label) => ({
     label,
-    spans: events
-      .filter((event) => trackOf(event) === label)
-      .map(span)
-      .reverse(),
+    spans: events.filter((event) => trackOf(event) === label).map(span),
   }));
   return timeline(
     tracks,
-    Math.min(shownTime() - 60_000, Date.parse(events.at(-1)?.at) - 2000 || Infinity),
+    Math.min(shownTime() - 60_000, Date.parse(events[0].at) - 2000),
     shownTime(),
   );
 }
@@ -67,15 +61,23 @@ function eventTimeline(events) {
 /**
  * @param {string | null} node
  * @param {string | null} partition
+ * @returns {Query}
+ */
+export function recentEvents(node, partition) {
+  return query("cluster/timeline", [node, partition], { pace: "steady" });
+}
+
+/**
+ * @param {string | null} node
+ * @param {string | null} partition
  * @returns {View}
  */
-export function eventsPanel(node, partition) {
-  return listPanel("Events", {
+export function eventPanels(node, partition) {
+  const list = listPanel("Events", {
     query: "cluster/events",
     params: (offset) => [node, partition, param("kind"), offset],
     options: { pace: "steady" },
     tools: choiceFilter("kind", "Kind of event", choices("All kinds", KINDS)),
-    above: eventTimeline,
     columns: [
       timeColumn("Time", "at"),
       { title: "Event", cell: (row) => badge(row.kind) },
@@ -88,4 +90,6 @@ export function eventsPanel(node, partition) {
       "dbos cluster kill{} 1",
     ),
   });
+  const none = empty("Nothing has happened in the last 15 minutes.");
+  return [panel("Timeline", recentEvents(node, partition), eventTimeline, { empty: none }), list];
 }

@@ -6,9 +6,10 @@ import { lineChart } from "../ui/chart.js";
 import { panel } from "../ui/panel.js";
 import { empty, figures } from "../ui/widgets.js";
 import { html } from "../vendor/lit-html.min.js";
+import { recentEvents } from "./events.js";
 
 /** The newest seconds are left out, because some nodes' samples of them are still on their way. */
-const DELAY_S = 2;
+const DELAY_S = 3;
 const SPAN_S_MIN = 60;
 
 /** @typedef {{x: number[], nodes: number[], bySecond: Row[][]}} Samples */
@@ -20,7 +21,7 @@ const SPAN_S_MIN = 60;
 function arrange(rows) {
   const second = (/** @type {Row} */ row) => Math.floor(Date.parse(row.at) / 1000);
   const last =
-    Math.min(Math.floor(shownTime() / 1000), second(rows[rows.length - 1]) + 1) - DELAY_S;
+    Math.min(Math.floor(shownTime() / 1000), second(rows[rows.length - 1]) + DELAY_S) - DELAY_S;
   const first = Math.min(second(rows[0]), last - SPAN_S_MIN);
   const x = Array.from({ length: last - first + 1 }, (_, index) => first + index);
   const bySecond = x.map(() => /** @type {Row[]} */ ([]));
@@ -102,8 +103,7 @@ function latency(samples, marks) {
  */
 export function loadPanels(node) {
   const source = query("cluster/load", [], { pace: "steady" });
-  const failovers =
-    query("cluster/events", [null, null, "failover", 0], { pace: "steady" }).rows ?? [];
+  const failovers = (recentEvents(null, null).rows ?? []).filter(({ kind }) => kind === "failover");
   const marks = failovers.map(({ at }) => Date.parse(at) / 1000);
   const chart = (/** @type {typeof latency} */ draw) => (/** @type {Row[]} */ all) => {
     const rows = all.filter((row) => node === null || String(row.node_id) === node);

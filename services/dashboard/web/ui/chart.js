@@ -85,7 +85,7 @@ class Chart extends HTMLElement {
       return {
         label,
         stroke,
-        width: 1.5,
+        width: index === 0 ? 2.2 : 1.2,
         fill: index === 0 ? `${stroke}1f` : undefined,
         value: legend(spec.format),
       };

@@ -99,7 +99,6 @@ export function pager(label, back, forward) {
  * @property {[string, Param]} [key] The column that orders the rows, and the first cursor.
  *   Without it, the cursor is the number of rows to skip.
  * @property {QueryOptions} [options]
- * @property {(rows: Row[]) => View} [above] A graphic above the table.
  */
 
 /**
@@ -122,7 +121,7 @@ export function listPanel(title, list) {
       redraw();
     };
     const columns = typeof list.columns === "function" ? list.columns(rows) : list.columns;
-    return html`${list.above?.(rows)}${rows.length > 0 ? table(columns, rows) : empty("No rows.")}
+    return html`${rows.length > 0 ? table(columns, rows) : empty("No rows.")}
     ${pager(`Page ${trail.length + 1}`, trail.length > 0 ? back : null, all.length > PAGE_ROWS ? forward : null)}`;
   };
   return panel(title, source, body, { ...list, empty: trail.length > 0 ? undefined : list.empty });

@@ -41,6 +41,7 @@ fn cases_with_history(home: &str) -> Vec<Case> {
         ("cluster/replicas_past", json!([]), json!({"partition_id": 3, "leader": 1})),
         ("cluster/load", json!([]), json!({"node_id": 1})),
         ("cluster/events", json!(["1", "2", "election", "0"]), json!({"kind": "election"})),
+        ("cluster/timeline", json!(["1", "2"]), json!({"kind": "election", "events": 1})),
         ("jobs/pools", json!([]), json!({"pool": 0})),
         ("jobs/summary", json!(["0"]), json!({"queued": 60, "running": 0, "workers": 1})),
         ("jobs/list", json!(["0", NEWEST]), json!({"job_id": 1, "name": HOSTILE, "state": "succeeded"})),
