@@ -1,7 +1,7 @@
 # Each goal installs what it needs (scripts/setup.sh). CONTRIBUTING.md describes the test tiers.
 #
 #   make build       leave the release binary at target/release/dbos
-#   make demo        build, show the services on a three-node cluster, and stop it
+#   make demo        build, then run jobs through crashes and a rollback on a temporary cluster [ARGS=--keep]
 #   make example-workflows   run two durable-workflow applications, and kill them and a leader
 #   make install     install the binary, completions and man pages [PREFIX=/usr/local] [DESTDIR=]
 #   make uninstall   remove them [PREFIX=/usr/local]
@@ -81,7 +81,7 @@ build: rocksdb
 	  ln -sf "$(CARGO_TARGET_DIR)/release/dbos" target/release/dbos; }
 
 demo: build
-	@target/release/dbos demo
+	@target/release/dbos demo $(ARGS)
 
 example-workflows: build
 	@scripts/setup.sh check

@@ -133,11 +133,14 @@ pub enum Command {
     },
     /// Measure throughput and latency
     Bench(BenchArgs),
-    /// Run a demo: a temporary three-node cluster under load, SQL over its state, and a failover
+    /// Run a demo: jobs, files and queues on a temporary cluster, with crashes and a rollback
     Demo {
-        /// End with a JSON line: acked, found, lost, doubled, unknown, leader_killed, failover_ms
+        /// End with a JSON line: acked, found, lost, doubled, unknown, failover_ms and more
         #[arg(long)]
         json: bool,
+        /// Leave the cluster, its workers and the demo's service running
+        #[arg(long)]
+        keep: bool,
     },
     /// Print a completion script for a shell
     Completions {

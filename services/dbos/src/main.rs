@@ -83,7 +83,7 @@ fn run(command: Command) -> Result<()> {
         Command::Topic { command, common } => block_on(mq::topic::run(*command, &common)),
         Command::Msg { command, target } => block_on(msg::run(command, &target)),
         Command::Bench(args) => block_on(bench::run(args)),
-        Command::Demo { json } => block_on(demo::run(json)),
+        Command::Demo { json, keep } => block_on(demo::run(json, keep)),
     }
 }
 

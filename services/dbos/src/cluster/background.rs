@@ -51,6 +51,11 @@ pub fn of_node(spec: &ClusterSpec, node: u16) -> Daemon {
     daemon(spec, Some(node).filter(|node| *node != first_node(spec)))
 }
 
+/// Sends SIGKILL to the worker of a node. Returns false if it was not running.
+pub fn kill_worker(spec: &ClusterSpec, node: u16) -> Result<bool> {
+    of_node(spec, node).kill()
+}
+
 fn first_node(spec: &ClusterSpec) -> u16 {
     spec.ids().into_iter().min().unwrap_or(1)
 }

@@ -21,8 +21,10 @@ pub mod system;
 mod up;
 
 pub use args::{ClusterCommand, DownArgs, UpArgs};
+pub use background::kill_worker;
 pub use commands::{destroy, run};
 pub use home::{ClusterSpec, NEW_NODE, home};
 pub use lock::Lock;
 pub use process::{kill, start};
+pub use rollback::run as roll_back;
 pub use up::{up_locked, wait_ready};

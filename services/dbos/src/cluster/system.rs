@@ -40,7 +40,10 @@ pub async fn up(args: UpArgs) -> Result<()> {
     Ok(())
 }
 
-async fn start_services(spec: &ClusterSpec) -> Result<(Vec<Outcome>, Vec<background::Running>)> {
+/// Installs the services, and starts the background processes that are not running.
+pub async fn start_services(
+    spec: &ClusterSpec,
+) -> Result<(Vec<Outcome>, Vec<background::Running>)> {
     up::wait_serving(spec).await?;
     let progress = spinner("installing the services");
     let client = service::client(&spec.target()).await?;

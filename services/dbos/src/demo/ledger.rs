@@ -5,13 +5,13 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-/// Every operation has a number of its own; messages carry it as content, files as name.
+/// Orders by their numbers.
 #[derive(Default)]
 pub struct Ledger {
     acknowledged: BTreeSet<u64>,
     /// Sent, and the outcome never became known.
     unknown: BTreeSet<u64>,
-    /// How often each was found: rows, and messages received.
+    /// How often each was booked.
     found: BTreeMap<u64, u64>,
 }
 
@@ -75,7 +75,7 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} operations acknowledged, {} of them found, {} lost, {} doubled; {} of unknown outcome; {} found but never sent",
+            "{} acknowledged, {} found, {} lost, {} doubled ({} of unknown outcome, {} never sent)",
             self.acked, self.found, self.lost, self.doubled, self.unknown, self.foreign
         )
     }

@@ -1,92 +1,141 @@
-//! `dbos demo`: a cluster at work, SQL over its state, the death of a leader, and the count afterwards.
+//! `dbos demo`: a small application on a cluster of its own, which survives crashes and a mistake.
 //!
-//! Makes a cluster of its own and removes it at the end, in whichever way that comes but SIGKILL.
+//! This file is the script of the demo. The cluster is removed however the demo ends, except after
+//! SIGKILL or a successful run with `--keep`.
 
+mod audit;
+mod comparison;
+mod crashes;
 mod ledger;
-mod load;
+mod mistake;
 mod own;
+mod pipeline;
 mod questions;
+mod web_shop;
 
 use std::time::Duration;
 
-use dbos_client::{Client, Options};
+use dbos_client::Options;
 
-use crate::bench::of_cluster;
-use crate::cluster::UpArgs;
-use crate::cluster::{self, ClusterSpec};
-use crate::db;
-use crate::escape;
+use crate::cluster::{self, ClusterSpec, UpArgs};
 use crate::exit::{Failure, INTERRUPTED, Result};
 use crate::interrupts::Interrupts;
-use crate::output::spinner;
-use crate::service::failure;
-use ledger::Counts;
-use load::Load;
+use crate::{db, escape, service};
+use audit::Audit;
+use crashes::FAILOVER_MAX;
 use own::Own;
+use pipeline::{CASHIERS, ORDERS_PER_SHOP, Pipeline, Progress, SHOPS};
+use web_shop::WebShop;
 
-/// Work before, and again after, the death of the leader.
-const WORK: Duration = Duration::from_secs(8);
-const COMPARE: Duration = Duration::from_secs(3);
-/// For the partition of the leader that dies to work again: about a second, unless the machine stands still.
-const FAILOVER_MAX: Duration = Duration::from_secs(30);
+/// The exit code of a demo whose checks have failed.
+const CHECK_FAILED: u8 = 3;
+/// The crashes come when this many orders are booked.
+const BOOKED_BEFORE_CRASH: i64 = 800;
 
-pub async fn run(json: bool) -> Result<()> {
+pub async fn run(json: bool, keep: bool) -> Result<()> {
     let mut interrupts = Interrupts::listen()?;
-    let own = Own::new()?;
-    let shown = tokio::select! {
-        shown = show(&own.name) => shown,
+    let mut own = Own::new()?;
+    let outcome = tokio::select! {
+        outcome = show(&own.name) => outcome,
         () = interrupts.recv() => Err(Failure::interrupted()),
     };
-    let line = shown.as_ref().ok().map(|shown| shown.json());
-    let ended = shown
-        .and_then(judged)
+    let mut line = outcome.as_ref().ok().map(Outcome::json);
+    let ended = outcome
+        .and_then(|outcome| outcome.check())
         .map_err(|failure| match failure.code {
             INTERRUPTED => failure,
             _ => own.keep_logs(failure),
         });
-    if own.remove()? {
-        println!("cluster stopped and removed");
+    let is_kept = keep && ended.is_ok();
+    if is_kept {
+        print_kept(&own.keep()?);
+    } else if own.remove()? {
+        println!("\ncluster stopped and removed");
+        if ended.is_ok() {
+            println!("`dbos demo --keep` leaves it running, and `dbos up` starts one of your own.");
+        }
     }
-    if let (true, Some(line)) = (json, line) {
+    if let (true, Some(line)) = (json, &mut line) {
+        line["kept"] = is_kept.then_some(own.name.as_str()).into();
         println!("{line}");
     }
     ended
 }
 
-/// What came of it.
-struct Shown {
-    counts: Counts,
+struct Outcome {
+    audit: Audit,
     failover_ms: Option<u64>,
+    /// Rows that the rollback brought back; none if they differ from the deleted ones.
+    restored: Option<i64>,
 }
 
-impl Shown {
+impl Outcome {
     fn json(&self) -> serde_json::Value {
         let leader_killed = true;
-        self.counts.json(leader_killed, self.failover_ms)
+        let mut json = self.audit.orders.json(leader_killed, self.failover_ms);
+        json["worker_killed"] = true.into();
+        json["tasks"] = self.audit.tasks.into();
+        json["tasks_succeeded_once"] = self.audit.tasks_once.into();
+        json["files_intact"] = self.audit.files_intact.into();
+        json["restored"] = self.restored.into();
+        json
+    }
+
+    fn check(&self) -> Result<()> {
+        let orders = &self.audit.orders;
+        let problem = if self.failover_ms.is_none() {
+            format!("no failover within {FAILOVER_MAX:?}; orders: {orders}")
+        } else if !self.audit.is_clean() {
+            format!("the tables or files do not match what was acknowledged; orders: {orders}")
+        } else if self.restored.is_none() {
+            "the rollback did not restore the deleted rows".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(Failure::with_code(CHECK_FAILED, problem))
     }
 }
 
-fn judged(shown: Shown) -> Result<()> {
-    let Shown {
-        counts,
+async fn show(name: &str) -> Result<Outcome> {
+    println!("DBOS keeps jobs, files and messages in the tables of one replicated SQL database.");
+    heading("1. Start a cluster");
+    let spec = start_cluster(name).await?;
+
+    heading("2. Run an application");
+    let (pipeline, web_shop) = start_application(&spec).await?;
+
+    heading("3. Crash a database node and a worker");
+    let (node, failover_ms) = crashes::kill_leader(&spec, &pipeline, &web_shop).await?;
+    crashes::kill_worker(&spec, &pipeline).await?;
+    crashes::recover(&spec, node).await?;
+    let ledger = web_shop.close().await?;
+    pipeline.close_shops().await?;
+    let is_done = |now: &Progress| now.state == "succeeded" && now.cashiers == i64::from(CASHIERS);
+    let end = pipeline.wait_for("the job", is_done).await?;
+    println!("the job has succeeded: {end}");
+
+    heading("4. Check that nothing was lost or doubled");
+    let audit = Audit::take(&pipeline, ledger, end.tasks).await?;
+    audit.print();
+
+    heading("5. Ask the operating system, in SQL");
+    let sql = db::connect(&spec.urls()).await?;
+    questions::ask_all(&sql).await?;
+
+    heading("6. Undo a mistake");
+    let restored = mistake::make_and_undo(&spec, &sql).await?;
+
+    heading("7. Measure it beside PostgreSQL");
+    comparison::run(&spec).await;
+    Ok(Outcome {
+        audit,
         failover_ms,
-    } = shown;
-    let ok =
-        counts.lost == 0 && counts.doubled == 0 && counts.foreign == 0 && failover_ms.is_some();
-    match ok {
-        true => Ok(()),
-        false => Err(Failure::with_code(
-            3,
-            match failover_ms {
-                Some(_) => format!("the tables do not match the acknowledged operations: {counts}"),
-                None => format!("no failover within {FAILOVER_MAX:?}; {counts}"),
-            },
-        )),
-    }
+        restored,
+    })
 }
 
-async fn show(name: &str) -> Result<Shown> {
-    heading("1. Three nodes, four partitions, three replicas each, fsync before every reply");
+async fn start_cluster(name: &str) -> Result<ClusterSpec> {
+    println!("Three nodes hold four partitions, with three copies each. Commits are durable.");
     let up = UpArgs {
         name: name.into(),
         nodes: Some(3),
@@ -97,103 +146,46 @@ async fn show(name: &str) -> Result<Shown> {
     };
     let spec = cluster::up_locked(&up).await?.spec;
     for node in spec.ids() {
-        println!(
-            "node {node}: psql {}   (log {})",
-            spec.url(node),
-            escape::path(&spec.log_path(node))
-        );
+        let log = escape::path(&spec.log_path(node));
+        println!("node {node}: psql {}   (log {log})", spec.url(node));
     }
-    let sql = db::connect(&spec.urls()).await?;
-    questions::ask(&sql, &questions::CLUSTER).await?;
+    cluster::system::start_services(&spec).await?;
+    println!(
+        "the scheduler, the file system and the queues are installed; three workers are ready"
+    );
+    Ok(spec)
+}
 
-    heading("2. The services are SQL: tables and procedures");
+/// Returns when the application is in the middle of its work.
+async fn start_application(spec: &ClusterSpec) -> Result<(Pipeline, WebShop)> {
+    let shops = SHOPS.len();
+    println!("A job of shell scripts takes {ORDERS_PER_SHOP} orders from each of {shops} shops.");
+    println!("A supervised service with {CASHIERS} replicas books them.\n");
+    println!("  task write-SHOP  ->  file /orders/SHOP.csv  ->  task send-SHOP  ->  queue orders");
+    println!("  queue orders     ->  service cashier        ->  table shop.sale");
+    println!("  table shop.sale  ->  task report            ->  file /reports/total.json\n");
+    println!("Meanwhile this program sends orders of its own, and notes which are acknowledged.");
     let options = Options {
-        connections: 4,
         application_name: "dbos-demo".into(),
+        deadline: FAILOVER_MAX + Duration::from_secs(10),
         ..Options::default()
     };
-    let target = spec.urls().join(",").parse().map_err(failure)?;
-    let client = Client::connect_with(&target, options)
-        .await
-        .map_err(failure)?;
-    scheduler::install(&client).await.map_err(failure)?;
-    ipc::install(&client).await.map_err(failure)?;
-    dbfs::install(&client).await.map_err(failure)?;
-
-    heading("3. Scheduling, messages and files at work");
-    let load = Load::start(client.clone()).await?;
-    load.watch(WORK).await;
-
-    heading("4. Every question about the operating system is a query");
-    for question in &questions::STATE {
-        questions::ask(&sql, question).await?;
-    }
-
-    let (failover_ms, victim) = kill_a_leader(&spec, &load).await?;
-    load.watch(WORK).await;
-    cluster::start(&spec, victim)?;
-    cluster::wait_ready(&spec, &[victim]).await?;
-    println!("node {victim} is back and catches up from its own disk and its peers' logs");
-
-    heading("6. Acknowledged operations, checked against the tables");
-    let counts = load.stop_and_count(&client).await?;
-    println!("{counts}");
-    compare(&spec).await?;
-    Ok(Shown {
-        counts,
-        failover_ms,
-    })
+    let client = service::client_with(&spec.target(), options).await?;
+    let pipeline = Pipeline::start(spec, client.clone()).await?;
+    let web_shop = WebShop::open(client).await?;
+    let is_busy = |now: &Progress| now.booked >= BOOKED_BEFORE_CRASH && now.succeeded > 0;
+    let progress = pipeline.wait_for("the first sales", is_busy).await?;
+    println!("job {} is running: {progress}", pipeline.job_id);
+    Ok((pipeline, web_shop))
 }
 
-async fn kill_a_leader(spec: &ClusterSpec, load: &Load) -> Result<(Option<u64>, u16)> {
-    let partition = 0;
-    let leader = load
-        .leader(partition)
-        .ok_or_else(|| Failure::new("partition 0 has no leader"))?;
-    heading(&format!(
-        "5. kill -9 of node {leader}, the leader of partition {partition}, under load"
-    ));
-    load.leader_dies(partition);
-    cluster::kill(spec, leader)?;
-    let failover_ms = load.first_success_after_death(FAILOVER_MAX).await;
-    match failover_ms {
-        Some(ms) => println!("partition {partition} works again {ms} ms after the kill"),
-        None => println!("partition {partition} did not work again within {FAILOVER_MAX:?}"),
-    }
-    Ok((failover_ms, leader))
-}
-
-/// The same scheduling calls on a private PostgreSQL, if one is installed.
-async fn compare(spec: &ClusterSpec) -> Result<()> {
-    heading("7. The same scheduling procedure on this cluster and on PostgreSQL");
-    if dbos_client::local_postgres::find_bin().is_err() {
-        println!("skipped: PostgreSQL is not installed (apt-get install postgresql)");
-        return Ok(());
-    }
-    let options = bench::Options {
-        kind: bench::Kind::Sched(bench::sched::Spec::new(bench::sched::Policy::Fifo)),
-        connections: 4,
-        in_flight: Some(64),
-        rate: None,
-        duration: COMPARE,
-    };
-    for target in [Ok(of_cluster(spec)), bench::Target::local_postgres()] {
-        let progress = spinner("measuring");
-        let show = |line: String| progress.set_message(line);
-        let report = match target {
-            Ok(target) => bench::run(&target, &options, &show).await,
-            Err(error) => Err(error),
-        };
-        progress.finish_and_clear();
-        match report {
-            Ok(report) => println!("{report}"),
-            Err(error) => println!("not measured: {error:#}"),
-        }
-    }
-    println!(
-        "(the cluster writes three copies and runs three processes on this machine; PostgreSQL writes one)"
-    );
-    Ok(())
+fn print_kept(spec: &ClusterSpec) {
+    let (name, flag) = (&spec.name, spec.name_flag());
+    heading(&format!("The cluster {name} keeps running"));
+    println!("Connect:\n  dbos sql{flag}\n  psql {}", spec.first_url());
+    println!("\nSend an order, which the service will book:");
+    println!("  dbos queue send{flag} orders 1,home,250");
+    println!("\nStop it and delete its data:\n  dbos cluster destroy{flag} --yes");
 }
 
 fn heading(text: &str) {

@@ -3,9 +3,11 @@
 use crate::cluster::{self, ClusterSpec, Lock};
 use crate::exit::{Failure, Result};
 
-/// A name for the demo's cluster, and its lock as long as the demo runs. Dropping it removes the cluster.
+/// A name for the demo's cluster, and its lock as long as the demo runs. Dropping it removes the
+/// cluster, unless that is kept.
 pub struct Own {
     pub name: String,
+    is_kept: bool,
     _lock: Lock,
 }
 
@@ -31,7 +33,11 @@ impl Own {
                 Ok(None) if free => {}
                 _ => continue,
             }
-            return Ok(Self { name, _lock: lock });
+            return Ok(Self {
+                name,
+                is_kept: false,
+                _lock: lock,
+            });
         }
     }
 
@@ -42,6 +48,15 @@ impl Own {
             // It did not come up, and the failure says where its logs are.
             _ => failure,
         }
+    }
+
+    /// Makes it an ordinary cluster, which neither this demo nor a later one removes.
+    pub fn keep(&mut self) -> Result<ClusterSpec> {
+        let mut spec = ClusterSpec::existing(&self.name)?;
+        spec.demo = false;
+        spec.save_description()?;
+        self.is_kept = true;
+        Ok(spec)
     }
 
     /// False if there is nothing to remove.
@@ -57,6 +72,8 @@ impl Own {
 impl Drop for Own {
     fn drop(&mut self) {
         // The demo's output may have ended in the middle of it.
-        let _ = self.remove();
+        if !self.is_kept {
+            let _ = self.remove();
+        }
     }
 }

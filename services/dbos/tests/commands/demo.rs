@@ -1,21 +1,63 @@
-//! The demo, to its end.
+//! The demo, to its end. `home.rs` tests how it ends early.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use testkit::Home;
+
+use crate::home::demo;
+
+/// The only row of a query on the cluster `demo`.
+fn row(home: &Home, sql: &str) -> Value {
+    let output = home.dbos(&["sql", "--name", "demo", "--json", "-c", sql]);
+    serde_json::from_str(&output).unwrap()
+}
+
+/// Runs the demo, checks its report, and returns that.
+fn run(home: &Home, flags: &[&str]) -> (Value, String) {
+    let shown = home.dbos(&[&["demo", "--json"], flags].concat());
+    assert!(!shown.contains("not measured"), "{shown}");
+    let report: Value = serde_json::from_str(shown.lines().last().unwrap()).unwrap();
+    let number = |name: &str| report[name].as_u64().expect(name);
+    assert!(number("acked") > 4000, "{report}");
+    assert_eq!(number("found"), number("acked"), "{report}");
+    assert_eq!([number("lost"), number("doubled")], [0, 0], "{report}");
+    let booked = number("found")..=number("found") + number("unknown");
+    assert!(booked.contains(&number("restored")), "{report}");
+    assert!(number("failover_ms") > 0, "{report}");
+    assert_eq!(report["leader_killed"], true, "{report}");
+    let intact = ["tasks", "tasks_succeeded_once", "files_intact"].map(number);
+    assert_eq!(intact, [9, 9, 5], "{report}");
+    assert!(shown.contains("worker_lost"), "{shown}");
+    (report, shown)
+}
 
 #[test]
 fn the_demo_finds_what_was_acknowledged_once() {
     let home = Home::new();
-    let shown = home.dbos(&["demo", "--json"]);
-    assert!(!shown.contains("not measured"), "{shown}");
-    let told: Value = serde_json::from_str(shown.lines().last().unwrap()).unwrap();
-    let number = |name: &str| told[name].as_u64().expect(name);
-    assert!(number("acked") > 0, "{told}");
-    assert_eq!(number("found"), number("acked"), "{told}");
-    assert_eq!([number("lost"), number("doubled")], [0, 0], "{told}");
-    assert!(number("unknown") <= number("acked"), "{told}");
-    assert!(number("failover_ms") > 0, "{told}");
-    assert_eq!(told["leader_killed"], true, "{told}");
+    let (report, shown) = run(&home, &[]);
+    assert_eq!(report["kept"], Value::Null);
     let left = std::fs::read_dir(home.path()).unwrap().count();
     assert_eq!(left, 0, "{shown}");
+}
+
+#[test]
+fn a_kept_demo_goes_on_working_and_survives_the_next_demo() {
+    let home = Home::new();
+    let (report, shown) = run(&home, &["--keep"]);
+    assert_eq!(report["kept"], "demo");
+    assert!(shown.contains("dbos cluster destroy --name demo --yes"));
+
+    let (next, output) = demo(&home);
+    drop(output);
+    assert_eq!(next.wait_with_output().unwrap().status.code(), Some(141));
+    assert_eq!(home.list().0, ["demo"]);
+
+    for order in ["not an order", "1,home,250"] {
+        home.dbos(&["queue", "send", "--name", "demo", "orders", order]);
+    }
+    let state = "SELECT (SELECT count(*) FROM dbos.nodes WHERE alive) AS nodes,
+        (SELECT count(*) FROM sched.worker_list WHERE state = 'ready') AS workers,
+        (SELECT dead FROM mq.queues) AS dead,
+        (SELECT sum(cents)::int8 FROM shop.sale WHERE shop = 'home') AS cents";
+    let expected = json!({"nodes": 3, "workers": 3, "dead": 1, "cents": 250});
+    testkit::wait_until("the order is booked", || row(&home, state) == expected);
 }

@@ -236,7 +236,7 @@ fn a_cluster_that_was_never_finished_can_be_removed() {
 }
 
 /// A demo that has its cluster: the process, and the rest of its output.
-fn demo(home: &Home) -> (Child, impl BufRead) {
+pub fn demo(home: &Home) -> (Child, impl BufRead) {
     let mut command = home.command(&["demo"]);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut demo = command.spawn().unwrap();

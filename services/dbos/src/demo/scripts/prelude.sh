@@ -1,0 +1,2 @@
+set -eu
+dbos() { "$BINARY" "$@" --name "$CLUSTER"; }
