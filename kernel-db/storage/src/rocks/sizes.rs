@@ -27,8 +27,12 @@ const PROBE_BYTES_MAX: u64 = 128 << 10;
 const PROBE_DELETED_MAX: u64 = 256;
 /// RocksDB's estimate of a range is good enough from this size on.
 const ESTIMATE_BYTES_MIN: u64 = 64 << 10;
-/// What a sorted file holds for a value in a blob file, about.
-const BLOB_REFERENCE_BYTES: u64 = 24;
+/// What a sorted file holds for each record besides its key and value, and instead of a value that
+/// is in a blob file.
+const RECORD_OVERHEAD: u64 = 11;
+const BLOB_REFERENCE_BYTES: u64 = 8;
+/// RocksDB's estimate of a range may be too low by a block.
+const BLOCK_BYTES: u64 = 4096;
 
 /// The net change of each table's size in bytes, by storage id.
 pub(crate) type Growth = BTreeMap<u32, i64>;
@@ -42,12 +46,24 @@ struct Probe {
     bytes: u64,
     /// The part of `bytes` in values that are large enough for blob files.
     blob_bytes: u64,
+    /// What the rows take in a sorted file, with keys that share their prefixes.
+    sorted_bytes: u64,
     /// The range has no other rows.
     is_complete: bool,
 }
 
+/// The bytes of a key range in RocksDB.
+struct Extent {
+    bytes: u64,
+    /// In addition to `bytes`. It errs on the high side.
+    blob_bytes: u64,
+    /// All rows were read. Only then do the bytes include the memtable.
+    is_exact: bool,
+}
+
 impl RocksState {
     /// The estimated bytes of the rows and index entries under each storage id. It may block.
+    /// `tables` should be all tables, because they share out the blob files.
     pub fn table_bytes(&self, tables: &[u32]) -> Vec<u64> {
         let recent = self.read_recent().growth().clone();
         let mut unflushed = Growth::new();
@@ -58,16 +74,23 @@ impl RocksState {
         let estimate = |table: &u32| {
             let (first, end) = (table.to_be_bytes(), table.saturating_add(1).to_be_bytes());
             let first_index = [&first[..], &1u16.to_be_bytes()].concat();
-            let (rows, rows_are_exact) = self.range_bytes(&first, &first_index, blobs);
-            let (indexes, indexes_are_exact) = self.range_bytes(&first_index, &end, 0);
+            let rows = self.extent(&first, &first_index, blobs > 0);
+            let indexes = self.extent(&first_index, &end, false);
             let growth = |of: &Growth| of.get(table).copied().unwrap_or(0);
-            let in_memory = match rows_are_exact && indexes_are_exact {
+            let in_memory = match rows.is_exact && indexes.is_exact {
                 true => growth(&recent),
                 false => growth(&recent) + growth(&unflushed),
             };
-            (rows + indexes).saturating_add_signed(in_memory)
+            (rows.bytes + indexes.bytes, rows.blob_bytes, in_memory)
         };
-        tables.iter().map(estimate).collect()
+        let estimates: Vec<_> = tables.iter().map(estimate).collect();
+        // Together the tables have no more bytes in blobs than the blob files hold.
+        let claimed: f64 = estimates.iter().map(|(_, blobs, _)| *blobs as f64).sum();
+        let scale = (blobs as f64 / claimed.max(1.0)).min(1.0);
+        let total = |(bytes, blobs, in_memory): (u64, u64, i64)| {
+            (bytes + (blobs as f64 * scale) as u64).saturating_add_signed(in_memory)
+        };
+        estimates.into_iter().map(total).collect()
     }
 
     /// The estimated bytes of the whole store, with old versions and stored responses.
@@ -84,22 +107,26 @@ impl RocksState {
         spills
     }
 
-    /// The bytes of a key range in RocksDB, and whether all its rows were read. Only then do they
-    /// include the memtable.
-    fn range_bytes(&self, from: &[u8], to: &[u8], blob_bytes_max: u64) -> (u64, bool) {
+    fn extent(&self, from: &[u8], to: &[u8], may_have_blobs: bool) -> Extent {
         let (start, end) = (current_key(from), current_key(to));
         let sizes = self.db.get_approximate_sizes(&[Range::new(&start, &end)]);
         let sorted = sizes.first().copied().unwrap_or(0);
-        if sorted >= ESTIMATE_BYTES_MIN && blob_bytes_max == 0 {
-            return (sorted, false);
+        let probe = match sorted < ESTIMATE_BYTES_MIN || may_have_blobs {
+            true => self.probe(from, to),
+            false => Probe::default(),
+        };
+        let (bytes, blob_bytes) = match probe.is_complete {
+            true => (probe.bytes, 0),
+            false => (
+                sorted.max(probe.sorted_bytes),
+                (sorted + BLOCK_BYTES).saturating_mul(probe.blob_bytes) / probe.sorted_bytes.max(1),
+            ),
+        };
+        Extent {
+            bytes,
+            blob_bytes,
+            is_exact: probe.is_complete,
         }
-        let probe = self.probe(from, to);
-        if probe.is_complete {
-            return (probe.bytes, true);
-        }
-        let probed_sorted = (probe.bytes - probe.blob_bytes).max(1);
-        let blobs = (sorted.max(probed_sorted)).saturating_mul(probe.blob_bytes) / probed_sorted;
-        ((sorted + blobs.min(blob_bytes_max)).max(probe.bytes), false)
     }
 
     fn probe(&self, from: &[u8], to: &[u8]) -> Probe {
@@ -107,16 +134,22 @@ impl RocksState {
         options.set_max_skippable_internal_keys(PROBE_DELETED_MAX);
         let mut rows = self.db.raw_iterator_opt(options);
         rows.seek_to_first();
-        let mut probe = Probe::default();
+        let (mut probe, mut previous) = (Probe::default(), current_key(from));
         for _ in 0..PROBE_ROWS_MAX {
             let Some((key, value)) = rows.item() else {
                 probe.is_complete = rows.status().is_ok();
                 break;
             };
             probe.bytes += (key.len() + value.len()) as u64;
+            let shared = previous.iter().zip(key).take_while(|(a, b)| a == b).count();
+            probe.sorted_bytes += RECORD_OVERHEAD + (key.len() - shared) as u64;
             if value.len() as u64 >= BLOB_BYTES_MIN {
-                probe.blob_bytes += value.len() as u64 - BLOB_REFERENCE_BYTES;
+                probe.blob_bytes += value.len() as u64;
+                probe.sorted_bytes += BLOB_REFERENCE_BYTES;
+            } else {
+                probe.sorted_bytes += value.len() as u64;
             }
+            key.clone_into(&mut previous);
             if probe.bytes >= PROBE_BYTES_MAX {
                 break;
             }

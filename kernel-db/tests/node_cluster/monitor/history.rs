@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, eventually, query};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_failover_is_one_event_and_the_dead_nodes_samples_stay() {
-    let mut cluster = Cluster::start(3, 1, 3, Durability::Memory);
+    let mut cluster = Cluster::steady(3, 1, 3, Durability::Memory);
     let (second, third) = (observer(&cluster, 2).await, observer(&cluster, 3).await);
     let client = cluster.connect(1).await;
     for _ in 0..7 {

@@ -7,6 +7,8 @@ use crate::escape;
 const GAP: &str = "  ";
 /// A column of text is not narrowed below this width.
 const COLUMN_MIN: usize = 16;
+/// The rows that an inventory gets for each row of another table.
+const INVENTORY_SHARE: usize = 4;
 
 #[derive(Clone, Copy)]
 pub struct Size {
@@ -52,6 +54,9 @@ impl Line {
 pub struct Table {
     pub columns: Vec<(&'static str, Align)>,
     pub rows: Vec<(Style, Vec<String>)>,
+    /// Its last row matters as much as its first. It gets more of a small window, and says how
+    /// many rows are hidden.
+    pub is_inventory: bool,
 }
 
 pub struct Page {
@@ -64,9 +69,8 @@ pub fn fit(page: &Page, size: Size) -> Vec<Line> {
     let tables: Vec<&Table> = page.tables.iter().filter(|t| !t.rows.is_empty()).collect();
     // Each table has an empty line and its headings above its rows.
     let room = size.rows.saturating_sub(page.head.len() + 2 * tables.len());
-    let wanted: Vec<usize> = tables.iter().map(|table| table.rows.len()).collect();
     let mut lines = page.head.clone();
-    for (table, rows) in tables.iter().zip(share(room, &wanted)) {
+    for (table, rows) in tables.iter().zip(share(room, &tables)) {
         lines.push(Line::new(Style::Plain, ""));
         lines.extend(table.lines(rows, size.columns));
     }
@@ -78,12 +82,16 @@ pub fn fit(page: &Page, size: Size) -> Vec<Line> {
 }
 
 /// Deals out `room` one row at a time. Every table gets at least one.
-fn share(room: usize, wanted: &[usize]) -> Vec<usize> {
-    let mut given = vec![1; wanted.len()];
-    for _ in wanted.len()..room {
-        let unfilled = (0..wanted.len()).filter(|table| given[*table] < wanted[*table]);
-        match unfilled.min_by_key(|table| given[*table]) {
-            Some(table) => given[table] += 1,
+fn share(room: usize, tables: &[&Table]) -> Vec<usize> {
+    let mut given = vec![1; tables.len()];
+    for _ in tables.len()..room {
+        let unfilled = (0..tables.len()).filter(|index| given[*index] < tables[*index].rows.len());
+        let cost = |index: &usize| match tables[*index].is_inventory {
+            true => given[*index],
+            false => given[*index] * INVENTORY_SHARE,
+        };
+        match unfilled.min_by_key(cost) {
+            Some(index) => given[index] += 1,
             None => break,
         }
     }
@@ -112,7 +120,11 @@ impl Table {
             let cells = cells.map(|((cell, width), (_, align))| padded(cell, *width, *align));
             Line::new(*style, cells.collect::<Vec<_>>().join(GAP).trim_end())
         };
-        grid.iter().map(line).collect()
+        let mut lines: Vec<Line> = grid.iter().map(line).collect();
+        if self.is_inventory && rows < self.rows.len() {
+            lines[0].text += &format!("{GAP}({rows} of {})", self.rows.len());
+        }
+        lines
     }
 }
 
@@ -149,6 +161,7 @@ mod tests {
     #[test]
     fn hostile_text_is_escaped_and_fits_every_window() {
         let table = |rows: usize| Table {
+            is_inventory: false,
             columns: vec![("KEY", Align::Left), ("CALLS", Align::Right)],
             rows: vec![(Style::Plain, vec!["\x1b[2J\n\t日本".repeat(20), "7".into()]); rows],
         };

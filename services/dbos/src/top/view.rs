@@ -72,8 +72,8 @@ pub fn page(overview: &Overview, help: &str) -> Page {
     head.extend((overview.errors.iter()).map(|(part, error)| alert(format!("{part}: {error}"))));
     let procedures = overview.rows("procedures");
     let tables = vec![
-        table(NODES, nodes),
-        table(PARTITIONS, partitions),
+        inventory(NODES, nodes),
+        inventory(PARTITIONS, partitions),
         table(
             PROCEDURES,
             &procedures[..procedures.len().min(PROCEDURES_MAX)],
@@ -99,6 +99,14 @@ fn table(columns: &[Column], rows: &[Value]) -> Table {
     Table {
         columns: columns.iter().map(|column| (column.0, column.1)).collect(),
         rows: rows.iter().map(row).collect(),
+        is_inventory: false,
+    }
+}
+
+fn inventory(columns: &[Column], rows: &[Value]) -> Table {
+    Table {
+        is_inventory: true,
+        ..table(columns, rows)
     }
 }
 
