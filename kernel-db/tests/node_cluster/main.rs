@@ -18,6 +18,7 @@ mod large_writes;
 mod life;
 mod locks;
 mod members;
+mod monitor;
 mod notify;
 mod numbers;
 mod past;
