@@ -4,7 +4,7 @@ use kernel_db::node::Durability;
 use testkit::raw::{self, kinds, rows, sqlstate};
 use tokio_postgres::Client;
 
-use crate::cluster::{Cluster, query, stamp, state};
+use crate::cluster::{Cluster, eventually, query, stamp, state};
 
 const SUM: &str = "SELECT sum(v) FROM t";
 
@@ -187,4 +187,19 @@ async fn writes_and_what_has_no_past_are_refused() {
     set(&client, "").await;
     assert_eq!(query(&client, SUM).await, "1055");
     assert_eq!(query(&client, "SELECT nextval('s')").await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_history_tables_are_filtered_by_the_time_of_the_session() {
+    let (_cluster, client, _) = cluster().await;
+    for table in ["events", "samples", "replica_samples"] {
+        let any = format!("SELECT count(*) > 0 FROM dbos.{table}");
+        let any_by_now = format!("{any} WHERE at <= now()");
+        set(&client, "2020-01-01").await;
+        eventually(&client, &any, |found| found == "t").await;
+        assert_eq!(query(&client, &any_by_now).await, "f", "{table}");
+        set(&client, "-0s").await;
+        assert_eq!(query(&client, &any_by_now).await, "t", "{table}");
+    }
+    assert_eq!(state(&client, "TABLE dbos.procedures").await, "0A000");
 }

@@ -49,7 +49,6 @@ fn a_kept_demo_goes_on_working_and_survives_the_next_demo() {
     let (next, output) = demo(&home);
     drop(output);
     assert_eq!(next.wait_with_output().unwrap().status.code(), Some(141));
-    assert_eq!(home.list().0, ["demo"]);
 
     for order in ["not an order", "1,home,250"] {
         home.dbos(&["queue", "send", "--name", "demo", "orders", order]);

@@ -236,7 +236,7 @@ fn a_cluster_that_was_never_finished_can_be_removed() {
 }
 
 /// A demo that has its cluster: the process, and the rest of its output.
-pub fn demo(home: &Home) -> (Child, impl BufRead) {
+pub fn demo(home: &testkit::Home) -> (Child, impl BufRead) {
     let mut command = home.command(&["demo"]);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut demo = command.spawn().unwrap();
@@ -262,20 +262,20 @@ fn a_demo_removes_its_own_cluster_and_no_other() {
     };
 
     // As `dbos demo | head`.
-    let (running, output) = demo(&home);
+    let (running, output) = demo(&home.0);
     drop(output);
     let ended = running.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(141), "{ended:?}");
     only_mine();
 
-    let (running, _output) = demo(&home);
+    let (running, _output) = demo(&home.0);
     kill_process(Pid::from_child(&running), Signal::TERM).unwrap();
     let ended = running.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(130), "{ended:?}");
     only_mine();
 
     // One that fails keeps the logs, and says where.
-    let (running, _output) = demo(&home);
+    let (running, _output) = demo(&home.0);
     for node in ["1", "2", "3"] {
         home.dbos(&["cluster", "kill", node, "--name", "demo-2"]);
     }

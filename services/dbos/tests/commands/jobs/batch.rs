@@ -216,3 +216,15 @@ fn a_trace_is_replayed_through_the_policy() {
     );
     assert_eq!(site.rows("sql -c 'TABLE sched.pool'").len(), 0);
 }
+
+#[test]
+fn a_session_in_the_past_sees_why_a_cancelled_job_waited() {
+    let site = Site::new(1);
+    let job = site.submit("-- true");
+    let then = site.rows("sql -c 'SELECT stamp FROM dbos.clock'")[0]["stamp"].clone();
+    site.ok(&format!("job cancel {job}"));
+    let why = format!("SELECT reason FROM sched.why(0, {job})");
+    assert_eq!(site.rows(&format!("sql -c '{why}'")).len(), 0);
+    let reasons = site.rows(&format!("sql -c 'SET dbos.as_of = {then}; {why}'"));
+    assert_eq!(reasons, [json!({"reason": "no_worker"})]);
+}
