@@ -60,7 +60,7 @@ stage() {
   "$binary" man "$share/man/man1"
   cp "$share/man/man1/dbos.1" "$share/man/man1/dbosctl.1"
   # The pages keep their relative paths, so the links between them work.
-  (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' \)) |
+  (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' -o -name '*.png' \)) |
     while IFS= read -r page; do install -D -m 644 "$source/$page" "$share/doc/dbos/$page"; done
 }
 

@@ -156,7 +156,7 @@ pub enum Command {
         /// End with a JSON line: acked, found, lost, doubled, unknown, failover_ms and more
         #[arg(long)]
         json: bool,
-        /// Leave the cluster, its workers and the demo's service running
+        /// Leave the cluster, its workers, the demo's service and the dashboard running
         #[arg(long)]
         keep: bool,
     },

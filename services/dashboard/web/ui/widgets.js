@@ -169,13 +169,24 @@ export function empty(text, ...commands) {
 }
 
 /**
+ * Shows the commands between backticks in a hint as code.
+ * @param {string} text
+ * @returns {View[]}
+ */
+function withCode(text) {
+  return text
+    .split(/`([^`]*)`/)
+    .map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+}
+
+/**
  * @param {Failure} error
  * @returns {View}
  */
 export function failure({ message, code: state, detail, hint }) {
   return html`<div class="failure" role="alert">
     <strong>${message}</strong> ${state ? html`<code>${state}</code>` : nothing}
-    ${[detail, hint].filter(Boolean).map((line) => html`<p>${line}</p>`)}
+    ${[detail, hint].filter(Boolean).map((line) => html`<p>${withCode(String(line))}</p>`)}
   </div>`;
 }
 

@@ -47,8 +47,11 @@ pub async fn run(json: bool, keep: bool) -> Result<()> {
             _ => own.keep_logs(failure),
         });
     let is_kept = keep && ended.is_ok();
+    let mut dashboard = None;
     if is_kept {
-        print_kept(&own.keep()?);
+        let spec = own.keep()?;
+        dashboard = cluster::dashboard::url(&spec);
+        print_kept(&spec, dashboard.as_deref());
     } else if own.remove()? {
         println!("\ncluster stopped and removed");
         if ended.is_ok() {
@@ -57,6 +60,7 @@ pub async fn run(json: bool, keep: bool) -> Result<()> {
     }
     if let (true, Some(line)) = (json, &mut line) {
         line["kept"] = is_kept.then_some(own.name.as_str()).into();
+        line["dashboard"] = dashboard.into();
         println!("{line}");
     }
     ended
@@ -153,6 +157,10 @@ async fn start_cluster(name: &str) -> Result<ClusterSpec> {
     println!(
         "the scheduler, the file system and the queues are installed; three workers are ready"
     );
+    match cluster::dashboard::ensure_running(&spec).await {
+        Ok(url) => println!("watch it in the dashboard: {url}"),
+        Err(failure) => failure.print(),
+    }
     Ok(spec)
 }
 
@@ -179,9 +187,12 @@ async fn start_application(spec: &ClusterSpec) -> Result<(Pipeline, WebShop)> {
     Ok((pipeline, web_shop))
 }
 
-fn print_kept(spec: &ClusterSpec) {
+fn print_kept(spec: &ClusterSpec, dashboard: Option<&str>) {
     let (name, flag) = (&spec.name, spec.name_flag());
     heading(&format!("The cluster {name} keeps running"));
+    if let Some(url) = dashboard {
+        println!("Open the dashboard:\n  {url}\n");
+    }
     println!("Connect:\n  dbos sql{flag}\n  psql {}", spec.first_url());
     println!("\nSend an order, which the service will book:");
     println!("  dbos queue send{flag} orders 1,home,250");

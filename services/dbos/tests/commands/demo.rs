@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use testkit::Home;
 
+use crate::dashboard::Dashboard;
 use crate::home::demo;
 
 /// The only row of a query on the cluster `demo`.
@@ -45,6 +46,9 @@ fn a_kept_demo_goes_on_working_and_survives_the_next_demo() {
     let (report, shown) = run(&home, &["--keep"]);
     assert_eq!(report["kept"], "demo");
     assert!(shown.contains("dbos cluster destroy --name demo --yes"));
+    let dashboard = Dashboard::of(&report.to_string(), "dashboard");
+    assert!(shown.contains(&dashboard.url));
+    assert_eq!(dashboard.panel("cluster/nodes", json!({})).len(), 3);
 
     let (next, output) = demo(&home);
     drop(output);

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use testkit::Home;
 
-use http::Dashboard;
+pub use http::Dashboard;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 /// Markup, SQL and a shell command in one valid name.
