@@ -60,7 +60,7 @@ async function measurePages(page) {
 
 async function rate() {
   const flags = ["bench", "sched", "--in-flight", "64", "--duration", "8s", "--json"];
-  return JSON.parse((await promisify(execFile)(program, flags)).stdout).per_second;
+  return JSON.parse((await promisify(execFile)(program, flags)).stdout).throughput_per_s;
 }
 
 async function measureCost(page) {
