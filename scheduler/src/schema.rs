@@ -26,11 +26,7 @@ pub const FILES: [SqlFile; 7] = [
 pub const SERVICE: Service = Service {
     name: "scheduler",
     tables: &["worker", "task", "sched.pool", "sched.job"],
-    migrations: &[
-        FILES[1],
-        sql!("0002_jobs.sql"),
-        sql!("0003_recent_attempts.sql"),
-    ],
+    migrations: &[FILES[1], sql!("0002_jobs.sql"), sql!("0003_listings.sql")],
     procedures: &[
         FILES[0],
         FILES[2],

@@ -13,6 +13,7 @@ const PAGES = [
   "activity",
   "jobs",
   "jobs?state=failed",
+  "jobs?name=absent",
   "job?id=500000",
   "workers",
   "services",

@@ -76,8 +76,9 @@ function summary([row]) {
 function jobList() {
   const filters = [param("state"), param("user"), param("name")];
   const isFiltered = filters.some(Boolean);
+  const hasIndex = param("state") !== null && param("state") !== "succeeded";
   return listPanel("Jobs", {
-    query: isFiltered ? "jobs/search" : "jobs/list",
+    query: hasIndex ? "jobs/by_state" : isFiltered ? "jobs/search" : "jobs/list",
     key: ["job_id", NEWEST],
     options: { pace: isFiltered ? "scan" : "bounded" },
     params: (before) => [pool(), before, ...(isFiltered ? filters : [])],

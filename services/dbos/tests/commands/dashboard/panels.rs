@@ -46,6 +46,7 @@ fn cases_with_history(home: &str) -> Vec<Case> {
         ("jobs/summary", json!(["0"]), json!({"queued": 60, "running": 0, "workers": 1})),
         ("jobs/list", json!(["0", NEWEST]), json!({"job_id": 1, "name": HOSTILE, "state": "succeeded"})),
         ("jobs/search", json!(["0", NEWEST, "succeeded", HOSTILE, HOSTILE]), json!({"job_id": 1})),
+        ("jobs/by_state", json!(["0", NEWEST, "failed", null, "port"]), json!({"job_id": 2})),
         ("jobs/queue", json!(["0", "0"]), json!({"job_id": 3, "tasks": 60, "hold": "unfit"})),
         ("jobs/show", json!(["0", "2"]), json!({"kind": "graph", "failed": 1, "aborted": 1})),
         ("jobs/why", json!(["0", "3"]), json!({"tasks": 60, "reason": "no_worker"})),
