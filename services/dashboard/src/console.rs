@@ -31,8 +31,7 @@ pub struct Request {
 }
 
 pub async fn run(database: &Database, request: Request, limits: Limits) -> Result<Table> {
-    let first_word = request.sql.split_whitespace().next().unwrap_or("");
-    if first_word.eq_ignore_ascii_case("copy") {
+    if first_word(&request.sql).eq_ignore_ascii_case("copy") {
         let error = Error::refused("the console does not support COPY");
         return Err(error.hint("download a query's result as CSV, or use \\copy in psql"));
     }
@@ -44,11 +43,30 @@ pub async fn run(database: &Database, request: Request, limits: Limits) -> Resul
         read(client, request.clone(), limits).boxed()
     });
     result.await.map_err(|error| match error.code() {
-        Some("25006") if request.scope.at.is_none() => {
+        // 25001 is how a read-only connection refuses CREATE DATABASE.
+        Some("25006" | "25001") if request.scope.at.is_none() => {
             error.hint("the console is read-only until you switch on \"Allow writes\"")
         }
         _ => error,
     })
+}
+
+/// The first word after any comments.
+fn first_word(mut sql: &str) -> &str {
+    loop {
+        sql = sql.trim_start();
+        let end = match sql.get(..2) {
+            Some("--") => "\n",
+            Some("/*") => "*/",
+            _ => {
+                return sql
+                    .split(|c: char| !c.is_alphanumeric())
+                    .next()
+                    .unwrap_or("");
+            }
+        };
+        sql = sql.split_once(end).map_or("", |(_, rest)| rest);
+    }
 }
 
 async fn read(client: &Client, request: Request, limits: Limits) -> Result<Table> {
@@ -61,7 +79,6 @@ async fn read(client: &Client, request: Request, limits: Limits) -> Result<Table
     };
     let mut table = table::query(client, &page, &request.params, limits).await?;
     table.columns = table::columns(&statement);
-    table.count = None;
     Ok(table)
 }
 
@@ -120,10 +137,11 @@ async fn as_typed(
         return Ok(table);
     }
     let mut messages = std::pin::pin!(client.simple_query_raw(&request.sql).await?);
-    let (mut table, mut skipped) = (Table::default(), 0);
+    let (mut table, mut skipped, mut affected, mut has_columns) = (Table::default(), 0, 0, false);
     while let Some(message) = messages.try_next().await? {
         match message {
             SimpleQueryMessage::RowDescription(columns) => {
+                has_columns = true;
                 let untyped = columns.iter().map(|column| Column {
                     name: column.name().into(),
                     type_name: "text".into(),
@@ -137,11 +155,11 @@ async fn as_typed(
                     limits,
                 );
             }
-            SimpleQueryMessage::CommandComplete(count) if statement.is_some() => {
-                table.count = Some(count);
-            }
+            SimpleQueryMessage::CommandComplete(_) if has_columns => has_columns = false,
+            SimpleQueryMessage::CommandComplete(count) => affected += count,
             _ => {}
         }
     }
+    table.affected = affected;
     Ok(table)
 }

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Config, NoTls};
+use tokio_postgres::{CancelToken, Client, Config, NoTls};
 
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
@@ -64,6 +64,28 @@ impl Drop for Socket {
     }
 }
 
+/// Cancels a connection's statement when dropped before [`Running::finish`]. That happens at a
+/// timeout, and when the browser aborts its request. Closing the socket would not stop the node.
+struct Running(Option<CancelToken>);
+
+impl Running {
+    fn on(client: &Client) -> Self {
+        Self(Some(client.cancel_token()))
+    }
+
+    fn finish(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(token) = self.0.take() {
+            tokio::spawn(async move { timeout(CONNECT_TIMEOUT, token.cancel_query(NoTls)).await });
+        }
+    }
+}
+
 struct Connection {
     client: Client,
     url: String,
@@ -109,6 +131,7 @@ impl Database {
                 Some(connection) => connection,
                 None => self.connect(scope, purpose).await?,
             };
+            let running = Running::on(&connection.client);
             let result = tokio::select! {
                 result = work(&connection.client) => result,
                 () = silence(&connection.url) => Err(Error::unavailable("the node does not respond")),
@@ -122,6 +145,7 @@ impl Database {
                     }
                 }
                 result => {
+                    running.finish();
                     if is_reusable {
                         self.put_idle(connection);
                     }
@@ -138,11 +162,12 @@ impl Database {
     {
         let _permit = self.permit().await?;
         let Connection { client, socket, .. } = self.connect(scope, Purpose::Write).await?;
+        let running = Running::on(&client);
         let result = timeout(Purpose::Write.time_limit() + GRACE, work(client)).await;
+        let result = result.map_err(|_| no_response().after_write())?;
+        running.finish();
         drop(socket);
-        result
-            .unwrap_or_else(|_| Err(no_response()))
-            .map_err(Error::after_write)
+        result.map_err(Error::after_write)
     }
 
     async fn permit(&self) -> Result<SemaphorePermit<'_>> {
@@ -186,10 +211,11 @@ impl Database {
         let connection = dbos_client::first_success(attempts.collect()).await;
         let connection = connection.map_err(|last| match last {
             Some(error) if error.code().is_some() => error,
-            _ => Error::unavailable("no node of the cluster responds").hint(&format!(
-                "`dbos up{}` starts a local cluster",
-                self.cluster.flags()
-            )),
+            _ if self.cluster.processes().is_empty() => {
+                Error::unavailable("the server does not respond")
+            }
+            _ => Error::unavailable("no node of the cluster responds")
+                .hint(&format!("`dbos up{}` starts them", self.cluster.flags())),
         })?;
         self.pool().preferred_url.clone_from(&connection.url);
         let entered = timeout(CONNECT_TIMEOUT, enter(&connection.client, scope)).await;

@@ -38,8 +38,8 @@ pub struct Table {
     pub rows: Vec<Vec<Value>>,
     /// True if rows were left out.
     pub more: bool,
-    /// The number of rows that a statement has changed or returned.
-    pub count: Option<u64>,
+    /// The rows that were changed by statements without result columns.
+    pub affected: u64,
     #[serde(skip)]
     bytes: usize,
 }
@@ -102,7 +102,9 @@ pub async fn query(
         let cells = (0..row.len()).map(|index| row.try_get(index).map(|Cell(value)| value));
         table.push(cells.collect::<Result<_, _>>()?, limits);
     }
-    table.count = rows.rows_affected();
+    if table.columns.is_empty() {
+        table.affected = rows.rows_affected().unwrap_or(0);
+    }
     Ok(table)
 }
 

@@ -177,6 +177,27 @@ async function theConsoleWorksByKeyboard(page) {
   await sees(region(page, "History"), "generate_series");
 }
 
+async function theConsoleKeepsItsDatabaseAndMoment(page) {
+  const [editor, result] = [page.getByLabel("SQL", { exact: true }), region(page, "Result")];
+  await page.goto(address("sql"));
+  await page.getByLabel("Allow writes").check();
+  await page.getByLabel("Database").selectOption("shop");
+  await page.getByLabel("Allow writes").and(page.locator(":not(:checked)")).waitFor();
+  await editor.fill("SELECT 'in ' || current_database()");
+  await page.getByRole("link", { name: "Jobs", exact: true }).click();
+  await page.getByRole("link", { name: "SQL console" }).click();
+  await press(page, "Run");
+  await sees(result, "in shop");
+  await editor.fill("SELECT pg_sleep(25)");
+  await press(page, "Run");
+  await press(page, "Why did tasks fail?");
+  await sees(result, "exit 3");
+  await editor.fill("SELECT pg_sleep(1)");
+  await press(page, "Run");
+  await press(page, "−10 s");
+  await sees(result, "as of");
+}
+
 async function aLinkRunsNothingAndNeedsTheToken(page) {
   const stranger = await page.context().browser().newPage();
   await stranger.goto(address("job", { id: 3 }));
@@ -225,6 +246,9 @@ async function aFailoverIsSeenLive(page) {
   await sees(region(page, "Events").locator("table"), /^failover$/);
   await ledWithout(1);
   await page.screenshot({ path: path.join(screenshots, "failover.png"), fullPage: true });
+  await page.goto(address("node", { id: 1 }));
+  await sees(region(page, "Throughput").locator("dd").first(), "–");
+  await page.goto(address("cluster"));
   await press(node(1), "Restart");
   await sees(leaders, "node 1");
   await press(node(2), "Pause");
@@ -263,6 +287,7 @@ async function main() {
       aJobIsFollowedToItsEnd,
       longListsHavePages,
       theConsoleWorksByKeyboard,
+      theConsoleKeepsItsDatabaseAndMoment,
       aLinkRunsNothingAndNeedsTheToken,
       pagesShowAnEarlierMoment,
       workflowsAreCancelledResumedAndForked,

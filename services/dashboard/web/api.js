@@ -24,7 +24,10 @@ export async function request(path, body, signal) {
     const reply = await response.json();
     return response.ok ? { value: reply } : reply;
   } catch {
-    if (signal?.aborted) return { error: { message: "stopped; a write may still have committed" } };
+    if (signal?.aborted)
+      return {
+        error: { message: "stopped; a write that was already committing may have succeeded" },
+      };
     return {
       error: { message: "the dashboard's server does not respond", hint: "`dbos up` starts it" },
     };

@@ -20,7 +20,7 @@ interface ResultTable {
   columns: { name: string; type: string }[];
   rows: (string | number | boolean | null)[][];
   more: boolean;
-  count: number | null;
+  affected: number;
 }
 
 type Reply<T> =

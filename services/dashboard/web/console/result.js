@@ -1,10 +1,11 @@
 // The console's result, as a table, a chart or a plan.
 
 import * as format from "../format.js";
+import { moment } from "../route.js";
 import { redraw } from "../store.js";
 import { bars, lineChart } from "../ui/chart.js";
 import { pager, table } from "../ui/table.js";
-import { empty, failure } from "../ui/widgets.js";
+import { badge, empty, failure } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { download, send, session } from "./session.js";
 
@@ -108,8 +109,8 @@ function chart({ columns, rows }) {
 function content({ sent, reply, offsets }) {
   if (reply.error) return failure(reply.error);
   const result = /** @type {ResultTable} */ (reply.value);
-  if (result.columns.length === 0)
-    return empty(result.count ? `Done. Rows affected: ${format.count(result.count)}.` : "Done.");
+  const affected = result.affected > 0 ? `Rows changed: ${format.count(result.affected)}.` : "";
+  if (result.columns.length === 0) return empty(`Done. ${affected}`);
   const [first, end] = [
     offsets[offsets.length - 1],
     offsets[offsets.length - 1] + result.rows.length,
@@ -117,6 +118,7 @@ function content({ sent, reply, offsets }) {
   const back = offsets.length > 1 ? () => send(sent, offsets.slice(0, -1)) : null;
   const forward = result.more && !sent.write ? () => send(sent, [...offsets, end]) : null;
   return html`${session.showsChart ? chart(result) : grid(result)}
+  ${affected ? html`<p class="note">${affected}</p>` : nothing}
   ${result.more && sent.write ? html`<p class="note">Only the first rows are shown. A read-only query has pages.</p>` : nothing}
   ${pager(`Rows ${format.count(first + 1)} to ${format.count(end)}`, back, forward)}`;
 }
@@ -128,7 +130,7 @@ export function resultPanel() {
     return html`<section class="panel">
       ${empty("Every question about the cluster is a query. Write one, or pick an example.")}
     </section>`;
-  const result = last.reply.value;
+  const [result, { database, at }] = [last.reply.value, last.sent];
   const switchTo = (/** @type {string} */ label, /** @type {boolean} */ showsChart) => {
     const select = () => {
       session.showsChart = showsChart;
@@ -150,8 +152,9 @@ export function resultPanel() {
     <header>
       <h2>Result</h2>
       <span class="muted"
-        >${size}${format.duration(last.ms)}${last.sent.at ? `, as of ${format.time(last.sent.at)}` : ""}</span
+        >${size}${format.duration(last.ms)}${database ? `, from ${database}` : ""}${at ? `, as of ${format.time(at)}` : ""}</span
       >
+      ${moment() && !at ? badge("shows the present", "warn") : nothing}
       <div class="tools">
         ${hasColumns ? [switchTo("Table", false), switchTo("Chart", true), html`<button @click=${() => download(last.sent)}>Download CSV</button>`] : nothing}
       </div>

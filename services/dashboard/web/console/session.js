@@ -1,7 +1,7 @@
 // The state of the SQL console, and its requests.
 
 import { request } from "../api.js";
-import { moment, param } from "../route.js";
+import { moment } from "../route.js";
 import { redraw } from "../store.js";
 import { report } from "../ui/actions.js";
 
@@ -11,19 +11,28 @@ const HISTORY_ENTRIES = 30;
 const HISTORY_CHARACTERS_MAX = 20_000;
 const PARAMS_MAX = 50;
 
-/** @typedef {{sql: string, params: (string | null)[]}} Statement */
-/** @typedef {Statement & Scope & {at: string | null, write: boolean}} Request */
+/** @typedef {Scope & {sql: string, params: (string | null)[]}} Statement */
+/** @typedef {Statement & {at: string | null, write: boolean}} Request */
 
 export const session = {
   sql: "",
   /** @type {(string | null)[]} */
   params: [],
+  /**
+   * The text belongs to this database and schema. Null stands for the default.
+   * @type {string | null}
+   */
+  database: null,
+  /** @type {string | null} */
+  schema: null,
   /** Never stored, so that each visit starts read-only. */
   write: false,
-  /** @type {AbortController | null} */
+  /** @type {{controller: AbortController, write: boolean} | null} */
   running: null,
+  /** @type {Request | null} */
+  lastSent: null,
   /**
-   * The last request, its response, and the offsets of the pages up to the shown one.
+   * The last finished request, its response, and the offsets of the pages up to the shown one.
    * @type {{sent: Request, reply: Reply<Row>, offsets: number[], ms: number} | null}
    */
   result: null,
@@ -64,12 +73,12 @@ export function saveHistory(entries) {
 }
 
 /**
- * Replaces the text. The user has not read the new one yet, so writes are switched off.
+ * Replaces the text or its database. The user has not checked them yet, so writes are switched off.
  * @param {Statement} statement
  * @returns {void}
  */
-export function load({ sql, params }) {
-  Object.assign(session, { sql, params, write: false });
+export function load({ sql, params, database = null, schema = null }) {
+  Object.assign(session, { sql, params, database, schema, write: false });
   redraw();
 }
 
@@ -79,17 +88,41 @@ export function load({ sql, params }) {
  * @returns {void}
  */
 export function execute(explain = false) {
-  const statement = { sql: session.sql, params: parameters() };
+  const { database, schema } = session;
+  const statement = { sql: session.sql, params: parameters(), database, schema };
   if (!statement.sql.trim()) return;
   if (statement.sql.length <= HISTORY_CHARACTERS_MAX)
     saveHistory([statement, ...history().filter(({ sql }) => sql !== statement.sql)]);
-  const scope = {
-    database: param("database"),
-    schema: param("schema"),
-    at: explain ? null : moment(),
-  };
+  const at = explain ? null : moment();
   const sql = explain ? `EXPLAIN\n${statement.sql}` : statement.sql;
-  send({ ...statement, ...scope, sql, write: session.write && !explain && !moment() }, [0]);
+  send({ ...statement, at, sql, write: session.write && !explain && !moment() }, [0]);
+}
+
+/**
+ * A request replaces a running read, but never a write, whose outcome the user must see.
+ * @param {string} path
+ * @param {Request & {offset?: number}} body
+ * @returns {Promise<Reply<Row> | null>} Null if the request was refused or replaced.
+ */
+async function exclusively(path, body) {
+  if (session.running?.write) {
+    report({
+      error: {
+        message: "a request that may write is still running",
+        hint: "wait for it, or stop it",
+      },
+    });
+    return null;
+  }
+  session.running?.controller.abort();
+  const own = { controller: new AbortController(), write: body.write };
+  session.running = own;
+  redraw();
+  const reply = await request(path, body, own.controller.signal);
+  if (session.running !== own) return null;
+  session.running = null;
+  redraw();
+  return reply;
 }
 
 /**
@@ -98,18 +131,10 @@ export function execute(explain = false) {
  * @returns {Promise<void>}
  */
 export async function send(sent, offsets) {
-  if (session.running) return;
-  session.running = new AbortController();
-  redraw();
   const started = performance.now();
-  const reply = await request(
-    "console",
-    { ...sent, offset: offsets.at(-1) },
-    session.running.signal,
-  );
-  session.result = { sent, reply, offsets, ms: performance.now() - started };
-  session.running = null;
-  redraw();
+  session.lastSent = sent;
+  const reply = await exclusively("console", { ...sent, offset: offsets.at(-1) });
+  if (reply) session.result = { sent, reply, offsets, ms: performance.now() - started };
 }
 
 /**
@@ -118,11 +143,8 @@ export async function send(sent, offsets) {
  * @returns {Promise<void>}
  */
 export async function download(sent) {
-  if (session.running) return;
-  session.running = new AbortController();
-  redraw();
-  const reply = await request("console.csv", { ...sent, write: false }, session.running.signal);
-  session.running = null;
+  const reply = await exclusively("console.csv", { ...sent, write: false });
+  if (!reply) return;
   report(reply.error ? reply : null);
   if (reply.error) return;
   const link = Object.assign(document.createElement("a"), {

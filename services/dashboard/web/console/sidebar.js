@@ -2,12 +2,12 @@
 
 import { request } from "../api.js";
 import { printable } from "../format.js";
-import { param } from "../route.js";
+import { change, param } from "../route.js";
 import { query, redraw } from "../store.js";
 import { panel } from "../ui/panel.js";
 import { empty, failure, textFilter } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
-import { execute, history, load, saveHistory } from "./session.js";
+import { execute, history, load, saveHistory, session } from "./session.js";
 
 /** @type {string[] | null} */
 let examples = null;
@@ -15,17 +15,28 @@ let examples = null;
 let openTable = "";
 
 /**
+ * The examples are about the default database. Some say that they cannot show the past.
  * @param {string} sql
  * @returns {void}
  */
-function runNow(sql) {
+function runExample(sql) {
+  if (sql.includes("\n-- This needs the present.")) change({ at: null });
   load({ sql, params: [] });
+  execute();
+}
+
+/**
+ * @param {string} quotedName
+ * @returns {void}
+ */
+function showRows(quotedName) {
+  load({ sql: `SELECT * FROM ${quotedName}`, params: [], database: session.database });
   execute();
 }
 
 /** @returns {QueryOptions} */
 function catalogue() {
-  return { presentOnly: true, every: 10_000, database: param("database") };
+  return { presentOnly: true, every: 10_000, database: session.database };
 }
 
 /** @returns {View} */
@@ -38,7 +49,9 @@ function examplesPanel() {
     });
   }
   const item = (/** @type {string} */ sql) =>
-    html`<li><button @click=${() => runNow(sql)}>${sql.slice(3, sql.indexOf("\n"))}</button></li>`;
+    html`<li>
+      <button @click=${() => runExample(sql)}>${sql.slice(3, sql.indexOf("\n"))}</button>
+    </li>`;
   return html`<section class="panel" aria-label="Examples">
     <header><h2>Examples</h2></header>
     <ul class="menu">
@@ -61,7 +74,7 @@ function columnsOf({ table_schema: schema, table_name: name, quoted_name: quoted
             <dd>${column.type}</dd>`,
       )}
     </dl>
-    <button class="show" @click=${() => runNow(`SELECT * FROM ${quoted}`)}>Show rows</button>`;
+    <button class="show" @click=${() => showRows(quoted)}>Show rows</button>`;
 }
 
 /** @returns {View} */

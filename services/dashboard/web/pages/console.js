@@ -1,9 +1,9 @@
-// The SQL console's editor. The address may hold a query `q` and its parameters `p`.
+// The SQL console's editor. The address may hold a query `q`, its parameters `p`, and a `database`.
 
 import { resultPanel } from "../console/result.js";
 import { execute, load, parameters, session } from "../console/session.js";
 import { sidebar } from "../console/sidebar.js";
-import { change, moment, param } from "../route.js";
+import { moment, param } from "../route.js";
 import { drawNow, query } from "../store.js";
 import { handover } from "../ui/panel.js";
 import { valueOf } from "../ui/widgets.js";
@@ -30,11 +30,14 @@ function addressParameters() {
  * @returns {void}
  */
 function followAddress() {
-  const [sql, wanted] = [param("q"), JSON.stringify([param("q"), param("p")])];
+  const [sql, database, schema] = [param("q"), param("database"), param("schema")];
+  const wanted = JSON.stringify([sql, param("p"), database, schema]);
   const isHandedOver = handover.address === location.hash;
-  if (sql !== null && (wanted !== loaded || isHandedOver))
-    load({ sql, params: addressParameters() });
-  const last = session.result?.sent;
+  if (wanted !== loaded || isHandedOver) {
+    if (sql !== null) load({ sql, params: addressParameters(), database, schema });
+    else if (database !== null) load({ ...session, database, schema });
+  }
+  const last = session.lastSent;
   const isNewMoment =
     moment() !== shownMoment && last?.sql === session.sql && !last.write && !session.write;
   [loaded, shownMoment, handover.address] = [wanted, moment(), ""];
@@ -45,10 +48,10 @@ function followAddress() {
 function databaseMenu() {
   const databases = query("console/databases", [], { presentOnly: true, every: 10_000 }).rows ?? [];
   const isSelected = (/** @type {Row} */ row) =>
-    param("database") === null ? row.is_default : row.name === param("database");
+    session.database === null ? row.is_default : row.name === session.database;
   return html`<select
     aria-label="Database"
-    @change=${(/** @type {Event} */ event) => change({ database: valueOf(event), schema: null })}
+    @change=${(/** @type {Event} */ event) => load({ ...session, database: valueOf(event), schema: null })}
   >
     ${databases.map((row) => html`<option value=${row.name} .selected=${isSelected(row)}>${row.name}</option>`)}
   </select>`;
@@ -109,9 +112,9 @@ function editor() {
         Run
       </button>
       <button @click=${() => execute(true)}>Explain</button>
-      ${session.running ? html`<button @click=${() => session.running?.abort()}>Stop</button>` : nothing}
+      ${session.running ? html`<button @click=${() => session.running?.controller.abort()}>Stop</button>` : nothing}
       <div class="tools">
-        ${param("schema") ? html`<span class="muted">schema ${param("schema")}</span>` : nothing}
+        ${session.schema ? html`<span class="muted">schema ${session.schema}</span>` : nothing}
         ${databaseMenu()}
         <label class=${session.write ? "badge warn" : ""}>
           <input

@@ -83,7 +83,10 @@ function directory(user, path, home) {
       { title: "Mode", cell: (row) => html`<code>${permissions(row.mode)}</code>` },
       timeColumn("Modified", "modified_at"),
     ],
-    empty: empty("This directory is empty.", FIRST_FILE),
+    empty: empty(
+      "This directory is empty.",
+      `echo hello | dbos fs put{} ${format.commandLine(JSON.stringify([`--user=${user}`, "-", `${path === "/" ? "" : path}/hello.txt`]))}`,
+    ),
   });
   const label = (/** @type {Row} */ { name }) =>
     name

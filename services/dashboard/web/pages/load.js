@@ -20,8 +20,7 @@ const SPAN_S_MIN = 60;
  */
 function arrange(rows) {
   const second = (/** @type {Row} */ row) => Math.floor(Date.parse(row.at) / 1000);
-  const last =
-    Math.min(Math.floor(shownTime() / 1000), second(rows[rows.length - 1]) + DELAY_S) - DELAY_S;
+  const last = Math.floor(shownTime() / 1000) - DELAY_S;
   const first = Math.min(second(rows[0]), last - SPAN_S_MIN);
   const x = Array.from({ length: last - first + 1 }, (_, index) => first + index);
   const bySecond = x.map(() => /** @type {Row[]} */ ([]));

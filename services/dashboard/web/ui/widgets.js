@@ -161,7 +161,11 @@ export function facts(items) {
  * @returns {View}
  */
 export function empty(text, ...commands) {
-  const lines = commands.map((command) => command.replaceAll("{}", () => server.flags));
+  const isUsable = (/** @type {string} */ command) =>
+    server.processes.length > 0 || !/^dbos (up|cluster)/.test(command);
+  const lines = commands
+    .filter(isUsable)
+    .map((command) => command.replace(/(dbos[a-z ]*)\{\}/g, (_, start) => start + server.flags));
   return html`<div class="empty">
     <p>${text}</p>
     ${lines.length > 0 ? html`<pre>${lines.join("\n")}</pre>` : nothing}

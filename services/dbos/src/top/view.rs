@@ -121,12 +121,13 @@ fn load(seconds: &[Value]) -> Vec<Line> {
         // JSON has no NaN, so the mean of nothing becomes null.
         Value::from(values.iter().sum::<f64>() / values.len() as f64)
     };
+    let p99 = numbers(recent, "p99_ms").into_iter().reduce(f64::max);
     let figures = format!(
         "Load  {} statements/s, {} errors/s, p50 {}, p99 {}",
         rate(&mean("statements")),
         rate(&mean("errors")),
         latency(&mean("p50_ms")),
-        latency(&mean("p99_ms")),
+        latency(&p99.into()),
     );
     let statements = numbers(seconds, "statements");
     let peak = statements.iter().copied().fold(0.0, f64::max);

@@ -1,7 +1,7 @@
 //! The SQL console's routes, on the kernel and on PostgreSQL.
 
 use serde_json::{Value, json};
-use testkit::Home;
+use testkit::{Home, wait_until};
 
 use super::server::Foreground;
 use super::{Dashboard, HOSTILE};
@@ -59,7 +59,8 @@ fn check_console(dashboard: &Dashboard) {
     read("SET default_transaction_read_only = off").ok();
     read("DELETE FROM t").fails(422, "25006");
     write("BEGIN; DELETE FROM t").fails(422, "rolled back");
-    read("COPY t TO STDOUT").fails(422, "COPY");
+    read("CREATE DATABASE other").fails(422, "Allow writes");
+    read("-- a\n/* b */ COPY t TO STDOUT").fails(422, "COPY");
     read("SELECT nothing FROM t").fails(422, "42703");
 
     let typed =
@@ -80,8 +81,32 @@ fn check_console(dashboard: &Dashboard) {
         "QUERY PLAN"
     );
     let update = json!({"sql": "UPDATE t SET v = $1 WHERE k < 3", "params": ["-1"], "write": true});
-    assert_eq!(dashboard.post("console", update).ok()["count"], 2);
+    assert_eq!(dashboard.post("console", update).ok()["affected"], 2);
+    let script = write("SELECT count(*) FROM t; UPDATE t SET v = v WHERE k < 4").ok();
+    assert_eq!(
+        (&script["rows"], &script["affected"]),
+        (&json!([["450"]]), &json!(3))
+    );
+    check_that_an_aborted_request_is_cancelled(dashboard);
     check_pages_and_downloads(dashboard);
+}
+
+fn check_that_an_aborted_request_is_cancelled(dashboard: &Dashboard) {
+    let first_value =
+        |sql: &str| dashboard.post("console", json!({"sql": sql})).ok()["rows"][0][0].clone();
+    let sleepers =
+        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'DELETE%'";
+    let body =
+        json!({"sql": "DELETE FROM t WHERE k = 450 AND pg_sleep(20) IS NOT NULL", "write": true});
+    let stream = dashboard.begin(
+        "POST /api/console",
+        &[&dashboard.authorization()],
+        &body.to_string(),
+    );
+    wait_until("the statement to run", || first_value(sleepers) == "1");
+    drop(stream);
+    wait_until("the statement to end", || first_value(sleepers) == "0");
+    assert_eq!(first_value("SELECT count(*) FROM t"), "450");
 }
 
 fn check_pages_and_downloads(dashboard: &Dashboard) {

@@ -56,7 +56,7 @@ impl Dashboard {
     }
 
     /// `line` is a method and a path. The Host header is added unless `headers` has one.
-    pub fn send(&self, line: &str, headers: &[&str], body: &str) -> Response {
+    pub fn begin(&self, line: &str, headers: &[&str], body: &str) -> TcpStream {
         let mut request = format!("{line} HTTP/1.1\r\nConnection: close\r\n");
         if !headers.iter().any(|header| header.starts_with("Host:")) {
             request += &format!("Host: {}\r\n", self.address);
@@ -71,6 +71,11 @@ impl Dashboard {
         let mut stream = TcpStream::connect(&self.address).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.write_all(request.as_bytes()).unwrap();
+        stream
+    }
+
+    pub fn send(&self, line: &str, headers: &[&str], body: &str) -> Response {
+        let mut stream = self.begin(line, headers, body);
         let mut response = String::new();
         stream.read_to_string(&mut response).unwrap();
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
