@@ -12,6 +12,8 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::operand;
+
 /// The language of statements, functions and expressions.
 #[derive(Debug)]
 pub struct Grammar;
@@ -160,22 +162,28 @@ impl Dialect for Grammar {
         _precedence: u8,
     ) -> Option<Result<Expr, ParserError>> {
         use Keyword::{BETWEEN, DISTINCT, FROM, IN, IS, NOT, SYMMETRIC};
-        let left = || Box::new(expr.clone());
+        let left = || operand::copy(expr);
         if is_null_test(&parser.peek_token_ref().token) {
             parser.next_token();
-            return Some(Ok(Expr::IsNull(left())));
+            return Some(left().map(Expr::IsNull));
         }
         // sqlparser accepts COLLATE only after a primary expression, not after a cast or subscript.
         if parser.parse_keyword(Keyword::COLLATE) {
             let collation = parser.parse_object_name(false);
-            return Some(collation.map(|collation| Expr::Collate {
-                expr: left(),
-                collation,
+            return Some(collation.and_then(|collation| {
+                Ok(Expr::Collate {
+                    expr: left()?,
+                    collation,
+                })
             }));
         }
         let negated = parser.parse_keywords(&[NOT, BETWEEN, SYMMETRIC]);
         if negated || parser.parse_keywords(&[BETWEEN, SYMMETRIC]) {
-            return Some(parser.parse_between(expr.clone(), negated).map(symmetric));
+            return Some(
+                left()
+                    .and_then(|left| parser.parse_between(*left, negated))
+                    .map(symmetric),
+            );
         }
         let opens = |place| parser.peek_nth_token_ref(place).token == Token::LParen;
         let at = usize::from(parser.peek_keyword(NOT));
@@ -190,9 +198,9 @@ impl Dialect for Grammar {
             return None;
         }
         let right = parser.parse_subexpr(self.prec_value(Precedence::Is));
-        Some(right.map(Box::new).map(|right| match negated {
-            true => Expr::IsNotDistinctFrom(left(), right),
-            false => Expr::IsDistinctFrom(left(), right),
+        Some(right.map(Box::new).and_then(|right| match negated {
+            true => Ok(Expr::IsNotDistinctFrom(left()?, right)),
+            false => Ok(Expr::IsDistinctFrom(left()?, right)),
         }))
     }
 }
@@ -220,7 +228,7 @@ fn symmetric(between: Expr) -> Expr {
 
 /// What follows `x IN` and begins with two parentheses: `((SELECT 1))` is a query, `((SELECT 1), 2)` a list.
 fn list_or_query(parser: &mut Parser, expr: &Expr, negated: bool) -> Result<Expr, ParserError> {
-    let expr = Box::new(expr.clone());
+    let expr = operand::copy(expr)?;
     parser.expect_token(&Token::LParen)?;
     let subquery = parser.maybe_parse(|parser| {
         let query = parser.parse_query()?;

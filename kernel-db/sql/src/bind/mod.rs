@@ -31,6 +31,7 @@ mod merge;
 mod named_windows;
 mod names;
 mod nested_join;
+mod operand;
 pub mod parse;
 mod position;
 mod query;

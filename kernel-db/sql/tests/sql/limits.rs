@@ -180,6 +180,31 @@ fn rows_within_rows_are_bounded_by_their_text() {
 }
 
 #[test]
+fn operators_that_copy_their_operand_survive_a_deep_one() {
+    let mut db = Database::new();
+    for (operator, expected) in [
+        (" ISNULL", "f"),
+        (" IS DISTINCT FROM true", "f"),
+        (" BETWEEN SYMMETRIC true AND false", "t"),
+        (" IN ((true), false)", "t"),
+    ] {
+        let sum = format!("SELECT (1{} > 0){operator}", " + 1".repeat(9_000));
+        assert_eq!(db.fails(&sum), "54001", "{operator}");
+        let union = format!(
+            "SELECT (SELECT true{}){operator}",
+            " UNION SELECT true".repeat(6_000)
+        );
+        assert_eq!(db.fails(&union), "54001", "{operator}");
+        let alternatives = format!("SELECT (true{}){operator}", " OR true".repeat(9_000));
+        assert_eq!(db.show(&alternatives), [expected], "{operator}");
+    }
+    assert_eq!(
+        db.fails(&format!("SELECT 1{}", " ISNULL".repeat(19_000))),
+        "54001"
+    );
+}
+
+#[test]
 fn a_long_chain_of_operators_is_an_error_and_no_crash() {
     let mut db = Database::new();
     for link in [
