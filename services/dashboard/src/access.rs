@@ -92,7 +92,7 @@ impl Access {
         Err(error.hint("open the address that `dbos up` or `dbos dashboard` printed"))
     }
 
-    /// On loopback, whoever can reach the dashboard can also reach the database.
+    /// On loopback, a local user who can reach the dashboard can also reach the database.
     pub(crate) fn check_reader(&self, headers: &HeaderMap) -> Result<()> {
         match self.address.ip().is_loopback() && self.hosts.is_empty() {
             true => Ok(()),
