@@ -12,7 +12,7 @@ use super::history::History;
 
 pub(super) struct EventFile {
     path: PathBuf,
-    /// The sequence number of the last event that a save was tried for.
+    /// The sequence number of the last event that the node has tried to save.
     saved: u64,
     /// The number of lines. None if the file may end in a torn line.
     lines: Option<usize>,

@@ -57,7 +57,7 @@ impl History {
         }
     }
 
-    /// The response to a peer's pull. A cursor from an earlier run gets everything.
+    /// The response to a peer's pull. After this node restarts, an old cursor gets everything.
     pub fn page(&self, pull: &PullHistory) -> HistoryPage {
         let after = pull.after.filter(|cursor| cursor.run == self.run);
         let all_nodes = pull.all_nodes || after.is_none();
