@@ -1,0 +1,15 @@
+#!/bin/sh
+# Cargo runs rustc through this script (.cargo/config.toml). It compiles test harnesses without
+# optimisation, which Cargo's profiles cannot do apart from the libraries and binaries under test.
+# Optimising the harnesses would take longer than running all tests.
+#
+# The simulator stays optimised, because it instantiates the kernel's generic code and runs for hours.
+is_test=
+for argument; do
+  case $argument in
+    --test) is_test=1 ;;
+    simulator) exec "$@" ;;
+  esac
+done
+[ -z "$is_test" ] || exec "$@" -C opt-level=0 -C debug-assertions=off
+exec "$@"
