@@ -34,6 +34,8 @@ impl Watched {
         let cluster = Cluster::prepare_steady(NODES.into(), partitions, 3, durability)
             .configured(|config| {
                 config.metrics_port = first_metrics_port + config.node_id as u16 - 1;
+                // A slow machine must not time out a large transaction. SET cannot raise this bound.
+                config.statement_timeout_ms = 600_000;
             })
             .started();
         let client = cluster.connect(1).await;
@@ -161,8 +163,6 @@ async fn remove_half_a_million_rows(statement: &str) -> Watched {
         query(client, "SELECT count(*) FROM many").await,
         MANY.to_string()
     );
-    // The update is a large transaction. A slow machine must not turn it into a timeout.
-    query(client, "SET statement_timeout = '10min'").await;
     query(client, "UPDATE many SET k = -1 - k WHERE p = 0").await;
     assert_eq!(
         query(client, "SELECT count(*) FROM many WHERE k < 0").await,
