@@ -38,6 +38,10 @@ pub struct Context {
     /// What the running statement has changed in `settings`, oldest first.
     #[prost(message, repeated, tag = "8")]
     pub changes: Vec<SettingChange>,
+    /// The oid of the role that logged in. It is 0 for a user without a role, who has all
+    /// privileges. Only a cluster without authentication admits such a user.
+    #[prost(uint32, tag = "9")]
+    pub role_id: u32,
 }
 
 /// A change that a statement makes to its connection's settings.

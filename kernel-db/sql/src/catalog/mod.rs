@@ -16,6 +16,7 @@ mod object;
 mod options;
 mod past;
 mod resolve;
+mod role;
 mod scope;
 mod serial;
 mod stored;
@@ -39,6 +40,7 @@ pub use past::Past;
 pub use resolve::{
     KERNEL_SCHEMA, PG_CATALOG, PG_TEMP, PUBLIC, Relation, is_built_in_schema, no_schema,
 };
+pub use role::{BOOTSTRAP_ROLE, Role};
 pub use scope::NameScope;
 pub use table::{
     CLOCKS_APART_US, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey, Identity, Index,

@@ -23,6 +23,7 @@ pub(super) enum Space {
     Storage,
     /// Objects, by an object that they depend on. The name is empty.
     Dependent,
+    Role,
 }
 
 /// Space, parent, name, oid.
@@ -110,6 +111,7 @@ fn entries(object: &Object) -> Vec<Entry> {
         Object::Table(_) | Object::View(_) | Object::Sequence(_) => Space::Relation,
         Object::Function(_) => Space::Function,
         Object::Enum(_) => Space::Type,
+        Object::Role(_) => Space::Role,
     };
     let mut entries = vec![named(space, object.name())];
     for &used in &meta.depends {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ColumnDef, EnumDef, FunctionDef, Sequence, Table};
+use super::{ColumnDef, EnumDef, FunctionDef, Role, Sequence, Table};
 use kernel_base::error::{Error, Result};
 
 /// The fields that every object has.
@@ -72,6 +72,7 @@ pub enum Object {
     Sequence(#[serde(with = "super::serial::arc")] Arc<Sequence>),
     Function(#[serde(with = "super::serial::arc")] Arc<FunctionDef>),
     Enum(#[serde(with = "super::serial::arc")] Arc<EnumDef>),
+    Role(#[serde(with = "super::serial::arc")] Arc<Role>),
 }
 
 macro_rules! kinds {
@@ -123,6 +124,7 @@ kinds! {
     Sequence(Sequence) "sequence" as_sequence,
     Function(FunctionDef) "function" as_function,
     Enum(EnumDef) "type" as_enum,
+    Role(Role) "role" as_role,
 }
 
 impl Object {
