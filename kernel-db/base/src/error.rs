@@ -144,6 +144,11 @@ impl Error {
         self
     }
 
+    pub fn without_detail(mut self) -> Self {
+        self.0.detail = None;
+        self
+    }
+
     /// Says where in the client's data the error arose, such as a line of COPY. The client sees it
     /// as CONTEXT. It is not sent between nodes.
     pub fn context(mut self, context: impl Into<String>) -> Self {

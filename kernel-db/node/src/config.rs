@@ -204,6 +204,9 @@ settings! {
     /// rollback`. 0 disables both: old versions are then kept only for running statements
     /// (`statement_timeout_ms`).
     history_window_s: u64 = 300;
+    /// Days for which rows stay in the audit table. 0: for ever. The node with the shortest time
+    /// decides.
+    audit_retention_days: u16 = 90;
     /// Client connections per node. Further connections fail with SQLSTATE 53300.
     connections_max: u32 = 1_000;
     /// Client sessions that a partition tracks so that a retried request runs at most once. The

@@ -23,7 +23,7 @@ use futures::future::LocalBoxFuture;
 use kernel_base::context::Context;
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
-use kernel_sql::catalog::NameScope;
+use kernel_sql::catalog::{Actor, NameScope};
 use kernel_sql::plan::Origin;
 use kernel_sql::settings::name_scope;
 use kernel_sql::{DataType, Value};
@@ -344,6 +344,21 @@ pub trait Backend {
 
     /// Reports that a statement of the client could not be prepared.
     fn rejected(&self, _conn: &ConnInfo) {}
+
+    /// Reports an error 42501 that is sent to the client.
+    fn denied(&self, _conn: &ConnInfo, _error: &Error) {}
+
+    /// Whether the connection would be a superuser as `actor`. Fails if it may not be that actor.
+    fn is_superuser(
+        &self,
+        _conn: &Rc<ConnInfo>,
+        actor: Actor,
+    ) -> LocalBoxFuture<'static, Result<bool>> {
+        Box::pin(std::future::ready(match actor.is_anonymous() {
+            true => Ok(true),
+            false => Err(Error::unsupported("changing the role")),
+        }))
+    }
 
     /// Releases the advisory locks of the connection's session.
     fn unlock_all(&self, _conn: &ConnInfo) {}

@@ -9,7 +9,9 @@ use super::settings::{Changed, Settings, severity_rank};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
-use kernel_sql::settings::{AS_OF, as_of_stamp, check, shown, unrecognized};
+use kernel_sql::settings::{
+    AS_OF, SESSION_AUTHORIZATION, as_of_stamp, check, is_identity, shown, unrecognized,
+};
 use kernel_sql::time::style;
 
 /// SET LOCAL where there is nothing that could end.
@@ -56,11 +58,11 @@ impl Reader {
             Command::Set { name, value, local } => {
                 self.before_setting(name).await?;
                 warning = (*local && !self.in_transaction()).then_some(NO_LOCAL);
-                self.set(name, value.as_deref(), *local)?;
+                self.set_any(name, value.as_deref(), *local).await?;
             }
             Command::Reset { name } => {
                 self.before_setting(name).await?;
-                self.set(name, None, false)?;
+                self.set_any(name, None, false).await?;
             }
             Command::ResetAll => {
                 self.run_under_this_context().await?;
@@ -91,11 +93,20 @@ impl Reader {
             return Err(Error::new("25001", message));
         }
         self.discard_temporary().await?;
+        self.set_identity(SESSION_AUTHORIZATION, None, false)
+            .await?;
         self.reset_all();
         self.unlisten(None)?;
         self.backend.unlock_all(&self.info);
         self.cursors.close(None);
         self.deallocate(None)
+    }
+
+    async fn set_any(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
+        match is_identity(name) {
+            true => Box::pin(self.set_identity(name, value, local)).await,
+            false => self.set(name, value, local),
+        }
     }
 
     fn set(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {

@@ -20,6 +20,7 @@ mod direct;
 mod dispatch;
 mod format;
 mod frame;
+mod identity;
 mod implicit;
 mod listen;
 mod outcome;

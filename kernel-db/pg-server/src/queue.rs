@@ -34,6 +34,8 @@ use kernel_sql::exec::row_bytes;
 use kernel_sql::time::style;
 use kernel_sql::{DataType, Value};
 
+type Observer = Box<dyn Fn(&Error)>;
+
 /// Requests' bytes whose replies are outstanding, past which the reader waits: one message of the largest size more.
 const PENDING_BYTES: usize = 64 << 20;
 /// Bytes of the answers under way, if they are like the latest, past which the reader waits before it asks for more results.
@@ -256,6 +258,8 @@ pub struct Queue {
     pub flushes_last: Cell<bool>,
     /// An error has been encoded since the last write.
     has_error: Cell<bool>,
+    /// Gets each error 42501 that is sent.
+    pub on_denied: OnceCell<Observer>,
     /// Answered parts, so that the reader can see progress.
     pub answered: Cell<u64>,
     /// Names to be taken back by the reader.
@@ -281,6 +285,7 @@ impl Queue {
             answer_bytes: Cell::new(FIRST_ANSWER_BYTES),
             flushes_last: Cell::new(false),
             has_error: Cell::new(false),
+            on_denied: OnceCell::new(),
             answered: Cell::new(0),
             forgotten: RefCell::default(),
             min_severity: Cell::new(severity_rank("notice").unwrap_or(0)),
@@ -478,6 +483,9 @@ impl Queue {
             Reply::ParameterStatus { name, value } => reply::parameter_status(out, name, &value),
             Reply::Error(error) => {
                 self.has_error.set(true);
+                if let Some(report) = self.on_denied.get().filter(|_| error.sqlstate() == "42501") {
+                    report(&error);
+                }
                 for notice in error.notices() {
                     self.notice(notice, out)?;
                 }

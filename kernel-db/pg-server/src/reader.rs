@@ -117,6 +117,8 @@ impl Reader {
         settings: Settings,
         next_request: u64,
     ) -> Self {
+        let (auditor, conn) = (Rc::clone(&backend), Rc::clone(&info));
+        (queue.on_denied).get_or_init(|| Box::new(move |error| auditor.denied(&conn, error)));
         Self {
             backend,
             info,

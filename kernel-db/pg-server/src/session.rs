@@ -153,11 +153,13 @@ fn set(words: &mut Words<'_>) -> Result<Command> {
             return Ok(Command::Block(BlockCommand::SetTransaction(modes)));
         }
         "authorization" | "role" => {
-            // The connection keeps its user, so only a return to that user is possible.
-            if !matches!(words.upper().as_deref(), Some("DEFAULT" | "NONE")) {
-                return Err(Error::unsupported("changing the role"));
-            }
-            let (name, value) = ("role".to_owned(), None);
+            let _ = name == "role" && (words.eat("=") || words.eat("TO"));
+            let value = match words.next().ok_or_else(end)? {
+                word if word.eq_ignore_ascii_case("DEFAULT") => None,
+                word if word.starts_with(['\'', '"']) => Some(unquoted(word)),
+                word => Some(word.to_lowercase()),
+            };
+            let name = name.replace("authorization", "session_authorization");
             return Ok(Command::Set { name, value, local });
         }
         "schema" => name = "search_path".to_owned(),
@@ -213,7 +215,7 @@ fn reset(words: &mut Words<'_>) -> Result<Command> {
         }
         "session" => {
             words.expect("AUTHORIZATION")?;
-            let name = "role".to_owned();
+            let name = "session_authorization".to_owned();
             Command::Reset { name }
         }
         _ => Command::Reset { name },

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use kernel_base::error::Result;
 use kernel_sql::settings::{
-    DEFINITIONS, Definition, LISTENING, SETTINGS_MAX, TEMPORARY, check, definition, is_custom,
-    too_many, unrecognized,
+    DEFINITIONS, Definition, IS_SUPERUSER, LISTENING, ROLE, SESSION_AUTHORIZATION, SETTINGS_MAX,
+    TEMPORARY, check, definition, is_custom, too_many, unrecognized,
 };
 pub use kernel_sql::settings::{SERVER_VERSION, severity_rank};
 
@@ -109,10 +109,13 @@ impl Settings {
     /// Every setting back to its default; returns those that were changed.
     pub fn reset(&mut self) -> Vec<Changed> {
         let before = std::mem::replace(&mut self.values, self.startup.clone());
-        for hidden in [TEMPORARY, LISTENING] {
-            self.put(hidden.to_owned(), before.get(hidden).cloned());
+        // As in PostgreSQL, the role stays.
+        let identity = [ROLE, SESSION_AUTHORIZATION, IS_SUPERUSER];
+        for kept in [TEMPORARY, LISTENING].into_iter().chain(identity) {
+            self.put(kept.to_owned(), before.get(kept).cloned());
         }
-        self.local.clear();
+        self.local
+            .retain(|name, _| identity.contains(&name.as_str()));
         self.replaced(&before)
     }
 

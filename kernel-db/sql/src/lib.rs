@@ -5,6 +5,7 @@
 
 pub mod aggregate;
 pub mod array;
+pub mod audit;
 pub mod binary;
 mod bind;
 pub mod cast;

@@ -160,6 +160,8 @@ pub struct Prepared {
     pub(super) has_waited: AtomicBool,
     /// The function of its outermost call, if the plan holds the body instead of the call.
     pub(super) inlined_call: Option<u32>,
+    /// It may write rows that its role cannot read, so an error must not show them.
+    pub(super) hides_rows: bool,
     /// It reads, and calls nothing that may wait, lease or write: any snapshot will do.
     pub is_plain_read: bool,
     /// The newest run of it took more steps than a core allows: the next one probably does.
@@ -405,7 +407,7 @@ impl Prepared {
     fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
         let variant = (self.variants.as_ref()).and_then(|all| all.plan(self, params));
         let done = match variant {
-            Some(plan) => exec::run_plan(&plan, ctx, params, usize::MAX),
+            Some(plan) => exec::run_plan(&plan, ctx, params, usize::MAX).map_err(|e| self.shown(e)),
             None => self.run_either(usize::MAX, ctx, params),
         };
         done.map(Done::into_outcome)
@@ -441,11 +443,21 @@ impl Prepared {
         params: &[Value],
     ) -> Result<T> {
         let compile = || compiled::Statement::compile(&self.plan).map(Box::new);
-        match ctx.is_overlay.then(|| self.code.get_or_init(compile)) {
+        let done = match ctx.is_overlay.then(|| self.code.get_or_init(compile)) {
             Some(Some(code)) if code.can_run(ctx) => {
                 code.run(&self.plan, ctx, params, rows_max).map(T::from)
             }
             _ => exec::run_plan(&self.plan, ctx, params, rows_max).map(T::from),
+        };
+        done.map_err(|error| self.shown(error))
+    }
+
+    /// The detail of a violated constraint quotes a row.
+    #[cold]
+    fn shown(&self, error: Error) -> Error {
+        match self.hides_rows && error.subject().is_some() {
+            true => error.without_detail(),
+            false => error,
         }
     }
 

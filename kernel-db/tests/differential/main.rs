@@ -9,6 +9,7 @@
 //!
 //! The environment variable `SCRIPT` selects the scripts whose names start with its value.
 
+mod access;
 mod kernel;
 mod namespace;
 mod outcome;
@@ -77,6 +78,13 @@ impl Pair {
         }
     }
 
+    fn run_all(&mut self, name: &str, statements: &[script::Statement]) {
+        for statement in statements {
+            let from = format!("{name}:{}", statement.line);
+            self.run(&from, &statement.sql, statement.differs.as_deref());
+        }
+    }
+
     fn finish(self, at_least: usize) {
         let count = self.differences.len();
         let shown = self
@@ -117,17 +125,16 @@ fn hand_written_statements_end_as_on_postgresql_over_four_partitions() {
 }
 
 fn hand_written(mut pair: Pair, left_out: &[&str]) {
-    let prefix = std::env::var("SCRIPT").unwrap_or_default();
-    let scripts = script::all().into_iter();
-    let scripts = scripts.filter(|s| s.name.starts_with(&prefix));
+    let scripts = script::all("sql").into_iter();
     for script in scripts.filter(|s| !left_out.contains(&s.name.as_str())) {
         pair.reset();
-        for statement in &script.statements {
-            let from = format!("{}:{}", script.name, statement.line);
-            pair.run(&from, &statement.sql, statement.differs.as_deref());
-        }
+        pair.run_all(&script.name, &script.statements);
     }
-    pair.finish(if prefix.is_empty() { 500 } else { 1 });
+    pair.finish(if std::env::var("SCRIPT").is_ok() {
+        0
+    } else {
+        500
+    });
 }
 
 #[test]

@@ -15,9 +15,11 @@ pub struct Statement {
     pub differs: Option<String>,
 }
 
-/// All scripts, by name.
-pub fn all() -> Vec<Script> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential/sql");
+/// The scripts of a folder whose names start with the environment variable `SCRIPT`, by name.
+pub fn all(folder: &str) -> Vec<Script> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/differential")
+        .join(folder);
     let entries = std::fs::read_dir(&folder).expect("the folder of scripts");
     let mut paths: Vec<_> = entries.map(|e| e.expect("a script").path()).collect();
     paths.sort();
@@ -29,10 +31,12 @@ pub fn all() -> Vec<Script> {
             .into_owned(),
         statements: split(&std::fs::read_to_string(path).expect("a script's text")),
     };
-    paths.iter().map(|p| read(p)).collect()
+    let prefix = std::env::var("SCRIPT").unwrap_or_default();
+    let scripts = paths.iter().map(|p| read(p));
+    scripts.filter(|s| s.name.starts_with(&prefix)).collect()
 }
 
-fn split(text: &str) -> Vec<Statement> {
+pub fn split(text: &str) -> Vec<Statement> {
     let mut statements = Vec::new();
     let mut sql = String::new();
     let mut start = 0;

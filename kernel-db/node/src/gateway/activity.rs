@@ -16,6 +16,7 @@ use kernel_base::locks::ADVISORY;
 use kernel_base::locks::LockMode;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::Value;
+use kernel_sql::audit::without_password;
 use kernel_sql::introspect::Signal;
 
 /// More than the largest `connections_max`.
@@ -142,6 +143,7 @@ fn activity(info: &ConnInfo) -> Vec<Value> {
     vec![
         Value::Int4(info.pid),
         Value::Oid(info.scope().database),
+        Value::Oid(info.scope().actor.login),
         Value::from(&*info.user),
         Value::from(info.application_name.borrow().as_str()),
         peer.map_or(Value::Null, |peer| Value::from(peer.ip().to_string())),
@@ -151,7 +153,9 @@ fn activity(info: &ConnInfo) -> Vec<Value> {
         time(shown.map(|shown| shown.started_us)),
         time(started.or(Some(activity.ready_us.get()))),
         Value::from(state),
-        Value::from(shown.map_or("", |shown| truncated(&shown.query))),
+        Value::from(truncated(&without_password(
+            shown.map_or("", |shown| &shown.query),
+        ))),
     ]
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::Gateway;
+use super::{Connection, Gateway};
 use crate::clock::wall_us;
 use crate::event_loop::EventLoop;
 use crate::loops::FIRST;
@@ -17,10 +17,10 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
 use kernel_pg_server::Admission;
-use kernel_sql::catalog::{Catalog, DEFAULT_DATABASE, Database, Object};
+use kernel_sql::catalog::{Actor, Catalog, DEFAULT_DATABASE, Database, Object};
 use kernel_sql::functions::quoted_identifier;
 use kernel_sql::prepare::prepare;
-use kernel_sql::settings::name_scope;
+use kernel_sql::settings::{IS_SUPERUSER, name_scope};
 
 const DEFAULT_NAME: &str = "dbos";
 /// How long a connection to the default database waits for that database's newest settings.
@@ -68,7 +68,9 @@ impl Gateway {
         }
         let catalog = self.catalog();
         let (database, warning) = find(&catalog, &name, self.config.database_fallback)?;
+        let role = catalog.admit(&user, database, false)?;
         let mut context = Context {
+            role_id: role.map_or(0, |role| role.meta.oid),
             user,
             database: database.name.clone(),
             database_id: database.meta.oid,
@@ -86,7 +88,34 @@ impl Gateway {
             );
         }
         context.settings.extend(database.settings.clone());
+        let own = catalog
+            .role(&context.user)
+            .map(|role| role.settings.clone());
+        context.settings.extend(own.unwrap_or_default());
+        if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
+            context.put(IS_SUPERUSER, Some("off".into()));
+        }
         Ok(Admission { context, warning })
+    }
+
+    /// Checks a change of the connection's role, and returns whether it is then a superuser.
+    pub(super) async fn verify_actor(
+        self: Rc<Self>,
+        connection: Rc<Connection>,
+        actor: Actor,
+    ) -> Result<bool> {
+        let verify = || {
+            let catalog = self
+                .catalog_of(&connection)
+                .scoped(&connection.info.scope());
+            Ok(catalog.is_superuser_role(catalog.acting_role(&actor)?))
+        };
+        if verify().is_err() {
+            // The role may have been created or granted through another node a moment ago.
+            let wait = Duration::from_millis(self.config.leader_wait_ms);
+            self.refresh_catalog(Instant::now() + wait).await?;
+        }
+        verify()
     }
 
     /// Drops the temporary schemas of connections that have ended, also by a crash of this node, and

@@ -7,6 +7,7 @@
 
 mod activity;
 mod as_of;
+mod audit;
 mod calls;
 mod cluster_store;
 mod cluster_view;
@@ -52,7 +53,7 @@ use kernel_pg_server::{
 };
 use kernel_replication::gateway::Overtime;
 use kernel_replication::gateway::TxnManager;
-use kernel_sql::catalog::{Catalog, NameScope};
+use kernel_sql::catalog::{Actor, Catalog, NameScope};
 use kernel_sql::functions::is_missing_built_in;
 use order::Order;
 use plans::{Plan, PlanCache};
@@ -112,6 +113,7 @@ pub struct Gateway {
     plans: RefCell<PlanCache>,
     contexts: RefCell<contexts::Contexts>,
     databases: databases::Databases,
+    audit: audit::AuditQueue,
     /// Leaders of groups that no replica here follows, as last heard.
     hints: RefCell<BTreeMap<u32, u64>>,
     connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
@@ -148,6 +150,7 @@ impl Gateway {
             catalog_since: Cell::new(Instant::now()),
             contexts: RefCell::default(),
             databases: databases::Databases::default(),
+            audit: audit::AuditQueue::default(),
             hints: RefCell::default(),
             connections: RefCell::default(),
             listeners: listeners::Listeners::default(),
@@ -164,6 +167,7 @@ impl Gateway {
         tokio::task::spawn_local(Rc::clone(&gateway).keep_schema());
         tokio::task::spawn_local(Rc::clone(&gateway).keep_topology());
         tokio::task::spawn_local(Rc::clone(&gateway).sweep_temporary_schemas());
+        tokio::task::spawn_local(Rc::clone(&gateway).write_audit());
         let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
         gateway.core.set_chores(chores);
         let txns = Rc::clone(&gateway.txns);
@@ -201,14 +205,19 @@ impl Gateway {
             .get(&catalog, scope, text, param_oids)
     }
 
-    /// Plans `text` as the connection sees the catalogue, with its uncommitted changes.
-    fn plan_for(&self, connection: &Connection, text: &str, oids: &[u32]) -> Result<Arc<Plan>> {
-        let mut catalog = self.catalog();
+    /// The catalogue as the connection sees it, with its uncommitted changes.
+    fn catalog_of(&self, connection: &Connection) -> Arc<Catalog> {
+        let catalog = self.catalog();
         if let Some(block) = connection.block.borrow().upgrade()
             && let Some(open) = &mut *block.borrow_mut()
         {
-            catalog = open.catalog(&catalog);
+            return open.catalog(&catalog);
         }
+        catalog
+    }
+
+    fn plan_for(&self, connection: &Connection, text: &str, oids: &[u32]) -> Result<Arc<Plan>> {
+        let catalog = self.catalog_of(connection);
         let scope = connection.info.scope();
         self.plans.borrow_mut().get(&catalog, &scope, text, oids)
     }
@@ -339,6 +348,19 @@ impl Backend for Gateway {
         self.count_failure(conn);
     }
 
+    fn denied(&self, conn: &ConnInfo, error: &Error) {
+        self.audit_denial(conn, error);
+    }
+
+    fn is_superuser(
+        &self,
+        conn: &Rc<ConnInfo>,
+        actor: Actor,
+    ) -> LocalBoxFuture<'static, Result<bool>> {
+        let connection = self.connection(conn);
+        self.own().verify_actor(connection, actor).boxed_local()
+    }
+
     fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
         self.own().start_listening().boxed_local()
     }
@@ -449,10 +471,10 @@ fn unknown_yet(error: &Error, cause: &Error) -> Error {
     .hint("a majority of the nodes must be alive; try again")
 }
 
-/// Undefined table, column, function, type or schema.
+/// Undefined table, column, function, type or schema, or a missing privilege.
 fn is_unknown_name(error: &Error) -> bool {
     matches!(
         error.sqlstate(),
-        "42P01" | "42703" | "42883" | "42704" | "3F000"
+        "42P01" | "42703" | "42883" | "42704" | "3F000" | "42501"
     ) || is_missing_built_in(error)
 }

@@ -234,7 +234,7 @@ impl Gateway {
                     int4(self.config.node_id),
                     text(id.clone()),
                     Value::Timestamptz(one.started_us),
-                    text(one.query.to_string()),
+                    text(kernel_sql::audit::without_password(&one.query).into_owned()),
                 ]);
             }
         }

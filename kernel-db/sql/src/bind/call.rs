@@ -18,7 +18,7 @@ use super::window::check_has_over;
 use super::{Binder, Typed, name_span, object_name, parse};
 use crate::aggregate::is_aggregate;
 use crate::cast::CastContext;
-use crate::catalog::{Flag, no_schema};
+use crate::catalog::{Flag, Lookup, Privileges, no_schema};
 use crate::functions::{
     Function, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_operator,
     resolve_unary, unknown_function,
@@ -200,9 +200,11 @@ impl Binder<'_> {
         });
         if crate::functions::uses_session(&call.name, literal) {
             Flag::SESSION.note();
-            // The later statements of a procedure must be planned under the new path.
-            let may_be_path = literal.is_none_or(|name| name.eq_ignore_ascii_case("search_path"));
-            if call.name == "set_config" && may_be_path && !self.growable {
+            // The later statements of a procedure must be planned under the new path or role.
+            let may_change_scope = literal.is_none_or(|name| {
+                name.eq_ignore_ascii_case("search_path") || crate::settings::is_identity(name)
+            });
+            if call.name == "set_config" && may_change_scope && !self.growable {
                 Flag::DYNAMIC.note();
             }
         }
@@ -457,11 +459,21 @@ impl Binder<'_> {
         if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {
             return Err(no_schema(schema));
         }
-        let named = self.catalog.functions_in(schema, plain);
+        let mut named = self.catalog.functions_in(schema, plain);
+        let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
+        // Only a superuser's function may come before a built-in one. Otherwise any role could
+        // change the meaning of a policy or a view by its search path.
+        let is_built_in = || {
+            returns_rows(name)
+                || Lookup::named(name).next().is_some()
+                || resolve_function(name, &types).is_ok()
+        };
+        if schema.is_none() && !named.is_empty() && is_built_in() {
+            named.retain(|def| self.catalog.is_superuser_role(def.meta.owner));
+        }
         if named.is_empty() {
             return Ok(None);
         }
-        let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
         match arguments::choose(&named, call, &types)? {
             None if !is_function(name) && !returns_rows(name) => {
                 Err(unknown_function(name, &types))
@@ -478,6 +490,7 @@ impl Binder<'_> {
                 "trigger functions can only be called as triggers",
             ));
         }
+        self.require_use(def.secured(), Privileges::EXECUTE)?;
         self.uses.push(def.id);
         let cast = self.routine_arguments(chosen, args)?;
         let data_type = def.returns.data_type;
@@ -504,7 +517,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let parsed = parse::parse_expression(text)?;
         let before = (self.text.take(), self.nodes_left);
-        let bound = self.expr(&parsed);
+        let bound = self.as_stored(|binder| binder.expr(&parsed));
         // What stands in the catalogue is not in the text: each row of an INSERT may have it.
         (self.text, self.nodes_left) = before;
         let expr = self.assign(bound?, to, None)?;

@@ -11,16 +11,13 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 use super::rewrite::{is_word, solid};
 use super::{Binder, ident, prepare_text};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, DO_BLOCK as NAME};
 use crate::ddl;
 use crate::exec::{DO, NOTIFY};
 use crate::plan::Plan;
 use crate::prepare::{Kind, Prepared};
 use kernel_base::error::{Error, Result};
 use kernel_base::notifications::truncated_channel;
-
-/// The function's name, which no text can contain.
-const NAME: &str = "\0do";
 
 /// `DO [LANGUAGE l] 'body' [LANGUAGE l]` as `CREATE FUNCTION name() RETURNS void LANGUAGE l AS 'body'`.
 pub(super) fn rewrite(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {

@@ -9,7 +9,7 @@ use super::recursive::CteOf;
 use super::scope::ScopeTable;
 use super::{Binder, ident, name_span, object_name};
 use crate::DataType;
-use crate::catalog::{Relation, Table};
+use crate::catalog::{PolicyCommand, Relation, Table};
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
 
@@ -144,6 +144,10 @@ impl Binder<'_> {
             visible: factor.visible,
             offset,
         });
+        if kind == JoinKind::Inner {
+            from.conditions
+                .extend(super::policies::key_conditions(&step));
+        }
         from.steps.push(step);
         Ok(())
     }
@@ -220,12 +224,14 @@ impl Binder<'_> {
         let table = match self.catalog.readable_relation(schema.as_deref(), &plain) {
             Some(Relation::Table(table)) => Arc::clone(table),
             Some(Relation::View(view)) => {
+                self.require_select(view.secured())?;
                 let mut factor = self.derived_by(false, None, |binder| binder.view_query(view))?;
                 factor.alias = plain;
                 factor.rename(alias)?;
                 return Ok(factor);
             }
             Some(Relation::Sequence(sequence)) => {
+                self.require_select(sequence.secured())?;
                 let mut factor = self.derived_by(false, None, |b| b.sequence_query(sequence))?;
                 factor.alias = plain;
                 factor.rename(alias)?;
@@ -243,7 +249,11 @@ impl Binder<'_> {
             Source::System { table }
         } else {
             let shown = alias.map_or_else(|| plain.clone(), |a| ident(&a.name));
+            self.require_select(table.secured())?;
+            let reader = self.reader();
             Source::Table {
+                reader,
+                guard: self.guard(reader, &table, &[PolicyCommand::Select])?,
                 wanted: table.types().into_iter().map(Some).collect(),
                 computed: self.readable_indexes(&table),
                 table,

@@ -46,6 +46,12 @@ impl Binder<'_> {
             return Err(Error::new("42601", "MERGE takes a table as its target"));
         };
         let table = self.target(name)?;
+        if self.is_restricted(self.catalog.current_role(), &table)? {
+            return Err(
+                Error::unsupported("MERGE into a table with row-level security")
+                    .hint("use INSERT ... ON CONFLICT"),
+            );
+        }
         let merge = Merge {
             written,
             table: &table,

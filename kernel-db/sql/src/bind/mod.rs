@@ -3,6 +3,7 @@
 //! Types follow PostgreSQL: a string literal or an untyped parameter is `Unknown` until its surroundings say what it is.
 //! The binder keeps a stack of scopes, one per query level; a name found further out becomes an `Expr::Outer`.
 
+mod access;
 mod aggregate;
 mod arguments;
 mod array;
@@ -33,6 +34,7 @@ mod names;
 mod nested_join;
 mod operand;
 pub mod parse;
+mod policies;
 mod position;
 mod query;
 mod query_syntax;
@@ -76,6 +78,7 @@ pub use as_of::{moment, stamp};
 use kernel_base::error::{Error, Result};
 use named_windows::NamedWindows;
 pub use names::column_name;
+pub use policies::policy_condition;
 use recursive::Cte;
 pub use rewrite::{COST, ROWS};
 pub use rules::{
@@ -137,7 +140,7 @@ pub(super) struct Binder<'a> {
     /// `$n` beyond the known ones makes a new parameter.
     growable: bool,
     /// Parameters whose values are known.
-    fixed: &'a [(usize, Value)],
+    fixed: Vec<(usize, Value)>,
     scopes: Vec<Scope>,
     aggregates: Vec<Aggregates>,
     ctes: Vec<Cte>,
@@ -157,6 +160,9 @@ pub(super) struct Binder<'a> {
     resolved: Option<Box<view::Resolved>>,
     /// The query of a view is being bound.
     in_view: bool,
+    authority: access::Authority,
+    /// As `Prepared::hides_rows`.
+    hides_rows: bool,
 }
 
 /// Prepares the one statement in `text`.
@@ -175,6 +181,22 @@ pub fn prepare_variant(
     types: &[Option<DataType>],
     fixed: &[(usize, Value)],
 ) -> Result<Prepared> {
+    bind_text(catalog, text, types, |binder| binder.fixed = fixed.to_vec())
+}
+
+/// Plans a statement without privileges or policies, to learn its columns. It must not be run.
+pub fn describe_text(catalog: &Arc<Catalog>, text: &str) -> Result<Prepared> {
+    bind_text(catalog, text, &[], |binder| {
+        binder.authority.is_unchecked = true
+    })
+}
+
+fn bind_text(
+    catalog: &Arc<Catalog>,
+    text: &str,
+    types: &[Option<DataType>],
+    configure: impl FnOnce(&mut Binder<'_>),
+) -> Result<Prepared> {
     let mut statements = parse::parse_request(text)?;
     if statements.len() > 1 {
         return Err(Error::new(
@@ -185,7 +207,8 @@ pub fn prepare_variant(
     let names = HashMap::new();
     let mut binder = Binder::new(catalog, types.to_vec(), &names, (0..types.len()).collect());
     binder.text = Some(text);
-    (binder.growable, binder.fixed) = (true, fixed);
+    binder.growable = true;
+    configure(&mut binder);
     match statements.pop() {
         Some(parsed) => {
             let as_of = match &parsed.as_of {
@@ -271,7 +294,7 @@ impl<'a> Binder<'a> {
             columns_win: false,
             positional,
             growable: false,
-            fixed: &[],
+            fixed: Vec::new(),
             scopes: Vec::new(),
             aggregates: Vec::new(),
             ctes: Vec::new(),
@@ -284,6 +307,8 @@ impl<'a> Binder<'a> {
             target_types: Vec::new(),
             resolved: None,
             in_view: false,
+            authority: access::Authority::default(),
+            hides_rows: false,
         }
     }
 
@@ -392,6 +417,7 @@ impl<'a> Binder<'a> {
             dependencies: Dependencies::default(),
             has_waited: AtomicBool::new(false),
             inlined_call: self.inlined_call,
+            hides_rows: self.hides_rows,
             is_plain_read: !writes && !calls,
             is_long: AtomicBool::new(false),
         }

@@ -183,6 +183,7 @@ impl Binder<'_> {
                 Some(ast::NonBlock::SkipLocked) => WaitPolicy::SkipLocked,
             };
             let lock = RowLock { mode, wait };
+            self.authorize_locks(bound, of.as_deref())?;
             if !add_locks(bound, of.as_deref(), lock)
                 && let Some(of) = of
             {

@@ -154,7 +154,8 @@ impl Binder<'_> {
     }
 
     fn stored(&mut self, table: &Table, text: &str) -> Result<Typed> {
-        self.over_table(table, &table.name, &parse::parse_expression(text)?)
+        let expr = parse::parse_expression(text)?;
+        self.as_stored(|binder| binder.over_table(table, &table.name, &expr))
     }
 
     /// Binds an expression that sees the columns of `table` and no query around it.
@@ -180,9 +181,14 @@ impl Binder<'_> {
 
     /// The value of a column that a statement omits. The executor computes a generated one.
     pub(super) fn column_default(&mut self, column: &ColumnDef) -> Result<Expr> {
-        match &column.default {
-            Some(text) => self.default_value(text, column.data_type, column.max_len),
-            None => Ok(Expr::Const(Value::Null)),
+        let Some(text) = &column.default else {
+            return Ok(Expr::Const(Value::Null));
+        };
+        let bind = |own: &mut Self| own.default_value(text, column.data_type, column.max_len);
+        match column.identity {
+            // An identity column needs no privilege on its sequence.
+            Some(_) => self.unchecked(bind),
+            None => bind(self),
         }
     }
 }
@@ -246,7 +252,7 @@ pub fn bind_definition(
     place: &str,
 ) -> Result<Definition> {
     alone(catalog, |binder| {
-        let bound = binder.stored(table, text)?;
+        let bound = binder.over_table(table, &table.name, &parse::parse_expression(text)?)?;
         let bound = match column {
             Some(column) => Typed::new(binder.assign_column(bound, column)?, column.data_type),
             None => binder.settle(bound)?,

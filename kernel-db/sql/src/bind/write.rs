@@ -7,11 +7,12 @@ use sqlparser::ast;
 use super::assignments::generated_always;
 use super::from::From;
 use super::insert_syntax::{Overriding, overriding};
+use super::policies::{key_conditions, reads_target, steps_read_target};
 use super::rules::Writes;
 use super::scope::Scope;
 use super::{Binder, ident};
 use crate::DataType;
-use crate::catalog::{ColumnDef, Identity, Table};
+use crate::catalog::{ColumnDef, Identity, PolicyCommand, Table};
 use crate::plan::choose::{self, Planned};
 use crate::plan::{
     Access, Assignment, Conflict, ConflictAction, Delete, Expr, Insert, InsertSource, JoinKind,
@@ -44,6 +45,7 @@ impl Binder<'_> {
             ));
         }
         let table = self.target(name)?;
+        let writer = self.writer(table.secured())?;
         let (overriding, names) = overriding(&insert.columns);
         let targets = Targets {
             columns: self.insert_columns(&table, names)?,
@@ -69,9 +71,10 @@ impl Binder<'_> {
             }
         };
         let assigned = conflict.as_ref().map_or(&[][..], Conflict::assignments);
-        let rules = self.rules(&table, Writes::Insert(assigned))?;
+        let mut rules = self.rules(&table, Writes::Insert(assigned))?;
         let (returning, columns) =
             self.returning_of(&table, &alias, insert.returning.as_deref())?;
+        self.authorize_insert(writer, &mut rules, conflict.as_ref(), returning.as_ref())?;
         let subqueries = in_values(&source)
             || conflict.as_ref().is_some_and(in_conflict)
             || returning.iter().flatten().any(Expr::has_subquery);
@@ -239,13 +242,15 @@ impl Binder<'_> {
     }
 
     /// The written table and the tables of FROM or USING, with the conditions of WHERE, planned.
+    /// Also returns whether these read a column of the written table.
     fn targets(
         &mut self,
-        table: &Arc<Table>,
+        (table, command): (&Arc<Table>, PolicyCommand),
         alias: String,
         others: &[ast::TableWithJoins],
         selection: Option<&ast::Expr>,
-    ) -> Result<(Vec<Step>, Planned)> {
+    ) -> Result<(Vec<Step>, Planned, bool)> {
+        let writer = self.writer(table.secured())?;
         self.scope()?
             .add(Self::target_scope(table, alias.clone(), 0));
         let width = table.columns.len();
@@ -255,6 +260,8 @@ impl Binder<'_> {
             wanted: table.types().into_iter().map(Some).collect(),
             access: Access::full(),
             computed: self.readable_indexes(table),
+            reader: writer,
+            guard: self.guard(writer, table, &[command])?,
         };
         let first = Step::new(source, JoinKind::Inner, 0, width);
         let rest = self.from(others)?;
@@ -268,9 +275,11 @@ impl Binder<'_> {
             from.conditions
                 .extend(self.condition(bound, "WHERE")?.conjuncts());
         }
+        let reads = reads_target(width, &from.conditions) || steps_read_target(width, &from.steps);
+        from.conditions.extend(key_conditions(&from.steps[0]));
         let types = self.row_types()?;
         let planned = choose::plan(&mut from.steps, from.conditions, None, false, &types);
-        Ok((from.steps, planned))
+        Ok((from.steps, planned, reads))
     }
 
     fn write_scope<T>(&mut self, f: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
@@ -296,10 +305,11 @@ impl Binder<'_> {
             ) => list,
         };
         self.write_scope(|binder| {
-            let (steps, planned) =
-                binder.targets(&table, alias, others, update.selection.as_ref())?;
+            let command = PolicyCommand::Update;
+            let (mut steps, planned, reads) =
+                binder.targets((&table, command), alias, others, update.selection.as_ref())?;
             let assignments = binder.assignments(&table, &update.assignments)?;
-            let rules = binder.rules(&table, Writes::Update(&assignments))?;
+            let mut rules = binder.rules(&table, Writes::Update(&assignments))?;
             let (returning, columns) = match &update.returning {
                 Some(items) => {
                     let (exprs, columns) = binder.returning(items)?;
@@ -307,6 +317,10 @@ impl Binder<'_> {
                 }
                 None => (None, Vec::new()),
             };
+            let values = assignments.iter().map(|assignment| &assignment.value);
+            let values = values.chain(returning.iter().flatten());
+            let reads = reads || reads_target(table.columns.len(), values);
+            binder.authorize_change(command, &mut rules, &mut steps, reads)?;
             let (filter, known) = (planned.filter, planned.known);
             let subqueries =
                 in_assignments(&assignments) || returning.iter().flatten().any(Expr::has_subquery);
@@ -342,11 +356,12 @@ impl Binder<'_> {
             ));
         }
         let (table, alias) = self.written_table(&target.relation)?;
-        let rules = self.rules(&table, Writes::Delete)?;
+        let mut rules = self.rules(&table, Writes::Delete)?;
         self.write_scope(|binder| {
             let others = delete.using.as_deref().unwrap_or_default();
-            let (steps, planned) =
-                binder.targets(&table, alias, others, delete.selection.as_ref())?;
+            let command = PolicyCommand::Delete;
+            let (mut steps, planned, reads) =
+                binder.targets((&table, command), alias, others, delete.selection.as_ref())?;
             let (returning, columns) = match &delete.returning {
                 Some(items) => {
                     let (exprs, columns) = binder.returning(items)?;
@@ -354,6 +369,8 @@ impl Binder<'_> {
                 }
                 None => (None, Vec::new()),
             };
+            let reads = reads || reads_target(table.columns.len(), returning.iter().flatten());
+            binder.authorize_change(command, &mut rules, &mut steps, reads)?;
             let subqueries = returning.iter().flatten().any(Expr::has_subquery);
             Ok((
                 Delete {

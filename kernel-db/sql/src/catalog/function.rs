@@ -183,7 +183,7 @@ impl FunctionDef {
     /// A copy whose body resolves names in `scope`.
     pub(super) fn under(&self, scope: &Arc<NameScope>) -> Self {
         Self {
-            scope: Some(scope.within_function(&self.options.settings)),
+            scope: Some(scope.within_function(self)),
             ..self.clone()
         }
     }

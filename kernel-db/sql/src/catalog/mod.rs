@@ -1,5 +1,5 @@
-//! The catalogue: the databases, schemas, tables, views, sequences, functions and types that exist
-//! at one version.
+//! The catalogue: the roles, databases, schemas, tables, views, sequences, functions and types that
+//! exist at one version.
 //!
 //! A catalogue is an immutable value behind an `Arc`. Its maps are persistent, so a clone costs
 //! O(1) and a change O(log n). Every object has a stable oid and is changed only by
@@ -8,6 +8,9 @@
 //! A catalogue holds the objects of all databases. It also has a [`NameScope`]: the database and
 //! the search path in which it resolves names. [`Catalog::scoped`] gives a handle with another one.
 
+mod access;
+mod acl;
+mod audit;
 mod dependencies;
 mod enums;
 mod function;
@@ -29,6 +32,9 @@ use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 use serde::{Deserialize, Serialize};
 
 pub use crate::introspect::{Lookup, SystemTables, oid};
+pub use access::{Actor, denied};
+pub use acl::{Acl, AclKind, Grant, Privileges, Secured};
+pub use audit::AUDIT;
 pub use dependencies::{Dependencies, Flag, Key};
 pub use enums::{EnumDef, EnumLabel};
 pub use function::{
@@ -38,14 +44,17 @@ pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel};
 pub use past::Past;
 pub use resolve::{
-    KERNEL_SCHEMA, PG_CATALOG, PG_TEMP, PUBLIC, Relation, is_built_in_schema, no_schema,
+    DO_BLOCK, KERNEL_SCHEMA, PG_CATALOG, PG_TEMP, PUBLIC, Relation, is_built_in_schema, no_schema,
 };
-pub use role::{BOOTSTRAP_ROLE, Role};
+pub use role::{
+    BOOTSTRAP_ROLE, DATABASE_OWNER_ROLE, DefaultAcl, MONITOR_ROLE, PUBLIC_ROLE, READ_ALL_ROLE,
+    Role, WRITE_ALL_ROLE,
+};
 pub use scope::NameScope;
 pub use table::{
     CLOCKS_APART_US, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey, Identity, Index,
-    IndexColumn, IndexMethod, IndexState, OnCommit, ReferentialAction, Sequence, SequenceType,
-    Table, Trigger, TriggerCall, TriggerEvent,
+    IndexColumn, IndexMethod, IndexState, OnCommit, Policy, PolicyCommand, ReferentialAction,
+    RowSecurity, Sequence, SequenceType, Table, Trigger, TriggerCall, TriggerEvent,
 };
 
 use names::{Names, Space};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ColumnDef, EnumDef, FunctionDef, Role, Sequence, Table};
+use super::{Acl, BOOTSTRAP_ROLE, ColumnDef, EnumDef, FunctionDef, Role, Sequence, Table};
 use kernel_base::error::{Error, Result};
 
 /// The fields that every object has.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Meta {
     /// Identifies the object for its whole life, also across a rename or a rewrite.
@@ -23,15 +23,31 @@ pub struct Meta {
     /// The objects that this one refers to. [`super::Catalog::dependents`] is the inverse.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub depends: Vec<u32>,
+    /// The owner's role. Read it through [`super::Secured`], which knows the schema `public`.
+    pub owner: u32,
+    /// None until a privilege is granted or revoked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acl: Option<Acl>,
 }
 
 impl Meta {
+    /// The fields of an object of the role `dbos`. DDL uses [`super::Catalog::new_meta`].
     pub fn new(oid: u32, parent: u32) -> Self {
         Self {
             oid,
+            version: 0,
             parent,
-            ..Self::default()
+            comment: None,
+            depends: Vec::new(),
+            owner: BOOTSTRAP_ROLE,
+            acl: None,
         }
+    }
+}
+
+impl Default for Meta {
+    fn default() -> Self {
+        Self::new(0, 0)
     }
 }
 
@@ -154,6 +170,8 @@ impl Object {
                     texts.extend(keys.chain(&mut index.predicate));
                 }
                 texts.extend(table.triggers.iter_mut().flat_map(|t| &mut t.condition));
+                let policies = table.row_security.policies.iter_mut();
+                texts.extend(policies.flat_map(super::Policy::texts_mut));
                 texts
             }
             _ => Vec::new(),

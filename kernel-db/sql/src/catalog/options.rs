@@ -13,7 +13,7 @@ pub struct FunctionOptions {
     pub parallel: Parallel,
     /// Inside the function, `current_user` is its owner.
     pub security_definer: bool,
-    /// The user who created the function; none if that was not recorded.
+    /// The name of the user without a role who created the function, if that was recorded.
     pub owner: Option<String>,
     pub cost: Option<f64>,
     pub rows: Option<f64>,

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::names::Space;
 use super::{
-    Catalog, Database, EnumDef, FunctionDef, Index, Meta, Object, Schema, Sequence, Table, View,
-    system,
+    AUDIT, AclKind, Catalog, Database, EnumDef, FunctionDef, Index, Meta, Object, Privileges,
+    Schema, Sequence, Table, View, system,
 };
 use kernel_base::error::{Error, Result};
 
@@ -18,6 +18,9 @@ pub const PG_CATALOG: &str = "pg_catalog";
 pub const KERNEL_SCHEMA: &str = "dbos";
 /// The alias of the connection's temporary schema.
 pub const PG_TEMP: &str = "pg_temp";
+
+/// The name of the function that a DO block becomes. No text can contain it, and it is in no schema.
+pub const DO_BLOCK: &str = "\0do";
 
 /// True for the schemas that exist without being stored.
 pub fn is_built_in_schema(name: &str) -> bool {
@@ -35,7 +38,18 @@ pub enum Relation<'a> {
     Index(&'a Arc<Table>, Option<&'a Index>),
 }
 
-impl Relation<'_> {
+impl<'a> Relation<'a> {
+    /// An index has the owner of its table. None for a system table.
+    pub fn secured(self) -> Option<super::Secured<'a>> {
+        match self {
+            Self::Table(table) | Self::Index(table, _) => {
+                (!table.is_system).then(|| table.secured())
+            }
+            Self::View(view) => Some(view.secured()),
+            Self::Sequence(sequence) => Some(sequence.secured()),
+        }
+    }
+
     /// None for an index or a system table.
     pub fn oid(self) -> Option<u32> {
         match self {
@@ -107,7 +121,8 @@ impl Catalog {
     }
 
     /// The schemas to search: the given one, or the path. As in PostgreSQL, the temporary schema
-    /// and `pg_catalog` come first unless the path places them.
+    /// and `pg_catalog` come first unless the path places them, and a schema that the role may not
+    /// use is skipped.
     pub fn search<'a>(&'a self, schema: Option<&'a str>) -> Vec<&'a str> {
         if let Some(schema) = schema {
             return vec![schema];
@@ -115,7 +130,9 @@ impl Catalog {
         let path = self.scope.path.iter().map(String::as_str);
         let implicit = [PG_TEMP, PG_CATALOG].into_iter();
         let implicit = implicit.filter(|name| !self.scope.path.iter().any(|on| on == name));
-        implicit.chain(path).collect()
+        implicit
+            .chain(path.filter(|name| self.may_search(name)))
+            .collect()
     }
 
     /// The table, view, sequence or index that a name means.
@@ -127,12 +144,14 @@ impl Catalog {
         })
     }
 
-    /// As [`Catalog::relation`], for a statement that reads. It also finds the fallback relations
-    /// of the schema `dbos`, which DDL does not see.
+    /// As [`Catalog::relation`], for a statement that reads. It also finds the audit table and the
+    /// fallback relations of the schema `dbos`, which DDL does not see.
     pub fn readable_relation(&self, schema: Option<&str>, name: &str) -> Option<Relation<'_>> {
         self.relation(schema, name).or_else(|| {
-            let is_searched = self.search(schema).contains(&KERNEL_SCHEMA);
-            (system::fallback(name).filter(|_| is_searched)).map(Relation::Table)
+            let searched = self.search(schema);
+            let audit = (name == AUDIT.name && searched.contains(&PG_CATALOG)).then_some(&*AUDIT);
+            let fallback = system::fallback(name).filter(|_| searched.contains(&KERNEL_SCHEMA));
+            audit.or(fallback).map(Relation::Table)
         })
     }
 
@@ -202,9 +221,10 @@ impl Catalog {
         let mut found: Vec<Arc<FunctionDef>> = Vec::new();
         let searched = self.search(schema).into_iter();
         let searched = searched.filter(|on| schema.is_some() || *on != PG_TEMP);
-        for schema in searched.filter_map(|schema| self.schema(schema)) {
+        let schemas = searched.filter_map(|schema| Some(self.schema(schema)?.meta.oid));
+        for schema in schemas.chain((name == DO_BLOCK).then_some(0)) {
             let earlier = found.len();
-            let oids = self.names.named(Space::Function, schema.meta.oid, name);
+            let oids = self.names.named(Space::Function, schema, name);
             for def in oids.iter().filter_map(|&o| self.object(o)?.as_function()) {
                 let hides = |other: &Arc<FunctionDef>| other.arg_types() == def.arg_types();
                 if !found[..earlier].iter().any(hides) {
@@ -218,11 +238,11 @@ impl Catalog {
     /// The first schema on the path that exists: `current_schema()`.
     pub fn current_schema(&self) -> Option<&str> {
         let mut path = self.scope.path.iter().map(String::as_str);
-        path.find(|name| *name == PG_TEMP || self.has_schema(name))
+        path.find(|name| *name == PG_TEMP || self.has_schema(name) && self.may_search(name))
     }
 
     /// The schema for a new object: the given one, or the current schema. The temporary schema and
-    /// `dbos` are stored on first use.
+    /// `dbos` are stored on first use. 42501 if the current role may not create there.
     pub fn creation_schema(&mut self, schema: Option<&str>) -> Result<Arc<Schema>> {
         let Some(name) = schema.or(self.current_schema()) else {
             let message = "no schema has been selected to create in";
@@ -232,6 +252,14 @@ impl Catalog {
             let message = "cannot create relations in temporary schemas of other sessions";
             return Err(Error::new("42P16", message));
         }
+        let is_temporary = name.starts_with(PG_TEMP);
+        let (place, needed) = match self.schema(name) {
+            Some(found) if !is_temporary => (Some(found.secured()), Privileges::CREATE),
+            _ if name == KERNEL_SCHEMA => (self.secured_database(), Privileges::CREATE),
+            _ if is_temporary => (self.secured_database(), Privileges::TEMPORARY),
+            _ => (None, Privileges::NONE),
+        };
+        place.map_or(Ok(()), |place| self.require(place, needed))?;
         if let Some(found) = self.schema(name) {
             return Ok(Arc::clone(found));
         }
@@ -247,7 +275,12 @@ impl Catalog {
             }
             _ => return Err(no_schema(name)),
         };
-        let meta = Meta::new(self.take_id(), self.scope.database);
+        let (oid, database) = (self.take_id(), self.scope.database);
+        // A temporary schema grants nothing. Its connection reaches it by name.
+        let meta = match is_temporary {
+            true => Meta::new(oid, database),
+            false => self.new_meta(oid, database, AclKind::Schema),
+        };
         let schema = Arc::new(Schema { meta, name });
         self.put(Object::Schema(Arc::clone(&schema)));
         Ok(schema)

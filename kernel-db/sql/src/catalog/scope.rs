@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use super::{Catalog, DEFAULT_DATABASE, FunctionDef, PUBLIC};
+use super::{Actor, Catalog, DEFAULT_DATABASE, FunctionDef, PUBLIC};
 use crate::introspect::oid::PartOids;
 use crate::settings::{parse_clause, schema_path};
 use kernel_base::transaction::DEFAULT_USER;
@@ -14,7 +14,7 @@ use kernel_base::transaction::DEFAULT_USER;
 /// Scoped handles that one catalogue caches. The cache is emptied when it is full.
 const SCOPES_MAX: usize = 256;
 
-/// Everything that decides which object a name means.
+/// Everything that decides which object a name means, and what a statement may do with it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NameScope {
     pub database: u32,
@@ -24,11 +24,25 @@ pub struct NameScope {
     pub path: Vec<String>,
     /// The name of the connection's temporary schema, which need not exist yet.
     pub temp: Option<String>,
+    pub actor: Actor,
+    /// `row_security` is off: a statement fails if a policy would apply to it.
+    pub refuses_policies: bool,
 }
 
 impl NameScope {
-    /// The scope of a function with these SET clauses when it is called in this one.
-    pub(super) fn within_function(self: &Arc<Self>, clauses: &[String]) -> Arc<Self> {
+    /// The scope of a function's body when the function is called in this one.
+    pub(super) fn within_function(self: &Arc<Self>, def: &FunctionDef) -> Arc<Self> {
+        let scope = self.with_clauses(&def.options.settings);
+        match def.options.security_definer {
+            false => scope,
+            true => Arc::new(Self {
+                actor: Actor::definer(def.meta.owner),
+                ..Self::clone(&scope)
+            }),
+        }
+    }
+
+    fn with_clauses(self: &Arc<Self>, clauses: &[String]) -> Arc<Self> {
         let mut clauses = clauses
             .iter()
             .rev()
@@ -50,6 +64,8 @@ impl Default for NameScope {
             user: DEFAULT_USER.to_string(),
             path: vec![PUBLIC.to_string()],
             temp: None,
+            actor: Actor::default(),
+            refuses_policies: false,
         }
     }
 }

@@ -7,6 +7,7 @@
 mod constraint;
 mod index;
 mod layout;
+mod policy;
 mod sequence;
 mod trigger;
 
@@ -16,6 +17,7 @@ use super::{Meta, serial};
 use crate::DataType;
 pub use constraint::{CheckDef, Deferral, ForeignKey, ReferentialAction};
 pub use index::{Index, IndexColumn, IndexMethod, IndexState};
+pub use policy::{Policy, PolicyCommand, RowSecurity};
 pub use sequence::{Sequence, SequenceType};
 pub use trigger::{Trigger, TriggerCall, TriggerEvent};
 
@@ -143,6 +145,8 @@ pub struct Table {
     pub foreign_keys: Vec<ForeignKey>,
     /// In the order of their names.
     pub triggers: Vec<Trigger>,
+    #[serde(skip_serializing_if = "RowSecurity::is_unused")]
+    pub row_security: RowSecurity,
     /// Object ids of the tables that have a foreign key to this one.
     pub referenced_by: Vec<u32>,
     /// The next id of an index or a foreign key.

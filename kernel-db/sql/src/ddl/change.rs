@@ -6,7 +6,9 @@ use sqlparser::ast::Statement;
 
 use super::Syntax;
 use crate::Value;
-use crate::catalog::{Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Table};
+use crate::catalog::{
+    Actor, Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Table,
+};
 use crate::exec::{self, Done, ExecCtx, NoStore, Notice, SystemTables, TxnState};
 use crate::prepare::{self, ParamScope, Prepared};
 use crate::schema::{Lock, Mode, PENDING, SchemaAccess, Uncommitted};
@@ -80,6 +82,7 @@ impl DdlPlan {
                 Syntax::Ddl(statement) => statement.apply(&mut change),
             }?;
             change.follow_changes(&before)?;
+            change.audit_access(&before, &self.text)?;
             change.report_temporary_schema();
             Ok(tag)
         });
@@ -175,9 +178,17 @@ impl Change<'_> {
         &mut self,
         work: impl FnOnce(&mut ExecCtx<'_>) -> Result<T>,
     ) -> Result<T> {
+        self.with_executor_in(&self.shared(), work)
+    }
+
+    /// As `with_executor`, with the role that `catalog` is scoped to.
+    pub(super) fn with_executor_in<T>(
+        &mut self,
+        catalog: &Arc<Catalog>,
+        work: impl FnOnce(&mut ExecCtx<'_>) -> Result<T>,
+    ) -> Result<T> {
         self.use_ids()?;
-        let catalog = self.shared();
-        let mut ctx = ExecCtx::new(&mut *self.store, self.env, &catalog, self.system);
+        let mut ctx = ExecCtx::new(&mut *self.store, self.env, catalog, self.system);
         ctx.set_depth(self.depth);
         ctx.state = std::mem::take(self.state);
         let schema = ctx.state.schema.take();
@@ -188,12 +199,8 @@ impl Change<'_> {
         result
     }
 
-    /// Plans `sql` against the catalogue as it is changed so far.
-    pub fn prepare(&self, sql: &str) -> Result<Prepared> {
-        prepare::prepare(&self.shared(), sql, &[])
-    }
-
-    /// As `prepare`, for a part of the statement. It may use the statement's parameters.
+    /// Plans a part of the statement against the catalogue as it is changed so far. It may use the
+    /// statement's parameters.
     pub fn prepare_statement(&self, statement: &Statement) -> Result<Prepared> {
         prepare::prepare_ast(&self.shared(), statement, self.params.0)
     }
@@ -203,16 +210,22 @@ impl Change<'_> {
         self.params.1.to_vec()
     }
 
-    /// Runs a plan with the statement's parameters.
-    pub fn run(&mut self, prepared: &Prepared) -> Result<Done> {
-        let params = self.params.1;
-        self.with_executor(|ctx| prepared.run_quiet(ctx, params))
+    /// Plans and runs a statement that the kernel has written.
+    pub(super) fn execute_as(&mut self, actor: Actor, sql: &str) -> Result<Done> {
+        let catalog = self.shared().acting_as(actor);
+        let prepared = prepare::prepare(&catalog, sql, &[])?;
+        self.with_executor_in(&catalog, |ctx| prepared.run_quiet(ctx, &[]))
     }
 
-    /// Plans and runs `sql`.
-    pub fn execute(&mut self, sql: &str) -> Result<Done> {
-        let prepared = self.prepare(sql)?;
-        self.run(&prepared)
+    /// Runs a statement that must reach all rows of `table`. Its triggers run as the table's owner.
+    pub(super) fn execute_on(&mut self, table: &Table, sql: &str) -> Result<Done> {
+        let mut actor = self.shared().as_owner_of(table).scope().actor.clone();
+        actor.exempt = Some(table.meta.oid);
+        self.execute_as(actor, sql)
+    }
+
+    pub(super) fn is_read_only(&self) -> bool {
+        self.access.read_only
     }
 
     /// The catalogue as it is changed so far, for binding expressions and bodies.

@@ -19,6 +19,7 @@ pub(super) enum Dependent {
     Index(u32, u16),
     ForeignKey(u32, u16),
     Trigger(u32, String),
+    Policy(u32, String),
 }
 
 impl Dependent {
@@ -30,6 +31,7 @@ impl Dependent {
             | Self::Check(oid, _)
             | Self::Index(oid, _)
             | Self::Trigger(oid, _)
+            | Self::Policy(oid, _)
             | Self::ForeignKey(oid, _) => oid,
         }
     }
@@ -69,6 +71,9 @@ impl Change<'_> {
         let triggers = table.triggers.iter();
         let triggers = triggers.filter(|trigger| uses(References::of_trigger(&catalog, trigger)));
         found.extend(triggers.map(|trigger| Dependent::Trigger(own, trigger.name.clone())));
+        let policies = table.row_security.policies.iter();
+        let policies = policies.filter(|policy| uses(References::of_policy(&catalog, policy)));
+        found.extend(policies.map(|policy| Dependent::Policy(own, policy.name.clone())));
         for (position, column) in table.visible_columns().iter().enumerate() {
             if uses(References::of_column(&catalog, table, column)) {
                 found.push(Dependent::Column(own, table.number_of(position)));
@@ -131,6 +136,9 @@ impl Change<'_> {
             Dependent::Trigger(oid, name) => {
                 self.revise(*oid, |table| table.triggers.retain(|own| own.name != *name))?;
             }
+            Dependent::Policy(oid, name) => self.revise(*oid, |table| {
+                table.row_security.policies.retain(|own| own.name != *name);
+            })?,
             Dependent::Index(_, id) => self.drop_index_of(target, *id, shown, true)?,
             Dependent::ForeignKey(oid, id) => self.remove_foreign_key(*oid, *id)?,
         }
@@ -152,6 +160,7 @@ impl Change<'_> {
             }
             Dependent::Check(_, name) => format!("constraint {name} on {whole}"),
             Dependent::Trigger(_, name) => format!("trigger {name} on {whole}"),
+            Dependent::Policy(_, name) => format!("policy {name} on {whole}"),
             Dependent::Index(_, id) => {
                 format!(
                     "index {}",

@@ -12,7 +12,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{Change, DdlStatement, Parse};
 use crate::bind::object_name;
-use crate::catalog::{ColumnDef, EnumDef, Meta, Object, Table};
+use crate::catalog::{AclKind, ColumnDef, EnumDef, Object, Table};
 use crate::functions::quoted_identifier;
 use kernel_base::error::{Error, Result};
 
@@ -163,7 +163,8 @@ impl Change<'_> {
                 format!("type \"{name}\" already exists"),
             ));
         }
-        let meta = Meta::new(self.catalog.take_id(), schema.meta.oid);
+        let oid = self.catalog.take_id();
+        let meta = self.catalog.new_meta(oid, schema.meta.oid, AclKind::Type);
         let mut def = EnumDef {
             meta,
             name,
@@ -196,6 +197,7 @@ impl Change<'_> {
         neighbor: Option<&(String, bool)>,
     ) -> Result<()> {
         let mut def = self.named_enum(name)?;
+        self.catalog.require_owner(def.secured())?;
         if if_not_exists && def.position(label).is_some() {
             self.tell(
                 "42710",
@@ -215,11 +217,14 @@ impl Change<'_> {
     /// Rows hold their labels, so the rows with this one are rewritten.
     fn rename_label(&mut self, name: &ObjectName, old: &str, new: &str) -> Result<()> {
         let mut def = self.named_enum(name)?;
+        self.catalog.require_owner(def.secured())?;
         let at = existing_label(&def, old)?;
         def.check_label(new)?;
         def.labels[at].name = new.to_string();
         let users: Vec<Object> = self.catalog.dependents(def.meta.oid).cloned().collect();
         for table in users.iter().filter_map(Object::as_table) {
+            // The table's triggers will run as its owner.
+            self.catalog.require_owner(table.secured())?;
             self.lock_table(table)?;
         }
         let (data_type, old, new) = (def.data_type(), literal(old), literal(new));
@@ -253,7 +258,7 @@ impl Change<'_> {
         }
         for table in users.iter().filter_map(Object::as_table) {
             for column in table.columns.iter().filter(|column| has_type(column)) {
-                self.execute(&relabeling(table, column, &new))?;
+                self.execute_on(table, &relabeling(table, column, &new))?;
             }
         }
         Ok(())
@@ -267,6 +272,7 @@ impl Change<'_> {
             }
             found => found?,
         };
+        self.catalog.require_droppable(def.secured())?;
         self.release(def.meta.oid, &format!("type {}", def.name), cascade)?;
         self.catalog.remove(def.meta.oid);
         Ok(())

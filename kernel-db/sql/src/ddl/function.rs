@@ -7,7 +7,8 @@ use super::options::function_options;
 use crate::DataType;
 use crate::bind::{bind_default, ident, object_name, parse, stored};
 use crate::catalog::{
-    ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Meta, PUBLIC, Returns,
+    AclKind, ArgMode, BOOTSTRAP_ROLE, ColumnType, DO_BLOCK, FunctionArg, FunctionDef, Language,
+    Meta, PUBLIC, Returns,
 };
 use crate::functions::is_built_in;
 use crate::settings;
@@ -44,6 +45,7 @@ impl Change<'_> {
                     ),
                 ));
             }
+            self.catalog.require_owner(existing.secured())?;
             if existing.returns != def.returns
                 || existing.options.is_trigger != def.options.is_trigger
             {
@@ -60,7 +62,7 @@ impl Change<'_> {
                     ..existing.meta.clone()
                 },
             );
-            if existing.options.owner.is_some() {
+            if existing.options.owner.is_some() || existing.meta.owner != BOOTSTRAP_ROLE {
                 def.options.owner.clone_from(&existing.options.owner);
             }
         }
@@ -83,7 +85,10 @@ impl Change<'_> {
             return Err(Error::new("42601", message));
         }
         let (schema, name) = object_name(&create.name)?;
-        let schema = self.catalog.creation_schema(schema.as_deref())?;
+        let schema = match name.as_str() {
+            DO_BLOCK => 0,
+            _ => self.catalog.creation_schema(schema.as_deref())?.meta.oid,
+        };
         let mut args = Vec::new();
         for arg in create.args.iter().flatten() {
             args.push(self.argument(arg)?);
@@ -99,7 +104,8 @@ impl Change<'_> {
                     | ast::FunctionCalledOnNull::ReturnsNullOnNullInput
             )
         );
-        let meta = Meta::new(self.catalog.take_id(), schema.meta.oid);
+        let oid = self.catalog.take_id();
+        let meta = self.catalog.new_meta(oid, schema, AclKind::Function);
         let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
         def.options = function_options(create, def.returns.set)?;
         def.options.variadic = is_variadic(create, &def)?;
@@ -121,7 +127,8 @@ impl Change<'_> {
         }
         def.meta.depends.sort_unstable();
         def.meta.depends.dedup();
-        def.options.owner = Some(self.env.user().to_string());
+        let has_no_role = self.catalog.scope().actor.is_anonymous();
+        def.options.owner = has_no_role.then(|| self.env.user().to_string());
         Ok(def)
     }
 
@@ -140,6 +147,8 @@ impl Change<'_> {
             {
                 Ok(())
             }
+            // Privileges count when the function is called.
+            Err(e) if e.sqlstate() == "42501" => Ok(()),
             Err(e) => Err(parse::position_in(text, &def.body, e)),
             Ok(_) => Ok(()),
         }
@@ -257,6 +266,9 @@ impl Change<'_> {
                     let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
                     let what = format!("function {name}({})", shown.join(", "));
                     let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
+                    for def in overloads.iter().filter(|def| def.id == *id) {
+                        self.catalog.require_droppable(def.secured())?;
+                    }
                     self.release(*id, &what, cascade)?;
                     self.catalog.remove(*id);
                 }

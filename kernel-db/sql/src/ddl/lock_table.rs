@@ -13,7 +13,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{Change, DdlStatement, Parse};
 use crate::bind::object_name;
-use crate::catalog::{Key, Relation};
+use crate::catalog::{Key, Privileges, Relation};
 use crate::schema::{Lock, Mode};
 use kernel_base::error::{Error, Result};
 
@@ -33,6 +33,8 @@ const MODES: [(&[Keyword], Mode); 8] = [
 struct LockTable {
     names: Vec<ObjectName>,
     mode: Mode,
+    /// The role needs one of these.
+    privileges: Privileges,
     no_wait: bool,
 }
 
@@ -48,17 +50,24 @@ pub(super) fn try_parse(parser: &mut Parser<'_>) -> Parse {
         Ok(name)
     })?;
     let mut mode = Mode::Exclusive;
+    let mut privileges = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
     if parser.parse_keyword(IN) {
         let Some(found) = MODES.iter().find(|(words, _)| parser.parse_keywords(words)) else {
             return parser.expected("a lock mode", parser.peek_token());
         };
         mode = found.1;
+        privileges = match found.0 {
+            [ACCESS, SHARE] => Privileges::SELECT,
+            [ROW, EXCLUSIVE] => privileges | Privileges::INSERT,
+            _ => privileges,
+        };
         parser.expect_keyword_is(MODE)?;
     }
     let no_wait = parser.parse_keyword(NOWAIT);
     Ok(Some(Arc::new(LockTable {
         names,
         mode,
+        privileges,
         no_wait,
     })))
 }
@@ -73,13 +82,15 @@ impl DdlStatement for LockTable {
         for name in &self.names {
             let (schema, name) = object_name(name)?;
             match change.catalog.readable_relation(schema.as_deref(), &name) {
-                Some(Relation::Table(table)) if table.is_system => {}
+                Some(Relation::Table(table)) if table.is_system || table.is_audit() => {}
                 Some(Relation::Table(table)) => {
+                    change.catalog.require(table.secured(), self.privileges)?;
                     // Exclusive lockers queue at the object, or each could get some partitions.
                     locks.push((Lock::Catalog(Key::object(table.meta.oid)), self.mode));
                     locks.push((Lock::Table(table.id), self.mode));
                 }
                 Some(Relation::View(view)) => {
+                    change.catalog.require(view.secured(), self.privileges)?;
                     locks.push((Lock::Catalog(Key::object(view.meta.oid)), self.mode));
                 }
                 Some(_) => {

@@ -3,6 +3,7 @@
 //! The executor runs DDL like any other statement. A [`Change`] edits the transaction's private
 //! catalogue, and reads and writes rows through the transaction's store.
 
+mod access;
 mod backfill_end;
 mod change;
 mod dependents;
@@ -29,6 +30,7 @@ pub use syntax::{DdlStatement, Parse, Syntax, parse_own};
 /// Parsers that get each statement before `sqlparser` does, in this order.
 #[rustfmt::skip]
 const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
+    access::try_parse,
     enums::try_parse,
     namespace::try_parse,
     lock_table::try_parse,

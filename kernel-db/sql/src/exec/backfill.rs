@@ -23,12 +23,13 @@ pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Op
     let (Some(table), Some(index)) = (table, index) else {
         return Err(dropped_index());
     };
-    let rules = bind::table_rules(&job.catalog, table)?;
+    let catalog = job.catalog.as_owner_of(table);
+    let rules = bind::table_rules(&catalog, table)?;
     let mut stored = Vec::new();
     let next = read(job, store, &mut stored)?;
     let rows: Result<Vec<_>> = stored.iter().map(|(_, row)| rules.decode(row)).collect();
     let rows = rows?;
-    let ctx = &mut ExecCtx::new(store, env, &job.catalog, None);
+    let ctx = &mut ExecCtx::new(store, env, &catalog, None);
     entries::expect_rivals(&rules, std::iter::once(index), &rows, ctx)?;
     for row in &rows {
         ctx.step()?;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::counters::next_counter;
 use super::eval::eval_all;
+use super::policies::{self, Checked};
 use super::spool::Spool;
 use super::truth::truth;
 use super::write::{
@@ -186,6 +187,7 @@ impl Writer<'_> {
         {
             *last = new_row_id(table, ctx)?;
         }
+        policies::check(rules, Checked::Inserted, &row, ctx)?;
         check_row(rules, &row, self.frame, ctx)?;
         let key = keys::pooled_row_key(table, &row);
         let conflict = self.insert.conflict.as_ref();
@@ -260,13 +262,17 @@ impl Writer<'_> {
         filter: Option<&Expr>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Option<Vec<Value>>> {
-        let seen = self.frame.with_row(both);
+        let (seen, old) = (
+            self.frame.with_row(both),
+            &both[..self.insert.rules.types.len()],
+        );
+        // Before the statement's own expressions, which could reveal the row.
+        policies::check(&self.insert.rules, Checked::Conflicting, old, ctx)?;
         if let Some(filter) = filter
             && truth(filter, &seen, ctx)? != Some(true)
         {
             return Ok(None);
         }
-        let old = &both[..self.insert.rules.types.len()];
         assigned(&self.insert.rules, old, assignments, &seen, ctx).map(Some)
     }
 

@@ -23,6 +23,7 @@ pub(super) mod keys;
 mod limit;
 pub(super) mod notify;
 mod past;
+mod policies;
 pub mod pushdown;
 mod query;
 pub(super) mod rebuild;
@@ -62,7 +63,7 @@ pub use foreign_keys::Deferred;
 pub(super) use foreign_keys::{set_constraints, validate_foreign_key};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{DEFAULT_USER, Store, TxnEnv};
+use kernel_base::transaction::{Store, TxnEnv};
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
@@ -164,6 +165,21 @@ impl<'a> ExecCtx<'a> {
         self.state.catalog(self.committed)
     }
 
+    fn actor(&self) -> crate::catalog::Actor {
+        let (definer, context) = (self.definer.as_deref(), self.env.context.as_deref());
+        crate::functions::running_actor(definer, self.catalog(), context)
+    }
+
+    /// The role whose privileges count for what is decided only at run time.
+    pub(crate) fn role(&self) -> u32 {
+        self.catalog().role_of(&self.actor())
+    }
+
+    /// The catalogue for planning at run time, on behalf of that role.
+    pub(crate) fn acting_catalog(&self) -> Arc<Catalog> {
+        self.catalog().acting_as(self.actor())
+    }
+
     /// Functions being called.
     pub(crate) fn depth(&self) -> u32 {
         self.depth
@@ -176,10 +192,6 @@ impl<'a> ExecCtx<'a> {
     /// Surroundings of the built-in functions.
     #[inline]
     pub fn functions(&mut self) -> FnCtx<'_> {
-        let owner = self
-            .definer
-            .as_ref()
-            .map(|def| def.options.owner.as_deref());
         FnCtx {
             catalog: self.state.catalog(self.committed),
             ret: crate::DataType::Unknown,
@@ -190,7 +202,7 @@ impl<'a> ExecCtx<'a> {
             clock: &mut self.env.clock,
             budget: &mut self.env.budget,
             context: &mut self.env.context,
-            definer: owner.map(|owner| owner.unwrap_or(DEFAULT_USER)),
+            definer: self.definer.as_deref(),
             is_nested: self.depth > 0,
         }
     }

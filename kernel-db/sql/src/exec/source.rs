@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::eval::{eval, eval_all, kept};
 use super::kept::Kept;
-use super::{ExecCtx, Frame, pushdown, query, recursive, rows_call, scan};
+use super::{ExecCtx, Frame, policies, pushdown, query, recursive, rows_call, scan};
 use crate::compare::compare;
 use crate::plan::{Access, Each, Expr, Query, Source, Step};
 use crate::{Value, array};
@@ -89,6 +89,17 @@ fn read_table(
     let Source::Table { table, wanted, .. } = &step.source else {
         return Err(Error::internal("an access path without a table"));
     };
+    if let Some(guard) = step.guard() {
+        let types = table.types();
+        return scan::rows(table, access, frame, ctx, &mut |ctx, bytes| {
+            let decode =
+                |row: &mut Vec<Value>| crate::codec::row::decode_wanted(bytes, wanted, row);
+            match policies::is_visible(guard, bytes, &types, ctx)? {
+                true => f(ctx, &decode),
+                false => Ok(ControlFlow::Continue(())),
+            }
+        });
+    }
     if matches!(access, Access::Range(_))
         && ctx.store.pushdown().is_some()
         && let Some(flow) = pushdown::table_rows((step, access), filters, frame, ctx, f)?

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use super::arena::Pooled;
 use super::entries::{self, Entry};
 use super::eval::{eval, eval_all};
+use super::policies::{self, Checked};
 use super::spool::Spool;
 use super::truth::truth;
 use super::violations::{self, UniqueKey};
@@ -270,6 +271,7 @@ pub(super) fn replace_row(
 ) -> Result<()> {
     let table = &rules.table;
     triggers::check_untouched(rules, old, "updated", ctx)?;
+    policies::check(rules, Checked::Updated, new, ctx)?;
     check_row(rules, new, frame, ctx)?;
     let moved = table.primary_key.iter().any(|c| old[*c] != new[*c]);
     let key = keys::pooled_row_key(table, new);

@@ -19,7 +19,7 @@ pub(super) static FUNCTIONS: &[Overload] = &[
 ];
 
 /// A string literal; with backslashes it becomes an escape string.
-fn literal(text: &str) -> String {
+pub fn literal(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     if text.contains('\\') {
         out.push('E');

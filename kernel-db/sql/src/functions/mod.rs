@@ -39,7 +39,7 @@ mod unnest;
 mod tests;
 
 pub use casts::{READ_TIME, STABLE_CAST, char_code, read_time, stable_cast};
-pub use format::identifier as quoted_identifier;
+pub use format::{identifier as quoted_identifier, literal as quoted_literal};
 pub use json::{NAMED_RECORD, named_record};
 pub use misc::{record_field, type_of};
 pub use missing::{is_missing_built_in, unknown_function};
@@ -49,7 +49,7 @@ pub use resolve::{
     choose_own, does_not_exist, is_built_in, is_collecting, is_function, resolve_collecting,
     resolve_function,
 };
-pub use session::uses_session;
+pub use session::{running_actor, uses_session};
 pub use split::match_each;
 pub use statistics::is_ordered_set;
 pub(super) use string::check_size;
@@ -93,8 +93,8 @@ pub struct FnCtx<'a> {
     pub seed: &'a mut u64,
     /// `set_config` replaces it.
     pub context: &'a mut Option<Arc<Context>>,
-    /// The owner of the SECURITY DEFINER function that is running.
-    pub definer: Option<&'a str>,
+    /// The innermost SECURITY DEFINER function that is running.
+    pub definer: Option<&'a crate::catalog::FunctionDef>,
     /// The caller is a function, a trigger or a DO block.
     pub is_nested: bool,
 }

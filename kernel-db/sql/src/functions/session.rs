@@ -3,7 +3,9 @@
 use super::overload::{Overload, f};
 use super::{Args, FnCtx};
 use crate::DataType::{Bool, Int4, Int8, Name, Text};
-use crate::catalog::{PG_TEMP, is_built_in_schema};
+use crate::catalog::{
+    Actor, BOOTSTRAP_ROLE, Catalog, FunctionDef, PG_TEMP, denied, is_built_in_schema,
+};
 use crate::settings::{self, SETTINGS_MAX};
 use crate::{Value, array};
 use kernel_base::context::{Context, SettingChange};
@@ -14,7 +16,7 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("current_user", &[], Name, current_user).stable(),
     f("user", &[], Name, current_user).stable(),
     f("session_user", &[], Name, |_, ctx| {
-        Ok(ctx.session_user().into())
+        Ok(ctx.session_user()?.into())
     })
     .stable(),
     f("current_database", &[], Name, current_database).stable(),
@@ -41,20 +43,90 @@ pub fn uses_session(name: &str, first: Option<&str>) -> bool {
     }
 }
 
+/// Who runs the code: the owner of the innermost SECURITY DEFINER function, or the role for which
+/// the kernel has scoped `catalog`, or else the connection.
+pub fn running_actor(
+    definer: Option<&FunctionDef>,
+    catalog: &Catalog,
+    context: Option<&Context>,
+) -> Actor {
+    let owner = definer.map(|def| def.meta.owner);
+    match owner.or(catalog.scope().actor.definer) {
+        Some(role) => Actor::definer(role),
+        None => context.map(Actor::of).unwrap_or_default(),
+    }
+}
+
 impl FnCtx<'_> {
     /// None for work that no connection has requested.
     pub fn context(&self) -> Option<&Context> {
         self.context.as_deref()
     }
 
-    /// The connection's user.
-    pub fn session_user(&self) -> &str {
-        self.context().map_or(DEFAULT_USER, |context| &context.user)
+    fn actor(&self) -> Actor {
+        running_actor(self.definer, self.catalog, self.context())
     }
 
-    /// The same, except inside a SECURITY DEFINER function, where it is the function's owner.
-    pub fn user(&self) -> &str {
-        self.definer.unwrap_or_else(|| self.session_user())
+    /// The role whose privileges count now.
+    pub fn role(&self) -> u32 {
+        self.catalog.role_of(&self.actor())
+    }
+
+    /// The name of a role that the connection acts as. A user without a role keeps its own name.
+    fn name_of(&self, actor: &Actor, role: u32) -> Result<&str> {
+        if actor.is_anonymous() {
+            return Ok(self.context().map_or(DEFAULT_USER, |context| &context.user));
+        }
+        let dropped = || Error::new("42704", "the connection's role was dropped");
+        Ok(&self.catalog.role_by_oid(role).ok_or_else(dropped)?.name)
+    }
+
+    pub fn session_user(&self) -> Result<&str> {
+        let mut actor = self.context().map(Actor::of).unwrap_or_default();
+        actor.role = None;
+        self.name_of(&actor, self.catalog.session_role(&actor)?)
+    }
+
+    /// `current_user`.
+    pub fn user(&self) -> Result<&str> {
+        let definer = self.definer.filter(|def| def.meta.owner == BOOTSTRAP_ROLE);
+        if let Some(creator) = definer.and_then(|def| def.options.owner.as_deref()) {
+            return Ok(creator);
+        }
+        let actor = self.actor();
+        self.name_of(&actor, self.catalog.acting_role(&actor)?)
+    }
+
+    /// Verifies a change of the role. Returns the changes of other settings that it implies.
+    fn implied_by(&self, change: &SettingChange) -> Result<Vec<SettingChange>> {
+        if !settings::is_identity(&change.name) {
+            return Ok(Vec::new());
+        }
+        if self.actor().definer.is_some() {
+            let name = &change.name;
+            let message =
+                format!("cannot set parameter \"{name}\" within security-definer function");
+            return Err(denied(message));
+        }
+        let implied = |name: &str, value: &str| SettingChange {
+            name: name.to_string(),
+            value: Some(value.to_string()),
+            local: change.local,
+        };
+        let resets_role = change.name == settings::SESSION_AUTHORIZATION;
+        let mut changes = Vec::from_iter(resets_role.then(|| implied(settings::ROLE, "none")));
+        let mut context = self.context().cloned().unwrap_or_default();
+        for own in changes.iter().chain([change]) {
+            context.put(&own.name, own.value.clone());
+        }
+        let role = self.catalog.acting_role(&Actor::of(&context))?;
+        let shown = if self.catalog.is_superuser_role(role) {
+            "on"
+        } else {
+            "off"
+        };
+        changes.push(implied(settings::IS_SUPERUSER, shown));
+        Ok(changes)
     }
 
     pub fn database(&self) -> &str {
@@ -64,10 +136,14 @@ impl FnCtx<'_> {
     /// The schemas of the search path that exist. The path is that of the running function.
     fn schemas(&self) -> Vec<String> {
         let own = self.context().and_then(|c| c.setting("search_path"));
-        let path =
-            settings::schema_path(own.unwrap_or(settings::DEFAULT_PATH), self.session_user());
+        let user = &self.catalog.scope().user;
+        let path = settings::schema_path(own.unwrap_or(settings::DEFAULT_PATH), user);
         let mut schemas = Vec::new();
-        for name in path.into_iter().filter_map(|name| self.existing(name)) {
+        for name in path
+            .into_iter()
+            .filter(|name| self.catalog.may_search(name))
+            .filter_map(|name| self.existing(name))
+        {
             if !schemas.contains(&name) {
                 schemas.push(name);
             }
@@ -84,7 +160,7 @@ impl FnCtx<'_> {
 }
 
 fn current_user(_: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    Ok(ctx.user().into())
+    Ok(ctx.user()?.into())
 }
 
 fn current_database(_: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
@@ -132,11 +208,14 @@ fn set_config(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
         value: settings::check(name, args.get(1).and_then(Value::as_str))?,
         local: args.get(2) == Some(&Value::Bool(true)),
     };
+    let implied = ctx.implied_by(&change)?;
     let context = settings::editable(ctx.context);
     if context.settings.len().max(context.changes.len()) >= 2 * SETTINGS_MAX {
         return Err(settings::too_many());
     }
-    context.change(change);
+    for change in implied.into_iter().chain([change]) {
+        context.change(change);
+    }
     crate::time::style::refresh(context);
     Ok(settings::shown(Some(context), name)
         .unwrap_or_default()

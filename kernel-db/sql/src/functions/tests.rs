@@ -20,7 +20,7 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
         clock: Box::leak(Box::default()),
         budget: Box::leak(Box::new(kernel_base::transaction::Budget::new(1000))),
         context: Box::leak(Box::default()),
-        definer: Some("me"),
+        definer: None,
     }
 }
 
@@ -439,7 +439,7 @@ fn surroundings() {
         shown("to_timestamp", &[("1.5", Float8)]),
         "1970-01-01 00:00:01.5+00"
     );
-    assert_eq!(shown("current_user", &[]), "me");
+    assert_eq!(shown("current_user", &[]), "dbos");
     let uuid = shown("gen_random_uuid", &[]);
     assert_eq!((uuid.len(), &uuid[14..15]), (36, "4"));
     assert_eq!(uuid, shown("gen_random_uuid", &[]), "the seed decides");

@@ -5,12 +5,13 @@ use super::model::{Class, object_by_oid};
 use super::rows::Cell;
 use super::{reg, sizes};
 use crate::DataType::{self, Bool, Bytea, Int4, Int8, Name, Oid, Regclass, Text, Void};
+use crate::catalog::{BOOTSTRAP_ROLE, denied};
 use crate::exec::{ExecCtx, Notice, advisory, notify};
 use crate::{Value, array};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, TOO_LONG};
 
-/// One row per connection: pid, the database's `Meta::oid`, user, application name, client address,
+/// One row per connection: pid, the database's `Meta::oid`, `Context::role_id`, user, application name, client address,
 /// client port, the starts of the connection, its transaction and its query, the time of the last
 /// change of state, the state, and the query.
 pub const ACTIVITY: &str = "activity";
@@ -175,6 +176,10 @@ impl Lookup {
             Self::Terminate | Self::TerminateWithin => {
                 return signal(ctx, number as i32, Signal::Terminate);
             }
+            // The ring holds the notifications of all databases.
+            Self::Notifications if !catalog.is_superuser_role(ctx.role()) => {
+                return Err(denied("must be superuser to read all notifications"));
+            }
             Self::Notifications => return notify::read(args, ctx),
             Self::Blockers => return blockers(ctx, &args[0]),
             Self::DatabaseSize | Self::DatabaseSizeByOid => {
@@ -203,8 +208,33 @@ impl Lookup {
     }
 }
 
+/// The role of the connection in a row of [`ACTIVITY`].
+pub(super) fn role_in(connection: &[Value]) -> u32 {
+    let role = connection.get(2).map(oid_of);
+    role.filter(|id| *id != 0).unwrap_or(BOOTSTRAP_ROLE)
+}
+
+/// Returns false if there is no such connection. 42501 unless the current role has the privileges
+/// of the connection's role.
+pub fn send_signal(ctx: &ExecCtx<'_>, pid: i32, signal: Signal) -> Result<bool> {
+    let (catalog, role) = (ctx.catalog(), ctx.role());
+    if !catalog.is_superuser_role(role) {
+        let rows = cluster(ctx)?.rows(ACTIVITY)?;
+        let Some(row) = rows.iter().find(|row| row[0] == Value::Int4(pid)) else {
+            return Ok(false);
+        };
+        if catalog.is_superuser_role(role_in(row)) || !catalog.has_privileges_of(role, role_in(row))
+        {
+            return Err(denied(format!(
+                "permission denied to signal the connection {pid}"
+            )));
+        }
+    }
+    cluster(ctx)?.signal(pid, signal)
+}
+
 fn signal(ctx: &mut ExecCtx<'_>, pid: i32, signal: Signal) -> Result<Value> {
-    let found = cluster(ctx)?.signal(pid, signal)?;
+    let found = send_signal(ctx, pid, signal)?;
     if !found {
         ctx.notify(Notice {
             severity: "WARNING".to_string(),

@@ -205,7 +205,7 @@ fn serial_sequence(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 
 fn user(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let oid = oid_of(&args[0]);
-    let name = reg::role_name(ctx.session_user(), oid);
+    let name = reg::role_name(ctx.catalog, ctx.context(), oid);
     Ok(name.map_or_else(|| format!("unknown (OID={oid})").value(), Cell::value))
 }
 

@@ -5,7 +5,7 @@
 //! so it sees that transaction's own DDL. What only the nodes know comes through [`SystemTables`].
 //!
 //! Left out on purpose: built-in functions, operators and casts are not listed, and tables have no
-//! row types. Roles and privileges are not stored, so `dbos` owns everything.
+//! row types.
 
 mod cluster;
 mod definitions;
@@ -23,5 +23,6 @@ mod sizes;
 
 pub use cluster::{
     ACTIVITY, BLOCKERS, LOCKS, Lookup, Signal, SinglePartition, SystemTables, backends_in,
+    send_signal,
 };
 pub(crate) use relations::rows;

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use super::oid::{self, Part};
 use crate::DataType;
 use crate::catalog::{
-    Catalog, CheckDef, ColumnDef, DEFAULT_DATABASE, Deferral, EnumDef, ForeignKey, FunctionDef,
-    Index, IndexColumn, KERNEL_SCHEMA, Meta, Object, PUBLIC, ReferentialAction, Relation, Sequence,
-    Table, is_built_in_schema, system,
+    BOOTSTRAP_ROLE, Catalog, CheckDef, ColumnDef, DEFAULT_DATABASE, Deferral, EnumDef, ForeignKey,
+    FunctionDef, Index, IndexColumn, KERNEL_SCHEMA, Meta, Object, PUBLIC, ReferentialAction,
+    Relation, Secured, Sequence, Table, is_built_in_schema, system,
 };
 use crate::functions::quoted_identifier;
+use kernel_base::context::Context;
 
 /// `schema.name`, quoted where necessary.
 pub(super) fn qualified(schema: &str, name: &str) -> String {
@@ -54,11 +55,35 @@ pub(super) fn schema_by_oid(catalog: &Catalog, oid: u32) -> Option<&str> {
     }
 }
 
-pub(super) fn schema_owner(name: &str) -> u32 {
-    match name {
-        PUBLIC => oid::DATABASE_OWNER,
-        _ => oid::OWNER,
-    }
+/// The role that owns an object. `dbos` owns the built-in ones.
+pub(super) fn owner(object: Option<Secured<'_>>) -> u32 {
+    object.map_or(BOOTSTRAP_ROLE, Secured::owner)
+}
+
+pub(super) fn secured_schema<'a>(catalog: &'a Catalog, name: &str) -> Option<Secured<'a>> {
+    catalog.schema(name).map(|schema| schema.secured())
+}
+
+/// The name of the role with this `Meta::oid`.
+pub(super) fn role_name(catalog: &Catalog, id: u32) -> &str {
+    catalog.role_by_oid(id).map_or("unknown", |role| &role.name)
+}
+
+/// The connection's user, if no role has its name.
+pub(super) fn user_without_role<'a>(
+    catalog: &Catalog,
+    context: Option<&'a Context>,
+) -> Option<&'a str> {
+    let context = context.filter(|own| own.role_id == 0 && catalog.role(&own.user).is_none());
+    context.map(|own| own.user.as_str())
+}
+
+/// True if `information_schema` shows an object to the current role.
+pub(super) fn is_accessible(catalog: &Catalog, object: Option<Secured<'_>>) -> bool {
+    let role = catalog.current_role();
+    object.is_none_or(|own| {
+        catalog.has_privileges_of(role, own.owner()) || catalog.allows(role, own, own.kind.all())
+    })
 }
 
 pub(super) fn schema_comment<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a str> {
@@ -181,6 +206,10 @@ impl<'a> Class<'a> {
             .chain(catalog.sequences().map(Relation::Sequence))
             .chain(listed.map(|table| Relation::Table(table)))
             .map(|relation| Self::of(catalog, relation))
+    }
+
+    pub fn secured(self) -> Option<Secured<'a>> {
+        self.relation.secured()
     }
 
     /// `pg_class.relkind`.

@@ -5,7 +5,7 @@
 //! | below 16,384 | built-in objects, with PostgreSQL's oids |
 //! | from 16,384 | catalogue objects: 16,384 + `Meta::oid` |
 //! | from 2^30 | enum types and their array types (`DataType::oid`) |
-//! | from 1.5 × 2^30 | parts of objects: indexes, constraints, defaults, rules, triggers and enum labels |
+//! | from 1.5 × 2^30 | parts of objects: indexes, constraints, defaults, rules, triggers, policies and enum labels |
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -13,13 +13,21 @@ use std::collections::hash_map::Entry;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::model::constraints;
-use crate::catalog::{Catalog, KERNEL_SCHEMA, Meta, PG_CATALOG, PUBLIC, Table};
+use crate::catalog::{self, Catalog, KERNEL_SCHEMA, Meta, PG_CATALOG, PUBLIC, Table};
 
 /// The role `dbos`.
 pub(super) const OWNER: u32 = 10;
-/// The role `pg_database_owner`, which owns the schema `public`.
-pub(super) const DATABASE_OWNER: u32 = 6171;
-/// The connection's user, if that is not `dbos`.
+/// The roles whose oids are PostgreSQL's, with their `Meta::oid`. 0 is PUBLIC.
+const FIXED_ROLES: [(u32, u32); 7] = [
+    (0, catalog::PUBLIC_ROLE),
+    (OWNER, catalog::BOOTSTRAP_ROLE),
+    (SESSION_ROLE, catalog::BOOTSTRAP_ROLE),
+    (6171, catalog::DATABASE_OWNER_ROLE),
+    (6181, catalog::READ_ALL_ROLE),
+    (6182, catalog::WRITE_ALL_ROLE),
+    (3373, catalog::MONITOR_ROLE),
+];
+/// The connection's user, if it has no role.
 pub(super) const SESSION_ROLE: u32 = 16_383;
 pub(super) const CATALOG_SCHEMA: u32 = 11;
 pub(super) const TABLESPACE: u32 = 1663;
@@ -59,6 +67,8 @@ pub(super) const FIXED_SCHEMAS: [(u32, &str); 4] = [
 const FIRST_OBJECT: u32 = 16_384;
 const FIRST_PART: u32 = 0x6000_0000;
 const PARTS_MAX: u32 = 0x2000_0000;
+/// The rows of `pg_default_acl` are numbered from here.
+pub(super) const FIRST_DEFAULT_ACL: u32 = FIRST_PART + PARTS_MAX;
 
 pub fn object(meta: &Meta) -> u32 {
     FIRST_OBJECT.saturating_add(meta.oid)
@@ -67,6 +77,19 @@ pub fn object(meta: &Meta) -> u32 {
 /// The inverse of [`object`].
 pub(super) fn object_id(oid: u32) -> Option<u32> {
     oid.checked_sub(FIRST_OBJECT)
+}
+
+/// The oid that is shown for the role with this `Meta::oid`.
+pub(super) fn role(id: u32) -> u32 {
+    let fixed = FIXED_ROLES.iter().find(|(_, own)| *own == id);
+    fixed.map_or(FIRST_OBJECT.saturating_add(id), |(oid, _)| *oid)
+}
+
+/// The inverse of [`role`]. The result need not be a role.
+pub(super) fn role_id(oid: u32) -> u32 {
+    let fixed = FIXED_ROLES.iter().find(|(own, _)| *own == oid);
+    let stored = || object_id(oid).filter(|id| *id >= catalog::FIRST_TABLE_ID);
+    fixed.map(|(_, id)| *id).or_else(stored).unwrap_or(u32::MAX)
 }
 
 pub fn table(table: &Table) -> u32 {
@@ -101,6 +124,8 @@ pub(super) enum Part {
     Label(u64),
     /// By the hash of its name.
     Trigger(u64),
+    /// By the hash of its name.
+    Policy(u64),
 }
 
 impl Part {
@@ -116,6 +141,10 @@ impl Part {
         Self::Trigger(xxh3_64(name.as_bytes()))
     }
 
+    pub(super) fn policy(name: &str) -> Self {
+        Self::Policy(xxh3_64(name.as_bytes()))
+    }
+
     fn hash(self, owner: u32) -> u32 {
         let (kind, number): (u64, u64) = match self {
             Self::Index(id) => (0, id.into()),
@@ -126,6 +155,7 @@ impl Part {
             Self::Rule => (5, 0),
             Self::Label(hash) => (6, hash),
             Self::Trigger(hash) => (7, hash),
+            Self::Policy(hash) => (8, hash),
         };
         let words = [owner.into(), kind, number].map(u64::to_be_bytes);
         xxh3_64(words.as_flattened()) as u32
@@ -151,7 +181,9 @@ impl PartOids {
             let defaults = defaults.map(|(position, _)| Part::Default(table.number_of(position)));
             let constraints = constraints(table).map(|constraint| constraint.part());
             let triggers = table.triggers.iter().map(|own| Part::trigger(&own.name));
-            for part in indexes.chain(defaults).chain(constraints).chain(triggers) {
+            let policies = table.row_security.policies.iter();
+            let named = triggers.chain(policies.map(|own| Part::policy(&own.name)));
+            for part in indexes.chain(defaults).chain(constraints).chain(named) {
                 all.add(table.meta.oid, part);
             }
         }

@@ -1,20 +1,19 @@
-//! The privilege inquiry functions. Every user is a superuser, so each privilege on an existing
-//! object is held. The functions still report unknown objects and privileges as PostgreSQL does.
+//! The privilege inquiry functions, and access lists as text.
 
 use super::functions::{column_number, oid_of, relation, stable};
-use super::model::{function_by_oid, object_by_oid, schema_by_oid};
-use super::reg;
+use super::model::{Class, enum_of, function_by_oid, object_by_oid, role_name, schema_by_oid};
 use super::rows::Cell;
+use super::{oid, reg};
 use crate::DataType::{self, Bool, Int2, Name, Oid, Text};
+use crate::catalog::{
+    Acl, AclKind, BOOTSTRAP_ROLE, Catalog, Grant, PUBLIC_ROLE, Privileges, Relation, Secured,
+};
 use crate::functions::FnCtx;
 use crate::functions::overload::Overload;
 use crate::{Value, array};
 use kernel_base::error::{Error, Result};
 
-const TABLE: &str = "SELECT INSERT UPDATE DELETE TRUNCATE REFERENCES TRIGGER";
-const COLUMN: &str = "SELECT INSERT UPDATE REFERENCES";
-
-/// Each function takes an optional user, the object by name or oid, and the privileges.
+/// Each function takes an optional role, the object by name or oid, and the privileges.
 macro_rules! inquiries {
     ($($name:literal $(($column:ident))? => $eval:expr),* $(,)?) => {
         &[$(
@@ -24,87 +23,221 @@ macro_rules! inquiries {
             stable($name, &[Name, Oid, $($column,)? Text], Bool, $eval),
             stable($name, &[Oid, Text, $($column,)? Text], Bool, $eval),
             stable($name, &[Oid, Oid, $($column,)? Text], Bool, $eval),
-        )*]
+        )*
+            stable("row_security_active", &[Text], Bool, row_security_active),
+            stable("row_security_active", &[Oid], Bool, row_security_active),
+        ]
     };
 }
 
 pub(crate) static FUNCTIONS: &[Overload] = inquiries! {
-    "has_table_privilege" => |args, ctx| on_relation(args, ctx, TABLE),
-    "has_any_column_privilege" => |args, ctx| on_relation(args, ctx, COLUMN),
-    "has_sequence_privilege" => |args, ctx| on_relation(args, ctx, "USAGE SELECT UPDATE"),
+    "has_table_privilege" => |args, ctx| on_relation(args, ctx, AclKind::Table.all()),
+    "has_any_column_privilege" => |args, ctx| on_relation(args, ctx, of_columns()),
+    "has_sequence_privilege" => |args, ctx| on_relation(args, ctx, AclKind::Sequence.all()),
     "has_column_privilege" (Text) => on_column,
     "has_column_privilege" (Int2) => on_column,
     "has_schema_privilege" => on_schema,
     "has_database_privilege" => on_database,
     "has_function_privilege" => on_function,
     "has_type_privilege" => on_type,
-    "pg_has_role" => |args, _| held(args, true, "USAGE MEMBER"),
+    "pg_has_role" => on_role,
 };
 
-fn object(args: &[Value]) -> &Value {
-    &args[args.len() - 2]
+/// A column has the privileges of its table.
+fn of_columns() -> Privileges {
+    Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::REFERENCES
 }
 
-/// Checks the privilege names in the last argument. The result is NULL for an unknown oid.
-fn held(args: &[Value], exists: bool, known: &str) -> Result<Value> {
-    let asked = args.last().and_then(Value::as_str).unwrap_or_default();
-    for privilege in asked.split(',').map(str::trim) {
-        let upper = privilege.to_ascii_uppercase();
-        let plain = upper.trim_end_matches(" WITH GRANT OPTION");
-        let plain = plain.trim_end_matches(" WITH ADMIN OPTION");
-        if !known.split(' ').any(|name| name == plain) {
-            let message = format!("unrecognized privilege type: \"{privilege}\"");
-            return Err(Error::new("22023", message));
+/// The role that a name or an oid means. A user without a role stands for `dbos`.
+fn role_of(value: &Value, ctx: &FnCtx<'_>) -> Result<u32> {
+    let user = super::model::user_without_role(ctx.catalog, ctx.context());
+    match value.as_str() {
+        Some("public") => Ok(PUBLIC_ROLE),
+        Some(name) if Some(name) == user => Ok(BOOTSTRAP_ROLE),
+        Some(name) => Ok(ctx.catalog.existing_role(name)?.meta.oid),
+        None => Ok(oid::role_id(oid_of(value))),
+    }
+}
+
+/// One call: whom it asks about, and for what.
+struct Inquiry<'a> {
+    role: u32,
+    object: &'a Value,
+    asked: &'a str,
+}
+
+impl<'a> Inquiry<'a> {
+    /// `required` counts the arguments without the role.
+    fn of(args: &'a [Value], required: usize, ctx: &FnCtx<'_>) -> Result<Self> {
+        Ok(Self {
+            role: match args.len() > required {
+                true => role_of(&args[0], ctx)?,
+                false => ctx.role(),
+            },
+            object: &args[args.len() - required],
+            asked: args.last().and_then(Value::as_str).unwrap_or_default(),
+        })
+    }
+
+    /// True if `holds` is true for one of the privileges asked for. It gets the keyword, and
+    /// whether the grant or admin option is meant, and returns none for an unknown keyword.
+    fn any(&self, holds: impl Fn(&str, bool) -> Option<bool>) -> Result<bool> {
+        let mut found = false;
+        for privilege in self.asked.split(',').map(str::trim) {
+            let upper = privilege.to_ascii_uppercase();
+            let plain = upper.trim_end_matches(" WITH GRANT OPTION");
+            let plain = plain.trim_end_matches(" WITH ADMIN OPTION");
+            let message = || format!("unrecognized privilege type: \"{privilege}\"");
+            found |= holds(plain, plain != upper).ok_or_else(|| Error::new("22023", message()))?;
+        }
+        Ok(found)
+    }
+
+    /// `held` are the role's privileges and grant options. The result is NULL without them.
+    fn answer(&self, valid: Privileges, held: Option<(Privileges, Privileges)>) -> Result<Value> {
+        let (privileges, options) = held.unwrap_or_default();
+        let found = self.any(|word, is_option| {
+            let one = Privileges::named(word).filter(|one| valid.contains(*one))?;
+            Some(if is_option { options } else { privileges }.contains(one))
+        })?;
+        Ok(held.map(|_| found).value())
+    }
+
+    /// A built-in object has no list. Every role holds `public` on it.
+    fn held(
+        &self,
+        catalog: &Catalog,
+        object: Option<Secured<'_>>,
+        public: Privileges,
+    ) -> (Privileges, Privileges) {
+        let all = AclKind::Table.all() | AclKind::Sequence.all() | AclKind::Schema.all();
+        match object {
+            _ if catalog.is_superuser_role(self.role) => (all | public, all | public),
+            Some(object) => catalog.privileges(self.role, object),
+            None => (public, Privileges::NONE),
         }
     }
-    Ok(exists.then_some(true).value())
+
+    fn held_on(&self, catalog: &Catalog, class: Class<'_>) -> (Privileges, Privileges) {
+        let public = match class.relation {
+            Relation::Table(_) => Privileges::SELECT,
+            _ => Privileges::NONE,
+        };
+        self.held(catalog, class.secured(), public)
+    }
 }
 
-fn on_relation(args: &[Value], ctx: &mut FnCtx<'_>, known: &str) -> Result<Value> {
-    held(args, relation(ctx.catalog, object(args))?.is_some(), known)
+fn on_relation(args: &[Value], ctx: &mut FnCtx<'_>, valid: Privileges) -> Result<Value> {
+    let inquiry = Inquiry::of(args, 2, ctx)?;
+    let class = relation(ctx.catalog, inquiry.object)?;
+    inquiry.answer(valid, class.map(|own| inquiry.held_on(ctx.catalog, own)))
 }
 
 fn on_column(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    let exists = match (relation(ctx.catalog, &args[args.len() - 3])?, object(args)) {
-        (None, _) => false,
-        (Some(class), Value::Text(name)) => column_number(class, name).map(|_| true)?,
-        (Some(class), number) => {
+    let inquiry = Inquiry::of(args, 3, ctx)?;
+    let class = match (
+        relation(ctx.catalog, inquiry.object)?,
+        &args[args.len() - 2],
+    ) {
+        (Some(class), Value::Text(name)) => column_number(class, name).map(|_| Some(class))?,
+        (class, number) => class.filter(|class| {
             (class.columns().iter()).any(|(own, _)| u32::from(*own) == oid_of(number))
-        }
+        }),
     };
-    held(args, exists, COLUMN)
+    let held = class.map(|own| inquiry.held_on(ctx.catalog, own));
+    inquiry.answer(of_columns(), held)
 }
 
 fn on_schema(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    let exists = match object(args) {
-        Value::Text(name) if ctx.catalog.has_schema(name) => true,
-        Value::Text(name) => return Err(crate::catalog::no_schema(name)),
-        oid => schema_by_oid(ctx.catalog, oid_of(oid)).is_some(),
+    let (inquiry, catalog) = (Inquiry::of(args, 2, ctx)?, ctx.catalog);
+    let name = match inquiry.object.as_str() {
+        Some(name) if !catalog.has_schema(name) => return Err(crate::catalog::no_schema(name)),
+        Some(name) => Some(name),
+        None => schema_by_oid(catalog, oid_of(inquiry.object)),
     };
-    held(args, exists, "CREATE USAGE")
+    let stored = name.map(|name| catalog.schema(name).map(|schema| schema.secured()));
+    let held = stored.map(|stored| inquiry.held(catalog, stored, Privileges::USAGE));
+    inquiry.answer(AclKind::Schema.all(), held)
 }
 
 fn on_database(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    let exists = match object(args) {
-        Value::Text(name) if ctx.catalog.database(name).is_some() => true,
-        Value::Text(name) => return Err(reg::missing("3D000", "database", name)),
-        oid => object_by_oid(ctx.catalog, oid_of(oid)).is_some_and(|o| o.as_database().is_some()),
+    let (inquiry, catalog) = (Inquiry::of(args, 2, ctx)?, ctx.catalog);
+    let missing = |name| reg::missing("3D000", "database", name);
+    let database = match inquiry.object.as_str() {
+        Some(name) => Some(catalog.database(name).ok_or_else(|| missing(name))?),
+        None => object_by_oid(catalog, oid_of(inquiry.object)).and_then(|own| own.as_database()),
     };
-    held(args, exists, "CREATE CONNECT TEMPORARY TEMP")
+    let held = database.map(|own| catalog.privileges(inquiry.role, own.secured()));
+    inquiry.answer(AclKind::Database.all(), held)
 }
 
 fn on_function(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    let oid = oid_of(&reg::cast(
-        ctx.catalog,
-        object(args),
-        DataType::Regprocedure,
-    )?);
-    held(args, function_by_oid(ctx.catalog, oid).is_some(), "EXECUTE")
+    let (inquiry, catalog) = (Inquiry::of(args, 2, ctx)?, ctx.catalog);
+    let oid = oid_of(&reg::cast(catalog, inquiry.object, DataType::Regprocedure)?);
+    let def = function_by_oid(catalog, oid);
+    let held = def.map(|def| catalog.privileges(inquiry.role, def.secured()));
+    inquiry.answer(Privileges::EXECUTE, held)
 }
 
 fn on_type(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    let oid = oid_of(&reg::cast(ctx.catalog, object(args), DataType::Regtype)?);
-    held(args, reg::type_by_oid(ctx.catalog, oid).is_some(), "USAGE")
+    let (inquiry, catalog) = (Inquiry::of(args, 2, ctx)?, ctx.catalog);
+    let oid = oid_of(&reg::cast(catalog, inquiry.object, DataType::Regtype)?);
+    let held = reg::type_by_oid(catalog, oid).map(|data_type| {
+        let stored = enum_of(catalog, data_type).map(|def| def.secured());
+        inquiry.held(catalog, stored, Privileges::USAGE)
+    });
+    inquiry.answer(Privileges::USAGE, held)
+}
+
+fn on_role(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    let (inquiry, catalog) = (Inquiry::of(args, 2, ctx)?, ctx.catalog);
+    let (role, other) = (inquiry.role, role_of(inquiry.object, ctx)?);
+    let found = inquiry.any(|word, is_option| match word {
+        "MEMBER" | "USAGE" if is_option => Some(catalog.is_admin(role, other)),
+        "MEMBER" => Some(catalog.is_member(role, other)),
+        "USAGE" => Some(catalog.has_privileges_of(role, other)),
+        _ => None,
+    });
+    found.map(Value::Bool)
+}
+
+fn row_security_active(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(Value::Bool(
+        match relation(ctx.catalog, &args[0])?.map(|class| class.relation) {
+            Some(Relation::Table(table)) => ctx.catalog.is_restricted(ctx.role(), table),
+            _ => false,
+        },
+    ))
+}
+
+/// A role's name in an item of an access list.
+fn item_name(name: &str) -> String {
+    match name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+        true => name.to_string(),
+        false => format!("\"{}\"", name.replace('"', "\"\"")),
+    }
+}
+
+/// The entries as `grantee=privileges/grantor`.
+pub(super) fn acl_items(catalog: &Catalog, acl: &Acl) -> Vec<String> {
+    let item = |grant: &Grant| {
+        let mut letters = String::new();
+        for (one, _, letter) in grant.privileges.each() {
+            letters.push(letter);
+            letters.extend(grant.options.contains(one).then_some('*'));
+        }
+        let name = |role| match role {
+            PUBLIC_ROLE => String::new(),
+            role => item_name(role_name(catalog, role)),
+        };
+        format!("{}={letters}/{}", name(grant.grantee), name(grant.grantor))
+    };
+    acl.entries().iter().map(item).collect()
+}
+
+/// The value of a column such as `relacl`. NULL stands for the initial list.
+pub(super) fn acl_of(catalog: &Catalog, object: Option<Secured<'_>>) -> Option<Vec<String>> {
+    Some(acl_items(catalog, &*object?.explicit_acl()?))
 }
 
 /// `acldefault`: the access list that a NULL list stands for.
@@ -127,8 +260,8 @@ pub(super) fn default_acl(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> 
         }
     };
     let oid = oid_of(&args[1]);
-    let owner = reg::role_name(ctx.session_user(), oid);
-    let owner = owner.map_or_else(|| oid.to_string(), crate::functions::quoted_identifier);
+    let owner = reg::role_name(ctx.catalog, ctx.context(), oid);
+    let owner = owner.map_or_else(|| oid.to_string(), item_name);
     let granted = [("", public), (&owner, own)].into_iter();
     let granted = granted.filter(|(_, privileges)| !privileges.is_empty());
     let items = granted.map(|(to, privileges)| format!("{to}={privileges}/{owner}").value());

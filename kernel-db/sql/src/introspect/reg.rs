@@ -17,8 +17,8 @@ use crate::catalog::{
 use crate::functions::quoted_identifier;
 use crate::settings::identifier_list;
 use crate::{DataType, Value};
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::DEFAULT_USER;
 
 /// Casts a name, or an oid, to a `reg` type.
 pub(crate) fn cast(catalog: &Catalog, from: &Value, to: DataType) -> Result<Value> {
@@ -40,7 +40,7 @@ pub(crate) fn value(catalog: &Catalog, kind: DataType, oid: u32) -> Value {
         DataType::Regclass => Class::by_oid(catalog, oid).map(|class| class.shown_name(catalog)),
         DataType::Regtype => type_by_oid(catalog, oid).map(|found| type_name(catalog, found)),
         DataType::Regnamespace => schema_by_oid(catalog, oid).map(quoted_identifier),
-        DataType::Regrole => role_name(DEFAULT_USER, oid).map(quoted_identifier),
+        DataType::Regrole => role_name(catalog, None, oid).map(quoted_identifier),
         _ => function_name(catalog, oid, kind == DataType::Regprocedure),
     };
     let name = name.unwrap_or_else(|| oid.to_string()).into();
@@ -58,8 +58,7 @@ pub(super) fn find(catalog: &Catalog, kind: DataType, text: &str) -> Result<u32>
         }
         DataType::Regrole => {
             let name = single_name(text)?;
-            let found = roles_of(DEFAULT_USER).find(|(_, role)| *role == name);
-            Ok(found.ok_or_else(|| missing("42704", "role", &name))?.0)
+            Ok(oid::role(catalog.existing_role(&name)?.meta.oid))
         }
         DataType::Regprocedure => function_with_arguments(catalog, text),
         _ => function(catalog, text),
@@ -249,21 +248,16 @@ fn function_with_arguments(catalog: &Catalog, text: &str) -> Result<u32> {
     ))
 }
 
-/// Roles are not stored. These exist: the owner of all objects, the owner of `public`, and `user`.
-pub(super) fn roles_of(user: &str) -> impl Iterator<Item = (u32, &str)> {
-    let fixed = [
-        (oid::OWNER, DEFAULT_USER),
-        (oid::DATABASE_OWNER, "pg_database_owner"),
-    ];
-    let is_other = fixed.iter().all(|(_, name)| *name != user);
-    fixed
-        .into_iter()
-        .chain(is_other.then_some((oid::SESSION_ROLE, user)))
-}
-
-pub(super) fn role_name(user: &str, oid: u32) -> Option<&str> {
-    let found = roles_of(user).find(|(known, _)| *known == oid);
-    found.map(|(_, name)| name)
+/// The name of the role that `pg_roles` shows with this oid.
+pub(super) fn role_name<'a>(
+    catalog: &'a Catalog,
+    context: Option<&'a Context>,
+    oid: u32,
+) -> Option<&'a str> {
+    match oid {
+        oid::SESSION_ROLE => super::model::user_without_role(catalog, context),
+        _ => Some(&catalog.role_by_oid(oid::role_id(oid))?.name),
+    }
 }
 
 /// The sequence that belongs to the column with this number.

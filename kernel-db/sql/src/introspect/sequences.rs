@@ -7,7 +7,7 @@ use super::cluster::cluster;
 use super::functions::oid_of;
 use super::model::{Class, object_by_oid};
 use crate::Value;
-use crate::catalog::{Object, Sequence};
+use crate::catalog::{Object, Privileges, Sequence};
 use crate::exec::{ExecCtx, sequences};
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::Position;
@@ -19,6 +19,16 @@ impl Lookup {
 
     /// No argument is NULL.
     pub(super) fn on_sequence(self, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
+        let needed = match self {
+            Self::NextVal => Privileges::USAGE | Privileges::UPDATE,
+            Self::SetVal | Self::SetValCalled => Privileges::UPDATE,
+            Self::SequenceValue | Self::SequenceIsCalled => Privileges::SELECT,
+            _ => Privileges::USAGE | Privileges::SELECT,
+        };
+        if let Some(class) = args.first() {
+            let sequence = named(class, ctx)?;
+            (ctx.catalog()).require_of(ctx.role(), sequence.secured(), needed)?;
+        }
         Ok(match self {
             Self::LastVal => sequences::last_value(ctx)?,
             Self::NextVal => sequences::next_value(&*named(&args[0], ctx)?, ctx)?,

@@ -46,7 +46,7 @@ pub use window::{
 pub use with::{Part, With};
 pub use write::{
     Assignment, ComputedIndex, Conflict, ConflictAction, ConflictTarget, Delete, Insert,
-    InsertSource, RowRules, Update,
+    InsertSource, PolicyCheck, RowPolicies, RowRules, Update,
 };
 
 /// A planned statement.

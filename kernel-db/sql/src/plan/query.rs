@@ -42,6 +42,8 @@ pub struct Query {
     pub locked_as: Option<String>,
     /// Of a view, into which the outer query may move its conditions.
     pub unplanned: Option<Arc<super::Unplanned>>,
+    /// Of a view: its oid, and the role that reads it.
+    pub view: Option<(u32, u32)>,
 }
 
 /// A table of FROM whose rows are locked before they are shown.
@@ -148,6 +150,7 @@ impl Query {
             locks: Vec::new(),
             shared: None,
             matches: None,
+            view: None,
             locked_as: None,
             unplanned: None,
         }

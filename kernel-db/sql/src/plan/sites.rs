@@ -139,12 +139,26 @@ impl<'a> Found<'a> {
                     Decisive::collect(step, &mut self.decisive);
                     let site = self.step_site(step);
                     self.sites.push(site);
+                    self.guard(step);
                 }
                 Source::Query(query) => self.query(query),
                 Source::Working { id, .. } => self.working.push(*id),
                 Source::System { .. } | Source::Functions { .. } => {}
             }
         }
+    }
+
+    /// A guard sees the table's row alone, so it gets a level of its own.
+    fn guard(&mut self, step: &Step) {
+        let Some(guard) = step.guard() else {
+            return;
+        };
+        let known = (0..step.width).filter_map(|column| {
+            Some((column, self.resolve(&Expr::Column(step.offset + column))?))
+        });
+        self.levels.push(known.collect());
+        self.expr(guard);
+        self.levels.pop();
     }
 
     fn step_site(&self, step: &Step) -> Site {

@@ -125,6 +125,10 @@ pub enum Source {
         access: Access,
         /// Its readable indexes that have expressions or a predicate.
         computed: Vec<super::ComputedIndex>,
+        /// The role whose privileges and policies apply.
+        reader: u32,
+        /// The policies' condition over the table's own columns. The scan returns no other rows.
+        guard: Option<Arc<Expr>>,
     },
     System {
         table: Arc<Table>,
@@ -144,6 +148,14 @@ pub enum Source {
 }
 
 impl Step {
+    #[inline]
+    pub fn guard(&self) -> Option<&Expr> {
+        match &self.source {
+            Source::Table { guard, .. } => guard.as_deref(),
+            _ => None,
+        }
+    }
+
     /// True if the step reads its table only at keys that a subquery gives.
     pub fn has_computed_keys(&self) -> bool {
         self.site.is_none() && matches!(self.each, Some(Each::Rows(_)))

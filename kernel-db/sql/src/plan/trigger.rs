@@ -35,10 +35,12 @@ impl BoundTrigger {
         });
         let function = def.for_trigger(catalog, &call, DataType::Record);
         let condition = trigger.condition.as_ref().map(|text| {
-            let mut test = def.for_trigger(catalog, &call, DataType::Bool);
+            // The trigger's author wrote the condition, so the function's options do not apply.
+            let mut test = FunctionDef::clone(def);
             test.body = format!("BEGIN RETURN ({text}); END");
             test.options.settings.clear();
-            Arc::new(test)
+            test.options.security_definer = false;
+            Arc::new(test.for_trigger(catalog, &call, DataType::Bool))
         });
         Ok(Self {
             call,

@@ -32,6 +32,25 @@ pub struct RowRules {
     pub changes_key: bool,
     /// The table's triggers that the statement can fire.
     pub triggers: Vec<Arc<BoundTrigger>>,
+    /// None unless row-level security restricts the writer.
+    pub policies: Option<Arc<RowPolicies>>,
+}
+
+/// What row-level security requires of the rows that a statement writes.
+#[derive(Debug, Default)]
+pub struct RowPolicies {
+    pub inserted: Vec<PolicyCheck>,
+    pub updated: Vec<PolicyCheck>,
+    /// For the existing row that ON CONFLICT DO UPDATE finds.
+    pub conflicting: Vec<PolicyCheck>,
+}
+
+#[derive(Debug)]
+pub struct PolicyCheck {
+    /// The name of a restrictive policy; none for the permissive ones together.
+    pub name: Option<String>,
+    /// Over the table's columns.
+    pub condition: Expr,
 }
 
 /// The keys and the predicate of an index, over the table's columns.
@@ -57,6 +76,7 @@ impl RowRules {
             reaches_far: false,
             changes_key: false,
             triggers: Vec::new(),
+            policies: None,
         }
     }
 
@@ -88,7 +108,10 @@ impl RowRules {
     /// The expressions that a write evaluates.
     pub fn expressions(&self) -> impl Iterator<Item = &Expr> {
         let keys = self.computed.iter().flat_map(|index| &index.keys);
+        let policies = self.policies.iter();
+        let policies = policies.flat_map(|own| [&own.inserted, &own.updated, &own.conflicting]);
         (self.checks.iter().map(|(_, check)| check))
+            .chain(policies.flatten().map(|check| &check.condition))
             .chain(keys.map(|(key, _)| key))
             .chain(self.computed.iter().flat_map(|index| &index.predicate))
             .chain(self.generated.iter().map(|generated| &generated.value))

@@ -150,13 +150,13 @@ pub static DEFINITIONS: &[Definition] = &[
     }),
     always_off("quote_all_identifiers"),
     free("random_page_cost", "4", "real", positive_real),
-    free("role", "none", "string", |v| only(v, &["none"])),
+    free("role", "none", "string", any),
     flag("row_security", "on"),
     free("search_path", DEFAULT_PATH, "string", search_path),
     reported(fixed("server_encoding", "UTF8", "string")),
     reported(fixed("server_version", SERVER_VERSION, "string")),
     fixed("server_version_num", "150000", "integer"),
-    fixed("session_authorization", "dbos", "string"),
+    free("session_authorization", "dbos", "string", any),
     free("session_replication_role", "origin", "enum", |v| {
         only(v, &["origin", "local"])
     }),

@@ -36,6 +36,17 @@ pub const WITH_COMMIT_ACTIONS: &str = "commit actions";
 /// A hidden setting: the channels that the connection listens to.
 pub const LISTENING: &str = "dbos.listening";
 
+/// The setting of SET ROLE.
+pub const ROLE: &str = "role";
+pub const SESSION_AUTHORIZATION: &str = "session_authorization";
+/// It follows the two settings above.
+pub const IS_SUPERUSER: &str = "is_superuser";
+
+/// True for the settings that change whose privileges a connection uses.
+pub fn is_identity(name: &str) -> bool {
+    name.eq_ignore_ascii_case(ROLE) || name.eq_ignore_ascii_case(SESSION_AUTHORIZATION)
+}
+
 /// Settings with a value of their own in one context.
 pub const SETTINGS_MAX: usize = 1_000;
 /// Bytes of one setting's name and value.

@@ -1,7 +1,7 @@
 //! The setting `search_path`.
 
 use super::TEMPORARY;
-use crate::catalog::{DEFAULT_DATABASE, KERNEL_SCHEMA, NameScope};
+use crate::catalog::{Actor, DEFAULT_DATABASE, KERNEL_SCHEMA, NameScope};
 use kernel_base::context::Context;
 
 pub const DEFAULT_PATH: &str = "\"$user\", public";
@@ -55,15 +55,23 @@ pub fn schema_path(search_path: &str, user: &str) -> Vec<String> {
 /// schema have equal scopes, and so share plans.
 pub fn name_scope(context: &Context) -> NameScope {
     let search_path = context.setting("search_path").unwrap_or(DEFAULT_PATH);
+    let actor = Actor::of(context);
+    let user = actor
+        .role
+        .as_ref()
+        .or(actor.session.as_ref())
+        .unwrap_or(&context.user);
     NameScope {
         database: match context.database_id {
             0 => DEFAULT_DATABASE,
             id => id,
         },
-        user: context.user.clone(),
-        path: schema_path(search_path, &context.user),
+        user: user.clone(),
+        path: schema_path(search_path, user),
         temp: context
             .setting(TEMPORARY)
             .map(|_| context.temp_schema.clone()),
+        actor,
+        refuses_policies: context.setting("row_security") == Some("off"),
     }
 }

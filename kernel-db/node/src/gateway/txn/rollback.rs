@@ -234,10 +234,12 @@ fn add(totals: &mut Counts, counts: &[Count], inserted: bool) {
     }
 }
 
-/// All rows and index entries of tables, and nothing of the kernel's own.
+/// All rows and index entries of tables, and nothing of the kernel's own. The audit table has the
+/// highest storage id.
 fn tables() -> Span {
     let from = Bytes::copy_from_slice(&FIRST_TABLE_ID.to_be_bytes());
-    Span::range(from, Bytes::from_static(&[0xff; 4]))
+    let to = kernel_sql::catalog::AUDIT.id.to_be_bytes();
+    Span::range(from, Bytes::copy_from_slice(&to))
 }
 
 /// The table, if these are its rows and not those of an index.

@@ -5,7 +5,7 @@ use sqlparser::ast;
 use crate::DataType;
 use crate::bind::stored::{is_regclass, name_in_text, parse_query};
 use crate::bind::{Binder, Typed};
-use crate::catalog::{Flag, Relation, Sequence, oid};
+use crate::catalog::{Flag, Privileges, Relation, Sequence, oid};
 use crate::plan::{Expr, Query};
 use kernel_base::error::{Error, Result};
 
@@ -48,6 +48,11 @@ impl Binder<'_> {
                 ));
             }
         };
+        let other = match function {
+            "nextval" => Privileges::UPDATE,
+            _ => Privileges::SELECT,
+        };
+        self.require_use(sequence.secured(), Privileges::USAGE | other)?;
         self.uses.push(sequence.meta.oid);
         self.writes |= function == "nextval";
         let expr = match function {

@@ -17,7 +17,7 @@ use crate::bind::scope::Scope;
 use crate::bind::stored::{identifier, parse_query, qualify_query};
 use crate::bind::{Binder, ident, object_name};
 use crate::catalog::{Catalog, ColumnDef};
-use crate::prepare::{self, Prepared};
+use crate::prepare::Prepared;
 use kernel_base::error::{Error, Result};
 
 /// What the catalogue stores of a view's query.
@@ -39,15 +39,16 @@ pub struct Resolved {
 /// The functions and sequences that a stored query uses, in the order of its text.
 pub fn objects_used(catalog: &Arc<Catalog>, text: &str) -> Result<Vec<u32>> {
     let mut binder = Binder::new(catalog, Vec::new(), &NO_VARIABLES, Vec::new());
+    binder.authority.is_unchecked = true;
     binder.query(&*parse_query(text)?)?;
     Ok(binder.uses)
 }
 
-/// `names` renames the first columns.
+/// `names` renames the first columns. Privileges are checked when the text is used, not here.
 pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> Result<Definition> {
     let text = query.to_string();
-    let prepared =
-        prepare::prepare(catalog, &text, &[]).map_err(crate::bind::parse::without_position)?;
+    let prepared = crate::bind::describe_text(catalog, &text);
+    let prepared = prepared.map_err(crate::bind::parse::without_position)?;
     if !prepared.params.is_empty() {
         return Err(Error::new("42P02", "there is no parameter $1"));
     }
@@ -59,6 +60,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
         return Err(error);
     }
     let mut binder = Binder::new(catalog, Vec::new(), &NO_VARIABLES, Vec::new());
+    binder.authority.is_unchecked = true;
     binder.resolved = Some(Box::new(Resolved {
         merged: survey.merged,
         ..Resolved::default()

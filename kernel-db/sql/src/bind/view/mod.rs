@@ -14,7 +14,7 @@ use crate::plan::Query;
 use crate::prepare::Name;
 pub use columns::{ColumnUse, column_use, rename_column};
 pub(super) use freeze::Resolved;
-pub use freeze::{define, objects_used};
+pub use freeze::{Definition, define, objects_used};
 use kernel_base::error::{Error, Result};
 
 static NO_VARIABLES: LazyLock<HashMap<String, Name>> = LazyLock::new(HashMap::new);
@@ -25,9 +25,13 @@ fn with_deep_stack<T>(work: impl FnOnce() -> T) -> T {
 }
 
 impl Binder<'_> {
-    /// Binds a view's query. It sees nothing of the statement around it.
-    pub(super) fn view_query(&mut self, view: &View) -> Result<Query> {
-        let parsed = parse_query(&view.query)?;
+    /// Binds stored text that sees nothing of the statement around it. `reader` reads its relations.
+    pub(super) fn isolated<T>(
+        &mut self,
+        reader: u32,
+        is_view: bool,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         let outer = (
             std::mem::take(&mut self.scopes),
             std::mem::take(&mut self.aggregates),
@@ -35,9 +39,12 @@ impl Binder<'_> {
             std::mem::replace(&mut self.names, &NO_VARIABLES),
             self.text.take(),
             self.resolved.take(),
-            std::mem::replace(&mut self.in_view, true),
+            std::mem::replace(&mut self.in_view, is_view),
         );
-        let bound = self.query(&parsed);
+        let as_reader = |own: &mut super::access::Authority| {
+            (own.reader, own.is_stored) = (Some(reader), true);
+        };
+        let bound = self.with_authority(as_reader, bind);
         (
             self.scopes,
             self.aggregates,
@@ -47,7 +54,14 @@ impl Binder<'_> {
             self.resolved,
             self.in_view,
         ) = outer;
-        let mut query = bound?;
+        bound
+    }
+
+    /// Binds a view's query with its owner's privileges.
+    pub(super) fn view_query(&mut self, view: &View) -> Result<Query> {
+        let parsed = parse_query(&view.query)?;
+        let mut query = self.isolated(view.meta.owner, true, |binder| binder.query(&parsed))?;
+        query.view = Some((view.meta.oid, self.reader()));
         let types = query.columns.iter().map(|c| c.data_type);
         if !types.eq(view.columns.iter().map(|c| c.data_type)) {
             let what = format!("a change of the column types of view \"{}\"", view.name);
@@ -63,5 +77,5 @@ impl Binder<'_> {
 /// Fails if the view cannot be expanded in this catalogue.
 pub fn check(catalog: &std::sync::Arc<crate::catalog::Catalog>, view: &View) -> Result<()> {
     let mut binder = Binder::new(catalog, Vec::new(), &NO_VARIABLES, Vec::new());
-    binder.view_query(view).map(drop)
+    binder.unchecked(|own| own.view_query(view)).map(drop)
 }

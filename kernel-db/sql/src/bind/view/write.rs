@@ -11,9 +11,10 @@ use sqlparser::ast::{
 
 use super::Resolved;
 use super::columns::aliases;
+use crate::bind::policies::with_select;
 use crate::bind::stored::{OutputNames, identifier, parse_query, table_alias};
 use crate::bind::{Binder, ident, object_name};
-use crate::catalog::{Relation, View};
+use crate::catalog::{Privileges, Relation, View};
 use crate::plan::QueryBody;
 use kernel_base::error::{Error, Result};
 
@@ -83,16 +84,42 @@ impl Binder<'_> {
         view: &View,
         alias: &str,
     ) -> Result<Option<Statement>> {
-        let simple = self.simple_view(view)?;
+        // The rewritten statement is checked when it is bound.
+        let simple = self.unchecked(|binder| binder.simple_view(view))?;
         let mut rewritten = statement.clone();
-        let parts = match &mut rewritten {
-            Statement::Insert(insert) => self.retarget_insert(&simple, insert)?,
-            Statement::Update(update) => simple.retarget_update(update)?,
-            Statement::Delete(delete) => simple.retarget_delete(delete),
+        let (parts, privilege) = match &mut rewritten {
+            Statement::Insert(insert) => {
+                let parts = self.unchecked(|binder| binder.retarget_insert(&simple, insert))?;
+                (parts, Privileges::INSERT)
+            }
+            Statement::Update(update) => (simple.retarget_update(update)?, Privileges::UPDATE),
+            Statement::Delete(delete) => (simple.retarget_delete(delete), Privileges::DELETE),
             _ => return Ok(None),
         };
-        self.substitute(&simple, view, alias, parts)?;
+        let reads = self.unchecked(|binder| binder.substitute(&simple, view, alias, parts))?;
+        self.enter_written_view(view, with_select(privilege, reads))?;
+        self.check_subqueries(&simple, view)?;
         Ok(Some(rewritten))
+    }
+
+    /// The rewritten statement reads other relations as the current role, and not as the view's
+    /// owner. That is refused where it could give another result.
+    fn check_subqueries(&self, simple: &Simple, view: &View) -> Result<()> {
+        let exprs = simple.columns.iter().map(|(_, expr)| expr);
+        let reads_others = |expr| ast::visit_relations(expr, |_| ControlFlow::Break(())).is_break();
+        let (role, owner) = (self.catalog.current_role(), view.meta.owner);
+        let is_same = role == owner
+            || [role, owner]
+                .iter()
+                .all(|own| self.catalog.is_superuser_role(*own));
+        if is_same || self.authority.is_unchecked || !exprs.chain(&simple.filter).any(reads_others)
+        {
+            return Ok(());
+        }
+        Err(
+            Error::unsupported("writing to another role's view that has a subquery")
+                .hint("write to its table, or call a SECURITY DEFINER function"),
+        )
     }
 
     /// 55000 unless PostgreSQL would update the view automatically.
@@ -213,14 +240,15 @@ impl Binder<'_> {
         bound
     }
 
-    /// Rewrites `parts`, in which the view is called `alias`, to read the view's relation.
+    /// Rewrites `parts`, in which the view is called `alias`, to read the view's relation. Returns
+    /// true if they read a column of the view.
     fn substitute(
         &mut self,
         simple: &Simple,
         view: &View,
         alias: &str,
         parts: Parts<'_>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let (schema, name) = (self.catalog.schema_name(&view.meta), &view.name);
         let mut probe = parse_query("SELECT 1 FROM t")?;
         let select = select_of(&mut probe)?;
@@ -246,7 +274,7 @@ impl Binder<'_> {
         let _ = probe.visit(&mut *resolved);
         let select = select_of(&mut probe)?;
         select.from.remove(0);
-        Substitution::run(select, alias, &simple.columns, &simple.base_columns)?;
+        let reads = Substitution::run(select, alias, &simple.columns, &simple.base_columns)?;
 
         let returning = select.projection.split_off(parts.values.len());
         for (value, item) in parts.values.into_iter().zip(select.projection.drain(..)) {
@@ -272,7 +300,7 @@ impl Binder<'_> {
                 right: Box::new(right),
             });
         }
-        Ok(())
+        Ok(reads)
     }
 }
 
@@ -373,24 +401,27 @@ struct Substitution<'a> {
     /// For each enclosing query and SELECT, whether it hides the alias.
     hidden: Vec<bool>,
     outputs: OutputNames,
+    has_replaced: bool,
 }
 
 impl<'a> Substitution<'a> {
+    /// Returns true if it has replaced a column.
     fn run(
         select: &mut ast::Select,
         alias: &'a str,
         columns: &'a [(String, ast::Expr)],
         captured: &'a [String],
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let mut substitution = Self {
             alias,
             columns,
             captured,
             hidden: Vec::new(),
             outputs: OutputNames::default(),
+            has_replaced: false,
         };
         match select.visit(&mut substitution) {
-            ControlFlow::Continue(()) => Ok(()),
+            ControlFlow::Continue(()) => Ok(substitution.has_replaced),
             ControlFlow::Break(name) => {
                 let what = format!("the unqualified name \"{name}\" in a write to a view");
                 Err(Error::unsupported(what).hint("write to the view's table"))
@@ -436,7 +467,7 @@ impl VisitorMut for Substitution<'_> {
                     && ident(table) == self.alias
                     && let Some((_, new)) = self.columns.iter().find(|c| c.0 == ident(column))
                 {
-                    *expr = new.clone();
+                    (*expr, self.has_replaced) = (new.clone(), true);
                 }
             }
             ast::Expr::Identifier(id)

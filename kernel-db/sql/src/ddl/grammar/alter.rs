@@ -16,7 +16,6 @@ const MISSING: &[&str] = &[
     "detach",
     "disable",
     "enable",
-    "force",
     "inherit",
     "no",
     "not of",
@@ -100,14 +99,25 @@ impl Reader<'_, '_> {
             "set without cluster",
             "set without oids",
             "replica identity default",
-            "disable row level security",
         ];
         if defaults.iter().any(|words| self.take(words)) {
             return Ok(Action::Nothing);
         }
+        if let Some(on) = self.any(&[
+            ("enable row level security", true),
+            ("disable row level security", false),
+        ]) {
+            return Ok(Action::EnableRowSecurity(on));
+        }
+        if let Some(on) = self.any(&[
+            ("force row level security", true),
+            ("no force row level security", false),
+        ]) {
+            return Ok(Action::ForceRowSecurity(on));
+        }
         self.refuse("ALTER TABLE", MISSING)?;
         if self.take("owner to") {
-            self.identifier().map(|_| Action::Nothing)
+            self.identifier().map(|_| Action::Owner)
         } else if self.take("set tablespace") {
             self.tablespace().map(|()| Action::Nothing)
         } else if let Some(unlogged) = self.any(&[("set unlogged", true), ("set logged", false)]) {

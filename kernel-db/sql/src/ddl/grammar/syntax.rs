@@ -233,7 +233,11 @@ pub enum Action {
     SetOptions(Vec<String>),
     ResetOptions(Vec<String>),
     SetUnlogged(bool),
-    /// OWNER TO, and other settings that have no counterpart here.
+    EnableRowSecurity(bool),
+    ForceRowSecurity(bool),
+    /// OWNER TO of an index, or beside other actions. `ddl/namespace` has the other forms.
+    Owner,
+    /// A setting that has no counterpart here.
     Nothing,
 }
 

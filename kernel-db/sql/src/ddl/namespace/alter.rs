@@ -5,15 +5,31 @@ use std::sync::Arc;
 use super::target::{Target, is_missing};
 use super::{Action, SettingValue};
 use crate::catalog::{
-    Database, FunctionDef, KERNEL_SCHEMA, Meta, Object, PG_TEMP, Schema, is_built_in_schema,
+    AclKind, Database, FunctionDef, KERNEL_SCHEMA, Object, PG_TEMP, PUBLIC, Role, Schema,
+    is_built_in_schema,
 };
 use crate::ddl::Change;
+use crate::ddl::access::RoleSpec;
 use crate::settings;
 use kernel_base::error::{Error, Result};
 
 impl Change<'_> {
-    pub(super) fn create_schema(&mut self, name: Option<&str>, if_not_exists: bool) -> Result<()> {
-        let name = name.unwrap_or(self.env.user()).to_string();
+    pub(super) fn create_schema(
+        &mut self,
+        name: Option<&str>,
+        owner: &RoleSpec,
+        if_not_exists: bool,
+    ) -> Result<()> {
+        self.catalog.require_schema_creator()?;
+        let name = match (name, owner) {
+            (Some(name), _) => name.to_string(),
+            (None, RoleSpec::Named(name)) => name.clone(),
+            (None, _) => self.with_executor(|ctx| ctx.functions().user().map(str::to_string))?,
+        };
+        let owner = self
+            .known_role(owner)?
+            .unwrap_or(self.catalog.current_role());
+        self.require_member(owner)?;
         match self.check_schema_name(&name) {
             Err(error) if if_not_exists && error.sqlstate() == "42P06" => {
                 self.tell("42P06", format!("{}, skipping", error.message()));
@@ -24,7 +40,10 @@ impl Change<'_> {
         let Some(database) = self.catalog.current_database().map(|found| found.meta.oid) else {
             return Err(Error::new("3D000", "the current database was dropped"));
         };
-        let meta = Meta::new(self.catalog.take_id(), database);
+        let oid = self.catalog.take_id();
+        let meta = self
+            .catalog
+            .new_meta_of(owner, oid, database, AclKind::Schema);
         self.catalog.put(Schema { meta, name });
         Ok(())
     }
@@ -53,7 +72,7 @@ impl Change<'_> {
         if_exists: bool,
         action: &Action,
     ) -> Result<()> {
-        let object = match self.find_target(target) {
+        let object = match self.owned_target(target) {
             Err(error) if if_exists && is_missing(&error) => {
                 let name = target.name();
                 self.tell(
@@ -64,30 +83,38 @@ impl Change<'_> {
             }
             found => found?,
         };
-        match (action, &object) {
-            (Action::Owner, _) => Ok(()),
+        self.alter_object(&object, action)
+    }
+
+    /// The caller has checked that the current role may change the object.
+    pub(in crate::ddl) fn alter_object(&mut self, object: &Object, action: &Action) -> Result<()> {
+        match (action, object) {
+            (Action::Owner(new), _) => self.change_owner(object, new),
             (Action::Rename(name), Object::Database(old)) => self.rename_database(old, name),
             (Action::Rename(name), Object::Schema(old)) => self.rename_schema(old, name),
             (Action::Rename(name), _) => self.rename_object(object.oid(), name),
             (Action::SetSchema(schema), _) => self.move_object(object.oid(), schema),
             (Action::RenameColumn(old, new), _) => self.rename_view_column(object.oid(), old, new),
             (Action::Set(name, value), _) => {
+                if object.as_function().is_some() {
+                    refuse_identity(name)?;
+                }
                 let value = self.setting_value(name, value)?;
-                self.store_setting(&object, Some(name), value);
+                self.store_setting(object, Some(name), value);
                 Ok(())
             }
             (Action::Reset(name), _) => {
                 if let Some(name) = name {
                     settings::check(name, None)?;
                 }
-                self.store_setting(&object, name.as_deref(), None);
+                self.store_setting(object, name.as_deref(), None);
                 Ok(())
             }
         }
     }
 
     fn setting_value(&self, name: &str, value: &SettingValue) -> Result<Option<String>> {
-        settings::refuse_as_of(name, "for a database or a function")?;
+        settings::refuse_as_of(name, "for a database, a function or a role")?;
         let text = match value {
             SettingValue::List(values) => settings::joined(name, values),
             SettingValue::FromCurrent => settings::shown(self.env.context.as_deref(), name)
@@ -109,10 +136,11 @@ impl Change<'_> {
             }
         };
         settings::refuse_as_of(&name, "for a function")?;
+        refuse_identity(&name)?;
         Ok(settings::clause(&name, &value.unwrap_or_default()))
     }
 
-    /// Sets or removes one setting of a database or a function. Without a name it removes all.
+    /// Sets or removes one setting of an object. Without a name it removes all.
     fn store_setting(&mut self, object: &Object, name: Option<&str>, value: Option<String>) {
         let stays = |other: &str| name.is_some_and(|name| !name.eq_ignore_ascii_case(other));
         match object {
@@ -123,6 +151,12 @@ impl Change<'_> {
                     .settings
                     .extend(name.map(str::to_string).zip(value));
                 self.catalog.put(database);
+            }
+            Object::Role(old) => {
+                let mut role = Role::clone(old);
+                role.settings.retain(|other, _| stays(other));
+                role.settings.extend(name.map(str::to_string).zip(value));
+                self.catalog.put(role);
             }
             Object::Function(old) => {
                 let mut def = FunctionDef::clone(old);
@@ -137,6 +171,7 @@ impl Change<'_> {
 
     fn rename_schema(&mut self, old: &Schema, name: &str) -> Result<()> {
         self.check_schema_name(name)?;
+        self.catalog.require_schema_creator()?;
         if old.name.starts_with("pg_") {
             return Err(Error::unsupported("renaming a temporary schema"));
         }
@@ -148,7 +183,12 @@ impl Change<'_> {
             }
             self.catalog.put(child);
         }
-        let (meta, name) = (old.meta.clone(), name.to_string());
+        let (mut meta, name) = (old.meta.clone(), name.to_string());
+        // The initial privileges of `public` follow from its name.
+        if [old.name.as_str(), &name].contains(&PUBLIC) {
+            let secured = old.secured();
+            (meta.owner, meta.acl) = (secured.owner(), Some(secured.acl().into_owned()));
+        }
         self.catalog.put(Schema { meta, name });
         Ok(())
     }
@@ -176,7 +216,7 @@ impl Change<'_> {
         self.put_under_free_name(object)
     }
 
-    pub(super) fn stored(&self, oid: u32) -> Result<Object> {
+    pub(in crate::ddl) fn stored(&self, oid: u32) -> Result<Object> {
         let found = self.catalog.object(oid).cloned();
         found.ok_or_else(|| Error::internal(format!("object {oid} is not in the catalogue")))
     }
@@ -208,5 +248,16 @@ impl Change<'_> {
         }
         self.catalog.put(object);
         Ok(())
+    }
+}
+
+/// A function is planned for one role, so a SET clause cannot change it.
+fn refuse_identity(name: &str) -> Result<()> {
+    match settings::is_identity(name) {
+        true => {
+            Err(Error::unsupported(format!("SET {name} for a function"))
+                .hint("use SECURITY DEFINER"))
+        }
+        false => Ok(()),
     }
 }

@@ -11,7 +11,7 @@ type Slot<'a> = Option<&'a mut Option<String>>;
 
 impl Change<'_> {
     pub(super) fn comment(&mut self, target: &Target, text: Option<String>) -> Result<()> {
-        let mut object = self.find_target(target)?;
+        let mut object = self.owned_target(target)?;
         let (name, relation) = (target.name(), object.name().to_string());
         let slot = match (target.kind, &mut object) {
             (Kind::Column, Object::Table(table)) => {

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::target::no_database;
-use crate::catalog::{DEFAULT_DATABASE, Database, Meta, PUBLIC, Schema};
+use crate::catalog::{DEFAULT_DATABASE, Database, Meta, PUBLIC, Schema, denied};
 use crate::ddl::Change;
-use crate::introspect::{Signal, backends_in};
+use crate::ddl::access::RoleSpec;
+use crate::introspect::{Signal, backends_in, send_signal};
 use kernel_base::error::{Error, Result};
 
 /// As in PostgreSQL, connections get five seconds to end. DDL runs beside the event loop.
@@ -19,13 +20,24 @@ impl Change<'_> {
         options: &[(String, Option<String>)],
     ) -> Result<()> {
         self.require_alone("CREATE DATABASE")?;
+        self.require_database_creator("create")?;
+        let mut owner = self.catalog.current_role();
         for (option, value) in options {
             self.check_database_option(option, value.as_deref())?;
+            if let ("owner", Some(name)) = (option.as_str(), value) {
+                owner = self
+                    .known_role(&RoleSpec::Named(name.clone()))?
+                    .unwrap_or(owner);
+            }
         }
+        self.require_member(owner)?;
         self.claim_database_name(name)?;
         let oid = self.catalog.take_id();
         self.catalog.put(Database {
-            meta: Meta::new(oid, 0),
+            meta: Meta {
+                owner,
+                ..Meta::new(oid, 0)
+            },
             name: name.to_string(),
             ..Database::default()
         });
@@ -33,6 +45,13 @@ impl Change<'_> {
         let name = PUBLIC.to_string();
         self.catalog.put(Schema { meta, name });
         Ok(())
+    }
+
+    fn require_database_creator(&self, verb: &str) -> Result<()> {
+        match self.has_attribute(|role| role.create_db) {
+            true => Ok(()),
+            false => Err(denied(format!("permission denied to {verb} database"))),
+        }
     }
 
     fn check_database_option(&mut self, option: &str, value: Option<&str>) -> Result<()> {
@@ -95,7 +114,7 @@ impl Change<'_> {
 
     pub(super) fn drop_database(&mut self, name: &str, if_exists: bool, force: bool) -> Result<()> {
         self.require_alone("DROP DATABASE")?;
-        let Some(oid) = self.catalog.database(name).map(|found| found.meta.oid) else {
+        let Some(database) = self.catalog.database(name) else {
             if !if_exists {
                 return Err(no_database(name));
             }
@@ -105,6 +124,8 @@ impl Change<'_> {
             );
             return Ok(());
         };
+        self.catalog.require_owner(database.secured())?;
+        let oid = database.meta.oid;
         if oid == self.catalog.scope().database {
             return Err(Error::new(
                 "55006",
@@ -129,6 +150,7 @@ impl Change<'_> {
             return Err(Error::unsupported("renaming the default database"));
         }
         self.require_alone("ALTER DATABASE RENAME")?;
+        self.require_database_creator("rename")?;
         self.claim_database_name(name)?;
         self.vacate(old.meta.oid, &old.name, false)?;
         self.catalog.put(Database {
@@ -149,10 +171,8 @@ impl Change<'_> {
                 if backends.is_empty() {
                     return Ok(());
                 }
-                if let Some(system) = ctx.system.filter(|_| force) {
-                    for pid in backends {
-                        system.signal(pid, Signal::Terminate)?;
-                    }
+                for pid in backends.into_iter().filter(|_| force) {
+                    send_signal(ctx, pid, Signal::Terminate)?;
                 }
                 // Enough steps for the budget to notice a cancel.
                 ctx.env.budget.step(1 << 16)?;

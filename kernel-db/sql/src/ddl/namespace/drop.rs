@@ -25,7 +25,12 @@ impl Change<'_> {
         let mut roots = Vec::new();
         for target in targets {
             match self.find_target(target) {
-                Ok(object) => roots.push(object),
+                Ok(object) => {
+                    if let Some(secured) = object.secured() {
+                        self.catalog.require_droppable(secured)?;
+                    }
+                    roots.push(object);
+                }
                 Err(error) if if_exists && is_missing(&error) => {
                     self.tell("00000", format!("{}, skipping", error.message()));
                 }
@@ -55,6 +60,7 @@ impl Change<'_> {
             .iter()
             .chain(dependents.iter().map(|(object, _)| object));
         for view in views.filter(|object| object.as_view().is_some()) {
+            self.release_policies(view, cascade)?;
             self.catalog.remove(view.oid());
         }
         let schemas = roots
@@ -83,9 +89,17 @@ impl Change<'_> {
         self.add_views(&[], &mut dependents);
         self.report(&what, &dependents, cascade)?;
         for (view, _) in dependents {
+            self.release_policies(&view, cascade)?;
             self.catalog.remove(view.oid());
         }
         Ok(())
+    }
+
+    /// Apart from other views, only policies and `regclass` constants can depend on a view.
+    fn release_policies(&mut self, view: &Object, cascade: bool) -> Result<()> {
+        let mut policies = self.dependents_of(view.oid());
+        policies.retain(|own| matches!(own, crate::ddl::dependents::Dependent::Policy(..)));
+        self.remove_dependents(policies, &describe(&self.catalog, view), cascade)
     }
 
     /// Adds the views that depend on `roots` or on `found`, directly or through other views.
@@ -134,7 +148,7 @@ impl Change<'_> {
     }
 
     /// Removes schemas, their objects and all that depends on those, without notices.
-    pub(super) fn remove_schemas(&mut self, schemas: &[u32]) -> Result<()> {
+    pub(in crate::ddl) fn remove_schemas(&mut self, schemas: &[u32]) -> Result<()> {
         let children = schemas.iter().flat_map(|&oid| self.catalog.children(oid));
         self.remove_objects(children.cloned().collect())?;
         for &oid in schemas {
@@ -144,7 +158,7 @@ impl Change<'_> {
     }
 
     /// Removes objects and all that depends on them, without notices.
-    pub(super) fn remove_objects(&mut self, objects: Vec<Object>) -> Result<()> {
+    pub(in crate::ddl) fn remove_objects(&mut self, objects: Vec<Object>) -> Result<()> {
         let notices = self.notices.len();
         let tables: Vec<u32> = objects
             .iter()

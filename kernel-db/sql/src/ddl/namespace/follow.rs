@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::target::describe;
 use crate::bind::stored::renamed;
 use crate::bind::view::{ColumnUse, column_use, rename_column};
-use crate::catalog::{Catalog, ColumnDef, Object, View};
+use crate::catalog::{Catalog, ColumnDef, Object, Privileges, View};
 use crate::ddl::Change;
 use kernel_base::error::{Error, Result};
 
@@ -18,9 +18,11 @@ impl Change<'_> {
         before.set_scope(self.catalog.scope().clone());
         let mut stale = BTreeSet::new();
         for oid in self.catalog.changed().collect::<Vec<_>>() {
+            self.check_new_types(&before, oid)?;
             let Some(old) = before.object(oid) else {
                 continue;
             };
+            self.follow_policies(&before, old)?;
             let Some(new) = self.catalog.object(oid).cloned() else {
                 self.check_no_view(&before, old)?;
                 continue;
@@ -29,6 +31,9 @@ impl Change<'_> {
             let old_name = (before.schema_name(old.meta()), old.name());
             if old_name != (self.catalog.schema_name(new.meta()), new.name()) {
                 stale.extend(self.catalog.dependents(oid).map(Object::oid));
+                // The policies of a table name that table.
+                let policies = new.as_table().map(|table| &table.row_security.policies);
+                stale.extend(policies.filter(|own| !own.is_empty()).map(|_| oid));
             }
         }
         for oid in stale {
@@ -37,6 +42,22 @@ impl Change<'_> {
                 *text = renamed(&before, &self.catalog, text).0;
             }
             self.catalog.put(object);
+        }
+        Ok(())
+    }
+
+    /// An object that begins to use a type keeps it from being dropped, which needs USAGE.
+    fn check_new_types(&self, before: &Catalog, oid: u32) -> Result<()> {
+        if self.catalog.is_superuser() {
+            return Ok(());
+        }
+        let depends = |catalog: &Catalog| catalog.object(oid).map(|own| own.meta().depends.clone());
+        let old = depends(before).unwrap_or_default();
+        let new = depends(&self.catalog).into_iter().flatten();
+        for used in new.filter(|used| !old.contains(used)) {
+            if let Some(def) = self.catalog.object(used).and_then(Object::as_enum) {
+                self.catalog.require(def.secured(), Privileges::USAGE)?;
+            }
         }
         Ok(())
     }
@@ -92,7 +113,7 @@ impl Change<'_> {
 }
 
 /// Each old column of a relation, and the same column afterwards unless it was dropped.
-fn column_pairs<'a>(
+pub(in crate::ddl) fn column_pairs<'a>(
     old: &'a Object,
     new: &'a Object,
 ) -> Vec<(&'a ColumnDef, Option<&'a ColumnDef>)> {

@@ -1,26 +1,25 @@
 //! Databases, schemas, views and temporary objects, and the statements that apply to every kind of
-//! object: COMMENT, RENAME, SET SCHEMA, OWNER, GRANT and REVOKE.
-//!
-//! Roles and privileges are not stored, and every user is a superuser. OWNER TO only checks that
-//! the object exists. GRANT and REVOKE change nothing and say so with a warning.
+//! object: COMMENT, RENAME, SET SCHEMA and OWNER.
 
 mod alter;
 mod comment;
 mod database;
 mod drop;
 mod follow;
-mod parse;
+pub(super) mod parse;
 mod target;
 mod temporary;
 mod view;
 
 use sqlparser::ast::{self, ObjectName};
 
+use super::access::RoleSpec;
 use super::{Change, DdlStatement};
 use crate::exec::Notice;
+pub(super) use follow::column_pairs;
 use kernel_base::error::Result;
 pub(super) use parse::try_parse;
-use target::{Kind, Target};
+pub(super) use target::{Kind, Target, describe, is_missing};
 pub use temporary::{COMMIT_ACTIONS, DISCARD_TEMP};
 
 #[derive(Debug)]
@@ -36,8 +35,9 @@ enum Statement {
         force: bool,
     },
     CreateSchema {
-        /// None: named after the current user.
+        /// None: named after its owner.
         name: Option<String>,
+        owner: RoleSpec,
         if_not_exists: bool,
     },
     CreateView(CreateView),
@@ -56,8 +56,6 @@ enum Statement {
         target: Target,
         text: Option<String>,
     },
-    /// GRANT, REVOKE or ALTER DEFAULT PRIVILEGES, by its command tag.
-    Privileges(&'static str),
     DiscardTemp,
     CommitActions,
     /// A form that is recognised in order to be refused with 0A000.
@@ -74,19 +72,19 @@ struct CreateView {
 }
 
 #[derive(Debug)]
-enum Action {
+pub(super) enum Action {
     Rename(String),
     RenameColumn(String, String),
     SetSchema(String),
-    Owner,
-    /// SET of a database or a function.
+    Owner(RoleSpec),
+    /// SET of a database, a function or a role.
     Set(String, SettingValue),
     /// None: RESET ALL.
     Reset(Option<String>),
 }
 
 #[derive(Debug)]
-enum SettingValue {
+pub(super) enum SettingValue {
     List(Vec<String>),
     FromCurrent,
 }
@@ -107,10 +105,11 @@ impl DdlStatement for Statement {
             ),
             Self::CreateSchema {
                 name,
+                owner,
                 if_not_exists,
             } => (
                 "CREATE SCHEMA",
-                change.create_schema(name.as_deref(), *if_not_exists),
+                change.create_schema(name.as_deref(), owner, *if_not_exists),
             ),
             Self::CreateView(create) => ("CREATE VIEW", change.create_view(create)),
             Self::Drop {
@@ -131,12 +130,6 @@ impl DdlStatement for Statement {
                 return Ok(format!("ALTER {}", target.kind.name().to_uppercase()));
             }
             Self::Comment { target, text } => ("COMMENT", change.comment(target, text.clone())),
-            Self::Privileges(tag) => {
-                let sqlstate = if *tag == "REVOKE" { "01006" } else { "01007" };
-                let message = format!("{tag} has no effect: every user has all privileges");
-                change.warn(sqlstate, message);
-                (*tag, Ok(()))
-            }
             Self::DiscardTemp => ("DISCARD TEMP", change.discard_temporary()),
             Self::CommitActions => ("DISCARD TEMP", change.run_commit_actions()),
             Self::Unsupported(what) => return Err(kernel_base::Error::unsupported(what)),
@@ -146,7 +139,7 @@ impl DdlStatement for Statement {
 }
 
 impl Change<'_> {
-    fn warn(&mut self, sqlstate: &str, message: String) {
+    pub(super) fn warn(&mut self, sqlstate: &str, message: String) {
         self.notify(Notice {
             severity: "WARNING".to_string(),
             sqlstate: sqlstate.to_string(),

@@ -10,28 +10,20 @@ use sqlparser::tokenizer::Token;
 use super::target::{Kind, Target};
 use super::{Action, CreateView, SettingValue, Statement};
 use crate::bind::ident;
+use crate::ddl::access::RoleSpec;
 use crate::ddl::{DdlStatement, Parse};
 
-type Parsed<T> = Result<T, ParserError>;
+pub(in crate::ddl) type Parsed<T> = Result<T, ParserError>;
 
 pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
     let statement = if eat(p, "create") {
         create(p)?
     } else if eat(p, "drop") {
         drop_statement(p)?
-    } else if eat(p, "alter default privileges") {
-        Some(skip_rest(
-            p,
-            Statement::Privileges("ALTER DEFAULT PRIVILEGES"),
-        ))
     } else if eat(p, "alter") {
         alter(p)?
     } else if eat(p, "comment on") {
         Some(comment(p)?)
-    } else if eat(p, "grant") {
-        Some(skip_rest(p, Statement::Privileges("GRANT")))
-    } else if eat(p, "revoke") {
-        Some(skip_rest(p, Statement::Privileges("REVOKE")))
     } else if eat(p, super::COMMIT_ACTIONS) {
         Some(Statement::CommitActions)
     } else {
@@ -41,7 +33,7 @@ pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
 }
 
 /// Consumes the space-separated `words` if they come next.
-fn eat(p: &mut Parser<'_>, words: &str) -> bool {
+pub(in crate::ddl) fn eat(p: &mut Parser<'_>, words: &str) -> bool {
     let is_next = |(n, word): (usize, &str)| match &p.peek_nth_token_ref(n).token {
         Token::Word(next) => next.quote_style.is_none() && next.value.eq_ignore_ascii_case(word),
         _ => false,
@@ -53,18 +45,18 @@ fn eat(p: &mut Parser<'_>, words: &str) -> bool {
     found
 }
 
-fn expect(p: &mut Parser<'_>, words: &str) -> Parsed<()> {
+pub(in crate::ddl) fn expect(p: &mut Parser<'_>, words: &str) -> Parsed<()> {
     match eat(p, words) {
         true => Ok(()),
         false => p.expected(words, p.peek_token()),
     }
 }
 
-fn is_at_end(p: &Parser<'_>) -> bool {
+pub(in crate::ddl) fn is_at_end(p: &Parser<'_>) -> bool {
     p.peek_token_ref().token == Token::EOF
 }
 
-fn skip_rest(p: &mut Parser<'_>, statement: Statement) -> Statement {
+pub(in crate::ddl) fn skip_rest<T>(p: &mut Parser<'_>, statement: T) -> T {
     while !is_at_end(p) {
         p.advance_token();
     }
@@ -75,7 +67,7 @@ fn unsupported(p: &mut Parser<'_>, what: impl Into<String>) -> Statement {
     skip_rest(p, Statement::Unsupported(what.into()))
 }
 
-fn name(p: &mut Parser<'_>) -> Parsed<String> {
+pub(in crate::ddl) fn name(p: &mut Parser<'_>) -> Parsed<String> {
     let token = p.next_token();
     match &token.token {
         Token::Word(word) if !word.value.is_empty() => Ok(ident(&word.to_ident(token.span))),
@@ -91,7 +83,7 @@ fn dotted_name(p: &mut Parser<'_>) -> Parsed<Vec<String>> {
     Ok(parts)
 }
 
-fn string(p: &mut Parser<'_>) -> Parsed<String> {
+pub(in crate::ddl) fn string(p: &mut Parser<'_>) -> Parsed<String> {
     let token = p.next_token();
     match token.token {
         Token::SingleQuotedString(text)
@@ -103,7 +95,7 @@ fn string(p: &mut Parser<'_>) -> Parsed<String> {
 }
 
 /// A name, a string or a signed number.
-fn value(p: &mut Parser<'_>) -> Parsed<String> {
+pub(in crate::ddl) fn value(p: &mut Parser<'_>) -> Parsed<String> {
     let sign = if p.consume_token(&Token::Minus) {
         "-"
     } else {
@@ -195,38 +187,27 @@ fn create_database(p: &mut Parser<'_>) -> Parsed<Statement> {
 
 fn create_schema(p: &mut Parser<'_>) -> Parsed<Statement> {
     let if_not_exists = eat(p, "if not exists");
-    let schema = if eat(p, "authorization") {
-        role(p)?
-    } else {
-        let schema = name(p)?;
-        if eat(p, "authorization") {
-            role(p)?;
-        }
-        Some(schema)
+    let is_unnamed = eat(p, "authorization");
+    let schema = (!is_unnamed).then(|| name(p)).transpose()?;
+    let owner = match is_unnamed || eat(p, "authorization") {
+        true => RoleSpec::parse(p)?,
+        false => RoleSpec::Current,
     };
     if eat(p, "create") || eat(p, "grant") {
         return Ok(unsupported(p, "CREATE SCHEMA with statements in it"));
     }
     Ok(Statement::CreateSchema {
         name: schema,
+        owner,
         if_not_exists,
     })
-}
-
-/// None for the current user.
-fn role(p: &mut Parser<'_>) -> Parsed<Option<String>> {
-    let current = ["current_user", "current_role", "session_user"];
-    match current.iter().any(|word| eat(p, word)) {
-        true => Ok(None),
-        false => name(p).map(Some),
-    }
 }
 
 fn kind(p: &mut Parser<'_>, kinds: &[Kind]) -> Option<Kind> {
     kinds.iter().copied().find(|kind| eat(p, kind.name()))
 }
 
-fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
+pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
     let mut parts = match kind {
         Kind::Database | Kind::Schema | Kind::Constraint => vec![name(p)?],
         _ => dotted_name(p)?,
@@ -303,8 +284,7 @@ fn alter(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
     let _ = kind == Table && eat(p, "only");
     let target = target(p, kind)?;
     let action = if eat(p, "owner to") {
-        role(p)?;
-        Some(Action::Owner).filter(|_| is_at_end(p))
+        Some(Action::Owner(RoleSpec::parse(p)?)).filter(|_| is_at_end(p))
     } else if matches!(kind, Table | Sequence) {
         None
     } else {
@@ -336,11 +316,20 @@ fn action(p: &mut Parser<'_>, kind: Kind) -> Parsed<Option<Action>> {
         Action::RenameColumn(old, name(p)?)
     } else if has_schema && eat(p, "set schema") {
         Action::SetSchema(name(p)?)
-    } else if has_settings && eat(p, "reset all") {
+    } else if has_settings {
+        return setting_action(p);
+    } else {
+        return Ok(None);
+    }))
+}
+
+/// SET or RESET, if one comes next.
+pub(in crate::ddl) fn setting_action(p: &mut Parser<'_>) -> Parsed<Option<Action>> {
+    Ok(Some(if eat(p, "reset all") {
         Action::Reset(None)
-    } else if has_settings && eat(p, "reset") {
+    } else if eat(p, "reset") {
         Action::Reset(Some(dotted_name(p)?.join(".")))
-    } else if has_settings && eat(p, "set") {
+    } else if eat(p, "set") {
         setting(p)?
     } else {
         return Ok(None);

@@ -9,7 +9,7 @@ use crate::functions::quoted_identifier;
 use kernel_base::error::{Error, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(in crate::ddl) enum Kind {
     Database,
     Schema,
     Table,
@@ -54,7 +54,7 @@ impl Kind {
 }
 
 #[derive(Debug)]
-pub(super) struct Target {
+pub(in crate::ddl) struct Target {
     pub kind: Kind,
     /// The dotted name, never empty. A column or a constraint comes after its relation.
     pub parts: Vec<String>,
@@ -69,7 +69,7 @@ impl Target {
 }
 
 /// True for the errors that IF EXISTS turns into a notice.
-pub(super) fn is_missing(error: &Error) -> bool {
+pub(in crate::ddl) fn is_missing(error: &Error) -> bool {
     matches!(error.sqlstate(), "3F000" | "42P01")
 }
 
@@ -79,7 +79,7 @@ pub(super) fn no_database(name: &str) -> Error {
 
 impl Change<'_> {
     /// The object that `target` names. For a part of a relation it is the relation.
-    pub(super) fn find_target(&mut self, target: &Target) -> Result<Object> {
+    pub(in crate::ddl) fn find_target(&mut self, target: &Target) -> Result<Object> {
         let is_part = matches!(target.kind, Kind::Column | Kind::Constraint);
         let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
             [] => return Err(Error::new("42601", "column name must be qualified")),
@@ -98,10 +98,12 @@ impl Change<'_> {
                 let found = self.catalog.database(name).cloned();
                 found.map(Object::Database).ok_or_else(|| no_database(name))
             }
-            Kind::Schema if name == KERNEL_SCHEMA => {
+            Kind::Schema if name == KERNEL_SCHEMA && self.catalog.schema(name).is_none() => {
                 self.catalog.creation_schema(Some(name)).map(Object::Schema)
             }
-            Kind::Schema if is_built_in_schema(name) => Err(system_object(name)),
+            Kind::Schema if is_built_in_schema(name) && name != KERNEL_SCHEMA => {
+                Err(system_object(name))
+            }
             Kind::Schema => {
                 let found = self.catalog.schema(name).cloned();
                 found.map(Object::Schema).ok_or_else(|| no_schema(name))
@@ -114,6 +116,15 @@ impl Change<'_> {
             Kind::Function => self.find_overload(schema, name, target.args.as_deref()),
             kind => find_relation(&self.catalog, kind, schema, name),
         }
+    }
+
+    /// As `find_target`; 42501 unless the current role owns the object.
+    pub(super) fn owned_target(&mut self, target: &Target) -> Result<Object> {
+        let object = self.find_target(target)?;
+        if let Some(secured) = object.secured() {
+            self.catalog.require_owner(secured)?;
+        }
+        Ok(object)
     }
 
     fn find_overload(
@@ -190,7 +201,7 @@ fn system_object(name: &str) -> Error {
 }
 
 /// `view app.v`: an object's kind and name, with its schema unless that is on the search path.
-pub(super) fn describe(catalog: &Catalog, object: &Object) -> String {
+pub(in crate::ddl) fn describe(catalog: &Catalog, object: &Object) -> String {
     let mut name = quoted_identifier(object.name());
     let schema = catalog.schema_name(object.meta());
     let is_on_path = schema.starts_with("pg_temp_") || catalog.search(None).contains(&schema);

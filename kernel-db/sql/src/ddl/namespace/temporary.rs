@@ -39,9 +39,9 @@ impl Change<'_> {
         // Newest first, because a table references only older ones unless it was altered.
         let mut emptied: Vec<_> = with(self.temporary_objects(), OnCommit::DeleteRows).collect();
         emptied.sort_by_key(|table| std::cmp::Reverse(table.oid()));
-        for table in emptied {
-            let name = quoted_identifier(table.name());
-            self.execute(&format!("DELETE FROM {PG_TEMP}.{name}"))?;
+        for table in emptied.iter().filter_map(Object::as_table) {
+            let name = quoted_identifier(&table.name);
+            self.execute_on(table, &format!("DELETE FROM {PG_TEMP}.{name}"))?;
         }
         Ok(())
     }

@@ -4,15 +4,30 @@ use super::CreateView;
 use super::target::{Kind, wrong_kind};
 use crate::bind::object_name;
 use crate::bind::stored::parse_query;
-use crate::bind::view::{check, define};
-use crate::catalog::{ColumnDef, Meta, PG_TEMP, Relation, View};
+use crate::bind::view::{Definition, check, define};
+use crate::catalog::{AclKind, ColumnDef, Meta, PG_TEMP, Relation, View};
 use crate::ddl::Change;
 use kernel_base::error::{Error, Result};
 
 impl Change<'_> {
+    /// The stored form of a new query. Its users will not need the right to its schemas, so its
+    /// author must have it.
+    pub(in crate::ddl) fn define_query(
+        &self,
+        query: &sqlparser::ast::Query,
+        names: &[String],
+    ) -> Result<Definition> {
+        let definition = define(&self.shared(), query, names)?;
+        let named = definition.depends.iter();
+        for object in named.filter_map(|oid| self.catalog.object(*oid)) {
+            self.catalog.require_visible(object.meta())?;
+        }
+        Ok(definition)
+    }
+
     pub(super) fn create_view(&mut self, create: &CreateView) -> Result<()> {
         let (schema, name) = object_name(&create.name)?;
-        let definition = define(&self.shared(), &create.query, &create.columns)?;
+        let definition = self.define_query(&create.query, &create.columns)?;
         let mut used = definition
             .depends
             .iter()
@@ -42,8 +57,14 @@ impl Change<'_> {
             _ => None,
         };
         view.meta = match &old {
-            Some(old) => old.meta.clone(),
-            None => Meta::new(self.catalog.take_id(), schema.meta.oid),
+            Some(old) => {
+                self.catalog.require_owner(old.secured())?;
+                old.meta.clone()
+            }
+            None => {
+                let oid = self.catalog.take_id();
+                self.catalog.new_meta(oid, schema.meta.oid, AclKind::Table)
+            }
         };
         view.meta.depends = definition.depends;
         match old {

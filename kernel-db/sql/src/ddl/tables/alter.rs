@@ -61,6 +61,11 @@ impl Change<'_> {
         let Some(subject) = self.subject(alter)? else {
             return Ok(());
         };
+        // An index has the owner of its table.
+        let is_index = matches!(subject, Subject::Index(..));
+        let is_idle = |own: &Action| {
+            matches!(own, Action::Nothing) || is_index && matches!(own, Action::Owner)
+        };
         match (&alter.change, subject) {
             (Alteration::Rename(name), subject) => self.rename_relation(subject, name),
             (Alteration::SetSchema(schema), subject) => self.move_relation(subject, schema),
@@ -73,11 +78,7 @@ impl Change<'_> {
             (Alteration::Sequence(options), Subject::Sequence(sequence)) => {
                 self.alter_sequence(&sequence, options)
             }
-            (Alteration::Actions(actions), _)
-                if actions.iter().all(|a| matches!(a, Action::Nothing)) =>
-            {
-                Ok(())
-            }
+            (Alteration::Actions(actions), _) if actions.iter().all(is_idle) => Ok(()),
             (Alteration::Actions(actions), Subject::Table(table))
                 if alter.kind == RelationKind::Table =>
             {
@@ -103,7 +104,11 @@ impl Change<'_> {
 
     /// None, after a notice, if IF EXISTS finds no relation.
     fn subject(&mut self, alter: &Alter) -> Result<Option<Subject>> {
-        let subject = match self.find_relation(&alter.name) {
+        let found = self.find_relation(&alter.name);
+        if let Some(secured) = found.and_then(Relation::secured) {
+            self.catalog.require_owner(secured)?;
+        }
+        let subject = match found {
             Some(Relation::Table(table)) if table.is_system => return Err(system_table(table)),
             Some(Relation::Table(table)) => Subject::Table(Arc::clone(table)),
             Some(Relation::View(view)) => Subject::View(view.meta.oid),
@@ -179,6 +184,16 @@ impl Change<'_> {
                 self.alter_constraint(target, name, *deferral)?
             }
             Action::SetUnlogged(unlogged) => self.revise(target.oid, |t| t.unlogged = *unlogged)?,
+            Action::EnableRowSecurity(on) => {
+                self.revise(target.oid, |t| t.row_security.is_enabled = *on)?
+            }
+            Action::ForceRowSecurity(on) => {
+                self.revise(target.oid, |t| t.row_security.is_forced = *on)?
+            }
+            Action::Owner => {
+                let error = Error::unsupported("OWNER TO beside other actions");
+                return Err(error.hint("use an ALTER TABLE of its own"));
+            }
             Action::SetOptions(_) | Action::ResetOptions(_) | Action::Nothing => {
                 self.revise(target.oid, |t| {
                     change_options(&mut t.options, action, false)

@@ -7,7 +7,7 @@ use super::super::grammar::syntax::{
 use super::columns::{add_row_id, push_column};
 use super::storage::set_options;
 use super::{Target, is_temporary};
-use crate::catalog::{Meta, Table};
+use crate::catalog::{AclKind, Table};
 use kernel_base::error::{Error, Result};
 
 impl Change<'_> {
@@ -27,7 +27,7 @@ impl Change<'_> {
         }
         let id = self.catalog.take_id();
         let mut table = Table {
-            meta: Meta::new(id, schema.meta.oid),
+            meta: self.catalog.new_meta(id, schema.meta.oid, AclKind::Table),
             id,
             schema: schema.name.clone(),
             name: create.name.name.clone(),

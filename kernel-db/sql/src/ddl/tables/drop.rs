@@ -25,10 +25,11 @@ impl Change<'_> {
         let before = self.shared();
         let mut tables = Vec::new();
         for name in &drop.names {
-            match (
-                drop.kind,
-                before.relation(name.schema.as_deref(), &name.name),
-            ) {
+            let found = before.relation(name.schema.as_deref(), &name.name);
+            if let Some(secured) = found.and_then(Relation::secured) {
+                before.require_droppable(secured)?;
+            }
+            match (drop.kind, found) {
                 (_, None) => self.missing_relation(name, drop)?,
                 (RelationKind::Table, Some(Relation::Table(table))) => {
                     if table.is_system {

@@ -13,7 +13,7 @@ use super::storage::take_index_id;
 use super::{Target, is_temporary};
 use crate::cast::{CastContext, can_cast};
 use crate::catalog::{
-    Deferral, ForeignKey, Index, IndexColumn, IndexState, ReferentialAction, Table,
+    Deferral, ForeignKey, Index, IndexColumn, IndexState, Privileges, ReferentialAction, Table,
 };
 use crate::plan::{Link, index_for};
 use crate::{DataType, exec};
@@ -131,7 +131,7 @@ impl Change<'_> {
     ) -> Result<()> {
         let mut child = Table::clone(&*self.definition(target.oid)?);
         let name = constraint_name(&child, constraint.name.as_deref(), &spec.columns, "fkey")?;
-        let parent = self.named_table(&spec.parent)?;
+        let parent = self.permitted_table(&spec.parent, Privileges::REFERENCES)?;
         if is_temporary(&child.schema) != is_temporary(&parent.schema) {
             let message = "constraints may not link a temporary table and a permanent table";
             return Err(Error::new("42P16", message));

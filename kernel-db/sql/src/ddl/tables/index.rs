@@ -121,7 +121,8 @@ fn indexed_column(table: &Table, name: &str) -> Result<usize> {
 
 impl Change<'_> {
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<()> {
-        let table = self.named_table(&create.table)?;
+        let table = self.owned_table(&create.table)?;
+        self.catalog.creation_schema(Some(&table.schema))?;
         check_method(create)?;
         check_key_count(create.keys.len() + create.include.len())?;
         let keys = create

@@ -30,7 +30,12 @@ pub(super) fn copy_columns(model: &Table, including: Including, table: &mut Tabl
 impl Change<'_> {
     /// The table that LIKE names. A view lends its columns.
     pub(super) fn model(&self, name: &Name) -> Result<Arc<Table>> {
-        match self.find_relation(name) {
+        let found = self.find_relation(name);
+        if let Some(secured) = found.and_then(Relation::secured) {
+            self.catalog
+                .require(secured, crate::catalog::Privileges::SELECT)?;
+        }
+        match found {
             Some(Relation::Table(table)) => Ok(Arc::clone(table)),
             Some(Relation::View(view)) => Ok(Arc::new(Table {
                 columns: view.columns.clone(),

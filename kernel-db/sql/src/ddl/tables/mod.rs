@@ -29,7 +29,7 @@ use sqlparser::ast::Query;
 
 use super::grammar::syntax::{Name, RelationKind, Statement};
 use super::{Change, DdlStatement};
-use crate::catalog::{Relation, Table, no_schema};
+use crate::catalog::{Privileges, Relation, Table, no_schema};
 pub(super) use create_as::creates_table;
 use kernel_base::error::{Error, Result};
 
@@ -148,6 +148,20 @@ impl Change<'_> {
             Some(_) => Err(wrong_kind(name, RelationKind::Table)),
             None => Err(self.no_relation(name, "relation")),
         }
+    }
+
+    /// As `named_table`; 42501 unless the current role owns the table.
+    fn owned_table(&self, name: &Name) -> Result<Arc<Table>> {
+        let table = self.named_table(name)?;
+        self.catalog.require_owner(table.secured())?;
+        Ok(table)
+    }
+
+    /// As `named_table`; 42501 unless the current role holds the privilege.
+    fn permitted_table(&self, name: &Name, privilege: Privileges) -> Result<Arc<Table>> {
+        let table = self.named_table(name)?;
+        self.catalog.require(table.secured(), privilege)?;
+        Ok(table)
     }
 
     /// 55006 if a write to the table has a deferred check pending.

@@ -6,7 +6,7 @@ use super::super::Change;
 use super::super::grammar::syntax::{CreateSequence, Name, SequenceOptions};
 use super::{Target, column_of, texts};
 use crate::bind;
-use crate::catalog::{Identity, Meta, Object, Sequence, SequenceType, Table};
+use crate::catalog::{AclKind, Identity, Object, Sequence, SequenceType, Table};
 use kernel_base::error::{Error, Result};
 
 fn invalid<T>(message: impl Into<String>) -> Result<T> {
@@ -117,7 +117,7 @@ impl Change<'_> {
         }
         let id = self.catalog.take_id();
         let mut sequence = Sequence {
-            meta: Meta::new(id, schema),
+            meta: self.catalog.new_meta(id, schema, AclKind::Sequence),
             id,
             name: create.name.name.clone(),
             ..Sequence::default()
@@ -176,6 +176,10 @@ impl Change<'_> {
         match &options.owned_by {
             Some(Some((table, column))) => {
                 let table = self.named_table(table)?;
+                if table.meta.owner != sequence.meta.owner {
+                    let message = "sequence must have same owner as table it is linked to";
+                    return Err(Error::new("55000", message));
+                }
                 if table.meta.parent != sequence.meta.parent {
                     let message = "sequence must be in same schema as table it is linked to";
                     return Err(Error::new("55000", message));
@@ -223,7 +227,10 @@ impl Change<'_> {
         };
         self.check_relation_name(table.meta.parent, &sequence.name)?;
         sequence.id = self.catalog.take_id();
-        sequence.meta = Meta::new(sequence.id, table.meta.parent);
+        let (owner, schema) = (table.meta.owner, table.meta.parent);
+        sequence.meta = self
+            .catalog
+            .new_meta_of(owner, sequence.id, schema, AclKind::Sequence);
         set_owner(&mut sequence, Some((&table, position)));
         let default = texts::next_value(&self.catalog, &sequence);
         self.catalog.put(sequence);

@@ -6,7 +6,7 @@ use super::super::Change;
 use super::Target;
 use crate::bind;
 use crate::catalog::{Index, IndexState, Table};
-use crate::exec::rebuild;
+use crate::exec::{ExecCtx, rebuild};
 use crate::plan::{Expr, RowRules};
 use kernel_base::error::{Error, Result};
 
@@ -58,11 +58,20 @@ impl Change<'_> {
         rules
             .checks
             .retain(|(name, _)| table.checks.iter().any(|c| c.name == *name && !c.not_valid));
-        self.with_executor(|ctx| rebuild::copy_rows(&old, columns, &rules, ctx))
+        self.as_owner(&rules, |ctx| rebuild::copy_rows(&old, columns, &rules, ctx))
     }
 
     pub(super) fn current_rules(&self, target: Target) -> Result<RowRules> {
-        bind::table_rules(&self.shared(), &self.definition(target.oid)?)
+        let table = self.definition(target.oid)?;
+        bind::table_rules(&self.shared().as_owner_of(&table), &table)
+    }
+
+    fn as_owner(
+        &mut self,
+        rules: &RowRules,
+        work: impl FnOnce(&mut ExecCtx<'_>) -> Result<()>,
+    ) -> Result<()> {
+        self.with_executor_in(&self.shared().as_owner_of(&rules.table), work)
     }
 
     /// Checks the existing rows against the NOT NULL constraints, and against one check.
@@ -75,7 +84,7 @@ impl Change<'_> {
             .checks
             .retain(|(name, _)| Some(name.as_str()) == check);
         self.lock_table(&rules.table)?;
-        self.with_executor(|ctx| rebuild::validate_rows(&rules, ctx))
+        self.as_owner(&rules, |ctx| rebuild::validate_rows(&rules, ctx))
     }
 
     /// Writes the entries of an index that the table's definition already lists.
@@ -85,7 +94,7 @@ impl Change<'_> {
         }
         let rules = self.current_rules(target)?;
         self.lock_table(&rules.table)?;
-        self.with_executor(|ctx| rebuild::build_index(&rules, index, ctx))
+        self.as_owner(&rules, |ctx| rebuild::build_index(&rules, index, ctx))
     }
 }
 

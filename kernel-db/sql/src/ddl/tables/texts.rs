@@ -9,7 +9,9 @@ use super::super::Change;
 use crate::DataType;
 use crate::bind::stored;
 use crate::bind::{self, Definition, ident, parse};
-use crate::catalog::{Catalog, ColumnDef, Index, Object, PG_TEMP, Sequence, Table, Trigger};
+use crate::catalog::{
+    Catalog, ColumnDef, Index, Object, PG_TEMP, Policy, Sequence, Table, Trigger,
+};
 use crate::functions::quoted_identifier;
 use kernel_base::error::{Error, Result};
 
@@ -45,7 +47,7 @@ impl References {
         found.add(
             catalog,
             text,
-            bind::bind_definition(catalog, table, text, None, ""),
+            bind::bind_definition(&catalog.unrestricted(), table, text, None, ""),
         );
         found
     }
@@ -53,7 +55,11 @@ impl References {
     pub fn of_default(catalog: &Arc<Catalog>, column: &ColumnDef) -> Self {
         let mut found = Self::default();
         if let Some(text) = &column.default {
-            found.add(catalog, text, bind::bind_default(catalog, column));
+            found.add(
+                catalog,
+                text,
+                bind::bind_default(&catalog.unrestricted(), column),
+            );
         }
         found
     }
@@ -81,6 +87,17 @@ impl References {
         }
     }
 
+    pub fn of_policy(catalog: &Arc<Catalog>, policy: &Policy) -> Self {
+        let mut found = Self::default();
+        for text in policy.texts() {
+            let is_function = |oid: &u32| matches!(catalog.object(*oid), Some(Object::Function(_)));
+            let named = stored::renamed(catalog, catalog, text).1.into_iter();
+            found.objects.extend(named.filter(|oid| !is_function(oid)));
+            (found.objects).extend(bind::view::objects_used(catalog, text).unwrap_or_default());
+        }
+        found
+    }
+
     pub fn of_index(catalog: &Arc<Catalog>, table: &Table, index: &Index) -> Self {
         let mut found = Self::default();
         found
@@ -92,7 +109,7 @@ impl References {
             found.add(
                 catalog,
                 text,
-                bind::bind_definition(catalog, table, text, None, ""),
+                bind::bind_definition(&catalog.unrestricted(), table, text, None, ""),
             );
         }
         found
@@ -115,6 +132,9 @@ pub fn dependencies(catalog: &Arc<Catalog>, table: &Table) -> Vec<u32> {
     for trigger in &table.triggers {
         oids.extend(References::of_trigger(catalog, trigger).objects);
     }
+    for policy in &table.row_security.policies {
+        oids.extend(References::of_policy(catalog, policy).objects);
+    }
     oids.retain(|oid| *oid != table.meta.oid);
     oids.sort_unstable();
     oids.dedup();
@@ -133,6 +153,8 @@ pub(super) fn put_with_renamed_identifier(
     if let Some((old, new)) = column {
         super::trigger::rename_column(&mut triggers, old, new)?;
     }
+    // Policies follow when the statement ends, as views do.
+    let row_security = std::mem::take(&mut table.row_security);
     let mut table = Object::from(table);
     for text in table.texts_mut() {
         let mut expr = parse::parse_expression(text)?;
@@ -152,7 +174,8 @@ pub(super) fn put_with_renamed_identifier(
         *text = expr.to_string();
     }
     if let Object::Table(table) = &mut table {
-        Arc::make_mut(table).triggers = triggers;
+        let table = Arc::make_mut(table);
+        (table.triggers, table.row_security) = (triggers, row_security);
     }
     catalog.put(table);
     Ok(())

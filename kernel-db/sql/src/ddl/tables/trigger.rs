@@ -9,7 +9,7 @@ use super::super::Change;
 use super::super::grammar::syntax::{CreateTrigger, DropTrigger, Name};
 use super::{Target, column_of};
 use crate::bind::{ident, parse, stored};
-use crate::catalog::{Relation, Table, Trigger, TriggerEvent};
+use crate::catalog::{Privileges, Relation, Table, Trigger, TriggerEvent};
 use kernel_base::error::{Error, Result};
 
 impl Change<'_> {
@@ -17,7 +17,7 @@ impl Change<'_> {
         if let Some(Relation::View(_)) = self.find_relation(&create.table) {
             return Err(Error::unsupported("a trigger on a view"));
         }
-        let table = self.named_table(&create.table)?;
+        let table = self.permitted_table(&create.table, Privileges::TRIGGER)?;
         let number = |name: &String| Ok(table.number_of(column_of(&table, name)?));
         let mut trigger = Trigger {
             function: self.trigger_function(&create.function)?,
@@ -49,7 +49,10 @@ impl Change<'_> {
             .catalog
             .functions_in(name.schema.as_deref(), &name.name);
         match overloads.iter().find(|def| def.inputs().next().is_none()) {
-            Some(def) if def.options.is_trigger => Ok(def.id),
+            Some(def) if def.options.is_trigger => {
+                self.catalog.require(def.secured(), Privileges::EXECUTE)?;
+                Ok(def.id)
+            }
             Some(_) => Err(Error::new(
                 "42P17",
                 format!("function {name} must return type trigger"),
@@ -112,7 +115,7 @@ impl Change<'_> {
             );
             return Ok(());
         }
-        let found = self.named_table(table)?;
+        let found = self.owned_table(table)?;
         if found.triggers.iter().any(|own| own.name == *name) {
             self.revise(found.meta.oid, |table| {
                 table.triggers.retain(|own| own.name != *name)

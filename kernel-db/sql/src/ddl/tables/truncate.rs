@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::super::Change;
 use super::super::grammar::syntax::Truncate;
-use crate::catalog::{Emptied, Sequence, Table};
+use crate::catalog::{Emptied, Privileges, Sequence, Table};
 use kernel_base::error::{Error, Result};
 
 /// Earlier contents of one table that stay readable. The bound keeps the definition small when a
@@ -17,7 +17,7 @@ impl Change<'_> {
         let mut seen = BTreeSet::new();
         let mut tables = Vec::new();
         for name in &truncate.names {
-            let table = self.named_table(name)?;
+            let table = self.permitted_table(name, Privileges::TRUNCATE)?;
             tables.extend(seen.insert(table.meta.oid).then_some(table));
         }
         let mut next = 0;
@@ -28,6 +28,9 @@ impl Change<'_> {
                 if !truncate.cascade {
                     return Err(is_referenced(&parent, &child));
                 }
+                let role = self.catalog.current_role();
+                self.catalog
+                    .require_of(role, child.secured(), Privileges::TRUNCATE)?;
                 self.tell(
                     "00000",
                     format!("truncate cascades to table \"{}\"", child.name),
@@ -40,6 +43,7 @@ impl Change<'_> {
             self.empty_table(table);
             if truncate.restart_identity {
                 for sequence in self.owned_sequences(table.meta.oid) {
+                    self.catalog.require_owner(sequence.secured())?;
                     let mut sequence = Sequence {
                         restart: None,
                         ..Sequence::clone(&sequence)

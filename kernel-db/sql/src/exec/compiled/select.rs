@@ -66,13 +66,14 @@ impl Compiler {
     }
 }
 
-/// The table, the access path and the wanted columns of a step that walks its path once.
+/// The table, the access path and the wanted columns of an unguarded step that walks its path once.
 pub(super) fn direct(step: &Step) -> Option<(&Table, &Access, &[Option<DataType>])> {
     match &step.source {
         Source::Table {
             table,
             access,
             wanted,
+            guard: None,
             ..
         } if step.each.is_none() => Some((table, access, wanted)),
         _ => None,

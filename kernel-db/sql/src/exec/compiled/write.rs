@@ -56,14 +56,16 @@ impl Compiler {
         Some(Delete { search })
     }
 
-    /// Begins a write. None if it has triggers, or subqueries that must not see its own rows.
+    /// Begins a write. None if it has triggers, policies, or subqueries that must not see its own
+    /// rows.
     pub(super) fn wanted<'r>(
         &mut self,
         rules: &'r RowRules,
         subqueries: bool,
     ) -> Option<Wanted<'r>> {
         rules.expressions().for_each(|expr| self.note(expr));
-        (!subqueries && rules.triggers.is_empty()).then(|| Wanted::new(rules))
+        let is_plain = !subqueries && rules.triggers.is_empty() && rules.policies.is_none();
+        is_plain.then(|| Wanted::new(rules))
     }
 
     fn search(

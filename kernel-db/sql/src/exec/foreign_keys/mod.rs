@@ -204,7 +204,7 @@ impl Firing {
         let rules = match self.rules.entry((link.id(), deletes)) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(free) => {
-                let rules = bind::action_rules(ctx.catalog(), &link.child, deletes)?;
+                let rules = bind::action_rules(&ctx.acting_catalog(), &link.child, deletes)?;
                 triggers::begin_statement(&rules, ctx)?;
                 free.insert(rules)
             }
@@ -216,7 +216,9 @@ impl Firing {
             ctx.store.lock_rows(&locks, WRITE_LOCK)?;
         }
         let defaults = match action {
-            ReferentialAction::SetDefault => bind::column_defaults(ctx.catalog(), &link.child)?,
+            ReferentialAction::SetDefault => {
+                bind::column_defaults(&ctx.acting_catalog(), &link.child)?
+            }
             _ => Vec::new(),
         };
         let frame = Frame::new(&[]);

@@ -20,9 +20,15 @@ pub fn range(access: &Access) -> Option<&RangeAccess> {
     }
 }
 
-/// The way to all rows of a table, if it does not depend on other steps.
+/// The way to all rows of a table, if it does not depend on other steps. A fragment cannot apply
+/// a guard, so a guarded table has none.
 pub fn whole_access(step: &Step) -> Option<&Access> {
-    let Source::Table { access, .. } = &step.source else {
+    let Source::Table {
+        access,
+        guard: None,
+        ..
+    } = &step.source
+    else {
         return None;
     };
     let scan = step.hash.as_ref().and_then(|hash| hash.scan.as_ref());

@@ -62,8 +62,7 @@ impl<'a> Printer<'a> {
             }
             e => {
                 let (catalog, from) = (Arc::new(self.catalog.clone()), &self.from);
-                let prepared =
-                    crate::prepare::prepare(&catalog, &format!("SELECT {e} {from}"), &[]);
+                let prepared = crate::bind::describe_text(&catalog, &format!("SELECT {e} {from}"));
                 Some(prepared.ok()?.columns.first()?.data_type)
             }
         }

@@ -3,18 +3,18 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use super::super::cluster::{ACTIVITY, BLOCKERS, LOCKS, cluster};
+use super::super::cluster::{ACTIVITY, BLOCKERS, LOCKS, cluster, role_in};
 use super::super::functions::oid_of;
 use super::super::rows::{Rows, row, set};
 use super::super::sizes::Meter;
-use super::super::{oid, reg};
+use super::super::{model, oid};
 use crate::Value;
+use crate::catalog::Privileges;
 use crate::exec::{ExecCtx, advisory};
 use crate::settings::DEFINITIONS;
 use kernel_base::error::Result;
-use kernel_base::transaction::DEFAULT_USER;
 
-/// The columns that follow the pid and the database in a row of [`ACTIVITY`].
+/// The columns that follow the pid, the database and the role in a row of [`ACTIVITY`].
 const ACTIVITY_COLUMNS: [&str; 10] = [
     "usename",
     "application_name",
@@ -32,20 +32,26 @@ pub(super) fn connections(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> 
     let connections = cluster(ctx)?.rows(ACTIVITY)?;
     let waits = cluster(ctx)?.rows(BLOCKERS)?;
     let waiting: HashSet<u32> = waits.iter().filter_map(|w| w.first()).map(oid_of).collect();
+    let (catalog, own) = (ctx.catalog(), ctx.role());
+    let own_name = model::user_without_role(catalog, ctx.env.context.as_deref());
     for connection in connections {
-        let [pid, database, rest @ ..] = &connection[..] else {
+        let [pid, database, _, rest @ ..] = &connection[..] else {
             continue;
         };
         let database = ctx.catalog().object(oid_of(database));
         let user = rest.first().and_then(Value::as_str);
-        let role = reg::roles_of(ctx.env.user()).find(|(_, name)| Some(*name) == user);
+        let role = user.and_then(|name| Some(oid::role(catalog.role(name)?.meta.oid)));
         row!(rows;
             pid = pid,
             datid = database.map(|database| oid::object(database.meta())),
             datname = database.map(|database| database.name()),
-            usesysid = role.map(|(oid, _)| oid),
+            usesysid = role.or((user == own_name).then_some(oid::SESSION_ROLE)),
             backend_type = "client backend",
         );
+        if !catalog.may_monitor(own) && !catalog.has_privileges_of(own, role_in(&connection)) {
+            set!(rows; usename = user, application_name = rest.get(1), query = "<insufficient privilege>");
+            continue;
+        }
         for (column, value) in ACTIVITY_COLUMNS.iter().zip(rest) {
             rows.set(column, value);
         }
@@ -158,10 +164,12 @@ pub(super) fn sequences(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()
         .iter()
         .zip(super::super::sequences::positions(&all, ctx)?)
     {
+        let needed = Privileges::SELECT | Privileges::USAGE;
+        let is_readable = catalog.allows(ctx.role(), sequence.secured(), needed);
         row!(rows;
             schemaname = catalog.schema_name(&sequence.meta),
             sequencename = &sequence.name,
-            sequenceowner = DEFAULT_USER,
+            sequenceowner = model::role_name(&catalog, sequence.meta.owner),
             data_type = sequence.value_type.data_type().oid(),
             start_value = sequence.start,
             min_value = sequence.min,
@@ -169,7 +177,7 @@ pub(super) fn sequences(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()
             increment_by = sequence.increment,
             cycle = sequence.cycle,
             cache_size = sequence.cache.unwrap_or(1),
-            last_value = position.called.then_some(position.last),
+            last_value = (position.called && is_readable).then_some(position.last),
         );
     }
     Ok(())

@@ -2,13 +2,13 @@
 //! `pg_rewrite`, `pg_tables` and `pg_views`.
 
 use super::super::deparse;
-use super::super::model::{Class, index_or_primary, indexes};
+use super::super::model::{Class, index_or_primary, indexes, owner, role_name};
 use super::super::oid::{self, Part};
+use super::super::privileges::acl_of;
 use super::super::rows::{Rows, row, set};
 use super::types::{Properties, collation, is_by_value};
 use crate::DataType;
 use crate::catalog::{Catalog, ColumnDef, Identity, Index, IndexMethod, Relation, Table};
-use kernel_base::transaction::DEFAULT_USER;
 
 const SEQUENCE_COLUMNS: [(&str, DataType); 3] = [
     ("last_value", DataType::Int8),
@@ -22,7 +22,8 @@ pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
             oid = class.oid,
             relname = class.name,
             relnamespace = oid::schema(catalog, class.schema),
-            relowner = oid::OWNER,
+            relowner = oid::role(owner(class.secured())),
+            relacl = acl_of(catalog, class.secured().filter(|_| class.kind() != "i")),
             // PostgreSQL's value for a relation that was never analysed.
             reltuples = -1.0,
             relpersistence = if class.is_temporary() { "t" } else { "p" },
@@ -69,6 +70,8 @@ fn table_class(rows: &mut Rows<'_>, class: Class<'_>, table: &Table) {
         relnatts = table.visible_columns().len() + table.dropped_columns.len(),
         relchecks = table.checks.len(),
         relhasindex = indexes(table).next().is_some(),
+        relrowsecurity = table.row_security.is_enabled,
+        relforcerowsecurity = table.row_security.is_forced,
         relhastriggers = has_triggers(table),
         reloptions = options(&table.options),
     );
@@ -213,11 +216,11 @@ pub(super) fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
             row!(rows;
                 schemaname = class.schema,
                 tablename = class.name,
-                tableowner = DEFAULT_USER,
+                tableowner = role_name(catalog, owner(class.secured())),
                 hasindexes = indexes(table).next().is_some(),
                 hasrules = false,
                 hastriggers = has_triggers(table),
-                rowsecurity = false,
+                rowsecurity = table.row_security.is_enabled,
             );
         }
     }
@@ -225,7 +228,8 @@ pub(super) fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
 
 pub(super) fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in Class::all(catalog).filter(|class| class.kind() == "v") {
-        row!(rows; schemaname = class.schema, viewname = class.name, viewowner = DEFAULT_USER);
+        let owner = role_name(catalog, owner(class.secured()));
+        row!(rows; schemaname = class.schema, viewname = class.name, viewowner = owner);
         if let Relation::View(view) = class.relation {
             set!(rows; definition = deparse::view(catalog, view, false));
         }

@@ -1,26 +1,22 @@
-//! Databases, schemas and roles, and the objects that are the same in every cluster.
+//! Databases and schemas, and the objects that are the same in every cluster.
 
-use super::super::model::{lists_kernel_schema, schema_names, schema_owner};
+use super::super::model::{lists_kernel_schema, owner, schema_names, secured_schema};
 use super::super::oid;
-use super::super::reg::roles_of;
+use super::super::privileges::acl_of;
 use super::super::rows::{Rows, row};
-use crate::catalog::{Catalog, PUBLIC};
+use super::roles::config;
+use crate::catalog::Catalog;
 
 /// PostgreSQL's number of the encoding UTF8.
 const UTF8: i32 = 6;
-/// The initial privileges on `public`. pg_dump writes GRANT or REVOKE for any other list.
-const PUBLIC_ACL: [&str; 2] = [
-    "pg_database_owner=UC/pg_database_owner",
-    "=U/pg_database_owner",
-];
-const HIDDEN_PASSWORD: &str = "********";
 
 pub(super) fn databases(rows: &mut Rows<'_>, catalog: &Catalog) {
     for database in catalog.databases() {
         row!(rows;
             oid = oid::object(&database.meta),
             datname = &database.name,
-            datdba = oid::OWNER,
+            datdba = oid::role(database.meta.owner),
+            datacl = acl_of(catalog, Some(database.secured())),
             encoding = UTF8,
             datlocprovider = "c",
             datallowconn = true,
@@ -33,12 +29,11 @@ pub(super) fn databases(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn settings(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for database in catalog.databases().filter(|d| !d.settings.is_empty()) {
-        let settings = database.settings.iter();
-        row!(rows;
-            setdatabase = oid::object(&database.meta),
-            setconfig = settings.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>(),
-        );
+    for database in catalog.databases().filter(|own| !own.settings.is_empty()) {
+        row!(rows; setdatabase = oid::object(&database.meta), setconfig = config(&database.settings));
+    }
+    for role in catalog.roles().filter(|own| !own.settings.is_empty()) {
+        row!(rows; setrole = oid::role(role.meta.oid), setconfig = config(&role.settings));
     }
 }
 
@@ -55,41 +50,8 @@ pub(super) fn schemas(rows: &mut Rows<'_>, catalog: &Catalog) {
         row!(rows;
             oid = oid::schema(catalog, name),
             nspname = name,
-            nspowner = schema_owner(name),
-            nspacl = (name == PUBLIC).then(|| PUBLIC_ACL.to_vec()),
-        );
-    }
-}
-
-pub(super) fn roles(rows: &mut Rows<'_>, user: &str) {
-    for (oid, name) in roles_of(user) {
-        let is_user = oid != oid::DATABASE_OWNER;
-        row!(rows;
-            oid = oid,
-            rolname = name,
-            rolsuper = is_user,
-            rolinherit = true,
-            rolcreaterole = is_user,
-            rolcreatedb = is_user,
-            rolcanlogin = is_user,
-            rolreplication = is_user,
-            rolconnlimit = -1,
-            rolpassword = HIDDEN_PASSWORD,
-            rolbypassrls = is_user,
-        );
-    }
-}
-
-pub(super) fn users(rows: &mut Rows<'_>, user: &str) {
-    for (oid, name) in roles_of(user).filter(|(oid, _)| *oid != oid::DATABASE_OWNER) {
-        row!(rows;
-            usename = name,
-            usesysid = oid,
-            usecreatedb = true,
-            usesuper = true,
-            userepl = true,
-            usebypassrls = true,
-            passwd = HIDDEN_PASSWORD,
+            nspowner = oid::role(owner(secured_schema(catalog, name))),
+            nspacl = acl_of(catalog, secured_schema(catalog, name)),
         );
     }
 }

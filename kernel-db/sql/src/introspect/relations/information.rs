@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::super::model::{
     Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
-    enum_of, namespace, qualified, schema_names, schema_owner, sequence_owner,
+    enum_of, is_accessible, namespace, owner, qualified, role_name, schema_names, secured_schema,
+    sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
@@ -17,7 +18,6 @@ use crate::catalog::{
     Table,
 };
 use crate::functions::{Volatility, quoted_identifier};
-use kernel_base::transaction::DEFAULT_USER;
 
 /// What PostgreSQL reports as the byte length of a string without a declared length.
 const STRING_BYTES_MAX: i32 = 1 << 30;
@@ -51,12 +51,13 @@ pub(super) fn name(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, schema:
     rows.set(&format!("{prefix}_name"), name);
 }
 
-/// Tables and views. Those of other connections' temporary schemas are left out.
+/// The tables and views on which the current role has a privilege. Those of other connections' temporary schemas are left out.
 fn listed(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
     let own = catalog.scope().temp.as_deref();
     Class::all(catalog)
         .filter(|class| matches!(class.kind(), "r" | "v"))
         .filter(move |class| !class.is_temporary() || own == Some(class.schema))
+        .filter(|class| is_accessible(catalog, class.secured()))
 }
 
 /// Whether a relation, or this column of it, can be written. The binder decides for a view.
@@ -69,15 +70,16 @@ fn is_writable(catalog: &Catalog, class: Class<'_>, column: Option<&str>) -> boo
         Some(column) => format!("UPDATE {name} SET {column} = DEFAULT"),
         None => format!("DELETE FROM {name}"),
     };
-    crate::prepare::prepare(&Arc::new(catalog.clone()), &statement, &[]).is_ok()
+    crate::bind::describe_text(&Arc::new(catalog.clone()), &statement).is_ok()
 }
 
 fn schemata(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for name in schema_names(catalog) {
+    let names = schema_names(catalog);
+    for name in names.filter(|name| is_accessible(catalog, secured_schema(catalog, name))) {
         row!(rows;
             catalog_name = database_name(catalog),
             schema_name = name,
-            schema_owner = reg::role_name(DEFAULT_USER, schema_owner(name)),
+            schema_owner = role_name(catalog, owner(secured_schema(catalog, name))),
         );
     }
 }

@@ -7,15 +7,14 @@ mod databases;
 mod dependencies;
 mod information;
 mod kernel;
+mod roles;
 mod routines;
 pub(super) mod triggers;
 pub(super) mod types;
 
-use std::sync::Arc;
-
 use super::rows::Rows;
 use crate::Value;
-use crate::catalog::{Catalog, KERNEL_SCHEMA, PG_CATALOG, Table};
+use crate::catalog::{Catalog, KERNEL_SCHEMA, PG_CATALOG, Table, denied};
 use crate::exec::ExecCtx;
 use kernel_base::error::Result;
 
@@ -23,11 +22,18 @@ use kernel_base::error::Result;
 /// event loop does not describe it.
 const STEPS_PER_OBJECT: u64 = 100;
 
+/// The relations of the schema `dbos` that show the statements, keys or session ids of all roles.
+const MONITORED: [&str; 3] = ["hot_keys", "sessions", "statements"];
+
 /// The rows of a system relation.
 pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value>>> {
-    let catalog = Arc::clone(ctx.catalog());
+    let catalog = ctx.acting_catalog();
     let mut rows = Rows::new(&catalog, table)?;
     let from_catalog = match table.schema.as_str() {
+        KERNEL_SCHEMA if MONITORED.contains(&&*table.name) && !catalog.may_monitor(ctx.role()) => {
+            let error = denied(format!("permission denied for view {}", table.name));
+            return Err(error.hint("members of the role pg_monitor can read it"));
+        }
         KERNEL_SCHEMA => match kernel::source(&table.name) {
             None => return super::cluster::cluster(ctx)?.rows(&table.name),
             source => source,
@@ -43,13 +49,13 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value
     }
     match table.name.as_str() {
         "pg_locks" => activity::locks(&mut rows, ctx)?,
-        "pg_roles" => databases::roles(&mut rows, ctx.env.user()),
+        "pg_roles" => roles::roles(&mut rows, &catalog, ctx.env.context.as_deref()),
         "pg_sequences" => activity::sequences(&mut rows, ctx)?,
         "pg_settings" => activity::settings(&mut rows, ctx),
         "pg_stat_activity" => activity::connections(&mut rows, ctx)?,
         "pg_stat_user_tables" => activity::table_statistics(&mut rows, ctx)?,
         "pg_timezone_names" => activity::time_zones(&mut rows, ctx.env.wall_us),
-        "pg_user" => databases::users(&mut rows, ctx.env.user()),
+        "pg_user" => roles::users(&mut rows, &catalog, ctx.env.context.as_deref()),
         // The others describe features that do not exist here, and have no rows.
         _ => {}
     }
@@ -64,20 +70,25 @@ fn catalog_source(name: &str) -> Option<Source> {
         "pg_am" => databases::access_methods,
         "pg_attrdef" => classes::defaults,
         "pg_attribute" => classes::attributes,
+        "pg_auth_members" => roles::members,
         "pg_class" => classes::classes,
         "pg_collation" => types::collations,
         "pg_constraint" => constraints::constraints,
         "pg_database" => databases::databases,
         "pg_db_role_setting" => databases::settings,
+        "pg_default_acl" => roles::default_privileges,
         "pg_depend" => dependencies::dependencies,
         "pg_description" => dependencies::comments,
         "pg_enum" => types::enum_labels,
         "pg_extension" => databases::extensions,
+        "pg_group" => roles::groups,
         "pg_index" => constraints::indexes,
         "pg_indexes" => constraints::index_definitions,
         "pg_language" => routines::languages,
         "pg_namespace" => databases::schemas,
         "pg_opclass" => types::operator_classes,
+        "pg_policies" => roles::policy_definitions,
+        "pg_policy" => roles::policies,
         "pg_proc" => routines::functions,
         "pg_rewrite" => classes::rules,
         "pg_sequence" => classes::sequences,

@@ -14,7 +14,8 @@ pub(super) fn functions(rows: &mut Rows<'_>, catalog: &Catalog) {
             oid = oid::object(&def.meta),
             proname = &def.name,
             pronamespace = namespace(catalog, &def.meta),
-            proowner = oid::OWNER,
+            proowner = oid::role(def.meta.owner),
+            proacl = super::super::privileges::acl_of(catalog, Some(def.secured())),
             prolang = match def.language {
                 Language::Sql => oid::SQL,
                 Language::Plpgsql => oid::PLPGSQL,

@@ -108,12 +108,16 @@ pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
         let properties = Properties::of(data_type);
         let [input, output, receive, send] = properties.functions.map(|(oid, _)| oid);
         let def = enum_of(catalog, data_type);
+        let own = def
+            .filter(|_| data_type.element().is_none())
+            .map(|def| def.secured());
         let array = data_type.array().ok().filter(|array| *array != data_type);
         row!(rows;
             oid = data_type.oid(),
             typname = internal_name(catalog, data_type),
             typnamespace = def.map_or(oid::CATALOG_SCHEMA, |def| namespace(catalog, &def.meta)),
-            typowner = oid::OWNER,
+            typowner = def.map_or(oid::OWNER, |def| oid::role(def.meta.owner)),
+            typacl = super::super::privileges::acl_of(catalog, own),
             typlen = data_type.typlen(),
             typbyval = is_by_value(data_type),
             typtype = match data_type.category() {

@@ -113,7 +113,7 @@ impl<'p> LateCompiler<'p> {
         self.scopes.slots.len()
     }
 
-    /// Follows a change of the search path, or the creation of the temporary schema.
+    /// Follows a change of the search path or the role, or the creation of the temporary schema.
     pub fn follow(&mut self, context: Option<&Arc<Context>>) {
         let is_seen =
             |new: &&Arc<Context>| self.context.as_ref().is_some_and(|c| Arc::ptr_eq(c, new));
@@ -121,7 +121,11 @@ impl<'p> LateCompiler<'p> {
             return;
         };
         self.context = Some(Arc::clone(context));
-        let scope = name_scope(context);
+        let (mut scope, own) = (name_scope(context), &self.program.scope.actor);
+        match own.definer {
+            Some(_) => scope.actor.clone_from(own),
+            None => scope.actor.exempt = own.exempt,
+        }
         if scope != *self.scope {
             self.scope = Arc::new(scope);
             self.scopes.reshaped += 1;

@@ -1,0 +1,184 @@
+//! The privileges that a statement needs. See [`crate::catalog::Actor`] for why they are checked
+//! while it is planned.
+
+use std::sync::Arc;
+
+use super::Binder;
+use crate::catalog::{PolicyCommand, Privileges, Secured, Table, View, denied};
+use crate::plan::{Query, QueryBody, Source};
+use kernel_base::error::Result;
+
+/// In whose name the binder reaches objects.
+#[derive(Clone, Default)]
+pub(super) struct Authority {
+    /// Inside a view, its owner. Relations are read with that role's privileges and policies.
+    pub reader: Option<u32>,
+    /// The owner of the view through which the statement writes.
+    pub writer: Option<u32>,
+    /// The text comes from the catalogue. Its author's right to its schemas was checked then.
+    pub is_stored: bool,
+    /// Nothing is checked, because the result is only examined.
+    pub is_unchecked: bool,
+    /// The policies that are being bound, by table and name.
+    pub policies: Vec<(u32, String)>,
+}
+
+impl Binder<'_> {
+    pub(super) fn with_authority<T>(
+        &mut self,
+        edit: impl FnOnce(&mut Authority),
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let outer = self.authority.clone();
+        edit(&mut self.authority);
+        let bound = bind(self);
+        self.authority = outer;
+        bound
+    }
+
+    /// Binds text of the catalogue.
+    pub(super) fn as_stored<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.with_authority(|own| own.is_stored = true, bind)
+    }
+
+    pub(super) fn unchecked<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.with_authority(|own| own.is_unchecked = true, bind)
+    }
+
+    /// The role whose privileges on relations count.
+    pub(super) fn reader(&self) -> u32 {
+        (self.authority.reader).unwrap_or_else(|| self.catalog.current_role())
+    }
+
+    /// 42501 unless `role` holds one of the privileges on an object that the text names.
+    fn require_named(&self, role: u32, object: Secured<'_>, any: Privileges) -> Result<()> {
+        if self.authority.is_unchecked {
+            return Ok(());
+        }
+        if !self.authority.is_stored {
+            self.require_schema(object)?;
+        }
+        self.catalog.require_of(role, object, any)
+    }
+
+    fn require_schema(&self, object: Secured<'_>) -> Result<()> {
+        let is_exempt = self.catalog.scope().actor.exempt == Some(object.meta.oid);
+        match is_exempt || self.authority.is_unchecked {
+            true => Ok(()),
+            false => self.catalog.require_visible(object.meta),
+        }
+    }
+
+    pub(super) fn require_select(&self, relation: Secured<'_>) -> Result<()> {
+        self.require_named(self.reader(), relation, Privileges::SELECT)
+    }
+
+    /// Functions and sequences are used with the current role's privileges, inside a view too.
+    pub(super) fn require_use(&self, object: Secured<'_>, any: Privileges) -> Result<()> {
+        self.require_named(self.catalog.current_role(), object, any)
+    }
+
+    /// The role whose privileges count for the relation that the statement writes.
+    pub(super) fn writer(&mut self, relation: Secured<'_>) -> Result<u32> {
+        match self.authority.writer.take() {
+            Some(view_owner) => Ok(view_owner),
+            None => (self.require_schema(relation)).map(|()| self.catalog.current_role()),
+        }
+    }
+
+    /// 42501 unless `writer` holds all of the privileges.
+    pub(super) fn require_write(
+        &mut self,
+        writer: u32,
+        table: &Arc<Table>,
+        all: Privileges,
+    ) -> Result<()> {
+        if self.authority.is_unchecked {
+            return Ok(());
+        }
+        if table.is_audit() && self.catalog.scope().actor.exempt != Some(table.meta.oid) {
+            let error = denied("permission denied: only the nodes write the audit table");
+            return Err(error.hint("audit_retention_days in a node's configuration bounds its age"));
+        }
+        for (one, ..) in all.each() {
+            self.catalog.require_of(writer, table.secured(), one)?;
+        }
+        self.hides_rows |= !self.may_read_affected(table);
+        Ok(())
+    }
+
+    /// True if the current role may read every row that a write to `table` can reach through
+    /// foreign keys. The detail of a constraint's error shows such a row.
+    fn may_read_affected(&self, table: &Arc<Table>) -> bool {
+        let role = self.catalog.current_role();
+        if self.catalog.is_superuser_role(role) {
+            return true;
+        }
+        let (mut tables, mut next) = (vec![table], 0);
+        while let Some(&own) = tables.get(next) {
+            next += 1;
+            let may_select = self.catalog.allows(role, own.secured(), Privileges::SELECT);
+            if !may_select || self.catalog.is_restricted(role, own) {
+                return false;
+            }
+            for oid in &own.referenced_by {
+                if tables.iter().all(|seen| seen.meta.oid != *oid) {
+                    tables.extend(self.catalog.table_by_oid(*oid));
+                }
+            }
+        }
+        true
+    }
+
+    /// Checks a write to a view, and makes the view's owner the writer of its relation.
+    pub(super) fn enter_written_view(&mut self, view: &View, all: Privileges) -> Result<()> {
+        let writer = self.writer(view.secured())?;
+        for (one, ..) in all.each().filter(|_| !self.authority.is_unchecked) {
+            self.catalog.require_of(writer, view.secured(), one)?;
+        }
+        self.authority.writer = Some(view.meta.owner);
+        Ok(())
+    }
+
+    /// A locking clause needs UPDATE on its relations, and reaches only rows that UPDATE would.
+    /// This walks the plan as `row_locks::step_locks` does.
+    pub(super) fn authorize_locks(&mut self, query: &mut Query, of: Option<&str>) -> Result<()> {
+        let QueryBody::Select { steps, .. } = &mut query.body else {
+            return Ok(());
+        };
+        if self.authority.is_unchecked {
+            return Ok(());
+        }
+        for step in steps {
+            match &mut step.source {
+                Source::Table {
+                    table,
+                    alias,
+                    reader,
+                    guard,
+                    ..
+                } if of.is_none_or(|of| of == alias) => {
+                    self.require_write(*reader, table, Privileges::UPDATE)?;
+                    let commands = [PolicyCommand::Select, PolicyCommand::Update];
+                    *guard = self.guard(*reader, table, &commands)?;
+                }
+                Source::Query(inner) => {
+                    let of = match inner.locked_as.as_deref() {
+                        Some("") => of,
+                        Some(name) if of.is_none_or(|of| of == name) => None,
+                        _ => continue,
+                    };
+                    let view = inner.view.and_then(|(oid, reader)| {
+                        Some((self.catalog.object(oid)?.secured()?, reader))
+                    });
+                    if let Some((view, reader)) = view {
+                        self.catalog.require_of(reader, view, Privileges::UPDATE)?;
+                    }
+                    self.authorize_locks(inner, of)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

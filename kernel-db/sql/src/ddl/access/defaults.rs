@@ -1,0 +1,58 @@
+//! ALTER DEFAULT PRIVILEGES.
+
+use super::RoleSpec;
+use super::grant::Terms;
+use crate::catalog::{Acl, AclKind, DefaultAcl, no_schema};
+use crate::ddl::{Change, DdlStatement};
+use kernel_base::error::{Error, Result};
+
+#[derive(Debug)]
+pub(super) struct DefaultPrivileges {
+    /// The roles whose new objects get the privileges.
+    pub roles: Vec<RoleSpec>,
+    /// Empty for the whole database.
+    pub schemas: Vec<String>,
+    pub kind: AclKind,
+    pub terms: Terms,
+}
+
+impl DdlStatement for DefaultPrivileges {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        if self.kind == AclKind::Schema && !self.schemas.is_empty() {
+            let message = "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS";
+            return Err(Error::new("0LP01", message));
+        }
+        let privileges = self.terms.privileges(self.kind.all())?;
+        let grantees = change.grantees(&self.terms.grantees)?;
+        let database = change.catalog.scope().database;
+        let mut places = Vec::from_iter(self.schemas.is_empty().then_some(database));
+        for name in &self.schemas {
+            let schema = change.catalog.schema(name).ok_or_else(|| no_schema(name))?;
+            places.push(schema.meta.oid);
+        }
+        for spec in &self.roles {
+            let Some(owner) = change.known_role(spec)? else {
+                continue;
+            };
+            change.require_member(owner)?;
+            let mut role = change.changeable_role(owner)?;
+            role.default_acls = change.catalog.default_acls(&role).cloned().collect();
+            for &within in &places {
+                let initial = match within == database {
+                    true => self.kind.initial(owner),
+                    false => Acl::default(),
+                };
+                let kind = self.kind;
+                let mut acl = role.default_acl(within, kind).unwrap_or(&initial).clone();
+                self.terms.edit(&mut acl, owner, &grantees, privileges)?;
+                let lists = &mut role.default_acls;
+                lists.retain(|own| (own.within, own.kind) != (within, kind));
+                if !acl.grants_the_same(&initial) {
+                    lists.push(DefaultAcl { within, kind, acl });
+                }
+            }
+            change.catalog.put(role);
+        }
+        Ok("ALTER DEFAULT PRIVILEGES".to_string())
+    }
+}
