@@ -26,6 +26,7 @@ mod pipeline;
 mod pushdown;
 mod read_only;
 mod retries;
+mod roles;
 mod rollback;
 mod routes;
 mod schema;

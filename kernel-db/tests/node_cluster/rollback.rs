@@ -54,7 +54,7 @@ fn has_ended(progress: &RollbackProgress) -> bool {
     matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed)
 }
 
-async fn roll_back(cluster: &Cluster, node: u64, to: &str) -> RollbackProgress {
+pub async fn roll_back(cluster: &Cluster, node: u64, to: &str) -> RollbackProgress {
     begin(cluster, node, to).await.unwrap();
     until(cluster, node, has_ended).await
 }

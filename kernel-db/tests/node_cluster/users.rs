@@ -1,16 +1,20 @@
 //! The connection's user on every execution path, and the origins of result columns.
 
 use kernel_db::node::Durability;
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::{Client, Error};
 
 use crate::cluster::{Cluster, query};
 
-async fn connect_as(cluster: &Cluster, node: u64, user: &str) -> Client {
+pub async fn try_connect_as(cluster: &Cluster, node: u64, user: &str) -> Result<Client, Error> {
     let port = cluster.address(node).port();
-    let url = format!("host=127.0.0.1 port={port} user={user} dbname=dbos");
-    let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
-    tokio::spawn(connection);
-    client
+    testkit::sql::try_connect(&format!(
+        "host=127.0.0.1 port={port} user={user} dbname=dbos"
+    ))
+    .await
+}
+
+pub async fn connect_as(cluster: &Cluster, node: u64, user: &str) -> Client {
+    try_connect_as(cluster, node, user).await.unwrap()
 }
 
 const SCHEMA: &str = "

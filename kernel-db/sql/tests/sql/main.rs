@@ -1,5 +1,6 @@
 //! SQL over one partition in memory: `.slt` scripts, access paths, routes, schema changes, limits.
 
+mod audit;
 mod catalogue;
 mod explain;
 mod limits;
