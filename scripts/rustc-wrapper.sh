@@ -1,8 +1,9 @@
-#!/bin/sh
+#!/usr/bin/env bash
 # Cargo runs rustc through this script (.cargo/config.toml). It compiles test harnesses without
 # optimisation, which Cargo's profiles cannot do apart from the libraries and binaries under test.
 # Optimising the harnesses would take longer than running all tests.
 #
+# The script needs bash: dash drops variables such as CARGO_BIN_EXE_paper-repro from the environment.
 # The simulator stays optimised, because it instantiates the kernel's generic code and runs for hours.
 is_test=
 for argument; do
