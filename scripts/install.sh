@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs a built dbos binary, stripped, with its shell completions, man pages, licence and manual.
+# Installs a built dbos binary, stripped, with its shell completions, man pages, systemd unit, licence
+# and manual.
 # The binary gets the second name dbosctl, because the DBOS Transact packages install a script named
 # dbos. Such a script is never replaced or removed.
 # DESTDIR, if set, is put before PREFIX. The installed files are listed in
@@ -47,7 +48,7 @@ remove() {
 
 # Builds the complete tree in $2, so that a failure here leaves PREFIX unchanged.
 stage() {
-  local binary=$1 tree=$2 name page
+  local binary=$1 tree=$2 name page unit
   local share=$tree/share
   mkdir -p "$tree/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,doc/dbos}
   "${STRIP:-strip}" -o "$tree/bin/dbos" -- "$binary"
@@ -59,6 +60,9 @@ stage() {
   done
   "$binary" man "$share/man/man1"
   cp "$share/man/man1/dbos.1" "$share/man/man1/dbosctl.1"
+  mkdir -p "$tree/lib/systemd/system"
+  unit=$(<"$source/scripts/systemd/dbos.service")
+  printf '%s\n' "${unit/@PREFIX@/"$(realpath -ms -- "$prefix")"}" >"$tree/lib/systemd/system/dbos.service"
   # The pages keep their relative paths, so the links between them work.
   (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' -o -name '*.png' \)) |
     while IFS= read -r page; do install -D -m 644 "$source/$page" "$share/doc/dbos/$page"; done

@@ -176,7 +176,7 @@ impl Target {
     /// Any PostgreSQL by its URL.
     pub fn url(url: &str) -> Self {
         Self {
-            name: redacted(url),
+            name: dbos_client::without_password(url),
             urls: vec![url.to_string()],
             folder: None,
             nodes: None,
@@ -297,8 +297,8 @@ impl Target {
         // Any node will do: the first may be down or paused.
         let transport = Transport::selected()?;
         let attempts = self.urls.iter().map(|url| transport.connect(url));
-        let connected = dbos_client::first_success(attempts.collect()).await;
-        connected.map_err(|error| error.map_or_else(|| anyhow::anyhow!("no URL given"), Into::into))
+        let connected = dbos_client::first_login(attempts.collect()).await;
+        Ok(connected?)
     }
 
     /// Beside a run of so long.
@@ -314,32 +314,4 @@ fn local_transport() -> anyhow::Result<Transport> {
         Transport::Auto | Transport::Unix => Transport::Unix,
         Transport::SharedMemory => anyhow::bail!("only a DBOS node has the transport shm"),
     })
-}
-
-/// The URL without its password.
-fn redacted(url: &str) -> String {
-    match (url.split_once("://"), url.rsplit_once('@')) {
-        (Some(_), Some((credentials, rest))) if credentials.matches(':').count() > 1 => {
-            let (user, _) = credentials.rsplit_once(':').unwrap_or((credentials, ""));
-            format!("{user}@{rest}")
-        }
-        _ => url.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::redacted;
-
-    #[test]
-    fn passwords_are_not_shown() {
-        assert_eq!(
-            redacted("postgres://ann:secret@host:1/db"),
-            "postgres://ann@host:1/db"
-        );
-        assert_eq!(
-            redacted("postgres://ann@host:1/db"),
-            "postgres://ann@host:1/db"
-        );
-    }
 }

@@ -41,6 +41,7 @@ pub struct Runners {
     program: PathBuf,
     args: Vec<OsString>,
     cgroup: Option<Delegation>,
+    hidden: &'static [&'static str],
     idle: Arc<Mutex<Vec<Runner>>>,
 }
 
@@ -64,8 +65,14 @@ impl Runners {
             program,
             args,
             cgroup,
+            hidden: &[],
             idle: Arc::default(),
         }
+    }
+
+    /// Keeps these environment variables of the worker from its runners and their tasks.
+    pub fn hiding(self, hidden: &'static [&'static str]) -> Self {
+        Self { hidden, ..self }
     }
 
     /// What enforces memory and processor limits: `cgroup` or `rlimit`.
@@ -115,6 +122,9 @@ impl Runners {
         ours.set_nonblocking(true)?;
         let mut command = Command::new(&self.program);
         command.arg0(RUNNER_NAME).args(&self.args);
+        for name in self.hidden {
+            command.env_remove(name);
+        }
         sys::in_new_session(command.as_std_mut());
         if output == Output::Piped {
             command.stdout(Stdio::piped()).stderr(Stdio::piped());

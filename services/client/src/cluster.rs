@@ -11,6 +11,7 @@ use tokio_postgres::SimpleQueryMessage;
 
 use crate::connection::{Connection, lock};
 use crate::error::{Error, Result};
+use crate::login::first_login;
 use crate::retry::Failure;
 use crate::stagger::first_success;
 use crate::target::Endpoint;
@@ -72,12 +73,7 @@ impl Cluster {
     /// Connects to the first seed that answers and learns what it is.
     pub async fn discover(seeds: Vec<Endpoint>) -> Result<Self> {
         let attempts = seeds.iter().map(open_and_identify).collect();
-        let (connection, version) = first_success(attempts).await.map_err(|last| {
-            last.map_or_else(
-                || Error::environment("no server to connect to"),
-                Failure::into_error,
-            )
-        })?;
+        let (connection, version) = first_login(attempts).await?;
         let control = Control {
             connection: Some(connection),
             refreshed: None,
@@ -258,9 +254,11 @@ fn kind_of(version: &str) -> ServerKind {
 }
 
 /// Opens a connection and returns it with the server's `version()`.
-async fn open_and_identify(seed: &Endpoint) -> Result<(Connection, String), Failure> {
-    let connection = Connection::open(seed, None).await?;
-    let rows = rows_of(connection.simple_query("SELECT version()").await?);
+async fn open_and_identify(seed: &Endpoint) -> Result<(Connection, String)> {
+    let connection = Connection::open(seed, None).await;
+    let connection = connection.map_err(Failure::into_error)?;
+    let messages = connection.simple_query("SELECT version()").await;
+    let rows = rows_of(messages.map_err(Failure::into_error)?);
     let version = rows.first().and_then(|row| row[0].clone());
     Ok((connection, version.unwrap_or_default()))
 }

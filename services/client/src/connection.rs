@@ -83,7 +83,7 @@ impl Connection {
         session: Option<SessionStart>,
         names_partition: bool,
     ) -> Result<Self, Failure> {
-        let mut config = endpoint.config.clone();
+        let mut login = endpoint.login.clone();
         let session_options = session.map(|SessionStart { id, next }| {
             format!(
                 "-c dbos.session={id:032x} -c dbos.request={next} -c dbos.pipeline_order=partition"
@@ -93,12 +93,12 @@ impl Connection {
         let partition = partition.map(|p| format!("-c dbos_client.partition={p}"));
         let options: Vec<String> = session_options.into_iter().chain(partition).collect();
         if !options.is_empty() {
-            config.options(options.join(" "));
+            login.config.options(options.join(" "));
         }
         let silent =
             |_| Failure::NotSent(Error::environment(format!("{endpoint} does not answer")));
         let transport = Transport::selected().map_err(Failure::Answered)?;
-        let opening = tokio::time::timeout(OPEN_TIMEOUT, transport.open(endpoint, &config));
+        let opening = tokio::time::timeout(OPEN_TIMEOUT, transport.open(endpoint, &login));
         let Connected { client, driver, .. } = opening.await.map_err(silent)??;
         Ok(Self {
             client,
@@ -321,22 +321,15 @@ fn is_encoding(error: &tokio_postgres::Error) -> bool {
     error.as_db_error().is_none() && !error.is_closed() && !is_io
 }
 
-pub fn not_connected(endpoint: &impl std::fmt::Display, error: &tokio_postgres::Error) -> Failure {
-    if let Some(answer) = error.as_db_error() {
-        let class = classify(answer.code().code());
-        let error = Error::from_server(class, answer);
-        return match class {
-            Class::Request => Failure::Answered(error),
-            _ => Failure::NotSent(error),
-        };
+/// The failure for an error of [`Login::connect`](crate::Login::connect).
+pub fn not_connected(endpoint: &impl std::fmt::Display, error: Error) -> Failure {
+    match error.class() {
+        Class::Request => Failure::Answered(error),
+        Class::Environment => Failure::NotSent(Error::environment(format!(
+            "cannot connect to {endpoint}: {error}"
+        ))),
+        Class::Retry | Class::Unknown => Failure::NotSent(error),
     }
-    let cause = error
-        .source()
-        .map(|cause| format!(": {cause}"))
-        .unwrap_or_default();
-    Failure::NotSent(Error::environment(format!(
-        "cannot connect to {endpoint}: {error}{cause}"
-    )))
 }
 
 /// A panic while a lock was held left nothing half done here: each section is a few assignments.

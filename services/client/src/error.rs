@@ -7,6 +7,9 @@
 
 use std::fmt;
 
+/// The SQLSTATE of a refused login, unless a wrong password is the cause.
+pub(crate) const LOGIN_REFUSED: &str = "28000";
+
 /// What a caller may conclude from an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
@@ -103,6 +106,11 @@ impl Error {
     /// True if the effect may or may not be there.
     pub fn is_unknown(&self) -> bool {
         self.0.class == Class::Unknown
+    }
+
+    /// True if the credentials are missing, unreadable or wrong.
+    pub fn is_refused_login(&self) -> bool {
+        self.sqlstate().is_some_and(|code| code.starts_with("28"))
     }
 
     /// The server's SQLSTATE; `None` for what the client itself found.

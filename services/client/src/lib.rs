@@ -9,6 +9,7 @@
 //! * [`Client::read_cached`]: rows read by their whole primary keys stay in memory until somebody changes them;
 //!   [`Client::kept`] takes them from there at once.
 //! * [`Transport`]: a node on this machine is reached over its Unix socket, unless TCP is selected.
+//! * [`Login`]: TLS, passwords and certificates, with libpq's parameters and variables.
 //! * [`Error`] says which class it is: wrong request, try again (retries exhausted), outcome unknown.
 //! * [`local_postgres::LocalPostgres`]: a private PostgreSQL for tests and benchmarks.
 //!
@@ -16,7 +17,7 @@
 //! run in that order, but for those that write in several partitions: these run side by side with what is sent after them.
 //! A retry may run behind later calls. Whoever needs an order awaits the earlier call.
 //!
-//! Left out: transaction blocks, COPY, notifications, TLS.
+//! Left out: transaction blocks, COPY, notifications.
 
 mod answer;
 mod cache;
@@ -29,6 +30,7 @@ mod lane;
 #[doc(hidden)]
 pub mod launcher;
 pub mod local_postgres;
+mod login;
 mod migrations;
 mod numbers;
 pub mod ports;
@@ -48,6 +50,9 @@ pub use cluster::{Node, ServerKind, Topology};
 pub use connection::Params;
 pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
+pub use login::{
+    CREDENTIAL_VARIABLES, Driver, Login, cancel, first_login, url_encode, without_password,
+};
 pub use migrations::{Service, SqlFile};
 pub use rows::{field, first_field, first_row};
 pub use stagger::first_success;

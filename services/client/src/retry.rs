@@ -131,10 +131,11 @@ pub fn is_about_session(error: &Error) -> bool {
 }
 
 /// Such an answer does not tell what an earlier attempt did: it is about the number itself, or about this attempt's time
-/// (cancelled, a lock not had), while the earlier one may still run.
+/// (cancelled, a lock not had) or login, while the earlier one may still run.
 fn is_about_attempt(error: &Error) -> bool {
     let about_time = |code| matches!(code, "57014" | "55P03");
-    is_about_session(error) || error.sqlstate().is_some_and(about_time)
+    let about_login = error.is_refused_login() || error.sqlstate() == Some("08001");
+    is_about_session(error) || about_login || error.sqlstate().is_some_and(about_time)
 }
 
 /// Somebody has to make room first, and is not known to be about to.
@@ -265,8 +266,8 @@ mod tests {
     }
 
     #[test]
-    fn a_later_attempt_that_took_too_long_tells_nothing_of_an_earlier_one() {
-        for code in ["57014", "55P03"] {
+    fn a_later_attempt_that_timed_out_or_could_not_log_in_tells_nothing_of_an_earlier_one() {
+        for code in ["57014", "55P03", "28P01", "08001"] {
             let mut attempts = Attempts::new(Repeatable::Yes, DEADLINE);
             let first = attempts.failed(lost(), Duration::ZERO, 0.5);
             assert!(matches!(first, Next::Wait(_)));

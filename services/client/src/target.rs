@@ -7,16 +7,16 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
 use crate::error::{Error, Result};
+use crate::login::{Login, without_password};
 
-/// Parsed connection strings.
-#[derive(Clone, Debug)]
+/// Parsed connection strings. `Display` returns their text with any password; `Debug` omits it.
+#[derive(Clone)]
 pub struct Target {
     text: String,
-    seeds: Vec<Config>,
+    seeds: Vec<Login>,
 }
 
 /// One server's address, and how to log in there.
@@ -25,18 +25,18 @@ pub(crate) struct Endpoint {
     pub node_id: Option<i32>,
     /// The node serves the connection on the event loop of this partition.
     pub partition: Option<u32>,
-    pub config: Config,
+    pub login: Login,
 }
 
 impl Target {
     pub fn parse(text: &str) -> Result<Self> {
         let mut seeds = Vec::new();
         for url in text.split(',').map(str::trim).filter(|url| !url.is_empty()) {
-            let config = Config::from_str(url).map_err(|error| bad(text, &error.to_string()))?;
-            if config.get_hosts().len() != 1 {
+            let login = Login::parse(url).map_err(|error| bad(text, &error.to_string()))?;
+            if login.config.get_hosts().len() != 1 {
                 return Err(bad(text, "each URL must name exactly one host"));
             }
-            seeds.push(config);
+            seeds.push(login);
         }
         if seeds.is_empty() {
             return Err(bad(text, "no URL"));
@@ -52,8 +52,9 @@ impl Target {
         application_name: &str,
         connect_timeout: Duration,
     ) -> Vec<Endpoint> {
-        let with_defaults = |seed: &Config| {
-            let mut config = seed.clone();
+        let with_defaults = |seed: &Login| {
+            let mut login = seed.clone();
+            let config = &mut login.config;
             if config.get_application_name().is_none() {
                 config.application_name(application_name);
             }
@@ -64,7 +65,7 @@ impl Target {
             Endpoint {
                 node_id: None,
                 partition: None,
-                config,
+                login,
             }
         };
         self.seeds.iter().map(with_defaults).collect()
@@ -75,38 +76,27 @@ impl Endpoint {
     /// The same log-in on another address, as a cluster's own table of nodes names it (`host:port`).
     pub fn at(&self, node_id: i32, address: &str) -> Option<Self> {
         let (host, port) = address.rsplit_once(':')?;
-        let old = &self.config;
-        let mut config = Config::new();
-        config
-            .host(host.trim_matches(['[', ']']))
-            .port(port.parse().ok()?);
-        if let Some(user) = old.get_user() {
-            config.user(user);
-        }
-        if let Some(database) = old.get_dbname() {
-            config.dbname(database);
-        }
-        if let Some(password) = old.get_password() {
-            config.password(password);
-        }
-        if let Some(name) = old.get_application_name() {
-            config.application_name(name);
-        }
-        if let Some(timeout) = old.get_connect_timeout() {
-            config.connect_timeout(*timeout);
-        }
+        let login = self
+            .login
+            .at(host.trim_matches(['[', ']']), port.parse().ok()?);
         Some(Self {
             node_id: Some(node_id),
             partition: None,
-            config,
+            login,
         })
     }
 }
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let port = self.config.get_ports().first().copied().unwrap_or(5432);
-        match self.config.get_hosts().first() {
+        let port = self
+            .login
+            .config
+            .get_ports()
+            .first()
+            .copied()
+            .unwrap_or(5432);
+        match self.login.config.get_hosts().first() {
             Some(Host::Tcp(host)) => write!(f, "{host}:{port}"),
             Some(Host::Unix(path)) => write!(f, "{}:{port}", path.display()),
             None => f.write_str("no host"),
@@ -128,7 +118,14 @@ impl fmt::Display for Target {
     }
 }
 
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Target({:?})", without_password(&self.text))
+    }
+}
+
 fn bad(text: &str, why: &str) -> Error {
+    let text = without_password(text);
     Error::environment(format!("cannot understand the target {text:?}: {why}")).hint(
         "a target is postgres://user@host:port/database, or several of these separated by commas",
     )
@@ -158,8 +155,8 @@ mod tests {
         let seed = &endpoints("postgres://ann:pw@127.0.0.1:5001/work")[0];
         let other = seed.at(7, "127.0.0.1:5009").unwrap();
         assert_eq!(other.to_string(), "127.0.0.1:5009");
-        assert_eq!(other.config.get_user(), Some("ann"));
-        assert_eq!(other.config.get_dbname(), Some("work"));
+        assert_eq!(other.login.config.get_user(), Some("ann"));
+        assert_eq!(other.login.config.get_dbname(), Some("work"));
         assert!(seed.at(7, "no port").is_none());
     }
 

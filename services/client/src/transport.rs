@@ -22,6 +22,7 @@ use tokio_postgres::{Config, NoTls};
 
 use crate::connection::{lock, not_connected};
 use crate::error::{Error, Result};
+use crate::login::Login;
 use crate::retry::Failure;
 
 /// The ParameterStatus with a node's offer.
@@ -72,10 +73,9 @@ impl Transport {
 
     /// Opens one connection to `url` over this transport.
     pub async fn connect(self, url: &str) -> Result<Connected> {
-        let config: Config = url.parse().map_err(|error: tokio_postgres::Error| {
-            Error::environment(format!("cannot understand the URL: {error}"))
-        })?;
-        let opened = self.open(&"the server", &config).await;
+        let login = Login::parse(url)
+            .map_err(|error| Error::environment(format!("cannot understand the URL: {error}")))?;
+        let opened = self.open(&"the server", &login).await;
         opened.map_err(Failure::into_error)
     }
 
@@ -83,21 +83,23 @@ impl Transport {
     pub(crate) async fn open(
         self,
         endpoint: &(impl fmt::Display + Sync),
-        config: &Config,
+        login: &Login,
     ) -> Result<Connected, Failure> {
+        let config = &login.config;
         let address = match (config.get_hosts(), config.get_ports()) {
             ([Host::Tcp(host)], [port]) if self != Self::Tcp => Some((host.clone(), *port)),
             _ => None,
         };
-        let address = address.filter(|_| config.get_hostaddrs().is_empty());
+        let address =
+            address.filter(|_| config.get_hostaddrs().is_empty() && !login.requires_tls());
         let known = (address.as_ref()).and_then(|address| lock(&OFFERS).get(address).cloned());
         if let Some(offer) = known
             && let Ok(connected) = offer.connect(self, config).await
         {
             return Ok(connected);
         }
-        let connected = config.connect(NoTls).await;
-        let (client, connection) = connected.map_err(|error| not_connected(endpoint, &error))?;
+        let connected = login.connect().await;
+        let (client, connection) = connected.map_err(|error| not_connected(endpoint, error))?;
         let offer = connection.parameter(OFFER).and_then(Offer::parse);
         let transport = match config.get_hosts() {
             [Host::Unix(_)] => Self::Unix,

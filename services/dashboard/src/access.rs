@@ -92,7 +92,8 @@ impl Access {
         Err(error.hint("open the address that `dbos up` or `dbos dashboard` printed"))
     }
 
-    /// On loopback, a local user who can reach the dashboard can also reach the database.
+    /// On loopback, a local user who can reach the dashboard can also reach a database that has no
+    /// logins.
     pub(crate) fn check_reader(&self, headers: &HeaderMap) -> Result<()> {
         match self.address.ip().is_loopback() && self.hosts.is_empty() {
             true => Ok(()),

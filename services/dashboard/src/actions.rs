@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Client;
-use workflows::{Fork, Outcome, Placement, Workflows};
+use workflows::{Caller, Fork, Outcome, Placement, Workflows, other_owner};
 
 use crate::cluster::{Cluster, NodeAction};
 use crate::database::{Database, Scope};
@@ -100,10 +100,14 @@ enum Change {
 
 impl Workflow {
     async fn change(&self, database: &Database, change: Change) -> Result<Done> {
-        let scope = Scope {
+        let mut scope = Scope {
             database: Some(self.database.clone()),
             ..Scope::default()
         };
+        let owner = |client: Client| async move {
+            Ok(other_owner(&client, &self.schema, Caller::Person).await?)
+        };
+        scope.role = database.write(&scope, owner).await?;
         database
             .write(&scope, |client| self.apply(client, change))
             .await

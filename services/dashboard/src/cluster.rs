@@ -15,6 +15,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// The connection strings of the current nodes.
     fn urls(&self) -> Vec<String>;
 
+    /// Connection strings that log in as `role`, if the dashboard has the means to.
+    fn urls_as(&self, role: &str) -> Result<Vec<String>, String>;
+
     /// The nodes' processes. Empty unless the cluster is local.
     fn processes(&self) -> Vec<Process>;
 

@@ -4,13 +4,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use dbos_client::Login;
 use futures::future::BoxFuture;
 use serde::Deserialize;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{CancelToken, Client, Config, NoTls};
+use tokio_postgres::{CancelToken, Client};
 
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
@@ -37,6 +38,9 @@ pub struct Scope {
     pub schema: Option<String>,
     /// An earlier moment, in any spelling that `dbos.as_of` accepts.
     pub at: Option<String>,
+    /// The role to log in as, in place of the dashboard's own. No request can set it.
+    #[serde(skip)]
+    pub role: Option<String>,
 }
 
 /// What a connection is for.
@@ -81,7 +85,9 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         if let Some(token) = self.0.take() {
-            tokio::spawn(async move { timeout(CONNECT_TIMEOUT, token.cancel_query(NoTls)).await });
+            tokio::spawn(
+                async move { timeout(CONNECT_TIMEOUT, dbos_client::cancel(&token)).await },
+            );
         }
     }
 }
@@ -204,7 +210,10 @@ impl Database {
     }
 
     async fn connect(&self, scope: &Scope, purpose: Purpose) -> Result<Connection> {
-        let mut urls = self.cluster.urls();
+        let mut urls = match &scope.role {
+            Some(role) => self.cluster.urls_as(role).map_err(Error::refused)?,
+            None => self.cluster.urls(),
+        };
         let preferred = self.pool().preferred_url.clone();
         urls.sort_by_key(|url| *url != preferred);
         let attempts = urls.into_iter().map(|url| open(url, scope, purpose));
@@ -229,7 +238,8 @@ fn no_response() -> Error {
 }
 
 async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection> {
-    let mut config: Config = url.parse()?;
+    let mut login = Login::parse(&url)?;
+    let config = &mut login.config;
     let options = format!(
         "{} -c statement_timeout={} -c default_transaction_read_only={}",
         config.get_options().unwrap_or(""),
@@ -244,7 +254,7 @@ async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection
     if let Some(database) = &scope.database {
         config.dbname(database);
     }
-    let connected = timeout(CONNECT_TIMEOUT, config.connect(NoTls)).await;
+    let connected = timeout(CONNECT_TIMEOUT, login.connect()).await;
     let (client, connection) = connected.map_err(|_| no_response())??;
     // The client reports the connection's error to the statement that is running.
     let socket = Socket(tokio::spawn(async { drop(connection.await) }));

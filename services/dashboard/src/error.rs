@@ -101,6 +101,21 @@ impl From<tokio_postgres::Error> for Error {
     }
 }
 
+impl From<dbos_client::Error> for Error {
+    fn from(error: dbos_client::Error) -> Self {
+        let base = match error.is_refused_login() {
+            true => Self::refused(error.message()),
+            false => Self::unavailable(error.message()),
+        };
+        Self {
+            code: error.sqlstate().map(Into::into),
+            detail: error.get_detail().map(Into::into),
+            hint: error.get_hint().map(Into::into),
+            ..base
+        }
+    }
+}
+
 impl From<workflows::Error> for Error {
     fn from(error: workflows::Error) -> Self {
         match error {

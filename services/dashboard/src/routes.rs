@@ -9,6 +9,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use dbos_client::Login;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -38,6 +39,8 @@ struct Server {
     access: Access,
     cluster: Arc<dyn Cluster>,
     database: Database,
+    /// The dashboard logs in, so it must not lend its rights to every local user.
+    has_credentials: bool,
 }
 
 type Shared = State<Arc<Server>>;
@@ -50,7 +53,9 @@ pub async fn serve(
     cluster: Arc<dyn Cluster>,
 ) -> std::io::Result<()> {
     let database = Database::new(Arc::clone(&cluster));
+    let logs_in = |url: &String| Login::parse(url).is_ok_and(|login| login.has_credentials());
     let server = Arc::new(Server {
+        has_credentials: cluster.urls().iter().any(logs_in),
         access,
         cluster,
         database,
@@ -76,6 +81,7 @@ async fn guard(State(server): Shared, request: Request, next: Next) -> Response 
     let allowed = access
         .check_origin(headers, is_page)
         .and_then(|()| match path {
+            _ if server.has_credentials && path.starts_with("/api/") => access.check_token(headers),
             "/api/state" | "/api/examples" => access.check_reader(headers),
             _ if path.starts_with("/api/panels/") => access.check_reader(headers),
             _ if path.starts_with("/api/") => access.check_token(headers),

@@ -187,7 +187,7 @@ impl TargetArgs {
     /// For the commands in hints: the same database again.
     pub fn flags(&self) -> String {
         match (&self.target, &self.name) {
-            (Some(url), _) => format!(" --target '{url}'"),
+            (Some(url), _) => format!(" --target '{}'", dbos_client::without_password(url)),
             (None, Some(name)) => format!(" --name {name}"),
             (None, None) => String::new(),
         }

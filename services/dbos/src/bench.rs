@@ -353,6 +353,7 @@ pub fn target(args: &BenchArgs) -> Result<Target> {
         }
         Some(url) if is_database(url) => Ok(Target::url(url)),
         Some(other) => Target::peer(other).map_err(failed)?.ok_or_else(|| {
+            let other = dbos_client::without_password(other);
             Failure::usage(format!(
                 "--target {other:?}: use postgres://..., local-postgres, {}",
                 bench::PEERS.join(", ")

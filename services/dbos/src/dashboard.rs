@@ -119,6 +119,11 @@ impl Cluster for Local {
         self.current().urls()
     }
 
+    fn urls_as(&self, role: &str) -> Result<Vec<String>, String> {
+        let urls = self.current().urls_as(role);
+        urls.map_err(|failure| failure.message)
+    }
+
     fn processes(&self) -> Vec<Process> {
         let spec = self.current();
         let process = |node: u16| {
@@ -166,6 +171,12 @@ impl Cluster for Remote {
 
     fn urls(&self) -> Vec<String> {
         self.urls.clone()
+    }
+
+    fn urls_as(&self, role: &str) -> Result<Vec<String>, String> {
+        Err(format!(
+            "these tables belong to the role {role}: start a dashboard that logs in as {role}"
+        ))
     }
 
     fn processes(&self) -> Vec<Process> {

@@ -3,8 +3,9 @@
 use std::future::poll_fn;
 use std::time::Duration;
 
+use dbos_client::{Error, Login, url_encode, without_password};
 use tokio_postgres::error::DbError;
-use tokio_postgres::{AsyncMessage, Client, NoTls};
+use tokio_postgres::{AsyncMessage, Client};
 
 use crate::args::TargetArgs;
 use crate::cluster::ClusterSpec;
@@ -22,10 +23,13 @@ pub fn urls(target: &TargetArgs) -> Result<Vec<String>> {
             Failure::usage("--name and --target cannot be used together")
                 .hint("use --name for a local cluster, or --target for any other server"),
         ),
-        (Some(url), None) => match url.parse::<tokio_postgres::Config>() {
+        (Some(url), None) => match Login::parse(url) {
             Ok(_) => Ok(vec![url.clone()]),
-            Err(error) => Err(Failure::usage(format!("--target {url:?}: {error}"))
-                .hint("use postgres://USER@HOST:PORT/DATABASE")),
+            Err(error) => Err(Failure::usage(format!(
+                "--target {:?}: {error}",
+                without_password(url)
+            ))
+            .hint("use postgres://USER@HOST:PORT/DATABASE")),
         },
         (None, name) => {
             let name = name.as_deref().unwrap_or("default");
@@ -43,18 +47,21 @@ pub async fn connect_to(target: &TargetArgs) -> Result<Client> {
 pub async fn connect_to_database(target: &TargetArgs, database: Option<&str>) -> Result<Client> {
     let mut urls = urls(target)?;
     if let Some(database) = database {
-        let encode = |byte: u8| match byte.is_ascii_alphanumeric() {
-            true => char::from(byte).to_string(),
-            false => format!("%{byte:02X}"),
-        };
-        let name: String = database.bytes().map(encode).collect();
-        for url in &mut urls {
-            let separator = if url.contains('?') { '&' } else { '?' };
-            *url += &format!("{separator}dbname={name}");
-        }
+        urls = in_database(urls, database);
     }
-    let connected = connect(&urls).await;
-    connected.map_err(|failure| unanswered(failure, target))
+    log_in(&urls).await.map_err(|error| match error.sqlstate() {
+        Some(_) => not_connected(&urls, &error),
+        None => unanswered(not_connected(&urls, &error), target),
+    })
+}
+
+/// The same URLs with another database.
+pub fn in_database(mut urls: Vec<String>, database: &str) -> Vec<String> {
+    for url in &mut urls {
+        let separator = if url.contains('?') { '&' } else { '?' };
+        *url += &format!("{separator}dbname={}", url_encode(database));
+    }
+    urls
 }
 
 /// Nothing answered there: says what to do.
@@ -72,22 +79,33 @@ pub fn unanswered(failure: Failure, target: &TargetArgs) -> Failure {
 
 /// Connects to the first URL that answers. A node that is paused delays this only briefly.
 pub async fn connect(urls: &[String]) -> Result<Client> {
-    let _progress = late_spinner("connecting");
-    let attempts = urls.iter().map(|url| async move {
-        match tokio::time::timeout(CONNECT_TIMEOUT, connect_one(url)).await {
-            Ok(connected) => connected.map_err(|error| describe(&error)),
-            Err(_) => Err(format!("no answer within {CONNECT_TIMEOUT:?}")),
-        }
-    });
-    let connected = dbos_client::first_success(attempts.collect()).await;
-    connected.map_err(|last| {
-        let cause = last.unwrap_or_else(|| "no URL given".into());
-        Failure::new(format!("cannot connect to {}: {cause}", urls.join(", ")))
-    })
+    let connected = log_in(urls).await;
+    connected.map_err(|error| not_connected(urls, &error))
 }
 
-async fn connect_one(url: &str) -> Result<Client, tokio_postgres::Error> {
-    let (client, mut connection) = tokio_postgres::connect(url, NoTls).await?;
+/// As [`connect`], for a caller that must tell a refused login from a node that is down.
+pub async fn log_in(urls: &[String]) -> Result<Client, Error> {
+    let _progress = late_spinner("connecting");
+    let attempts = urls.iter().map(|url| async move {
+        let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect_one(url)).await;
+        let silent = |_| Error::environment(format!("no answer within {CONNECT_TIMEOUT:?}"));
+        connected.map_err(silent)?
+    });
+    dbos_client::first_login(attempts.collect()).await
+}
+
+pub fn not_connected(urls: &[String], error: &Error) -> Failure {
+    // The paths of the certificates would bury the cause.
+    let shorten = |url: &String| {
+        let url = without_password(url);
+        url.split("?ssl").next().unwrap_or_default().to_owned()
+    };
+    let urls: Vec<String> = urls.iter().map(shorten).collect();
+    Failure::new(format!("cannot connect to {}: {error}", urls.join(", ")))
+}
+
+async fn connect_one(url: &str) -> Result<Client, Error> {
+    let (client, mut connection) = Login::parse(url)?.connect().await?;
     tokio::spawn(async move {
         while let Some(message) = poll_fn(|cx| connection.poll_message(cx)).await {
             match message {

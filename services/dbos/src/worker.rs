@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use dbos_client::{Client, first_field};
+use dbos_client::{CREDENTIAL_VARIABLES, Client, Login, ServerKind, first_field, without_password};
 use scheduler::jobs::Jobs;
 use scheduler::jobs::agent::{self, Mode, Offer, ReplicaDefaults};
 use scheduler::runner::{Delegation, Runners};
@@ -101,7 +101,8 @@ pub async fn run(args: WorkerArgs, role: Role) -> Result<()> {
     let (mode, receiver) = watch::channel(Mode::Run);
     let worker = Worker {
         // This path stays valid when the program's file is replaced.
-        runners: Runners::new("/proc/self/exe".into(), vec!["runner".into()], cgroup),
+        runners: Runners::new("/proc/self/exe".into(), vec!["runner".into()], cgroup)
+            .hiding(hidden_variables(&args.target)?),
         client,
         args,
         role,
@@ -146,6 +147,15 @@ pub async fn run(args: WorkerArgs, role: Role) -> Result<()> {
         false => println!("{finished} tasks finished, {lost} lost to another worker"),
     }
     Ok(())
+}
+
+/// A worker that logs in keeps the variables with credentials from its tasks.
+fn hidden_variables(target: &TargetArgs) -> Result<&'static [&'static str]> {
+    let logs_in = |url: &String| Login::parse(url).is_ok_and(|login| login.has_credentials());
+    Ok(match db::urls(target)?.iter().any(logs_in) {
+        true => &CREDENTIAL_VARIABLES,
+        false => &[],
+    })
 }
 
 struct Worker {
@@ -210,7 +220,13 @@ impl Worker {
     fn replica_defaults(&self) -> Result<ReplicaDefaults> {
         let urls = db::urls(&self.args.target)?.join(",");
         let first = urls.split(',').next().unwrap_or_default();
-        let target = first.parse().map_err(|error| db::failure(&error))?;
+        // Replicas never get the worker's certificate, and its password only on PostgreSQL.
+        let first = match self.client.kind() {
+            ServerKind::KernelDb => without_password(first),
+            ServerKind::PostgreSql => first.to_owned(),
+        };
+        let roots = |name: &str| std::env::var(name).ok().filter(|_| name == "PGSSLROOTCERT");
+        let target = Login::parse_with(&first, roots).map_err(failure)?.config;
         let deployment = Deployment::new(&target, self.args.pool);
         let client = self.client.clone();
         Ok(Arc::new(move |instance: &str| {

@@ -14,6 +14,7 @@ mod deployment;
 mod error;
 mod inspect;
 mod manage;
+mod owner;
 mod recovery;
 mod schema;
 
@@ -21,5 +22,6 @@ pub use deployment::{Deployment, EXECUTOR_ID, database_name, instance_name, with
 pub use error::{Error, Result};
 pub use inspect::Filter;
 pub use manage::{Fork, Outcome, Placement};
+pub use owner::{Caller, other_owner};
 pub use recovery::BusyExecutor;
 pub use schema::{Workflows, schemas, show_query};

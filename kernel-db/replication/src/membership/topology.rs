@@ -68,7 +68,9 @@ impl Topology {
         let replicas = replicas as usize;
         let deal = |group: u32| -> Vec<u64> {
             let (n, first) = (ids.len(), group as usize - 1);
-            (0..replicas).map(|i| ids[(first + i) % n]).collect()
+            (0..partition_replicas(n, replicas))
+                .map(|i| ids[(first + i) % n])
+                .collect()
         };
         let system = ids[..system_replicas(ids.len(), replicas)].to_vec();
         let partitions = (1..=partitions).map(deal);
@@ -156,13 +158,15 @@ impl Topology {
         if !next.leaving.contains(&node) {
             next.leaving.push(node);
         }
-        if next.staying().len() < self.replicas {
+        // A cluster that is still growing to `replicas` nodes needs only the replicas that it has.
+        let needed = self.groups[1..].iter().map(Vec::len).max().unwrap_or(1);
+        if next.staying().len() < needed {
             return Err(Error::new(
                 "55000",
                 format!(
                     "{} nodes would be left, and every partition has {} replicas",
                     next.staying().len(),
-                    self.replicas
+                    needed
                 ),
             )
             .hint("add another node first"));
@@ -268,7 +272,7 @@ impl Topology {
         let staying = self.staying();
         let wanted = match group {
             SYSTEM => system_replicas(staying.len(), self.replicas),
-            _ => self.replicas,
+            _ => partition_replicas(staying.len(), self.replicas),
         };
         let before = self.voters(group);
         let mut voters: Vec<u64> = before
@@ -337,6 +341,14 @@ impl Topology {
     fn leads(&self, node: u64) -> usize {
         let of_node = |voters: &&Vec<u64>| voters.first() == Some(&node);
         self.groups[1..].iter().filter(of_node).count()
+    }
+}
+
+/// `replicas`, or the largest odd number that fits a cluster which does not have that many nodes.
+fn partition_replicas(nodes: usize, replicas: usize) -> usize {
+    match nodes >= replicas {
+        true => replicas,
+        false => nodes.saturating_sub(1) | 1,
     }
 }
 
@@ -425,6 +437,16 @@ mod tests {
                 assert_balanced(&topology);
             }
         }
+    }
+
+    #[test]
+    fn partitions_gain_replicas_as_the_first_nodes_join() {
+        let two = topology(1, 4, 3).add(node(2)).unwrap().evened_out();
+        assert!(two.groups.iter().all(|voters| voters.len() == 1));
+        assert!(two.remove(2).is_ok());
+        let three = two.add(node(3)).unwrap().evened_out();
+        assert_balanced(&three);
+        assert_eq!(three.remove(3).unwrap_err().sqlstate(), "55000");
     }
 
     #[test]

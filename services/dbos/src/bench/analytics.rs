@@ -11,6 +11,7 @@ const ROWS: u32 = 1_000_000;
 
 pub async fn run(args: &BenchArgs) -> Result<()> {
     if let Some(other) = args.target.as_deref().filter(|name| !is_database(name)) {
+        let other = dbos_client::without_password(other);
         let why = format!("--target {other:?}: analytics needs postgres://... or local-postgres");
         return Err(Failure::usage(why));
     }

@@ -1,8 +1,12 @@
 //! The arguments and help texts of `dbos up`, `dbos down` and `dbos cluster`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+
+use super::machines::{InitArgs, JoinArgs, Machine, TokenArgs};
+use super::security::CertCommand;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Durability {
@@ -42,12 +46,40 @@ fn log_source(text: &str) -> Result<LogSource, &'static str> {
     }
 }
 
+/// Parses a duration from one second to `max`.
+pub fn lifetime(text: &str, max: Duration) -> Result<Duration, String> {
+    let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    match (Duration::from_secs(1)..=max).contains(&duration) {
+        true => Ok(duration),
+        false => Err(format!("use 1s to {}", humantime::format_duration(max))),
+    }
+}
+
 #[derive(Subcommand)]
 pub enum ClusterCommand {
     /// Create a cluster, or start the stopped nodes of an existing one
     ///
     /// This starts only the nodes. `dbos up` also installs the services and starts workers.
     Up(UpArgs),
+    /// Create a secure cluster that other machines can join, and print a join token
+    Init(InitArgs),
+    /// Make this machine a node of a cluster that `init` has created
+    ///
+    /// Repeat the command to finish an interrupted join.
+    Join(JoinArgs),
+    /// Print a new join token
+    Token {
+        #[command(flatten)]
+        args: TokenArgs,
+        /// Revoke all tokens instead. With --json, print their number: revoked
+        #[arg(long, conflicts_with = "valid")]
+        revoke: bool,
+    },
+    /// Issue or rotate the certificates of a secure cluster
+    Cert {
+        #[command(subcommand)]
+        command: CertCommand,
+    },
     /// Show the processes, partitions and replicas of a cluster
     Status {
         #[command(flatten)]
@@ -102,6 +134,8 @@ pub enum ClusterCommand {
         name: Name,
     },
     /// Add a node to a running cluster, and move a share of the replicas and leaders to it
+    ///
+    /// On a cluster of several machines, this prints a join token for the new machine.
     Add {
         /// Node id; repeat the id of an interrupted addition to finish it [default: the next unused id]
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
@@ -209,6 +243,15 @@ pub struct UpArgs {
     /// ports higher. An existing cluster that is stopped moves to these ports.
     #[arg(long, value_name = "BASE", value_parser = clap::value_parser!(u16).range(1024..=65000))]
     pub port: Option<u16>,
+    /// Require TLS and logins. The cluster remembers this, and a stopped one can switch to it
+    #[arg(long)]
+    pub secure: bool,
+    /// Keep running, restart nodes and workers that die, and stop the cluster on SIGTERM or Ctrl-C
+    #[arg(long)]
+    pub foreground: bool,
+    /// Set by `cluster init`.
+    #[arg(skip)]
+    pub machine: Option<Machine>,
     /// Print one line of JSON instead of text
     #[arg(long)]
     pub json: bool,

@@ -20,7 +20,7 @@ use crate::service::failure;
 use crate::worker::{Role, SLOTS, WorkerArgs};
 
 /// Far from the ids that users give their own workers, which start at 1.
-pub const ID: i32 = 1000;
+const ID: i32 = 1000;
 /// The partition key that `dbos task submit` uses by default.
 const KEY: i32 = 0;
 const POOL: i32 = 0;
@@ -48,7 +48,7 @@ pub fn first(spec: &ClusterSpec) -> Daemon {
 
 /// The worker of a node, which need not be a member any more.
 pub fn of_node(spec: &ClusterSpec, node: u16) -> Daemon {
-    daemon(spec, Some(node).filter(|node| *node != first_node(spec)))
+    daemon(spec, Some(node).filter(|node| *node != spec.first_node()))
 }
 
 /// Sends SIGKILL to the worker of a node. Returns false if it was not running.
@@ -56,8 +56,12 @@ pub fn kill_worker(spec: &ClusterSpec, node: u16) -> Result<bool> {
     of_node(spec, node).kill()
 }
 
-fn first_node(spec: &ClusterSpec) -> u16 {
-    spec.ids().into_iter().min().unwrap_or(1)
+/// The id under which the first worker takes tasks. Each machine has its own.
+pub fn id(spec: &ClusterSpec) -> i32 {
+    match spec.machine {
+        Some(_) => ID + i32::from(spec.first_node()) - 1,
+        None => ID,
+    }
 }
 
 fn daemon(spec: &ClusterSpec, node: Option<u16>) -> Daemon {
@@ -101,7 +105,7 @@ pub fn all(spec: &ClusterSpec) -> Vec<Daemon> {
 
 pub fn as_json(spec: &ClusterSpec, pid: Option<u32>) -> Value {
     let log = spec.worker_log_path();
-    json!({"id": ID, "key": KEY, "slots": SLOTS, "pid": pid, "log": log.to_string_lossy()})
+    json!({"id": id(spec), "key": KEY, "slots": SLOTS, "pid": pid, "log": log.to_string_lossy()})
 }
 
 /// The worker of each node, for JSON output.
@@ -123,16 +127,16 @@ pub async fn run(spec: &ClusterSpec, data: &Path, node: Option<u16>) -> Result<(
         )));
     }
     let takes_tasks = node.is_none();
-    let node = node.unwrap_or_else(|| first_node(spec));
+    let node = node.unwrap_or_else(|| spec.first_node());
     let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
     tell(format!("the worker of node {node} started at {now}"));
     let args = WorkerArgs {
-        id: Some(ID),
+        id: Some(id(spec)),
         key: KEY,
         pool: POOL,
         node: Some(node.into()),
         worker_name: Some(format!("node-{node}")),
-        address: "127.0.0.1".into(),
+        address: spec.ip().to_string(),
         target: spec.target(),
         ..WorkerArgs::default()
     };
@@ -154,14 +158,14 @@ pub async fn ensure_running(spec: &ClusterSpec, scheduler: &Scheduler) -> Result
 }
 
 async fn ensure_one(spec: &ClusterSpec, scheduler: &Scheduler, node: u16) -> Result<Running> {
-    let (daemon, takes_tasks) = (of_node(spec, node), node == first_node(spec));
+    let (daemon, takes_tasks) = (of_node(spec, node), node == spec.first_node());
     // A worker that was suspended with SIGSTOP would never take a task.
     daemon.signal(Signal::CONT)?;
     let predecessor = job_worker_id(scheduler, node).await?;
     let mut started = false;
     let deadline = Instant::now() + START_TIMEOUT;
     while Instant::now() < deadline {
-        let is_ready = (!takes_tasks || accepts_tasks(scheduler).await?)
+        let is_ready = (!takes_tasks || accepts_tasks(scheduler, id(spec)).await?)
             && (!started || job_worker_id(scheduler, node).await? > predecessor);
         match daemon.pid() {
             Some(pid) if is_ready => return Ok(Running { node, pid, started }),
@@ -171,7 +175,7 @@ async fn ensure_one(spec: &ClusterSpec, scheduler: &Scheduler, node: u16) -> Res
                 // The tasks of a killed worker must not run beside their second attempts.
                 daemon.kill_with_descendants()?;
                 if takes_tasks {
-                    expire_registration(scheduler).await?;
+                    expire_registration(scheduler, id(spec)).await?;
                 }
                 daemon.start()?;
                 started = true;
@@ -190,32 +194,32 @@ async fn job_worker_id(scheduler: &Scheduler, node: u16) -> Result<Option<i32>> 
 }
 
 /// A worker that is shutting down is registered with no slots.
-async fn accepts_tasks(scheduler: &Scheduler) -> Result<bool> {
+async fn accepts_tasks(scheduler: &Scheduler, id: i32) -> Result<bool> {
     let sql = "SELECT slots FROM worker WHERE p_key = $1 AND worker_id = $2 AND slots > 0";
-    let rows = scheduler.client().read(KEY, sql, &[&KEY, &ID]).await;
+    let rows = scheduler.client().read(KEY, sql, &[&KEY, &id]).await;
     Ok(!rows.map_err(failure)?.is_empty())
 }
 
 /// Removes the row that a killed worker left, so that it is not mistaken for the new worker's.
-async fn expire_registration(scheduler: &Scheduler) -> Result<()> {
-    let last_seen = async || scheduler.last_seen(KEY, ID).await.map_err(failure);
+async fn expire_registration(scheduler: &Scheduler, id: i32) -> Result<()> {
+    let last_seen = async || scheduler.last_seen(KEY, id).await.map_err(failure);
     let Some(seen) = last_seen().await? else {
         return Ok(());
     };
     let registration = Registration {
         key: KEY,
-        worker_id: ID,
+        worker_id: id,
         slots: SLOTS,
         shard: 0,
         url: None,
     };
     let heartbeat = scheduler::worker::Options::new(registration).heartbeat;
     tokio::time::sleep(heartbeat * 2).await;
-    scheduler.expire(KEY, ID, seen).await.map_err(failure)?;
+    scheduler.expire(KEY, id, seen).await.map_err(failure)?;
     match last_seen().await? {
         None => Ok(()),
         Some(_) => Err(Failure::new(format!(
-            "the background worker needs id {ID} of key {KEY}, but another worker is using it"
+            "the background worker needs id {id} of key {KEY}, but another worker is using it"
         ))
         .hint("restart that worker with another --id, then repeat this command")),
     }

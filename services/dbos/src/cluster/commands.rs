@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::args::{ClusterCommand, LogSource, Name};
+use super::args::{ClusterCommand, LogSource, Name, UpArgs};
 use super::confirm::Confirmation;
 use super::home::ClusterSpec;
 use super::lock::Lock;
-use super::{background, dashboard, members, ports, process, rollback, status, system, up};
+use super::{
+    background, dashboard, foreground, machines, members, ports, process, rollback, security,
+    status, system, up,
+};
 use crate::escape;
 use crate::exit::{Failure, Result, tell, written};
 use crate::interrupts::Interrupts;
@@ -17,17 +20,14 @@ use crate::output::{ColumnType, Rows, spinner};
 
 pub async fn run(command: ClusterCommand) -> Result<()> {
     match command {
-        ClusterCommand::Up(args) => {
-            let started = up::up(&args).await?;
-            if args.json {
-                println!("{}", started_json(&started));
-            } else {
-                print_started(&started);
-                let (url, name) = (started.spec.first_url(), &started.spec.name);
-                println!("try: psql {url}    or: dbos sql --name {name}");
-            }
-            Ok(())
+        ClusterCommand::Up(args) if args.foreground => {
+            foreground::run(&args.name, start(&args)).await
         }
+        ClusterCommand::Up(args) => start(&args).await,
+        ClusterCommand::Init(args) => machines::init(args).await,
+        ClusterCommand::Join(args) => machines::join(args).await,
+        ClusterCommand::Token { args, revoke } => machines::token(args, revoke).await,
+        ClusterCommand::Cert { command } => security::run(command).await,
         ClusterCommand::Status { name, json } => {
             status::print(&ClusterSpec::existing(&name.name)?, json).await
         }
@@ -50,14 +50,8 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Resume { node, name } => {
             pause(&ClusterSpec::existing(&name.name)?, node, false)
         }
-        ClusterCommand::Add { node, name } => {
-            let (spec, _lock) = to_change(&name).await?;
-            members::add(spec, node).await
-        }
-        ClusterCommand::Remove { node, name } => {
-            let (spec, _lock) = to_change(&name).await?;
-            members::remove(spec, node).await
-        }
+        ClusterCommand::Add { node, name } => add(&name, node).await,
+        ClusterCommand::Remove { node, name } => remove(&name, node).await,
         ClusterCommand::Rollback {
             to,
             yes,
@@ -76,6 +70,45 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
     }
 }
 
+async fn start(args: &UpArgs) -> Result<()> {
+    let started = up::up(args).await?;
+    if args.json {
+        println!("{}", started_json(&started));
+    } else {
+        print_started(&started);
+        let (url, name) = (started.spec.first_url(), &started.spec.name);
+        println!("try: {}    or: dbos sql --name {name}", psql(&url));
+    }
+    Ok(())
+}
+
+/// The shell line that opens psql at `url`.
+pub fn psql(url: &str) -> String {
+    match url.contains('&') {
+        true => format!("psql '{url}'"),
+        false => format!("psql {url}"),
+    }
+}
+
+async fn add(name: &Name, node: Option<u16>) -> Result<()> {
+    let (spec, _lock) = to_change(name).await?;
+    match (&spec.machine, node) {
+        (None, _) => members::add(spec, node).await,
+        (Some(_), None) => machines::invite(&spec, machines::TOKEN_LIFETIME, false).await,
+        (Some(_), Some(_)) => Err(Failure::usage(
+            "a machine gets its node id when it joins: omit the id",
+        )),
+    }
+}
+
+async fn remove(name: &Name, node: u16) -> Result<()> {
+    let (spec, _lock) = to_change(name).await?;
+    match spec.machine {
+        Some(_) => machines::remove(&spec, node).await,
+        None => members::remove(spec, node).await,
+    }
+}
+
 /// A cluster as it is once nobody else changes it, until the lock is dropped.
 pub async fn to_change(name: &Name) -> Result<(ClusterSpec, Lock)> {
     // Nothing is made for one that does not exist.
@@ -88,7 +121,7 @@ pub fn started_json(started: &up::Started) -> Value {
     let spec = &started.spec;
     let node = |n: u16| json!({"node": n, "url": spec.url(n), "log": spec.log_path(n)});
     let nodes: Vec<Value> = spec.ids().into_iter().map(node).collect();
-    json!({"name": spec.name, "created": started.created, "started": started.started, "nodes": nodes})
+    json!({"name": spec.name, "created": started.created, "started": started.started, "secure": spec.secure, "nodes": nodes})
 }
 
 pub fn print_started(started: &up::Started) {
@@ -99,13 +132,14 @@ pub fn print_started(started: &up::Started) {
         (false, false) => "running again on its data",
     };
     println!(
-        "cluster {} is {what}: {} nodes, {} partitions, {} replicas, durability {}",
+        "cluster {} is {what}: {}, {} partitions, {} replicas, durability {}",
         spec.name,
-        spec.ids().len(),
+        status::node_count(spec),
         spec.partitions,
         spec.replicas,
         spec.durability()
     );
+    status::print_security(spec);
     for node in spec.ids() {
         let paused = match process::paused(spec, node) {
             true => "   paused",
@@ -113,7 +147,7 @@ pub fn print_started(started: &up::Started) {
         };
         println!(
             "  node {node}: {}   log {}{paused}",
-            spec.url(node),
+            spec.short_url(node),
             escape::path(&spec.log_path(node))
         );
     }
@@ -184,7 +218,7 @@ async fn restart(spec: &ClusterSpec, node: Option<u16>) -> Result<()> {
     ports::check_ports(spec, &[node])?;
     process::start(spec, node)?;
     let led = up::wait_restarted(spec, node).await?;
-    println!("node {node} is running: {}", spec.url(node));
+    println!("node {node} is running: {}", spec.short_url(node));
     if !led {
         tell(format!(
             "some partitions have no leader, because too few nodes are running: `dbos cluster up --name {0}` starts the others, \

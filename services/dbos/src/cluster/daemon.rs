@@ -71,6 +71,7 @@ impl Daemon {
         command
             .args(&self.args)
             .env(ANCESTOR_VARIABLE, &self.pid_path)
+            .env_remove(super::machines::TOKEN_VARIABLE)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log);

@@ -5,13 +5,14 @@
 //! The background workers add `worker[-N].pid` and `logs/worker[-N].log`.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use kernel_db::node::{Durability, NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
-use super::environment;
+use super::addresses::OTHERS;
+use super::machines::Machine;
+use super::{environment, security};
 use crate::args::TargetArgs;
 use crate::exit::{Failure, Result};
 
@@ -52,6 +53,12 @@ pub struct ClusterSpec {
     /// Made by `dbos demo`, and nobody has made it his own since: the next demo removes it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub demo: bool,
+    /// The nodes require TLS and logins.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub secure: bool,
+    /// Set if the cluster spans machines. The fields above then list only this machine's node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<Machine>,
 }
 
 /// `$XDG_DATA_HOME/dbos`, or `~/.local/share/dbos`.
@@ -212,6 +219,8 @@ impl ClusterSpec {
             data,
             port: BASE_PORT,
             demo: false,
+            secure: false,
+            machine: None,
         }
     }
 
@@ -277,11 +286,18 @@ impl ClusterSpec {
         Ok(())
     }
 
-    /// Writes the description and every node's configuration.
-    pub fn save(&self) -> Result<()> {
+    /// Creates the data folder. This comes first, because a folder without a mark is never removed.
+    pub fn mark_data(&self) -> Result<()> {
         create_dir(&self.data)?;
-        // First of all: what has no mark is never removed.
-        write(&self.data.join(MARK), &self.cluster_id)?;
+        write(&self.data.join(MARK), &self.cluster_id)
+    }
+
+    /// Writes the description, the certificates and every node's configuration.
+    pub fn save(&self) -> Result<()> {
+        self.mark_data()?;
+        if self.secure {
+            security::create(self)?;
+        }
         create_dir(&home()?.join(&self.name))?;
         for node in self.ids() {
             self.save_node(node, &environment::apply(self.node_config(node))?)?;
@@ -294,6 +310,9 @@ impl ClusterSpec {
     pub fn save_node(&self, node: u16, config: &NodeConfig) -> Result<()> {
         create_dir(&self.node_dir(node))?;
         write(&self.node_dir(node).join(NEW_NODE), "")?;
+        if self.secure {
+            security::equip_node(self, node)?;
+        }
         write(&self.config_path(node), &config.to_toml())
     }
 
@@ -322,6 +341,9 @@ impl ClusterSpec {
                 remove_dir(&self.node_dir(node))?;
             }
             remove_dir(&self.data.join("logs"))?;
+            remove_dir(&self.tls_dir())?;
+            // Only a cluster on several machines has this file.
+            let _ = fs::remove_file(self.data.join(OTHERS));
             fs::remove_file(self.data.join(MARK))?;
         }
         // Only if empty: a directory given by --data may hold other things.
@@ -382,11 +404,13 @@ impl ClusterSpec {
             true => self.ids(),
             false => (1..=self.nodes).collect(),
         };
-        NodeConfig {
+        let known = known.into_iter().map(|id| self.node_address(id));
+        let others: Vec<NodeAddress> = if join { self.others() } else { Vec::new() };
+        let mut config = NodeConfig {
             cluster: self.name.clone(),
             cluster_id: self.cluster_id.clone(),
             node_id: node.into(),
-            nodes: known.into_iter().map(|id| self.node_address(id)).collect(),
+            nodes: others.into_iter().chain(known).collect(),
             join,
             metrics_port: self.metrics_port(node),
             data_dir: PathBuf::from("data"),
@@ -395,21 +419,15 @@ impl ClusterSpec {
             replicas: self.replicas,
             durability: self.durability,
             ..NodeConfig::default()
+        };
+        if self.secure {
+            config.tls_dir = self.node_tls_dir(node);
         }
-    }
-
-    /// Where Prometheus finds a node's numbers.
-    pub fn metrics_port(&self, node: u16) -> u16 {
-        self.port + METRICS_PORTS + (node - 1)
-    }
-
-    /// Where a node listens.
-    pub fn node_address(&self, node: u16) -> NodeAddress {
-        NodeAddress {
-            id: node.into(),
-            sql: self.sql_address(node),
-            peer: SocketAddr::from((Ipv4Addr::LOCALHOST, self.port + PEER_PORTS + node - 1)),
+        if self.machine.is_some() {
+            // The default would divide this machine's cores among the nodes of all machines.
+            config.cores = (crate::machine::cpus() as u32).min(NodeConfig::CORES_MAX);
         }
+        config
     }
 
     pub fn node_dir(&self, node: u16) -> PathBuf {
@@ -451,6 +469,10 @@ impl ClusterSpec {
 
     /// True if these nodes have the data of most replicas of every partition: without that, some partition gets no leader.
     pub fn have_majority(&self, nodes: &[u16]) -> bool {
+        // The other machines' replicas cannot be seen from here, and are assumed to be there.
+        if self.machine.is_some() {
+            return !nodes.is_empty();
+        }
         // Partition 0 is the system's own.
         (0..=self.partitions).all(|partition| {
             let replica = format!("state/{partition}");
@@ -469,37 +491,6 @@ impl ClusterSpec {
 
     pub fn worker_log_path(&self) -> PathBuf {
         self.data.join("logs").join("worker.log")
-    }
-
-    pub fn sql_address(&self, node: u16) -> SocketAddr {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, self.port + node - 1))
-    }
-
-    /// What psql and any driver take.
-    pub fn url(&self, node: u16) -> String {
-        format!("postgres://dbos@{}/dbos", self.sql_address(node))
-    }
-
-    /// Of the first node that it still has.
-    pub fn first_url(&self) -> String {
-        self.urls().into_iter().next().unwrap_or_default()
-    }
-
-    pub fn urls(&self) -> Vec<String> {
-        self.ids().into_iter().map(|node| self.url(node)).collect()
-    }
-
-    /// Every address that a node listens on.
-    pub fn node_addresses(&self, node: u16) -> [SocketAddr; 3] {
-        let NodeAddress { sql, peer, .. } = self.node_address(node);
-        let metrics = (Ipv4Addr::LOCALHOST, self.metrics_port(node));
-        [sql, peer, metrics.into()]
-    }
-
-    /// Every address that the cluster's nodes listen on.
-    pub fn addresses(&self) -> Vec<SocketAddr> {
-        let ids = self.ids().into_iter();
-        ids.flat_map(|id| self.node_addresses(id)).collect()
     }
 
     /// Not found, for a node number that the cluster does not have.
@@ -563,6 +554,8 @@ mod tests {
             data: PathBuf::from("ports"),
             port: 5440,
             demo: false,
+            secure: false,
+            machine: None,
         };
         let refused = spec.check_new(60_500).unwrap_err();
         assert_eq!(refused.code, 2);

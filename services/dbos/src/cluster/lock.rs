@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use super::home::home;
+use super::machines::TOKEN_PREFIX;
 use crate::exit::{Failure, Result, tell};
 
 /// From then on a command says for whom it waits.
@@ -72,7 +73,8 @@ impl Lock {
                 continue;
             }
             let args = std::env::args_os().skip(1);
-            let words: Vec<String> = args.map(|arg| arg.display().to_string()).collect();
+            let words = args.map(|arg| arg.display().to_string());
+            let words: Vec<String> = words.filter(|word| !word.contains(TOKEN_PREFIX)).collect();
             file.set_len(0).map_err(failed)?;
             write!(
                 file,

@@ -116,7 +116,7 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
     watch_added(spec, node).await
 }
 
-async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
+pub(super) async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
     let address = spec.node_address(node);
     let added = with(spec, asked, async |a| {
         settle("42710", async || a.add(&address).await).await
@@ -136,7 +136,7 @@ async fn watch_added(spec: &ClusterSpec, node: u16) -> Result<()> {
         p.moves_left == 0 && p.nodes.contains(&node.into())
     })
     .await?;
-    println!("node {node} is added: {}", spec.url(node));
+    println!("node {node} is added: {}", spec.short_url(node));
     Ok(())
 }
 
@@ -152,7 +152,18 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
         spec.added.push(node);
     }
     let asked = running_beside(&spec, node)?;
-    let removed = with(&spec, asked, async |a| {
+    take_out(&spec, asked, node).await?;
+    process::stop(&spec, [node].into_iter())?;
+    spec.remove_node(node)?;
+    spec.removed.push(node);
+    spec.save_description()?;
+    println!("node {node} is removed");
+    Ok(())
+}
+
+/// Has the cluster move everything away from `node`, and waits until it has dropped the node.
+pub(super) async fn take_out(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
+    let removed = with(spec, asked, async |a| {
         match settle("42704", async || a.remove(node.into()).await).await {
             // Another command came that far.
             Err(error) if error.sqlstate() == "42704" => Ok(()),
@@ -167,13 +178,7 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
         _ => failure,
     })?;
     let what = format!("removing node {node}");
-    watch(&spec, asked, &what, |p| !p.nodes.contains(&node.into())).await?;
-    process::stop(&spec, [node].into_iter())?;
-    spec.remove_node(node)?;
-    spec.removed.push(node);
-    spec.save_description()?;
-    println!("node {node} is removed");
-    Ok(())
+    watch(spec, asked, &what, |p| !p.nodes.contains(&node.into())).await
 }
 
 /// Restarts all nodes, one after the other. None before all can start, and those that are down first: while one is missed, another must
@@ -259,7 +264,7 @@ async fn caught_up(spec: &ClusterSpec, node: u16) -> Result<()> {
 }
 
 /// Shows progress until `done`.
-async fn watch(
+pub(super) async fn watch(
     spec: &ClusterSpec,
     asked: u16,
     what: &str,
@@ -326,7 +331,7 @@ async fn settle(
 }
 
 /// How far the cluster is. The question changes nothing, so it is asked again if its node dies before it answers.
-async fn progress_of(spec: &ClusterSpec, asked: u16) -> Result<Progress> {
+pub(super) async fn progress_of(spec: &ClusterSpec, asked: u16) -> Result<Progress> {
     let until = Instant::now() + HAND_OVER;
     loop {
         match with(spec, asked, async |a| a.progress().await).await {
@@ -346,11 +351,13 @@ pub(super) async fn with<T>(
 ) -> Result<T> {
     let until = Instant::now() + HAND_OVER;
     loop {
-        let node = match process::running(spec, asked) {
-            Some(_) => asked,
-            None => any_running(spec)?,
+        let (node, local) = match process::running(spec, asked) {
+            _ if spec.is_remote(asked) => (asked, spec.first_node()),
+            Some(_) => (asked, asked),
+            None => any_running(spec).map(|node| (node, node))?,
         };
-        let config = spec.node_config(node);
+        // The request uses the certificate of a node of this machine.
+        let config = spec.node_config(local);
         let administration = Administration {
             config: &config,
             node: node.into(),

@@ -1,7 +1,8 @@
-//! Clusters of node processes on this machine.
+//! The node processes of a cluster on this machine.
 //!
 //! Holds no state of its own: a cluster is its description on disk, its pid files, and what its own SQL says.
 
+mod addresses;
 mod args;
 mod background;
 mod commands;
@@ -10,12 +11,15 @@ mod cores;
 pub mod daemon;
 pub mod dashboard;
 mod environment;
+mod foreground;
 mod home;
 mod lock;
+mod machines;
 mod members;
 mod ports;
 mod process;
 mod rollback;
+mod security;
 mod settings;
 mod status;
 pub mod system;

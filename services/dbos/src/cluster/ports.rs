@@ -16,7 +16,7 @@ const PORT_STEP: u16 = 10;
 const PORT_SETTINGS: [&str; 3] = ["nodes", "moved_nodes", "metrics_port"];
 
 /// True if nothing listens on the address.
-fn is_free(address: SocketAddr) -> bool {
+pub fn is_free(address: SocketAddr) -> bool {
     TcpListener::bind(address).is_ok()
 }
 

@@ -103,6 +103,15 @@ impl ClusterSpec {
 
     fn check_node_agrees(&self, node: u16, config: &NodeConfig) -> Result<()> {
         self.check_fixed_settings(node, config)?;
+        let has_tls = !config.tls_dir.as_os_str().is_empty();
+        if has_tls != self.secure {
+            let flag = self.name_flag();
+            return Err(self
+                .disagreement(node, "secure (tls_dir)", self.secure, has_tls)
+                .hint(format!(
+                    "run `dbos down{flag}` and `dbos up{flag} --secure`"
+                )));
+        }
         let (described, configured) = (self.sql_address(node), config.own()?.sql);
         if described == configured {
             return Ok(());

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::home::ClusterSpec;
-use super::{background, dashboard, process};
+use super::{background, dashboard, machines, process, security};
 use crate::db;
 use crate::escape;
 use crate::exit::Result;
@@ -18,26 +18,30 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
         disagreement.print();
     }
     let tables = tables(spec).await;
+    if tables.is_some() {
+        machines::refresh(spec).await;
+    }
     if json {
         println!("{}", as_json(spec, &tables));
         return Ok(());
     }
     println!(
-        "cluster {}: {} nodes, {} partitions, {} replicas, durability {}, data {}",
+        "cluster {}: {}, {} partitions, {} replicas, durability {}, data {}",
         spec.name,
-        spec.ids().len(),
+        node_count(spec),
         spec.partitions,
         spec.replicas,
         spec.durability(),
         escape::path(&spec.data)
     );
+    print_security(spec);
     println!("{}", processes(spec).table());
     if let Some(pid) = worker(spec) {
         let state = pid.map_or("stopped".into(), |pid| format!("pid {pid}"));
         let log = spec.worker_log_path();
         println!(
             "worker {}: {state}, log {}",
-            background::ID,
+            background::id(spec),
             escape::path(&log)
         );
         for node in spec.ids().into_iter().skip(1) {
@@ -58,6 +62,27 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
     Ok(())
 }
 
+/// The number of nodes, for a heading.
+pub fn node_count(spec: &ClusterSpec) -> String {
+    match spec.machine {
+        Some(_) => format!("{} machines", spec.others().len() + 1),
+        None => format!("{} nodes", spec.ids().len()),
+    }
+}
+
+pub fn print_security(spec: &ClusterSpec) {
+    if spec.secure {
+        let end = certificates_expire(spec);
+        let state = end.map_or("are damaged".into(), |end| format!("expire at {end}"));
+        println!("TLS and logins are required; this machine's certificates {state}");
+    }
+}
+
+fn certificates_expire(spec: &ClusterSpec) -> Option<String> {
+    let end = security::expiry(spec).filter(|_| spec.secure)?;
+    Some(humantime::format_rfc3339_seconds(end).to_string())
+}
+
 /// The pid of the background worker. The outer `None` means that the cluster never had one.
 fn worker(spec: &ClusterSpec) -> Option<Option<u32>> {
     let pid = background::first(spec).pid();
@@ -66,7 +91,14 @@ fn worker(spec: &ClusterSpec) -> Option<Option<u32>> {
 
 /// The kernel's own tables, if a node answers.
 async fn tables(spec: &ClusterSpec) -> Option<Vec<(&'static str, Rows)>> {
-    let client = db::connect(&spec.urls()).await.ok()?;
+    let urls = spec.urls();
+    let client = db::log_in(&urls).await.inspect_err(|error| {
+        // A node that is down needs no explanation, but one that refuses does.
+        if error.sqlstate().is_some() {
+            db::not_connected(&urls, error).print();
+        }
+    });
+    let client = client.ok()?;
     let mut tables = Vec::new();
     for (name, sql) in [
         ("nodes", NODES),
@@ -89,9 +121,15 @@ fn processes(spec: &ClusterSpec) -> Rows {
         };
         let log = spec.log_path(node).display().to_string();
         let durability = format!("{:?}", spec.node_durability(node)).to_lowercase();
-        [node.to_string(), process, durability, spec.url(node), log]
-            .map(Some)
-            .to_vec()
+        [
+            node.to_string(),
+            process,
+            durability,
+            spec.short_url(node),
+            log,
+        ]
+        .map(Some)
+        .to_vec()
     };
     Rows::new(&columns, spec.ids().into_iter().map(row).collect())
 }
@@ -113,6 +151,9 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
         "replicas": spec.replicas,
         "partitions": spec.partitions,
         "durability": spec.durability(),
+        "secure": spec.secure,
+        "certificates_expire": certificates_expire(spec),
+        "machine": spec.machine,
         "worker": worker(spec).map(|pid| background::as_json(spec, pid)),
         "workers": background::list_json(spec),
         "dashboard": dashboard::url(spec),

@@ -10,7 +10,7 @@ use super::args::{DownArgs, UpArgs};
 use super::home::{ClusterSpec, check_name};
 use super::lock::Lock;
 use super::up::Started;
-use super::{background, commands, dashboard, process, up};
+use super::{background, commands, dashboard, foreground, process, up};
 use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::install::{self, Outcome};
@@ -19,11 +19,18 @@ use crate::output::spinner;
 use crate::service;
 
 pub async fn up(args: UpArgs, with_dashboard: bool) -> Result<()> {
+    match args.foreground {
+        true => foreground::run(&args.name, start(&args, with_dashboard)).await,
+        false => start(&args, with_dashboard).await,
+    }
+}
+
+async fn start(args: &UpArgs, with_dashboard: bool) -> Result<()> {
     check_name(&args.name)?;
     let _lock = Lock::take(&args.name).await?;
     let mut interrupts = Interrupts::listen()?;
-    ClusterSpec::remove_unfinished(&args.name, up::data_directory(&args)?)?;
-    let nodes = up::up_locked(&args).await?;
+    ClusterSpec::remove_unfinished(&args.name, up::data_directory(args)?)?;
+    let nodes = up::up_locked(args).await?;
     let flag = nodes.spec.name_flag();
     let (services, workers) = tokio::select! {
         started = start_services(&nodes.spec) => started.map_err(Failure::behind_changes)?,
@@ -56,6 +63,7 @@ pub async fn start_services(
     let progress = spinner("installing the services");
     let client = service::client(&spec.target()).await?;
     let services = install::migrate_services(&client).await?;
+    // `client` is the administrator. What `spec.secure` requires must hold before a worker starts.
     progress.set_message("starting the workers");
     let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;
     progress.finish_and_clear();
@@ -115,7 +123,10 @@ fn print_text(
     if let Some(url) = dashboard {
         println!("\nOpen the dashboard:\n  {url}");
     }
-    println!("\nConnect:\n  dbos sql{flag}\n  psql {}", url(spec));
+    println!(
+        "\nConnect:\n  dbos sql{flag}\n  {}",
+        commands::psql(&url(spec))
+    );
     println!("\nTry a job, a file and a message:");
     for example in examples(spec) {
         println!("  {example}");

@@ -9,9 +9,9 @@ use super::args::{self, UpArgs};
 use super::home::{ClusterSpec, FORMAT, check_name, home};
 use super::lock::{Lock, PORTS};
 use super::ports::{self, check_ports, free_base_port};
-use super::{background, cores, process};
+use super::{background, cores, machines, process, security};
 use crate::db;
-use crate::exit::{Failure, INTERRUPTED, Result};
+use crate::exit::{Failure, INTERRUPTED, Result, tell};
 use crate::interrupts::Interrupts;
 use crate::output::spinner;
 
@@ -19,6 +19,8 @@ use crate::output::spinner;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// and as much more for each node that starts: the first time it fills 96 MiB of log files, all nodes on one disk.
 const FILL_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a machine's `up` waits for the other machines before it reports their absence.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What `up` did.
 pub struct Started {
@@ -53,7 +55,7 @@ pub async fn up_locked(args: &UpArgs) -> Result<Started> {
         check_ports(&spec, &missing)?;
     }
     let result = tokio::select! {
-        result = start_all(&spec, &missing) => result,
+        result = start_all(&spec, &missing, created) => result,
         () = interrupts.recv() => Err(Failure::interrupted()),
     };
     if let Err(mut failure) = result {
@@ -79,12 +81,16 @@ fn existing(mut spec: ClusterSpec, args: &UpArgs) -> Result<ClusterSpec> {
     stopping.retain(|node| process::daemon(&spec, *node).is_stopping());
     process::stop(&spec, stopping.into_iter())?;
     refuse_differences(&spec, args)?;
+    if args.secure && !(spec.secure && spec.check_agreement().is_ok()) {
+        spec = security::enable(&spec)?;
+    }
     if let Some(port) = args.port
         && (port != spec.port || spec.check_agreement().is_err())
     {
         spec = move_ports(&spec, port)?;
     }
     spec.check_agreement()?;
+    security::renew_if_due(&spec)?;
     args.cores.map_or(Ok(()), |n| cores::set(&spec, n))?;
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
@@ -95,6 +101,10 @@ fn existing(mut spec: ClusterSpec, args: &UpArgs) -> Result<ClusterSpec> {
 }
 
 fn move_ports(spec: &ClusterSpec, port: u16) -> Result<ClusterSpec> {
+    if spec.machine.is_some() {
+        let message = "a node of a cluster on several machines cannot move to other ports";
+        return Err(Failure::new(message).hint("remove the node, and join again"));
+    }
     let runs = |node: &u16| process::running(spec, *node).is_some();
     if spec.ids().iter().any(runs) {
         if port == spec.port {
@@ -133,6 +143,13 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
     for node in spec.ids() {
         match spec.check_data(node) {
             Ok(()) => whole.push(node),
+            Err(failure) if spec.machine.is_some() => {
+                return Err(failure.hint(format!(
+                    "if its disk is not mounted, mount it. If the data is lost, run `dbos cluster \
+                     destroy{}` here, join again on another port, and remove node {node}",
+                    spec.name_flag()
+                )));
+            }
             Err(failure) => lost.push((node, failure)),
         }
     }
@@ -166,11 +183,37 @@ fn majority_lost(spec: &ClusterSpec, folders: &str) -> Failure {
     ))
 }
 
-async fn start_all(spec: &ClusterSpec, nodes: &[u16]) -> Result<()> {
+async fn start_all(spec: &ClusterSpec, nodes: &[u16], created: bool) -> Result<()> {
     for node in nodes {
         process::start(spec, *node)?;
     }
-    wait_ready(spec, nodes).await
+    if created || spec.machine.is_none() {
+        return wait_ready(spec, nodes).await;
+    }
+    // The first machine that returns after an outage has no quorum, and must stay up for the next.
+    wait_listening(spec, spec.first_node()).await?;
+    match tokio::time::timeout(QUORUM_TIMEOUT, wait_ready(spec, nodes)).await {
+        Ok(ready) => ready?,
+        Err(_) => tell("the node is running, and waits for a majority of the cluster's machines"),
+    }
+    machines::refresh(spec).await;
+    Ok(())
+}
+
+/// Waits until the node accepts connections; fails at once if it ends.
+pub async fn wait_listening(spec: &ClusterSpec, node: u16) -> Result<()> {
+    let (daemon, address) = (process::daemon(spec, node), spec.sql_address(node));
+    let deadline = Instant::now() + READY_TIMEOUT + FILL_TIMEOUT;
+    while tokio::net::TcpStream::connect(address).await.is_err() {
+        if daemon.pid().is_none() {
+            return Err(daemon.failure("ended while starting"));
+        }
+        if Instant::now() > deadline {
+            return Err(daemon.failure("does not accept connections"));
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(())
 }
 
 /// Waits until every partition has a leader, as SQL tells; fails at once if one of `nodes` ends.
@@ -224,7 +267,11 @@ async fn wait_led(spec: &ClusterSpec, nodes: &[u16], wanted: usize) -> Result<()
             Ok(leaders) => {
                 last = format!("{leaders} of {} partitions have a leader", spec.partitions)
             }
-            Err(failure) => last = failure.message,
+            Err(NotReady::Refused(failure)) => {
+                progress.finish_and_clear();
+                return Err(failure);
+            }
+            Err(NotReady::Yet(failure)) => last = failure.message,
         }
         progress.set_message(format!("starting {} nodes: {last}", nodes.len()));
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -239,13 +286,27 @@ async fn wait_led(spec: &ClusterSpec, nodes: &[u16], wanted: usize) -> Result<()
     )))
 }
 
+enum NotReady {
+    Yet(Failure),
+    /// Waiting does not help, because a certificate is wrong.
+    Refused(Failure),
+}
+
 /// The least number of partitions with a leader that one of `nodes` knows: each of them answers.
-async fn least_leaders(spec: &ClusterSpec, nodes: &[u16]) -> Result<usize> {
+async fn least_leaders(spec: &ClusterSpec, nodes: &[u16]) -> Result<usize, NotReady> {
     let mut least = usize::MAX;
     for node in nodes {
-        let client = db::connect(&[spec.url(*node)]).await?;
+        let urls = [spec.command_url(*node)];
+        let client = db::log_in(&urls).await.map_err(|error| {
+            let failure = db::not_connected(&urls, &error);
+            match error.is_refused_login() || error.sqlstate() == Some("08001") {
+                true => NotReady::Refused(failure),
+                false => NotReady::Yet(failure),
+            }
+        })?;
         let led = "SELECT partition_id FROM dbos.partitions WHERE leader IS NOT NULL";
-        least = least.min(db::rows(&client, led).await?.rows.len());
+        let rows = db::rows(&client, led).await.map_err(NotReady::Yet)?.rows;
+        least = least.min(rows.len());
     }
     Ok(least)
 }
@@ -264,8 +325,10 @@ pub fn data_directory(args: &UpArgs) -> Result<PathBuf> {
 
 fn new_spec(args: &UpArgs) -> Result<ClusterSpec> {
     let nodes = args.nodes.unwrap_or(3);
-    let replicas = args.replicas.unwrap_or(if nodes < 3 { 1 } else { 3 });
-    if ![1, 3, 5].contains(&replicas) || replicas > nodes.into() {
+    // The further replicas of a cluster on several machines arrive with those machines.
+    let room = if args.machine.is_some() { 5 } else { nodes };
+    let replicas = args.replicas.unwrap_or(if room < 3 { 1 } else { 3 });
+    if ![1, 3, 5].contains(&replicas) || replicas > room.into() {
         return Err(Failure::usage(format!(
             "--replicas {replicas} with {nodes} nodes: use 1, 3 or 5, and no more than the number of nodes"
         )));
@@ -284,6 +347,8 @@ fn new_spec(args: &UpArgs) -> Result<ClusterSpec> {
         durability: args.durability.map_or(Durability::Fsync, durability),
         data,
         demo: args.demo,
+        secure: args.secure,
+        machine: args.machine.clone(),
         port: match args.port {
             Some(port) => port,
             None => free_base_port(nodes)?,
@@ -299,7 +364,7 @@ fn durability(argument: args::Durability) -> Durability {
 }
 
 /// What is removed with a cluster must have come with it: its folder must be new or empty.
-fn refuse_foreign(data: &Path) -> Result<()> {
+pub fn refuse_foreign(data: &Path) -> Result<()> {
     let occupied = std::fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some());
     if occupied {
         return Err(Failure::new(format!("{} is not empty", data.display()))
@@ -319,6 +384,12 @@ fn refuse_differences(spec: &ClusterSpec, args: &UpArgs) -> Result<()> {
             ));
         }
     };
+    let host = |machine: &machines::Machine| machine.host.clone();
+    check(
+        "listen",
+        args.machine.as_ref().map(host),
+        spec.machine.as_ref().map_or("unset".into(), host),
+    );
     check(
         "nodes",
         args.nodes.map(|v| v.to_string()),

@@ -1,10 +1,13 @@
 //! `dbos fs mount` and `unmount`.
 
+use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Write};
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use dbfs_mount::Mount;
+use dbos_client::{Login, without_password};
 use serde_json::json;
 
 use super::args::MountArgs;
@@ -64,11 +67,17 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: &str) -> Result<
 /// Runs the same command without `--background` in a session of its own, until it is ready.
 fn start_in_background() -> Result<()> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(
-        std::env::args_os()
-            .skip(1)
-            .filter(|arg| arg != "--background"),
-    );
+    let mut is_target = false;
+    for arg in std::env::args_os().skip(1) {
+        let text = arg.to_string_lossy();
+        let url = text.strip_prefix("--target=");
+        if let Some(url) = url.or(is_target.then_some(&*text)) {
+            pass_target(&mut command, url)?;
+        } else if arg != "--background" && arg != "--target" {
+            command.arg(&arg);
+        }
+        is_target = arg == "--target";
+    }
     command
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -93,6 +102,16 @@ fn start_in_background() -> Result<()> {
         .strip_prefix("dbos: ")
         .unwrap_or("the mount process ended");
     Err(Failure::with_code(code.unwrap_or(1), message))
+}
+
+/// The password goes into the environment, because every user can read a process's arguments.
+fn pass_target(command: &mut Command, url: &str) -> Result<()> {
+    command.arg(format!("--target={}", without_password(url)));
+    let login = Login::parse(url).map_err(Failure::usage)?;
+    if let Some(password) = login.config.get_password() {
+        command.env("PGPASSWORD", OsStr::from_bytes(password));
+    }
+    Ok(())
 }
 
 pub fn unmount(directory: &Path) -> Result<()> {

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use indicatif::ProgressBar;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, NoTls};
 
 use super::batch::Batch;
 use super::print::Format;
@@ -163,7 +163,7 @@ impl Session {
                     tell("canceling");
                     cancelled = true;
                     // If the request fails, the query's own result still tells the outcome.
-                    let _ = self.client.cancel_token().cancel_query(NoTls).await;
+                    let _ = dbos_client::cancel(&self.client.cancel_token()).await;
                     tokio::select! {
                         ended = query => ended,
                         _ = run.ctrl_c.recv() => return Err(Failure::interrupted()),

@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use dbos_client::{Error, Login};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use tokio_postgres::Client;
 use tokio_postgres::config::Host;
-use tokio_postgres::{Client, Config, NoTls};
 
 use crate::db::describe;
 use crate::exit::{Failure, Result};
@@ -28,7 +29,7 @@ pub enum QueryError {
 
 pub struct Connection {
     /// The node to try first is at the front.
-    nodes: Vec<Config>,
+    nodes: Vec<Login>,
     open: Option<Open>,
 }
 
@@ -45,7 +46,7 @@ impl Drop for Open {
 
 impl Connection {
     pub fn new(urls: &[String]) -> Result<Self> {
-        let parse = |url: &String| url.parse().map_err(|e| Failure::usage(describe(&e)));
+        let parse = |url: &String| Login::parse(url).map_err(Failure::usage);
         Ok(Self {
             nodes: urls.iter().map(parse).collect::<Result<_>>()?,
             open: None,
@@ -55,7 +56,7 @@ impl Connection {
     /// Adds the cluster's other nodes as fallbacks. It adds none if the cluster does not list the
     /// connected address, because the addresses then belong to another network.
     pub fn learn(&mut self, addresses: &[SocketAddr]) {
-        let is_known = |nodes: &[Config], new| nodes.iter().any(|node| address(node) == Some(new));
+        let is_known = |nodes: &[Login], new| nodes.iter().any(|node| address(node) == Some(new));
         let Some(model) = self.nodes.first().cloned() else {
             return;
         };
@@ -64,7 +65,7 @@ impl Connection {
         }
         for &new in addresses {
             if !is_known(&self.nodes, new) {
-                self.nodes.push(at_address(&model, new));
+                self.nodes.push(model.at(&new.ip().to_string(), new.port()));
             }
         }
     }
@@ -99,17 +100,15 @@ impl Connection {
 
     async fn connect(&mut self) -> Result<Open> {
         let attempts = self.nodes.iter().cloned().enumerate();
-        let attempts = attempts.map(|(index, config)| async move {
-            match timeout(SILENCE_MAX, open(config)).await {
-                Ok(opened) => opened.map(|open| (index, open)).map_err(|e| describe(&e)),
-                Err(_) => Err(silence()),
+        let attempts = attempts.map(|(index, login)| async move {
+            match timeout(SILENCE_MAX, open(login)).await {
+                Ok(opened) => opened.map(|open| (index, open)),
+                Err(_) => Err(Error::environment(silence())),
             }
         });
-        let connected = dbos_client::first_success(attempts.collect()).await;
-        let (index, open) = connected.map_err(|cause| {
-            let cause = cause.unwrap_or_default();
-            Failure::new(format!("cannot connect to any node: {cause}"))
-        })?;
+        let connected = dbos_client::first_login(attempts.collect()).await;
+        let (index, open) = connected
+            .map_err(|cause| Failure::new(format!("cannot connect to any node: {cause}")))?;
         self.nodes.rotate_left(index);
         Ok(open)
     }
@@ -119,16 +118,18 @@ fn silence() -> String {
     format!("no answer within {SILENCE_MAX:?}")
 }
 
-async fn open(mut config: Config) -> Result<Open, tokio_postgres::Error> {
-    let config = config.application_name(APPLICATION_NAME);
-    let (client, driver) = config.connect(NoTls).await?;
+async fn open(mut login: Login) -> Result<Open, Error> {
+    login.config.application_name(APPLICATION_NAME);
+    let (client, driver) = login.connect().await?;
     let driver = tokio::spawn(driver);
     let open = Open { client, driver };
-    open.client.batch_execute(SETTINGS).await?;
+    let set = open.client.batch_execute(SETTINGS).await;
+    set.map_err(|error| Error::environment(describe(&error)))?;
     Ok(open)
 }
 
-fn address(config: &Config) -> Option<SocketAddr> {
+fn address(login: &Login) -> Option<SocketAddr> {
+    let config = &login.config;
     let ([Host::Tcp(host)], [port]) = (config.get_hosts(), config.get_ports()) else {
         return None;
     };
@@ -138,20 +139,4 @@ fn address(config: &Config) -> Option<SocketAddr> {
         host
     };
     Some(SocketAddr::new(host.parse().ok()?, *port))
-}
-
-/// The user and the database of `model`, at another address.
-fn at_address(model: &Config, address: SocketAddr) -> Config {
-    let mut config = Config::new();
-    config.host(address.ip().to_string()).port(address.port());
-    if let Some(user) = model.get_user() {
-        config.user(user);
-    }
-    if let Some(password) = model.get_password() {
-        config.password(password);
-    }
-    if let Some(database) = model.get_dbname() {
-        config.dbname(database);
-    }
-    config
 }

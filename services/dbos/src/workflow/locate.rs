@@ -1,10 +1,10 @@
 //! Finds the database and the schema that hold an application's workflows.
 
 use tokio_postgres::Client;
-use workflows::Workflows;
+use workflows::{Caller, Workflows};
 
 use super::args::WorkflowArgs;
-use super::failure;
+use super::{failure, owner};
 use crate::args::TargetArgs;
 use crate::db;
 use crate::exit::{Failure, Result};
@@ -51,6 +51,8 @@ pub async fn open(args: &WorkflowArgs) -> Result<Workflows> {
         true => client,
         false => connect(&target, Some(&location.database)).await?,
     };
+    let names = (location.database.as_str(), location.schema.as_str());
+    let client = owner::connection(client, &target, names, Caller::Person).await?;
     let opened = Workflows::open(client, &location.schema).await;
     opened.map_err(failure)
 }

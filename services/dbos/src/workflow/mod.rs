@@ -2,6 +2,7 @@
 
 pub mod args;
 mod locate;
+mod owner;
 mod print;
 pub mod recovery;
 

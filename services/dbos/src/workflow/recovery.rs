@@ -9,9 +9,9 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use scheduler::jobs::Jobs;
-use workflows::{Error, Workflows, database_name, instance_name};
+use workflows::{Caller, Error, Workflows, database_name, instance_name};
 
-use super::failure;
+use super::{failure, owner};
 use crate::args::TargetArgs;
 use crate::exit::{Failure, Result, tell};
 use crate::{db, service};
@@ -82,7 +82,9 @@ async fn search(jobs: &Jobs, target: &TargetArgs, name: &str, replicas: &Replica
     let connect = || db::connect_to_database(target, Some(&database));
     let schemas = workflows::schemas(&connect().await?).await;
     for schema in schemas.map_err(failure)? {
-        match Workflows::open(connect().await?, &schema).await {
+        let names = (database.as_str(), schema.as_str());
+        let client = owner::connection(connect().await?, target, names, Caller::Unattended).await?;
+        match Workflows::open(client, &schema).await {
             // The application is still running its first migrations.
             Err(Error::OldSchema { .. }) => {}
             opened => recover_retired(jobs, &opened.map_err(failure)?, replicas).await?,

@@ -15,6 +15,7 @@ mod members;
 mod messages;
 mod output;
 mod package;
+mod secure;
 mod services;
 mod sql_scripts;
 mod top;

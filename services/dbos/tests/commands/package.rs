@@ -9,13 +9,14 @@ use testkit::Home;
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 
 /// Files that every installation has below its prefix.
-const COMMON_FILES: [&str; 9] = [
+const COMMON_FILES: [&str; 10] = [
     "bin/dbos",
     "bin/dbosctl",
     "share/bash-completion/completions/dbosctl",
     "share/fish/vendor_completions.d/dbosctl.fish",
     "share/bash-completion/completions/dbos",
     "share/fish/vendor_completions.d/dbos.fish",
+    "lib/systemd/system/dbos.service",
     "share/doc/dbos/LICENSE",
     "share/doc/dbos/README.md",
     "share/doc/dbos/docs/operations.md",

@@ -1,0 +1,240 @@
+//! Opens a connection as libpq does: with TLS, and with a password or a certificate.
+//!
+//! Left out: `~/.pgpass`, the default files in `~/.postgresql`, revocation lists, encrypted keys
+//! and `sslrootcert=system`.
+
+mod failure;
+mod text;
+mod tls;
+
+use std::path::PathBuf;
+
+use tokio_postgres::config::{Host, SslMode};
+use tokio_postgres::tls::MakeTlsConnect;
+use tokio_postgres::{CancelToken, Client, Config, Connection, Socket};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::error::{Error, LOGIN_REFUSED, Result};
+use crate::stagger::first_success;
+use failure::{TLS_FAILED, refused};
+pub use text::{url_encode, without_password};
+use tls::{Mode, Tls};
+
+/// The environment variables from which a [`Login`] takes credentials.
+pub const CREDENTIAL_VARIABLES: [&str; 3] = ["PGPASSWORD", "PGSSLCERT", "PGSSLKEY"];
+
+const TLS_PARAMETERS: [&str; 4] = ["sslmode", "sslrootcert", "sslcert", "sslkey"];
+
+/// The half of a connection that must be polled while its client is in use.
+pub type Driver = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+
+/// A server's address, and how to log in there. `Debug` leaves out the password.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Login {
+    /// All parameters but those of TLS.
+    pub config: Config,
+    tls: Tls,
+}
+
+impl Login {
+    /// Parses a URL or a list of `key=value` pairs. `PGPASSWORD`, `PGSSLMODE`, `PGSSLROOTCERT`,
+    /// `PGSSLCERT` and `PGSSLKEY` supply the parameters that it lacks. An error never quotes the
+    /// text.
+    pub fn parse(text: &str) -> Result<Self> {
+        Self::parse_with(text, |name| std::env::var(name).ok())
+    }
+
+    /// As [`Login::parse`], with `variable` in place of the environment.
+    pub fn parse_with(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
+        let (rest, given) = text::take_parameters(text, &TLS_PARAMETERS);
+        let mut config: Config = rest.parse().map_err(|error| failure::of_attempt(&error))?;
+        let has_sign = |host: &Host| matches!(host, Host::Tcp(name) if name.contains('@'));
+        if config.get_hosts().iter().any(has_sign) {
+            return Err(Error::environment("write an @ in a password as %40"));
+        }
+        let value = |key: &str| {
+            let in_text = given.iter().rev().find(|(name, _)| name == key);
+            let found = in_text.map(|(_, value)| value.clone());
+            let found = found.or_else(|| variable(&format!("PG{}", key.to_uppercase())));
+            found.filter(|value| !value.is_empty())
+        };
+        if let Some(password) = value("password").filter(|_| config.get_password().is_none()) {
+            config.password(password);
+        }
+        let [roots, certificate, key] =
+            ["sslrootcert", "sslcert", "sslkey"].map(|key| value(key).map(PathBuf::from));
+        let mode = match value("sslmode") {
+            Some(mode) => Mode::parse(&mode).map_err(Error::environment)?,
+            None if roots.is_some() || certificate.is_some() => Mode::Prefer,
+            None if config.get_password().is_some() => Mode::Prefer,
+            // This spares the clients of a cluster without logins a round trip.
+            None => Mode::Allow,
+        };
+        if mode >= Mode::VerifyCa && roots.is_none() {
+            return Err(Error::environment(
+                "sslmode verify-ca and verify-full need sslrootcert, a file of trusted authorities",
+            ));
+        }
+        let tls = Tls {
+            mode,
+            roots,
+            certificate,
+            key,
+        };
+        Ok(Self { config, tls })
+    }
+
+    /// True if it has a password or a certificate.
+    pub fn has_credentials(&self) -> bool {
+        self.config.get_password().is_some() || self.tls.certificate.is_some()
+    }
+
+    pub(crate) fn requires_tls(&self) -> bool {
+        self.tls.mode >= Mode::Require
+    }
+
+    /// The same login at another node of a cluster.
+    pub fn at(&self, host: &str, port: u16) -> Self {
+        let (old, mut config) = (&self.config, Config::new());
+        config.host(host).port(port);
+        config.channel_binding(old.get_channel_binding());
+        if let Some(user) = old.get_user() {
+            config.user(user);
+        }
+        if let Some(database) = old.get_dbname() {
+            config.dbname(database);
+        }
+        if let Some(password) = old.get_password() {
+            config.password(password);
+        }
+        if let Some(name) = old.get_application_name() {
+            config.application_name(name);
+        }
+        if let Some(timeout) = old.get_connect_timeout() {
+            config.connect_timeout(*timeout);
+        }
+        let tls = self.tls.clone();
+        Self { config, tls }
+    }
+
+    /// Connects and logs in.
+    ///
+    /// # Errors
+    /// The class is `Request` if another attempt would fail too: the login was refused (28000 or
+    /// 28P01), or TLS could not be set up as demanded (08001).
+    pub async fn connect(&self) -> Result<(Client, Driver)> {
+        let hosts = self.config.get_hosts();
+        let is_unix = !hosts.is_empty() && hosts.iter().all(|host| matches!(host, Host::Unix(_)));
+        let (first, second) = match self.tls.mode {
+            _ if is_unix => (SslMode::Disable, None),
+            Mode::Disable => (SslMode::Disable, None),
+            Mode::Allow => (SslMode::Disable, Some(SslMode::Require)),
+            Mode::Prefer => (SslMode::Prefer, Some(SslMode::Disable)),
+            _ => (SslMode::Require, None),
+        };
+        // In boxes, because the state of a handshake would make every caller's future large.
+        let error = match Box::pin(self.attempt(first)).await {
+            Ok(connected) => return Ok(connected),
+            Err(error) => error,
+        };
+        let Some(second) = second.filter(|_| self.may_change_encryption(&error)) else {
+            return Err(error);
+        };
+        match Box::pin(self.attempt(second)).await {
+            // The first error is the informative one if the server rejects the second choice.
+            Err(later) if later.sqlstate().is_none_or(|code| code == TLS_FAILED) => Err(error),
+            Err(later) if second == SslMode::Disable && later.sqlstate() == Some(LOGIN_REFUSED) => {
+                Err(error)
+            }
+            result => result,
+        }
+    }
+
+    /// True if `error` may be due only to the choice for or against TLS.
+    fn may_change_encryption(&self, error: &Error) -> bool {
+        match (self.tls.mode, error.sqlstate()) {
+            (Mode::Allow, Some(LOGIN_REFUSED)) => true,
+            (_, Some(LOGIN_REFUSED)) => error.message().contains("pg_hba.conf"),
+            // A server that fails the check of its certificate gets no password in plain text.
+            (_, Some(TLS_FAILED)) => self.tls.roots.is_none(),
+            _ => false,
+        }
+    }
+
+    async fn attempt(&self, mode: SslMode) -> Result<(Client, Driver)> {
+        let connector = match mode {
+            SslMode::Disable => Tls::default().connector(),
+            _ => self.tls.connector(),
+        };
+        let mut config = self.config.clone();
+        let connected = config.ssl_mode(mode).connect(connector.map_err(refused)?);
+        connected.await.map_err(|error| failure::of_attempt(&error))
+    }
+}
+
+/// Asks the server to cancel a connection's statement, over TLS if the connection uses it. The
+/// request carries no credentials, and the server's certificate is not checked.
+pub async fn cancel(token: &CancelToken) -> Result<()> {
+    let connector = Tls::default().connector().map_err(Error::environment)?;
+    let sent = token.cancel_query(connector).await;
+    sent.map_err(|error| failure::of_attempt(&error))
+}
+
+/// As [`first_success`], but a refused login ends the search: the other nodes would refuse it too.
+pub async fn first_login<T, F>(attempts: Vec<F>) -> Result<T>
+where
+    F: Future<Output = Result<T>>,
+{
+    async fn decisive<T>(attempt: impl Future<Output = Result<T>>) -> Result<Result<T>> {
+        match attempt.await {
+            Err(error) if !error.is_refused_login() => Err(error),
+            result => Ok(result),
+        }
+    }
+    let attempts: Vec<_> = attempts.into_iter().map(decisive).collect();
+    let found = first_success(attempts).await;
+    found.map_err(|last| last.unwrap_or_else(|| Error::environment("no server to connect to")))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_comes_before_the_environment() {
+        let variable = |name: &str| match name {
+            "PGSSLMODE" => Some("require".to_owned()),
+            other => Some(other.to_owned()),
+        };
+        for text in [
+            "postgres://a:own@h/d?sslmode=verify-full&sslcert=%2Fa%20b&application_name=x",
+            "host=h password=own sslmode = verify-full sslcert='/a b' application_name=x",
+        ] {
+            let Login { config, tls } = Login::parse_with(text, variable).unwrap();
+            assert_eq!(config.get_password(), Some(&b"own"[..]));
+            assert_eq!(config.get_application_name(), Some("x"));
+            assert_eq!(tls.mode, Mode::VerifyFull);
+            assert_eq!(tls.certificate, Some("/a b".into()));
+            assert_eq!(tls.roots, Some("PGSSLROOTCERT".into()));
+        }
+        let login = Login::parse_with("postgres://h", variable).unwrap();
+        assert_eq!(login.config.get_password(), Some(&b"PGPASSWORD"[..]));
+        assert!(login.at("i", 1).requires_tls());
+    }
+
+    #[test]
+    fn a_mistake_is_named_without_the_password() {
+        for (text, cause) in [
+            ("postgres://a:s3cret@h?sslmode=strict", "verify-full"),
+            ("postgres://a:s3cret@h?sslmode=verify-ca", "sslrootcert"),
+            ("postgres://a:s3cret@h?sslcrl=x", "sslcrl"),
+            ("postgres://a:x@s3cret@h", "%40"),
+        ] {
+            let error = Login::parse_with(text, |_| None).unwrap_err().to_string();
+            assert!(
+                error.contains(cause) && !error.contains("s3cret"),
+                "{error}"
+            );
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! `cluster join`: makes this machine a node of a running cluster.
+//!
+//! The description is written before the cluster learns of the node. Repeating the command
+//! therefore finishes an interrupted join, even after the token has expired.
+
+use std::io::{BufRead, IsTerminal, Read};
+use std::net::SocketAddr;
+
+use kernel_db::node::NodeAddress;
+use serde_json::json;
+use tokio_postgres::Client;
+
+use super::address::Machine;
+use super::args::JoinArgs;
+use super::token::Token;
+use super::{invitation, members};
+use crate::cluster::args::UpArgs;
+use crate::cluster::home::{ClusterSpec, FORMAT, check_name};
+use crate::cluster::lock::{Lock, PORTS};
+use crate::cluster::security::{self, ADMINISTRATOR, Authority, Credentials, write_private};
+use crate::cluster::{ports, up};
+use crate::db;
+use crate::exit::{Failure, Result, tell};
+
+const TOKEN_BYTES_MAX: u64 = 4_096;
+/// For taking a node id while other machines take theirs.
+const ATTEMPTS_MAX: usize = 20;
+
+pub async fn join(args: JoinArgs) -> Result<()> {
+    let name = &args.name.name;
+    check_name(name)?;
+    let token = read_token(args.token.as_deref())?;
+    let _lock = Lock::take(name).await?;
+    let up = UpArgs {
+        name: name.clone(),
+        data: args.data.clone(),
+        ..UpArgs::default()
+    };
+    ClusterSpec::remove_unfinished(name, up::data_directory(&up)?)?;
+    let spec = match ClusterSpec::load(name)? {
+        Some(spec) => check_same_cluster(spec, &token)?,
+        None => prepare(&args, &up, &token).await?,
+    };
+    members::add_own_node(&spec).await?;
+    let (node, nodes) = (spec.first_node(), spec.others().len() + 1);
+    let address = spec.host_and_port(node);
+    if args.json {
+        let url = spec.url(node);
+        let report =
+            json!({"name": name, "node": node, "address": address, "url": url, "nodes": nodes});
+        println!("{report}");
+        return Ok(());
+    }
+    println!("this machine is node {node} at {address}; the cluster has {nodes} nodes");
+    let flag = spec.name_flag();
+    println!("`dbos up{flag}` installs the services and starts this machine's worker");
+    Ok(())
+}
+
+fn read_token(given: Option<&str>) -> Result<Token> {
+    if let Some(text) = given.filter(|text| *text != "-") {
+        return Token::decode(text);
+    }
+    if std::io::stdin().is_terminal() {
+        tell("paste the join token:");
+    }
+    let mut line = Vec::new();
+    let mut input = std::io::stdin().lock().take(TOKEN_BYTES_MAX);
+    input.read_until(b'\n', &mut line)?;
+    if line.is_empty() {
+        return Err(Failure::usage(
+            "no join token: pass it on standard input, in DBOS_JOIN_TOKEN, or with --token",
+        ));
+    }
+    Token::decode(&String::from_utf8_lossy(&line))
+}
+
+fn check_same_cluster(spec: ClusterSpec, token: &Token) -> Result<ClusterSpec> {
+    if spec.machine.is_some() && security::authority(&spec)?.certificate() == token.authority() {
+        return Ok(spec);
+    }
+    let message = format!("this machine has another cluster named {:?}", spec.name);
+    Err(Failure::new(message).hint("choose another name on this machine with --name"))
+}
+
+/// Fetches the invitation, takes a node id, and writes this machine's files.
+async fn prepare(args: &JoinArgs, up: &UpArgs, token: &Token) -> Result<ClusterSpec> {
+    let data = up::data_directory(up)?;
+    up::refuse_foreign(&data)?;
+    let listen = args.listen.as_ref();
+    let machine = listen.map(|address| address.machine()).transpose()?;
+    let scratch = tempfile::tempdir()?;
+    let admin = Credentials {
+        role: ADMINISTRATOR.into(),
+        roots: scratch.path().join("ca.crt"),
+        identity: scratch.path().join("admin.pem"),
+    };
+    let addresses = args.address.resolve()?;
+    let invitation = invitation::fetch(token, &addresses, &admin.roots).await?;
+    let authority = Authority::from_pem(&invitation.authority)
+        .ok_or_else(|| Failure::new("the invitation holds no valid authority"))?;
+    let pem = authority.issue_user(ADMINISTRATOR, std::time::Duration::from_secs(3_600))?;
+    write_private(&admin.identity, &pem)?;
+    let url = |address: &SocketAddr| admin.url(&address.to_string());
+    let client = db::connect(&addresses.iter().map(url).collect::<Vec<_>>()).await?;
+    let others = members::list(&client).await?;
+    let first = others.first();
+    let first = first.ok_or_else(|| Failure::new("the cluster lists no nodes"))?;
+    let machine = machine.map_or_else(|| Machine::facing(first.peer), Ok)?;
+
+    let _lock = Lock::take(PORTS).await?;
+    let port = listen.and_then(|address| address.port);
+    let mut spec = ClusterSpec {
+        format: FORMAT,
+        name: up.name.clone(),
+        cluster_id: invitation.cluster_id,
+        nodes: 0,
+        added: Vec::new(),
+        removed: Vec::new(),
+        partitions: invitation.partitions,
+        replicas: invitation.replicas,
+        durability: invitation.durability,
+        data,
+        port: port.map_or_else(|| ports::free_base_port(1), Ok)?,
+        demo: false,
+        secure: true,
+        machine: Some(machine.clone()),
+    };
+    check_address(&spec, &others)?;
+    spec.added.push(take_id(&client, &others, &machine).await?);
+    spec.check_new(spec.first_node())?;
+    let saved = (spec.mark_data())
+        .and_then(|()| security::adopt(&spec, &authority))
+        .and_then(|()| spec.save_others(&others))
+        .and_then(|()| spec.save());
+    saved.inspect_err(|_| drop(spec.remove()))?;
+    Ok(spec)
+}
+
+/// Fails if the node could not listen, or the other nodes could certainly not reach it.
+fn check_address(spec: &ClusterSpec, others: &[NodeAddress]) -> Result<()> {
+    let own = spec.node_address(1);
+    for other in others {
+        if other.peer.ip().is_loopback() != own.peer.ip().is_loopback() {
+            return Err(Failure::usage(format!(
+                "node {} listens on {} and this one would on {}, but only one of these is loopback",
+                other.id,
+                other.peer.ip(),
+                own.peer.ip()
+            ))
+            .hint("pass --listen with an address that the other machines can reach"));
+        }
+        let is_taken = |address: &SocketAddr| [other.sql, other.peer].contains(address);
+        if let Some(address) = [own.sql, own.peer].into_iter().find(is_taken) {
+            let id = other.id;
+            let message = format!("node {id} of the cluster has the address {address}");
+            return Err(Failure::new(message).hint(format!(
+                "pass --listen with another port. If node {id} has lost its data, remove it after \
+                 this join"
+            )));
+        }
+    }
+    let mut addresses = spec.node_addresses(1).into_iter();
+    match addresses.find(|address| !ports::is_free(*address)) {
+        Some(address) => Err(Failure::new(format!("{address} is in use"))
+            .hint("pass --listen ADDRESS:PORT with another port")),
+        None => Ok(()),
+    }
+}
+
+async fn take_id(client: &Client, others: &[NodeAddress], machine: &Machine) -> Result<u16> {
+    let highest = others.iter().map(|node| node.id).max().unwrap_or(0);
+    let highest = i32::try_from(highest).map_err(Failure::new)?;
+    let is_conflict = |error: &tokio_postgres::Error| {
+        let code = error.code().map(|code| code.code());
+        matches!(code, Some("23505" | "40001" | "40P01"))
+    };
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        let sql = include_str!("sql/take_id.sql");
+        let row = client.query_one(sql, &[&highest, &machine.host]).await;
+        match row.and_then(|row| row.try_get::<_, i32>(0)) {
+            Ok(id) => return u16::try_from(id).map_err(Failure::new),
+            Err(error) if is_conflict(&error) && attempts < ATTEMPTS_MAX => {}
+            Err(error) => return Err(db::failure(&error)),
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! The certificates of a secure cluster.
+//!
+//! | File in the cluster's directory | Content |
+//! |---|---|
+//! | `tls/authority.pem` | the authority's certificate and key |
+//! | `tls/next-authority.pem` | its successor, during `cert rotate --authority` |
+//! | `tls/ca.crt`, `node-N/tls/ca.crt` | the certificates of both |
+//! | `tls/admin.pem` | the certificate and key of the role `dbos` |
+//! | `tls/owners/ROLE.pem` | a short-lived login as the owner of workflow tables |
+//! | `node-N/tls/node.pem` | the node's certificate and key |
+//!
+//! A certificate shares a file with its key, so one rename replaces both.
+
+mod authority;
+mod commands;
+mod enable;
+mod files;
+
+pub use authority::Authority;
+pub use commands::{CertCommand, run};
+pub use enable::enable;
+pub use files::{
+    ADMINISTRATOR, Credentials, adopt, authority, create, equip_node, expiry, renew_if_due,
+    write_private,
+};
