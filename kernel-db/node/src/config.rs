@@ -32,6 +32,11 @@ impl NodeConfig {
     /// The largest value of `cores`.
     pub const CORES_MAX: u32 = 128;
 
+    /// Whether the node encrypts and authenticates its connections, which `tls_dir` turns on.
+    pub fn is_secure(&self) -> bool {
+        !self.tls_dir.as_os_str().is_empty()
+    }
+
     /// The topology of a new cluster with these nodes, partitions and replicas.
     pub(crate) fn first_topology(&self) -> Topology {
         Topology::new(self.nodes.clone(), self.partitions, self.replicas)
@@ -73,8 +78,7 @@ settings! {
     /// Id of this node. It must appear in `nodes`.
     node_id: u64 = 1;
     /// The nodes that the cluster was created with, the same list on each of them. A node that
-    /// joins later lists the current nodes. Addresses must be loopback, because there is no
-    /// authentication.
+    /// joins later lists the current nodes. Addresses must be loopback unless `tls_dir` is set.
     nodes: Vec<NodeAddress> = vec![NodeAddress {
         id: 1,
         sql: SocketAddr::from(([127, 0, 0, 1], 5440)),
@@ -90,6 +94,11 @@ settings! {
     /// an absolute path, or `@` and a name in Linux's abstract namespace, which needs no file.
     /// Empty: TCP only.
     socket_directory: String = "@dbos".into();
+    /// Directory with the trusted authorities `ca.crt` and this node's certificate and key
+    /// `node.pem`, resolved like `data_dir`. If it is set, clients need TLS and must log in, nodes
+    /// use mutual TLS, and `socket_directory` and `database_fallback` are off. Empty: no
+    /// encryption and no authentication.
+    tls_dir: PathBuf = PathBuf::new();
     /// Port on 127.0.0.1 that serves Prometheus metrics (`GET /metrics`). 0: disabled.
     metrics_port: u16 = 0;
     /// Directory for this node's Raft log and tables. Only one node may use it at a time. A
@@ -247,6 +256,9 @@ impl NodeConfig {
             config.data_dir = Self::resolve_path("data_dir", base, &config.data_dir)?;
             if !config.log_file.as_os_str().is_empty() {
                 config.log_file = Self::resolve_path("log_file", base, &config.log_file)?;
+            }
+            if config.is_secure() {
+                config.tls_dir = Self::resolve_path("tls_dir", base, &config.tls_dir)?;
             }
             Ok(config)
         };
