@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
+use super::certificates::Certificates;
 pub use super::gateway::{
     Progress as RollbackProgress, Restored as RestoredTable, Stages as RollbackStage,
 };
-use super::{NodeAddress, NodeConfig};
+use super::{NodeAddress, NodeConfig, peer_tls};
 use crate::protocol::{
     AddNode, Admin, Answer, Call, FrameReader, Hello, PROTOCOL, admin, answer, call, encode_frame,
     frame, from_failure,
@@ -105,8 +105,9 @@ impl Administration<'_> {
                 format!("node {} at {}: {e}", self.node, self.address),
             )
         };
-        let mut stream = TcpStream::connect(self.address).await.map_err(failed)?;
-        let (read, mut write) = stream.split();
+        let certificates = Certificates::open(self.config)?;
+        let tcp = TcpStream::connect(self.address).await.map_err(failed)?;
+        let mut socket = peer_tls::connect(certificates.as_deref(), tcp).await?;
         let hello = Hello {
             disk: 0,
             event_loop: 0,
@@ -120,12 +121,11 @@ impl Administration<'_> {
             seen: 0,
             body: Some(call::Body::Admin(Admin { work: Some(work) })),
         };
-        for body in [frame::Body::Hello(hello), frame::Body::Call(call)] {
-            write.write_all(&encode_frame(body)).await.map_err(failed)?;
-        }
+        let frames = [frame::Body::Hello(hello), frame::Body::Call(call)].map(encode_frame);
+        socket.send(&frames.concat()).await.map_err(failed)?;
         // It has been sent.
         let lost = |e: Error| Error::unknown(format!("node {}: {}", self.node, e.message()));
-        match FrameReader::new(read).next().await.map_err(lost)? {
+        match FrameReader::new(socket).next().await.map_err(lost)? {
             Some(frame::Body::Answer(Answer { body, .. })) => match body {
                 Some(answer::Body::Reply(bytes)) => Ok(bytes),
                 Some(answer::Body::Failure(failure)) => Err(from_failure(failure)),
@@ -141,5 +141,31 @@ impl Administration<'_> {
                 self.node
             ))),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The released interface lets callers spawn a request on any thread.
+    #[tokio::test]
+    async fn a_request_is_send_and_names_missing_certificates() {
+        fn sendable<T: Send>(request: T) -> T {
+            request
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let config = NodeConfig {
+            tls_dir: dir.path().into(),
+            ..NodeConfig::default()
+        };
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let asked = Administration {
+            config: &config,
+            node: 1,
+            address: listener.local_addr().unwrap(),
+        };
+        let error = sendable(asked.progress()).await.unwrap_err();
+        assert!(error.message().contains("ca.crt cannot be read"), "{error}");
     }
 }

@@ -37,7 +37,7 @@ pub async fn keep_looking(core: Rc<Core>, time: Duration) {
     let activity = core.activity();
     loop {
         activity.began.notified().await;
-        // Several nodes share one machine, as long as they listen on loopback only: one that looks would keep the others waiting.
+        // Several nodes may share one machine, and one that polls would delay the others.
         let alone = core.placement().topology().nodes.len() == 1;
         let permit = alone
             .then(|| core.loops().pollers.try_acquire().ok())

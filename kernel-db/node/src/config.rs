@@ -115,7 +115,7 @@ settings! {
     partitions: u32 = 4;
     /// Event loops of this node, up to 128. Each is a thread that runs its own share of the
     /// partitions, so there are never more loops than partitions. 0: the machine's processor cores,
-    /// divided by the number of nodes. The value may change between starts.
+    /// divided by the number of nodes on it. The value may change between starts.
     cores: u32 = 0;
     /// Replicas of each partition: 1, 3 or 5, and at most the number of nodes. A partition is
     /// available while a majority of its replicas is running.
@@ -414,6 +414,17 @@ mod tests {
     fn a_state_is_flushed_before_its_log_is_full() {
         let config = NodeConfig::from_toml("log_bytes_max = 16777216").unwrap();
         assert!(config.flush_at_bytes() < config.log_bytes_max);
+    }
+
+    #[test]
+    fn only_a_secure_node_may_leave_loopback() {
+        let nodes = "nodes = [{ id = 1, sql = '192.0.2.1:1', peer = '[2001:db8::1]:2' }]";
+        let error = NodeConfig::from_toml(nodes).unwrap_err();
+        assert!(error.get_hint().unwrap().contains("tls_dir"));
+        let secure = format!("tls_dir = 'tls'\n{nodes}");
+        assert!(NodeConfig::from_toml(&secure).unwrap().is_secure());
+        let error = NodeConfig::from_toml(&secure.replace("2001:db8::1", "::")).unwrap_err();
+        assert!(error.message().contains("not the address of one machine"));
     }
 
     #[test]

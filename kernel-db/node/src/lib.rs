@@ -5,6 +5,7 @@
 //! * `core` steps the replicas of one loop; `threads` are the log writer and apply.
 //! * `group_commit` says when the log is synced.
 //! * `peers` and `server` are the two ends of the connections between nodes.
+//! * `certificates` loads the files of `tls_dir`; `peer_tls` secures the connections between nodes.
 //! * [`protocol`] holds the messages between nodes.
 //! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
 //! * `upkeep` does what is due by the clock.
@@ -19,6 +20,7 @@
 pub mod admin;
 mod arrivals;
 mod busy_poll;
+mod certificates;
 mod clock;
 mod config;
 mod core;
@@ -33,6 +35,7 @@ mod loops;
 mod metrics;
 mod monitor;
 mod open;
+mod peer_tls;
 mod peers;
 mod placement;
 pub mod protocol;

@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::NodeConfig;
+use super::certificates::Certificates;
 use super::event_loop::EventLoop;
 use super::monitor::History;
 use kernel_replication::partition::{Input, Unsent};
@@ -43,6 +44,8 @@ pub struct Loops {
     /// Held while a loop writes the file `TOPOLOGY`.
     pub topology_file: Mutex<()>,
     pub history: Arc<History>,
+    /// Only a secure node has them.
+    pub certificates: Option<Arc<Certificates>>,
 }
 
 struct Mailbox {
@@ -55,7 +58,11 @@ struct Mailbox {
 
 impl Loops {
     /// For a node in a cluster of `nodes` nodes. Also returns the receiver of each loop's jobs.
-    pub fn new(config: &NodeConfig, nodes: usize) -> (Arc<Self>, Vec<UnboundedReceiver<Job>>) {
+    pub fn new(
+        config: &NodeConfig,
+        nodes: usize,
+        certificates: Option<Arc<Certificates>>,
+    ) -> (Arc<Self>, Vec<UnboundedReceiver<Job>>) {
         let machine = std::thread::available_parallelism().map_or(1, usize::from);
         let count = loop_count(config, nodes, machine);
         let mailbox = |_| {
@@ -79,6 +86,7 @@ impl Loops {
             recovering: AtomicUsize::new(count),
             topology_file: Mutex::default(),
             history: Arc::new(History::new(config.node_id)),
+            certificates,
         };
         (Arc::new(loops), receivers)
     }
@@ -158,8 +166,12 @@ impl Loops {
     }
 }
 
-/// All nodes of a cluster listen on loopback, so by default they share the machine's cores.
+/// By default the nodes of one machine share its cores. A cluster on loopback has only one machine.
 fn loop_count(config: &NodeConfig, nodes: usize, machine: usize) -> usize {
+    let nodes = match config.own().map(|own| own.peer.ip()) {
+        Ok(ip) if !ip.is_loopback() => config.nodes.iter().filter(|n| n.peer.ip() == ip).count(),
+        _ => nodes,
+    };
     let wanted = match config.cores {
         0 => (machine / nodes.max(1)).min(NodeConfig::CORES_MAX as usize),
         cores => cores as usize,
@@ -200,6 +212,13 @@ mod tests {
         assert_eq!(count(0, 1024, 1, 512), NodeConfig::CORES_MAX as usize);
         assert_eq!(count(3, 4, 3, 2), 3);
         assert_eq!(count(3, 1, 1, 8), 1);
+    }
+
+    #[test]
+    fn a_node_with_an_address_of_its_own_has_all_cores() {
+        let mut config = NodeConfig::default();
+        config.nodes[0].peer = ([192, 0, 2, 1], 5540).into();
+        assert_eq!(loop_count(&config, 3, 4), 4);
     }
 
     #[test]

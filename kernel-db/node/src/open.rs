@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
+use super::certificates::Certificates;
 use super::core::{Core, Opener, Siblings};
 use super::datadir::DataDir;
 use super::loops::{Job, Loops};
@@ -61,6 +62,7 @@ pub fn open(
     dir: &DataDir,
     open_log: impl FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 ) -> Result<(Arc<Storage>, Vec<PlannedLoop>)> {
+    let certificates = Certificates::open(config)?;
     let cluster = config.cluster_number();
     let number =
         u32::try_from(config.node_id).map_err(|_| Error::new("F0000", "node_id is too large"))?;
@@ -79,7 +81,7 @@ pub fn open(
             dir.stopped_cleanly();
         }
     }
-    let (loops, jobs) = Loops::new(config, placement.nodes().len());
+    let (loops, jobs) = Loops::new(config, placement.nodes().len(), certificates);
     let (senders, reports): (_, Vec<_>) = jobs.iter().map(|_| unbounded_channel()).unzip();
     let threads = Threads::start_all(&log, config.commit_round(), senders)?;
     let storage = Arc::new(Storage {

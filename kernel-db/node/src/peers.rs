@@ -19,20 +19,21 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use prost::Message as _;
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
+use super::certificates::Certificates;
 use super::clock::NodeClock;
 use super::core::fatal;
 use super::disks::LOST;
 use super::loops::Loops;
-use super::{NodeAddress, NodeConfig};
+use super::{NodeAddress, NodeConfig, peer_tls};
 use crate::protocol::{
     Answer, Call, Cancel, FrameReader, GroupMessage, Hello, PROTOCOL, Ping, REFUSAL_ID, answer,
     call, encode_frame, frame, from_failure, raft_batches, write_frames,
 };
 use kernel_base::error::{Error, Result};
+use kernel_pg_server::{ReadHalf, Socket, WriteHalf};
 use kernel_replication::partition::Unsent;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -113,6 +114,7 @@ pub struct Peers {
     bytes_max: u64,
     leaders: Leaders,
     clock: Rc<NodeClock>,
+    certificates: Option<Arc<Certificates>>,
     /// Memory of results that wait for this node's clients.
     pub unsent: Arc<Unsent>,
 }
@@ -136,6 +138,7 @@ impl Peers {
             bytes_max: config.peer_queue_bytes_max,
             leaders: Leaders::default(),
             clock: NodeClock::new(Arc::clone(&loops.seen)),
+            certificates: loops.certificates.clone(),
             unsent: Arc::clone(&loops.unsent),
         };
         peers.know(nodes);
@@ -187,7 +190,8 @@ impl Peers {
                 disk: self.disk,
                 event_loop: self.event_loop,
             };
-            let start = || tokio::task::spawn_local(Rc::clone(link).keep(hello));
+            let certificates = self.certificates.clone();
+            let start = || tokio::task::spawn_local(Rc::clone(link).keep(hello, certificates));
             self.tasks
                 .borrow_mut()
                 .entry(link.node)
@@ -370,7 +374,7 @@ impl Link {
         true
     }
 
-    async fn keep(self: Rc<Self>, hello: Hello) {
+    async fn keep(self: Rc<Self>, hello: Hello, certificates: Option<Arc<Certificates>>) {
         let mut backoff = BACKOFF.0;
         loop {
             if let Ok(Ok(stream)) =
@@ -380,7 +384,10 @@ impl Link {
                 let _ = stream.set_nodelay(true);
                 tracing::info!(node = self.node, "connected");
                 let started = tokio::time::Instant::now();
-                let error = self.serve(stream, hello.clone()).await;
+                let error = match peer_tls::connect(certificates.as_deref(), stream).await {
+                    Ok(socket) => self.serve(socket, hello.clone()).await,
+                    Err(error) => error,
+                };
                 self.disconnected();
                 if error.sqlstate() == LOST {
                     fatal(&error);
@@ -399,8 +406,8 @@ impl Link {
         }
     }
 
-    async fn serve(&self, stream: TcpStream, hello: Hello) -> Error {
-        let (read, write) = stream.into_split();
+    async fn serve(&self, mut socket: Socket, hello: Hello) -> Error {
+        let (read, write) = socket.split();
         self.enqueue(encode_frame(frame::Body::Hello(hello)));
         self.heard.set(tokio::time::Instant::now());
         self.ping();
@@ -442,7 +449,7 @@ impl Link {
         }
     }
 
-    async fn read(&self, read: OwnedReadHalf) -> Result<()> {
+    async fn read(&self, read: ReadHalf<'_>) -> Result<()> {
         let mut frames = FrameReader::new(read);
         while let Some(body) = frames.next().await? {
             self.heard.set(tokio::time::Instant::now());
@@ -452,7 +459,7 @@ impl Link {
                 ..
             }) = body
             {
-                // It refuses this node: its version, or its cluster.
+                // It refuses this node: its version, its cluster or its certificate.
                 return Err(from_failure(failure));
             }
             // The first answer tells that somebody is there: a stopped process accepts connections too.
@@ -478,7 +485,7 @@ impl Link {
         Ok(())
     }
 
-    async fn write(&self, mut write: OwnedWriteHalf) -> Result<()> {
+    async fn write(&self, mut write: WriteHalf<'_>) -> Result<()> {
         loop {
             let frames = std::mem::take(&mut *self.queue.borrow_mut());
             if frames.is_empty() {

@@ -64,7 +64,10 @@ where
     let own = config.own()?.clone();
     // Ports first: a second start of the same node says so before it touches anything.
     let clients = pg::Listener::from(bind(own.sql, "sql").await?);
-    let clients = clients.with_unix_socket(&config.socket_directory)?;
+    let clients = match config.is_secure() {
+        true => clients,
+        false => clients.with_unix_socket(&config.socket_directory)?,
+    };
     let peers = bind(own.peer, "peer").await?;
     let metrics = bind_metrics(config.metrics_port).await?;
     let dir = DataDir::open(&config)?;
@@ -72,6 +75,7 @@ where
     let (storage, planned) = open(&config, &dir, log)?;
     let loops = Arc::clone(&storage.loops);
     let (limits, stop) = (limits(&config, &loops.unsent), CancellationToken::new());
+    let clients = secure(clients, &config, &loops);
     let owners = loops.partition_owners();
     let servers = pg::Server::for_loops(clients, loops.count(), owners, &limits, &stop);
     let mut parts = planned.into_iter().zip(servers);
@@ -104,6 +108,18 @@ where
     drop(threads);
     tracing::info!("stopped");
     Ok(())
+}
+
+/// On a secure node, requires logins of the clients and starts to watch the certificates.
+fn secure(clients: pg::Listener, config: &NodeConfig, loops: &Loops) -> pg::Listener {
+    let Some(certificates) = loops.certificates.clone() else {
+        return clients;
+    };
+    tokio::task::spawn_local(Arc::clone(&certificates).watch());
+    clients.with_security(pg::Security {
+        acceptor: Box::new(move || certificates.acceptor()),
+        secret: config.cluster_number(),
+    })
 }
 
 /// All loops finish each step before any begins the next, because they serve each other's clients.

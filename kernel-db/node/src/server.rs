@@ -13,7 +13,6 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -22,11 +21,13 @@ use super::arrivals::Arrivals;
 use super::clock::NodeClock;
 use super::core::Core;
 use super::disks::Disks;
+use super::peer_tls;
 use crate::protocol::{
-    Answer, Call, FetchPiece, FrameReader, Hello, PROTOCOL, REFUSAL_ID, RaftBatch, answer, call,
-    encode_frame, frame, to_failure, write_frames,
+    Answer, Call, FetchPiece, FrameReader, Hello, PROTOCOL, RaftBatch, answer, call, encode_frame,
+    frame, to_failure, write_frames,
 };
 use kernel_base::error::{Error, Result};
+use kernel_pg_server::{Guest, Lobby, ReadHalf, Socket, WriteHalf};
 use kernel_replication::partition::Input;
 use kernel_storage::transfer::read_piece;
 
@@ -62,15 +63,21 @@ impl PeerServer {
     pub async fn run(self: Rc<Self>, listener: TcpListener, disks: Disks) {
         let disks = Rc::new(disks);
         let mut connections = JoinSet::new();
+        let lobby = Lobby::new();
         loop {
             while connections.try_join_next().is_some() {}
+            lobby.wait_for_room().await;
             match listener.accept().await {
                 Ok((stream, _)) => {
                     // Without it small frames wait for the peer's acknowledgement.
                     let _ = stream.set_nodelay(true);
                     let (server, disks) = (Rc::clone(&self), Rc::clone(&disks));
+                    let is_secure = self.core.loops().certificates.is_some();
+                    let guest = is_secure.then(|| lobby.enter());
                     connections.spawn_local(async move {
-                        if let Err(error) = server.greet(stream, &disks).await {
+                        if let Some(socket) = server.authenticate(stream, guest).await
+                            && let Err(error) = server.greet(socket, &disks).await
+                        {
                             tracing::info!("peer connection closed: {error}");
                         }
                     });
@@ -84,9 +91,19 @@ impl PeerServer {
         }
     }
 
+    /// On a secure node, returns the connection only if it comes from a node.
+    async fn authenticate(&self, stream: TcpStream, guest: Option<Guest>) -> Option<Socket> {
+        let Some(certificates) = &self.core.loops().certificates else {
+            return Some(Socket::Tcp(stream));
+        };
+        let accepted = peer_tls::accept(certificates, stream, guest?).await;
+        // Strangers must not fill the log. A refused node logs the cause itself.
+        (accepted.inspect_err(|error| tracing::debug!("peer connection refused: {error}"))).ok()
+    }
+
     /// Checks the handshake, and serves the connection on the loop that matches the caller's. With
     /// the same `cores` on both nodes, Raft messages then arrive at the loop of their group.
-    async fn greet(&self, mut stream: TcpStream, disks: &Disks) -> Result<()> {
+    async fn greet(&self, mut stream: Socket, disks: &Disks) -> Result<()> {
         let mut frames = FrameReader::new(&mut stream);
         let Some(frame::Body::Hello(hello)) = frames.next().await? else {
             return Err(Error::retry(
@@ -98,12 +115,7 @@ impl PeerServer {
         let from = match self.check(&hello, disks) {
             Ok(from) => from,
             Err(error) => {
-                let refusal = frame::Body::Answer(Answer {
-                    id: REFUSAL_ID,
-                    seen: 0,
-                    body: Some(answer::Body::Failure(to_failure(&error))),
-                });
-                write_frames(&mut stream, &[encode_frame(refusal)]).await?;
+                write_frames(&mut stream, &[peer_tls::refusal(&error)]).await?;
                 return Err(error);
             }
         };
@@ -117,15 +129,15 @@ impl PeerServer {
         let served = loops.ask(index, move |event_loop| {
             let server = Rc::clone(&event_loop.server);
             async move {
-                let stream = TcpStream::from_std(stream).map_err(not_moved)?;
+                let stream = stream.register().map_err(not_moved)?;
                 server.serve(from, stream, buffered).await
             }
         });
         served.await.unwrap_or(Ok(()))
     }
 
-    async fn serve(&self, from: u64, stream: TcpStream, buffered: BytesMut) -> Result<()> {
-        let (read, write) = stream.into_split();
+    async fn serve(&self, from: u64, mut stream: Socket, buffered: BytesMut) -> Result<()> {
+        let (read, write) = stream.split();
         let frames = FrameReader::resume(read, buffered);
         let answers = Rc::new(Answers::new(self.core.clock()));
         tokio::select! {
@@ -162,7 +174,7 @@ impl PeerServer {
     async fn read(
         &self,
         from: u64,
-        mut frames: FrameReader<tokio::net::tcp::OwnedReadHalf>,
+        mut frames: FrameReader<ReadHalf<'_>>,
         answers: &Rc<Answers>,
     ) -> Result<()> {
         while let Some(body) = frames.next().await? {
@@ -335,7 +347,7 @@ impl Answers {
         self.wake.notify_one();
     }
 
-    async fn write(&self, mut write: OwnedWriteHalf) -> Result<()> {
+    async fn write(&self, mut write: WriteHalf<'_>) -> Result<()> {
         loop {
             let frames = std::mem::take(&mut *self.queue.borrow_mut());
             if frames.is_empty() {

@@ -11,7 +11,7 @@
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -217,12 +217,32 @@ impl ConnInfo {
     }
 }
 
+/// How a client proves its user's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Method {
+    Certificate,
+    Scram,
+}
+
+/// A client that asks to connect.
+#[derive(Clone, Debug)]
+pub struct Login {
+    pub user: String,
+    pub database: String,
+    /// As [`ConnInfo::peer`].
+    pub client: String,
+    /// `None` without TLS.
+    pub method: Option<Method>,
+    /// The startup message's values of `role` and `session_authorization`.
+    pub identity: BTreeMap<String, String>,
+}
+
 /// What the backend knows about a new connection.
 #[derive(Clone, Debug, Default)]
 pub struct Admission {
     /// The settings in it are defaults, which the startup message overrides.
     pub context: Context,
-    pub warning: Option<Notice>,
+    pub warnings: Vec<Notice>,
 }
 
 /// Isolation of a transaction block, as PostgreSQL's levels promise at least. READ UNCOMMITTED is READ COMMITTED.
@@ -301,12 +321,26 @@ pub trait Backend {
     }
 
     /// Finds the database of a new connection. An error refuses the connection.
-    fn admit(&self, user: &str, _database: &str) -> LocalBoxFuture<'static, Result<Admission>> {
+    fn admit(&self, login: &Login) -> LocalBoxFuture<'static, Result<Admission>> {
         Box::pin(std::future::ready(Ok(Admission {
-            context: Context::of_user(user),
-            warning: None,
+            context: Context::of_user(&login.user),
+            warnings: Vec::new(),
         })))
     }
+
+    /// The current SCRAM verifier of a user, or the reason why no password is valid for it.
+    fn password(
+        &self,
+        _user: &str,
+    ) -> LocalBoxFuture<'static, Result<Result<String, &'static str>>> {
+        Box::pin(std::future::ready(Err(Error::unsupported("passwords"))))
+    }
+
+    /// Reports a successful login on a secure node.
+    fn logged_in(&self, _login: &Login, _pid: i32) {}
+
+    /// Reports a refused login on a secure node.
+    fn login_refused(&self, _login: &Login, _cause: &str) {}
 
     /// Plans one statement. `param_oids` may be shorter than the statement's parameters; 0 means "find out".
     /// Usually ready at once; the connection reads on only when it is.

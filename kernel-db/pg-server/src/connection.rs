@@ -225,7 +225,7 @@ async fn write(mut socket: WriteHalf<'_>, info: Rc<ConnInfo>, queue: Rc<Queue>) 
                 return;
             }
         }
-        if socket.write_all(&out).await.is_err() {
+        if socket.write_all(&out).await.is_err() || socket.flush().await.is_err() {
             return;
         }
         if !matches!(ended, Ok(false)) {

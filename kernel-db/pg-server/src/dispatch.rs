@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
+use subtle::ConstantTimeEq;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::socket::StdSocket;
@@ -100,7 +101,7 @@ impl Dispatcher {
     pub fn loop_of(&self, pid: i32, secret: &[u8]) -> Option<usize> {
         let state = self.state();
         let (key, event_loop) = state.keys.get(&pid)?;
-        (key[..] == *secret).then_some(*event_loop)
+        bool::from(key.ct_eq(secret)).then_some(*event_loop)
     }
 }
 

@@ -5,7 +5,9 @@
 //! into one transaction (`implicit`), hands it to the [`Backend`] and reads on; `queue` sends replies in order as transactions commit.
 //! A plain prepared call takes a shorter path (`direct`).
 //!
-//! Left out: encryption and passwords (listeners are on loopback), FunctionCall.
+//! On a secure node, `login` first requires [`tls`] and a proof of the user's name.
+//!
+//! Left out: GSSAPI, TLS without a preceding SSLRequest, FunctionCall.
 
 mod activity;
 pub mod backend;
@@ -20,9 +22,12 @@ mod direct;
 mod dispatch;
 mod format;
 mod frame;
+#[cfg(test)]
+mod fuzz;
 mod identity;
 mod implicit;
 mod listen;
+mod login;
 mod outcome;
 mod portals;
 mod queue;
@@ -37,17 +42,19 @@ mod simple;
 mod socket;
 pub mod split;
 mod startup;
+pub mod tls;
 mod utility;
 mod words;
 
 pub use activity::Activity;
 pub use backend::{
     Access, Admission, Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed,
-    Isolation, Lane, Notice, Outcome, Running, Statement,
+    Isolation, Lane, Login, Method, Notice, Outcome, Running, Statement,
 };
 pub use budget::Budget;
 pub use direct::{DirectCalls, DirectReply};
+pub use login::{Guest, Lobby, Security};
 pub use outcome::read as read_outcomes;
 pub use server::{Limits, Server, serve};
 pub use settings::SERVER_VERSION;
-pub use socket::{Listener, Socket};
+pub use socket::{Listener, ReadHalf, Socket, StdSocket, WriteHalf};

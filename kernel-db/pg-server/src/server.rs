@@ -15,23 +15,25 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::backend::{Backend, ConnInfo};
+use super::backend::{Backend, ConnInfo, Login};
 use super::budget::{Budget, Share};
 use super::connection;
 use super::dispatch::{Arrival, Dispatcher, Seat, Transfer};
+use super::login::{Gate, Guest, Lobby};
 use super::queue::Queue;
 use super::reader::Reader;
 use super::reply;
 use super::running::Running;
 use super::settings::{Changed, Settings};
-use super::socket::{Listener, OFFER, Socket};
-use super::startup::{self, Hello, Opened};
+use super::socket::{Listener, OFFER, Socket, StdSocket};
+use super::startup::{self, Encryption, Hello, Opened};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::unsent::Unsent;
 
 /// Connections that may be in their startup, or waiting to be told 53300, beyond the bound.
 const STARTUP_EXTRA: usize = 64;
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Bounds of the client side.
 #[derive(Clone, Debug)]
@@ -48,7 +50,7 @@ pub struct Limits {
     pub unsent: Arc<Unsent>,
     /// Unanswered Syncs of one connection; past it nothing more is read from it.
     pub pending: usize,
-    /// Time to send the startup message.
+    /// Time to send the startup message and, on a secure node, to log in.
     pub startup: Duration,
     /// Time that connections get to receive what is running when the node stops.
     pub drain: Duration,
@@ -89,6 +91,8 @@ struct Shared {
     stop: CancellationToken,
     /// The Unix socket, as TCP clients are told of it.
     offer: Option<String>,
+    /// Only the accepting loop of a secure node has one.
+    gate: Option<Gate>,
 }
 
 /// [`Server::serve`] for a backend with one event loop and one partition.
@@ -129,7 +133,9 @@ impl Server {
     /// Serves clients until `stop` is cancelled, then waits for their connections to end, at most
     /// `limits.drain`.
     pub async fn serve(mut self, backend: Rc<dyn Backend>) {
+        let security = self.listener.as_mut().and_then(|own| own.security.take());
         let shared = Rc::new(Shared {
+            gate: security.map(|security| Gate::new(security, Rc::clone(&backend))),
             backend,
             event_loop: self.event_loop,
             dispatcher: self.dispatcher,
@@ -138,17 +144,26 @@ impl Server {
             stop: self.stop.child_token(),
             offer: self.offer,
         });
+        let lobby = shared.gate.as_ref().map(|gate| &gate.lobby);
+        // Connections that have not logged in never take the seats of those that have.
+        let sockets_max =
+            shared.limits.connections + STARTUP_EXTRA + lobby.map_or(0, |_| Lobby::GUESTS_MAX);
         let mut clients = JoinSet::new();
         loop {
             tokio::select! {
-                (socket, peer) = accept(self.listener.as_ref()) => {
-                    let sockets_max = shared.limits.connections + STARTUP_EXTRA;
+                (socket, peer) = accept(self.listener.as_ref(), lobby) => {
                     if let Some(seat) = shared.dispatcher.seat(sockets_max) {
-                        clients.spawn_local(client(shared.clone(), socket, peer, seat));
+                        let guest = lobby.map(Lobby::enter);
+                        clients.spawn_local(client(shared.clone(), socket, peer, seat, guest));
                     }
                 }
                 Some(transfer) = self.transfers.recv() => match transfer {
-                    Transfer::Cancel(pid, _socket, _seat) => shared.backend.cancel(pid),
+                    Transfer::Cancel(pid, socket, seat) => {
+                        shared.backend.cancel(pid);
+                        if let Some(Ok(socket)) = socket.map(StdSocket::register) {
+                            clients.spawn_local(close(socket, seat));
+                        }
+                    }
                     Transfer::Client(socket, arrival) => match socket.register() {
                         Ok(socket) => drop(clients.spawn_local(session(shared.clone(), socket, arrival))),
                         Err(error) => tracing::warn!(%error, "cannot take over a client connection"),
@@ -172,10 +187,13 @@ impl Server {
 }
 
 /// Without a listener it never returns.
-async fn accept(listener: Option<&Listener>) -> (Socket, String) {
+async fn accept(listener: Option<&Listener>, lobby: Option<&Rc<Lobby>>) -> (Socket, String) {
     let Some(listener) = listener else {
         return std::future::pending().await;
     };
+    if let Some(lobby) = lobby {
+        lobby.wait_for_room().await;
+    }
     loop {
         match listener.accept().await {
             Ok(accepted) => return accepted,
@@ -188,35 +206,72 @@ async fn accept(listener: Option<&Listener>) -> (Socket, String) {
     }
 }
 
-/// Reads the startup message, and passes the connection or its cancel request to the right loop.
-async fn client(shared: Rc<Shared>, mut socket: Socket, peer: String, mut seat: Seat) {
+/// Reads the startup message. On a secure node it also runs the login. `None` if the client was
+/// refused or has gone.
+async fn open(
+    shared: &Shared,
+    mut socket: Socket,
+    input: &mut BytesMut,
+    peer: &str,
+) -> Option<(Socket, Opened)> {
+    let (socket, opened) = match &shared.gate {
+        Some(gate) => Box::pin(gate.open(socket, input, peer)).await?,
+        None => {
+            let opened = startup::open(&mut socket, input, Encryption::Unavailable).await;
+            (socket, opened)
+        }
+    };
+    match opened {
+        Ok(opened) => Some((socket, opened)),
+        Err(error) => {
+            refuse(socket, &error).await;
+            None
+        }
+    }
+}
+
+/// Opens a connection, and passes it or its cancel request to the right loop.
+async fn client(
+    shared: Rc<Shared>,
+    socket: Socket,
+    peer: String,
+    mut seat: Seat,
+    guest: Option<Guest>,
+) {
     let mut input = BytesMut::with_capacity(1 << 10);
-    let opening = tokio::time::timeout(
-        shared.limits.startup,
-        startup::open(&mut socket, &mut input),
-    );
-    let opened = tokio::select! {
-        opened = opening => opened,
-        () = shared.stop.cancelled() => return,
+    let opening = async {
+        let (limit, opening) = (
+            shared.limits.startup,
+            open(&shared, socket, &mut input, &peer),
+        );
+        match guest {
+            Some(guest) => guest.run(limit, opening).await?,
+            None => tokio::time::timeout(limit, opening).await.ok()?,
+        }
+    };
+    let Some(Some((socket, opened))) = shared.stop.run_until_cancelled(Box::pin(opening)).await
+    else {
+        return;
     };
     let hello = match opened {
-        Ok(Ok(Opened::Hello(hello))) => *hello,
-        Ok(Ok(Opened::Cancel { pid, secret })) => {
+        Opened::Hello(hello) => *hello,
+        Opened::Cancel { pid, secret } => {
             // A client may take the closing of the socket as the sign that its request has arrived.
             if let Some(event_loop) = shared.dispatcher.loop_of(pid, &secret) {
                 (shared.dispatcher).send(
                     event_loop,
                     Transfer::Cancel(pid, socket.into_std().ok(), seat),
                 );
+            } else {
+                close(socket, seat).await;
             }
             return;
         }
-        Ok(Ok(Opened::Gone)) | Err(_) => return,
-        Ok(Err(error)) => return refuse(socket, &error).await,
+        Opened::Tls | Opened::Gone => return,
     };
     let event_loop = match seat.assign(hello.partition) {
         Ok(event_loop) => event_loop,
-        Err(error) => return refuse(socket, &error).await,
+        Err(error) => return refuse_login(&shared, socket, &hello.login(&peer), &error).await,
     };
     let arrival = Box::new(Arrival {
         hello,
@@ -236,11 +291,24 @@ async fn client(shared: Rc<Shared>, mut socket: Socket, peer: String, mut seat: 
 /// Serves a connection on its own loop.
 async fn session(shared: Rc<Shared>, mut socket: Socket, arrival: Box<Arrival>) {
     let mut seat = arrival.seat;
-    match start(&shared, &mut socket, arrival.hello, arrival.peer, &mut seat).await {
+    let login = arrival.hello.login(&arrival.peer);
+    match start(&shared, &mut socket, arrival.hello, &login, &mut seat).await {
         Ok(Some(started)) => started.run(&shared, socket, arrival.input).await,
         Ok(None) => {}
-        Err(error) => refuse(socket, &error).await,
+        Err(error) => refuse_login(&shared, socket, &login, &error).await,
     }
+}
+
+/// Ends a cancel request. Over TLS, libpq reports an error unless it gets a close_notify.
+async fn close(mut socket: Socket, _seat: Seat) {
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, socket.shutdown()).await;
+}
+
+async fn refuse_login(shared: &Shared, socket: Socket, login: &Login, error: &Error) {
+    if login.method.is_some() {
+        shared.backend.login_refused(login, error.message());
+    }
+    refuse(socket, error).await;
 }
 
 async fn refuse(mut socket: Socket, error: &Error) {
@@ -257,15 +325,15 @@ async fn start(
     shared: &Shared,
     socket: &mut Socket,
     mut hello: Hello,
-    peer: String,
+    login: &Login,
     seat: &mut Seat,
 ) -> Result<Option<Started>> {
-    let admission = shared.backend.admit(&hello.user, &hello.database).await?;
+    let admission = shared.backend.admit(login).await?;
     let mut context = admission.context;
     for (name, value) in std::mem::take(&mut context.settings) {
         hello.settings.inherit(name, value);
     }
-    hello.warnings.extend(admission.warning);
+    hello.warnings.extend(admission.warnings);
     let key = if hello.long_keys {
         SecretKey::Bytes(Bytes::copy_from_slice(&rand::random::<[u8; 32]>()))
     } else {
@@ -278,12 +346,20 @@ async fn start(
         return Err(Error::retry("53300", message)
             .hint("connect to another node, or raise connections_max"));
     };
+    if login.method.is_some() {
+        shared.backend.logged_in(login, pid);
+    }
     let offer = (shared.offer.as_deref()).filter(|_| matches!(socket, Socket::Tcp(_)));
     let greeting = greeting(&hello, BackendKeyData::new(pid, key), offer)?;
-    if socket.write_all(&greeting).await.is_err() {
+    if socket.send(&greeting).await.is_err() {
         return Ok(None);
     }
-    Ok(Some(Started::new(pid, peer, hello, context)))
+    Ok(Some(Started::new(
+        pid,
+        login.client.clone(),
+        hello,
+        context,
+    )))
 }
 
 fn greeting(hello: &Hello, key: BackendKeyData, offer: Option<&str>) -> Result<BytesMut> {

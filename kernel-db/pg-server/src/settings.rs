@@ -45,7 +45,9 @@ impl Settings {
     /// From the startup message: checked like SET, and the value RESET returns to.
     pub fn start(&mut self, name: &str, value: &str) -> Result<()> {
         self.set(name, Some(value))?;
-        self.startup.clone_from(&self.values);
+        if let Some((name, value)) = self.values.get_key_value(&name.to_lowercase()) {
+            self.startup.insert(name.clone(), value.clone());
+        }
         Ok(())
     }
 

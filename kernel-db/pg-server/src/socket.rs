@@ -13,10 +13,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use shm_stream::SOCKET_SUFFIX;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::either::Either;
 
+use super::login::Security;
+use super::tls::TlsStream;
 use kernel_base::error::{Error, Result};
 
 /// The size of `sockaddr_un::sun_path`, less its terminator and the suffix.
@@ -32,6 +34,7 @@ pub(super) const OFFER: &str = "dbos.unix_socket";
 pub struct Listener {
     tcp: TcpListener,
     unix: Option<Unix>,
+    pub(super) security: Option<Security>,
 }
 
 struct Unix {
@@ -49,11 +52,24 @@ struct Named {
 
 impl From<TcpListener> for Listener {
     fn from(tcp: TcpListener) -> Self {
-        Self { tcp, unix: None }
+        Self {
+            tcp,
+            unix: None,
+            security: None,
+        }
     }
 }
 
 impl Listener {
+    /// Requires TLS and a login of every client. It closes the Unix socket, which has neither.
+    pub fn with_security(self, security: Security) -> Self {
+        Self {
+            tcp: self.tcp,
+            unix: None,
+            security: Some(security),
+        }
+    }
+
     /// Also listens on a Unix socket in `directory`, unless that is empty.
     ///
     /// It is an error if a socket file cannot be created. A taken abstract name only gives a
@@ -169,9 +185,10 @@ impl Drop for Named {
     }
 }
 
-/// One client's connection.
+/// A connection of a client, or between nodes.
 pub enum Socket {
     Tcp(TcpStream),
+    Tls(TlsStream),
     Unix(UnixStream),
     SharedMemory(shm_stream::Stream),
 }
@@ -179,37 +196,48 @@ pub enum Socket {
 /// A connection on its way to another event loop. No runtime watches it.
 pub enum StdSocket {
     Tcp(std::net::TcpStream),
+    Tls(std::net::TcpStream, TlsStream),
     Unix(std::os::unix::net::UnixStream),
     SharedMemory(shm_stream::Detached),
 }
 
 impl StdSocket {
     /// Registers it with the runtime of the calling thread.
-    pub(super) fn register(self) -> io::Result<Socket> {
+    pub fn register(self) -> io::Result<Socket> {
         match self {
             Self::Tcp(stream) => TcpStream::from_std(stream).map(Socket::Tcp),
+            Self::Tls(tcp, stream) => stream.attach(tcp).map(Socket::Tls),
             Self::Unix(stream) => UnixStream::from_std(stream).map(Socket::Unix),
             Self::SharedMemory(stream) => stream.attach().map(Socket::SharedMemory),
         }
     }
 }
 
-pub(super) type ReadHalf<'a> =
-    Either<tokio::net::tcp::ReadHalf<'a>, Local<'a, tokio::net::unix::ReadHalf<'a>>>;
-pub(super) type WriteHalf<'a> =
-    Either<tokio::net::tcp::WriteHalf<'a>, Local<'a, tokio::net::unix::WriteHalf<'a>>>;
-type Local<'a, UnixHalf> = Either<UnixHalf, &'a shm_stream::Stream>;
+pub type ReadHalf<'a> =
+    Either<tokio::net::tcp::ReadHalf<'a>, Other<'a, tokio::net::unix::ReadHalf<'a>>>;
+/// Its user must flush, because TLS buffers.
+pub type WriteHalf<'a> =
+    Either<tokio::net::tcp::WriteHalf<'a>, Other<'a, tokio::net::unix::WriteHalf<'a>>>;
+type Other<'a, UnixHalf> = Either<Either<UnixHalf, &'a TlsStream>, &'a shm_stream::Stream>;
 
 impl Socket {
-    pub(super) fn into_std(self) -> io::Result<StdSocket> {
+    /// Writes and flushes.
+    pub async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.write_all(bytes).await?;
+        self.flush().await
+    }
+
+    pub fn into_std(self) -> io::Result<StdSocket> {
         match self {
+            Self::Tls(stream) => (stream.detach()).map(|(tcp, stream)| StdSocket::Tls(tcp, stream)),
             Self::Tcp(stream) => stream.into_std().map(StdSocket::Tcp),
             Self::Unix(stream) => stream.into_std().map(StdSocket::Unix),
             Self::SharedMemory(stream) => Ok(StdSocket::SharedMemory(stream.detach())),
         }
     }
 
-    pub(super) fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
+    /// One task must poll both halves.
+    pub fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
         match self {
             Self::Tcp(stream) => {
                 let (read, write) = stream.split();
@@ -218,10 +246,14 @@ impl Socket {
             Self::Unix(stream) => {
                 let (read, write) = stream.split();
                 (
-                    Either::Right(Either::Left(read)),
-                    Either::Right(Either::Left(write)),
+                    Either::Right(Either::Left(Either::Left(read))),
+                    Either::Right(Either::Left(Either::Left(write))),
                 )
             }
+            Self::Tls(stream) => (
+                Either::Right(Either::Left(Either::Right(&*stream))),
+                Either::Right(Either::Left(Either::Right(&*stream))),
+            ),
             Self::SharedMemory(stream) => (
                 Either::Right(Either::Right(&*stream)),
                 Either::Right(Either::Right(&*stream)),
@@ -232,6 +264,7 @@ impl Socket {
     pub(super) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Tcp(stream) => stream.try_write(bytes),
+            Self::Tls(stream) => stream.try_write(bytes),
             Self::Unix(stream) => stream.try_write(bytes),
             Self::SharedMemory(stream) => stream.try_write(bytes),
         }

@@ -1,7 +1,8 @@
 //! The start of a connection: encryption requests, cancel requests, the startup message and its parameters.
 //!
-//! Encryption is refused ('N') and every user is trusted: listeners are on loopback until authentication exists. Protocol
-//! 3.0 and 3.2 are spoken; other minor versions and unknown `_pq_.` options are negotiated down.
+//! A secure node accepts a request for TLS, and `login` continues from there. Other requests for
+//! encryption are refused ('N'). Protocol 3.0 and 3.2 are spoken; other minor versions and unknown
+//! `_pq_.` options are negotiated down.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +11,20 @@ use pgwire::messages::cancel::CancelRequest;
 use pgwire::messages::response::{GssEncResponse, SslResponse};
 use pgwire::messages::startup::{NegotiateProtocolVersion, Startup};
 use pgwire::messages::{DecodeContext, Message};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::backend::Notice;
+use super::backend::{Login, Method, Notice};
 use super::commands::parse_request;
 use super::dispatch::{PARTITION, invalid_partition};
 use super::frame::protocol;
 use super::reply;
 use super::session::{REQUEST, SESSION};
 use super::settings::Settings;
-use super::socket::Socket;
 use kernel_base::error::{Error, Result};
+use kernel_sql::settings::is_identity;
 
 /// PostgreSQL's own bound.
-const STARTUP_BYTES_MAX: usize = 10_000;
+pub const STARTUP_BYTES_MAX: usize = 10_000;
 const SSL_REQUEST: u32 = 80_877_103;
 const GSS_REQUEST: u32 = 80_877_104;
 const CANCEL_REQUEST: u32 = 80_877_102;
@@ -44,6 +45,35 @@ pub struct Hello {
     pub long_keys: bool,
     /// Sent before anything else: negotiation of version and options.
     pub negotiate: Option<NegotiateProtocolVersion>,
+    /// How the client proves its user's name, on a secure node.
+    pub method: Option<Method>,
+}
+
+impl Hello {
+    pub fn login(&self, client: &str) -> Login {
+        let identity = self
+            .settings
+            .values()
+            .iter()
+            .filter(|(name, _)| is_identity(name));
+        Login {
+            user: self.user.clone(),
+            database: self.database.clone(),
+            client: client.to_owned(),
+            method: self.method,
+            identity: identity
+                .map(|(name, value)| (name.clone(), value.clone()))
+                .collect(),
+        }
+    }
+}
+
+/// Whether a connection can begin TLS.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Encryption {
+    Unavailable,
+    Offered,
+    Established,
 }
 
 /// How the first messages ended.
@@ -53,21 +83,30 @@ pub enum Opened {
         pid: i32,
         secret: Vec<u8>,
     },
+    /// The request for TLS was accepted, and the handshake comes next.
+    Tls,
     /// The client went away or only asked for encryption.
     Gone,
 }
 
 /// Reads up to and including the startup message. `input` keeps what the client sent after it. Errors are fatal.
-pub async fn open(socket: &mut Socket, input: &mut BytesMut) -> Result<Opened> {
+pub async fn open(
+    socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    input: &mut BytesMut,
+    encryption: Encryption,
+) -> Result<Opened> {
     // Each kind of encryption may be asked for once.
-    let (mut ssl, mut gss) = (false, false);
+    let is_encrypted = encryption == Encryption::Established;
+    let (mut ssl, mut gss) = (is_encrypted, is_encrypted);
     loop {
         let Some(mut packet) = packet(socket, input).await? else {
             return Ok(Opened::Gone);
         };
         let code = u32::from_be_bytes([packet[4], packet[5], packet[6], packet[7]]);
         let mut answer = BytesMut::new();
+        let begins_tls = code == SSL_REQUEST && encryption == Encryption::Offered;
         match code {
+            SSL_REQUEST if begins_tls => reply::put(&mut answer, &SslResponse::Accept)?,
             SSL_REQUEST if !ssl => {
                 ssl = true;
                 reply::put(&mut answer, &SslResponse::Refuse)?;
@@ -87,7 +126,7 @@ pub async fn open(socket: &mut Socket, input: &mut BytesMut) -> Result<Opened> {
                     secret: request.secret_key.to_bytes().to_vec(),
                 });
             }
-            SSL_REQUEST | GSS_REQUEST => return Err(protocol("encryption was already refused")),
+            SSL_REQUEST | GSS_REQUEST => return Err(protocol("encryption was already negotiated")),
             version => return hello(version, packet).map(|hello| Opened::Hello(Box::new(hello))),
         }
         // Bytes sent before the answer would have been meant for the encrypted stream.
@@ -99,11 +138,17 @@ pub async fn open(socket: &mut Socket, input: &mut BytesMut) -> Result<Opened> {
         if socket.write_all(&answer).await.is_err() {
             return Ok(Opened::Gone);
         }
+        if begins_tls {
+            return Ok(Opened::Tls);
+        }
     }
 }
 
 /// One length-prefixed packet without a type byte.
-async fn packet(socket: &mut Socket, input: &mut BytesMut) -> Result<Option<BytesMut>> {
+async fn packet(
+    socket: &mut (impl AsyncRead + Unpin),
+    input: &mut BytesMut,
+) -> Result<Option<BytesMut>> {
     loop {
         if input.len() >= 4 {
             let length = u32::from_be_bytes([input[0], input[1], input[2], input[3]]) as usize;

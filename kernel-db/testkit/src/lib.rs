@@ -9,6 +9,8 @@
 //! | a node in the test's own process | [`NodeThread`] |
 //! | node configuration files | [`Configs`] |
 //! | exact protocol messages | [`raw`] |
+//! | certificates, and connections with TLS | [`tls`] |
+//! | damaged copies of valid input | [`fuzz`] |
 //! | PostgreSQL as an oracle | [`postgres()`] |
 //!
 //! Every value owns its directory and its loopback ports, so tests run in parallel. Dropping the
@@ -23,12 +25,14 @@
 //! Left out: a test process that is killed with SIGKILL leaves its servers running.
 
 mod configs;
+pub mod fuzz;
 mod home;
 mod postgres;
 mod processes;
 pub mod raw;
 pub mod sql;
 mod thread;
+pub mod tls;
 mod wait;
 
 pub use configs::Configs;

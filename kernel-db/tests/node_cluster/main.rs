@@ -30,6 +30,7 @@ mod roles;
 mod rollback;
 mod routes;
 mod schema;
+mod secure;
 mod short_path;
 mod snapshots;
 mod space;

@@ -1,5 +1,7 @@
 //! The allowed values of every setting.
 
+use std::net::SocketAddr;
+
 use kernel_base::error::Result;
 use kernel_replication::raft::member_id::NODE_MAX;
 
@@ -43,11 +45,28 @@ impl NodeConfig {
 
     fn validate_addresses(&self) -> Result<()> {
         self.own()?;
-        Self::validate_nodes(&self.nodes)?;
-        Self::validate_nodes(&self.moved_nodes)
+        self.validate_nodes(&self.nodes)?;
+        self.validate_nodes(&self.moved_nodes)
     }
 
-    fn validate_nodes(nodes: &[NodeAddress]) -> Result<()> {
+    /// Checks that a node of this cluster may have `address`.
+    pub(crate) fn validate_address(&self, address: SocketAddr) -> Result<()> {
+        let ip = address.ip();
+        if !ip.is_loopback() && !self.is_secure() {
+            return Err(invalid(format!("{address} is not a loopback address"))
+                .hint("only a secure cluster may listen elsewhere: set tls_dir on all nodes"));
+        }
+        if ip.is_unspecified() || ip.is_multicast() {
+            return Err(
+                invalid(format!("{address} is not the address of one machine")).hint(
+                    "use the address at which the other nodes and the clients reach the node",
+                ),
+            );
+        }
+        Ok(())
+    }
+
+    fn validate_nodes(&self, nodes: &[NodeAddress]) -> Result<()> {
         let mut seen = std::collections::HashSet::new();
         for node in nodes {
             within("node id", node.id, 1, NODE_MAX)?;
@@ -55,10 +74,7 @@ impl NodeConfig {
                 return Err(invalid(format!("node id {} must be unique", node.id)));
             }
             for address in [node.sql, node.peer] {
-                if !address.ip().is_loopback() {
-                    return Err(invalid(format!("{address} is not a loopback address"))
-                        .hint("listeners bind loopback only until there is authentication"));
-                }
+                self.validate_address(address)?;
                 if address.port() == 0 || !seen.insert(address) {
                     return Err(invalid(format!(
                         "{address} needs a non-zero port that is used only once"

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::logins::{apply_identity, cannot_check_logins};
 use super::{Connection, Gateway};
 use crate::clock::wall_us;
 use crate::event_loop::EventLoop;
@@ -16,7 +17,7 @@ use crate::loops::FIRST;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
-use kernel_pg_server::Admission;
+use kernel_pg_server::{Admission, Login, Method};
 use kernel_sql::catalog::{Actor, Catalog, DEFAULT_DATABASE, Database, Object};
 use kernel_sql::functions::quoted_identifier;
 use kernel_sql::prepare::prepare;
@@ -51,27 +52,42 @@ impl Gateway {
         (self.unique_us() - ID_EPOCH_US) << ID_NODE_BITS | node as i64
     }
 
-    /// Reads the newest catalogue first, because another node may just have created or dropped the
-    /// database. Only the default database is reachable while that is impossible.
-    pub(super) async fn admit_to(self: Rc<Self>, user: String, name: String) -> Result<Admission> {
-        let is_default = name == DEFAULT_NAME;
-        let wait = match is_default {
-            true => SETTINGS_WAIT,
-            false => Duration::from_millis(self.config.leader_wait_ms),
-        };
-        let refreshed = self.refresh_catalog(Instant::now() + wait);
-        let refreshed = tokio::time::timeout(wait, refreshed).await;
-        if !is_default && !matches!(refreshed, Ok(Ok(()))) {
-            let message = format!("database \"{name}\" cannot be looked up now");
-            return Err(Error::retry("57P03", message)
-                .hint("a majority of the nodes must be alive; try again, or connect to \"dbos\""));
+    /// Reads the newest catalogue, because another node may just have changed the database or the
+    /// role. While that is impossible, only the default database is reachable. A secure node then
+    /// admits only the certificate of `dbos`, because no statement can withdraw that login.
+    async fn refresh_for(&self, login: &Login) -> Result<()> {
+        let is_certain = !self.config.is_secure()
+            || login.method == Some(Method::Certificate) && login.user == DEFAULT_USER;
+        if is_certain && login.database == DEFAULT_NAME {
+            self.refresh_within(SETTINGS_WAIT).await;
+            return Ok(());
         }
+        let wait = Duration::from_millis(self.config.leader_wait_ms);
+        if self.refresh_within(wait).await {
+            return Ok(());
+        } else if !is_certain {
+            return Err(cannot_check_logins());
+        }
+        let message = format!("database \"{}\" cannot be looked up now", login.database);
+        Err(Error::retry("57P03", message)
+            .hint("a majority of the nodes must be alive; try again, or connect to \"dbos\""))
+    }
+
+    pub(super) async fn admit_to(self: Rc<Self>, login: Login) -> Result<Admission> {
+        let is_secure = self.config.is_secure();
+        if is_secure && login.method.is_none() {
+            return Err(Error::internal(
+                "a client of a secure node has not logged in",
+            ));
+        }
+        self.refresh_for(&login).await?;
         let catalog = self.catalog();
-        let (database, warning) = find(&catalog, &name, self.config.database_fallback)?;
-        let role = catalog.admit(&user, database, false)?;
+        let fallback = self.config.database_fallback && !is_secure;
+        let (database, warning) = find(&catalog, &login.database, fallback)?;
+        let role = catalog.admit(&login.user, database, is_secure)?;
         let mut context = Context {
             role_id: role.map_or(0, |role| role.meta.oid),
-            user,
+            user: login.user.clone(),
             database: database.name.clone(),
             database_id: database.meta.oid,
             temp_schema: format!("pg_temp_{}_{}", self.config.node_id, self.unique_us()),
@@ -81,6 +97,9 @@ impl Gateway {
             "max_connections",
             Some(self.config.connections_max.to_string()),
         );
+        if is_secure {
+            context.put("ssl", Some("on".into()));
+        }
         if database.meta.oid != DEFAULT_DATABASE {
             context.put(
                 "default_transaction_isolation",
@@ -92,10 +111,14 @@ impl Gateway {
             .role(&context.user)
             .map(|role| role.settings.clone());
         context.settings.extend(own.unwrap_or_default());
+        // The owner of this database is a member of `pg_database_owner`.
+        let catalog = catalog.scoped(&Arc::new(name_scope(&context)));
+        let mut warnings = Vec::from_iter(warning);
+        warnings.extend(apply_identity(&catalog, &login, &mut context)?);
         if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
-        Ok(Admission { context, warning })
+        Ok(Admission { context, warnings })
     }
 
     /// Checks a change of the connection's role, and returns whether it is then a superuser.

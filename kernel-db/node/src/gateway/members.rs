@@ -357,9 +357,9 @@ impl Gateway {
                         sql: address(&add.sql)?,
                         peer: address(&add.peer)?,
                     };
-                    if !node.sql.ip().is_loopback() || !node.peer.ip().is_loopback() {
-                        return Err(Error::new("22023", "an address is not a loopback address")
-                            .hint("listeners bind loopback only until there is authentication"));
+                    for address in [node.sql, node.peer] {
+                        let allowed = gateway.config.validate_address(address);
+                        allowed.map_err(|error| error.recode("22023"))?;
                     }
                     gateway.change_topology(|now| now.add(node.clone())).await?;
                     String::new()

@@ -17,6 +17,7 @@ mod databases;
 mod direct;
 mod leader;
 mod listeners;
+mod logins;
 mod members;
 mod order;
 mod plans;
@@ -278,9 +279,23 @@ impl Backend for Gateway {
         activity::pids_of(self.config.node_id)
     }
 
-    fn admit(&self, user: &str, database: &str) -> LocalBoxFuture<'static, Result<pg::Admission>> {
-        let admitted = self.own().admit_to(user.to_string(), database.to_string());
-        admitted.boxed_local()
+    fn admit(&self, login: &pg::Login) -> LocalBoxFuture<'static, Result<pg::Admission>> {
+        self.own().admit_to(login.clone()).boxed_local()
+    }
+
+    fn password(
+        &self,
+        user: &str,
+    ) -> LocalBoxFuture<'static, Result<Result<String, &'static str>>> {
+        self.own().password_of(user.to_owned()).boxed_local()
+    }
+
+    fn logged_in(&self, login: &pg::Login, pid: i32) {
+        self.audit_login(login, Ok(pid));
+    }
+
+    fn login_refused(&self, login: &pg::Login, cause: &str) {
+        self.audit_login(login, Err(cause));
     }
 
     fn replan(

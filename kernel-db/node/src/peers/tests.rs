@@ -9,7 +9,7 @@ fn connected_to_node_2() -> (Rc<Peers>, Rc<Link>) {
         id: 2,
         ..config.nodes[0].clone()
     };
-    let peers = Peers::new(&config, 0, &[node], &Loops::new(&config, 2).0, 0);
+    let peers = Peers::new(&config, 0, &[node], &Loops::new(&config, 2, None).0, 0);
     let link = peers.link(2).unwrap();
     link.connected.set(true);
     (peers, link)

@@ -8,7 +8,7 @@ use super::proto::{Frame, GroupMessage, RaftBatch, frame};
 use kernel_base::error::{Error, Result};
 
 /// Bytes of one frame at most: a log entry's bound with room to spare; anything longer is a broken peer.
-const FRAME_BYTES_MAX: usize = 256 << 20;
+pub(super) const FRAME_BYTES_MAX: usize = 256 << 20;
 
 /// Bytes of Raft messages in one frame. A larger message gets a frame of its own; the Raft driver
 /// keeps each message far below `FRAME_BYTES_MAX`.
@@ -123,7 +123,8 @@ pub async fn write_frames(write: &mut (impl AsyncWrite + Unpin), frames: &[Bytes
         small.clear();
         write.write_all(frame).await.map_err(failed)?;
     }
-    write.write_all(&small).await.map_err(failed)
+    write.write_all(&small).await.map_err(failed)?;
+    write.flush().await.map_err(failed)
 }
 
 fn broken(what: impl std::fmt::Display) -> Error {

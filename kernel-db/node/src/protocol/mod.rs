@@ -1,9 +1,11 @@
-//! The protocol between nodes: length-prefixed prost frames over TCP (`proto/peer.proto`).
+//! The protocol between nodes: length-prefixed prost frames over TCP or TLS (`proto/peer.proto`).
 //!
 //! Here are the messages, their framing and the translation of errors and values; sockets are `node`'s.
 
 mod error;
 mod framing;
+#[cfg(test)]
+mod fuzz;
 mod value;
 
 #[allow(missing_docs)]
