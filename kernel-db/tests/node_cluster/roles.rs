@@ -84,12 +84,10 @@ async fn a_connection_has_no_more_than_its_role() {
     let refusal = try_connect_as(&cluster, 2, "team").await.unwrap_err();
     assert_eq!(refusal.code().unwrap().code(), "28000");
 
-    // A name that is set at startup is verified when it is used.
     for option in ["role", "session_authorization"] {
         let user = format!("ann options='-c {option}=dbos'");
-        let forged = connect_as(&cluster, 2, &user).await;
-        assert_eq!(state(&forged, "TABLE note").await, "42501");
-        assert_eq!(state(&forged, "SELECT current_user").await, "42501");
+        let forged = try_connect_as(&cluster, 2, &user).await.unwrap_err();
+        assert_eq!(forged.code().unwrap().code(), "42501");
     }
     let ann = connect_as(&cluster, 2, "ann").await;
     let bob = connect_as(&cluster, 3, "bob").await;

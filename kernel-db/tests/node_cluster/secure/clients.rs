@@ -5,6 +5,7 @@ use std::process::Command;
 
 use testkit::raw;
 use testkit::tls::{MakeRustlsConnect, write_private};
+use tokio_postgres::NoTls;
 
 use super::Secure;
 use crate::cluster::{query, state, until_runs};
@@ -18,7 +19,7 @@ async fn psql_logs_in_with_a_password_and_with_a_certificate() {
     let psql = |more: &str, password: &str| {
         let roots = roots.display();
         let more = format!("user=ann sslmode=verify-full sslrootcert={roots} sslcert=none {more}");
-        let output = Command::new(testkit::postgres_programs().join("psql"))
+        let output = Command::new("psql")
             .args([
                 "-XAtw",
                 "-c",
@@ -56,7 +57,8 @@ async fn large_messages_and_cancel_requests_work_on_every_loop() {
     query(&admin, "BEGIN; INSERT INTO t VALUES (1)").await;
     let watcher = secure.admin(1).await;
     for partition in 0..2 {
-        let more = format!("user=dbos options='-c dbos_client.partition={partition}'");
+        let more =
+            format!("user=dbos sslmode=prefer options='-c dbos_client.partition={partition}'");
         let client = secure.login(1, &more, Some(&own)).await.unwrap();
         let row = client.query_one("SELECT $1::bytea", &[&large]).await;
         assert!(row.unwrap().get::<_, &[u8]>(0) == large);
@@ -64,7 +66,11 @@ async fn large_messages_and_cancel_requests_work_on_every_loop() {
         let cancel = async {
             until_runs(&watcher, "INSERT INTO t").await;
             let tls = MakeRustlsConnect::new(secure.authority.client(None));
-            client.cancel_token().cancel_query(tls).await.unwrap();
+            let token = client.cancel_token();
+            match partition {
+                0 => token.cancel_query(NoTls).await.unwrap(),
+                _ => token.cancel_query(tls).await.unwrap(),
+            }
         };
         let (ended, ()) = tokio::join!(state(&client, &blocked), cancel);
         assert_eq!(ended, "57014");
