@@ -32,7 +32,8 @@ impl NodeConfig {
                 self.replicas
             )));
         }
-        if self.replicas as usize > self.nodes.len() {
+        // A secure cluster may start on one machine, and gain its replicas as others join.
+        if self.replicas as usize > self.nodes.len() && !self.is_secure() {
             return Err(invalid(format!(
                 "replicas = {} needs at least as many nodes, and there are {}",
                 self.replicas,
