@@ -40,9 +40,10 @@ impl Mode {
             "require" => Ok(Self::Require),
             "verify-ca" => Ok(Self::VerifyCa),
             "verify-full" => Ok(Self::VerifyFull),
-            _ => Err(format!(
-                "sslmode is {text:?}: use disable, allow, prefer, require, verify-ca or verify-full"
-            )),
+            // The value is not quoted: a second URL, with its password, may follow the mode.
+            _ => Err(
+                "sslmode must be disable, allow, prefer, require, verify-ca or verify-full".into(),
+            ),
         }
     }
 }

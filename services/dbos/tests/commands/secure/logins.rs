@@ -72,7 +72,7 @@ fn commands_and_psql_log_in_at_a_secure_node() {
 
     let admin = text(&json(&home, "cluster status")["nodes"][0]["url"]);
     for (url, role) in [(&admin, "dbos\n"), (&bob, "bob\n")] {
-        let mut psql = Command::new(testkit::postgres_programs().join("psql"));
+        let mut psql = Command::new("psql");
         assert_eq!(ok(psql.args(["-XAtc", "SELECT current_user", url])), role);
     }
     let key = home.path().join("bob/bob.pem");

@@ -37,7 +37,7 @@ for n in 1 2 3; do on $n up --no-dashboard >/dev/null; done
 on 3 sql -c 'CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 100)'
 
 ip link set cable1 down
-eventually on 2 sql -c 'INSERT INTO t SELECT generate_series(1, 200) ON CONFLICT DO NOTHING'
+eventually on 2 sql -c 'INSERT INTO t SELECT n FROM generate_series(1, 200) n WHERE n NOT IN (SELECT k FROM t)'
 ip link set cable1 up
 eventually has_rows 1 200
 
