@@ -27,6 +27,7 @@ mod disks;
 mod event_loop;
 mod gateway;
 mod group_commit;
+mod holds;
 mod huge_pages;
 mod logging;
 mod loops;

@@ -43,6 +43,7 @@ pub struct Loops {
     /// Held while a loop writes the file `TOPOLOGY`.
     pub topology_file: Mutex<()>,
     pub history: Arc<History>,
+    pub holds: crate::holds::HistoryHolds,
 }
 
 struct Mailbox {
@@ -79,6 +80,7 @@ impl Loops {
             recovering: AtomicUsize::new(count),
             topology_file: Mutex::default(),
             history: Arc::new(History::new(config.node_id)),
+            holds: Default::default(),
         };
         (Arc::new(loops), receivers)
     }

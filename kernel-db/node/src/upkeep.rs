@@ -322,6 +322,9 @@ impl Upkeep {
     /// But where a read that has begun may need it (`Gateway::keep_for_reads`). Said again and again: a checkpoint that takes the place
     /// of a state does not know it.
     fn keep_no_history(&self) {
+        if self.oldest_hold().is_some() {
+            return;
+        }
         for group in self.core.groups().values() {
             if group.read_until.get() <= std::time::Instant::now() {
                 group.store.keep_history(false);
@@ -329,16 +332,22 @@ impl Upkeep {
         }
     }
 
+    fn oldest_hold(&self) -> Option<u64> {
+        self.core.loops().holds.oldest(std::time::Instant::now())
+    }
+
     /// Expires history by the clock, so that it also expires in an idle partition. The watermark
     /// never passes the last commit, because a fresh snapshot reads at that timestamp.
     fn forget(&self) {
         let now = u64::try_from(wall_us()).unwrap_or(0);
         let window_us = self.config.history_kept().as_micros() as u64;
+        let held = self.oldest_hold().unwrap_or(u64::MAX);
         for group in self.core.groups().values() {
             let store = Arc::clone(&group.store);
             tokio::task::spawn_blocking(move || {
                 let last_ts = store.meta().last_ts;
                 let before = now.max(last_ts).saturating_sub(window_us).min(last_ts);
+                let before = before.min(held);
                 if before > 0
                     && let Err(error) = store.drop_history(before)
                 {

@@ -19,6 +19,8 @@ pub enum AuditEvent {
     Denied,
     /// A statement has changed a role, an owner, a privilege or a policy.
     AccessChanged,
+    /// A backup has taken its snapshot.
+    Backup,
     /// The node could not record some events.
     Gap,
 }
@@ -30,6 +32,7 @@ impl AuditEvent {
             Self::LoginRefused => "login_refused",
             Self::Denied => "denied",
             Self::AccessChanged => "access_changed",
+            Self::Backup => "backup",
             Self::Gap => "gap",
         }
     }

@@ -6,6 +6,7 @@
 pub mod aggregate;
 pub mod array;
 pub mod audit;
+pub mod backup;
 pub mod binary;
 mod bind;
 pub mod cast;

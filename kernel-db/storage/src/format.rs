@@ -15,7 +15,7 @@ use super::files::{replace_text, sync_dir, temporary_path};
 /// know that must not open it. 3: so may settlements name values in the log. 4: large values are in files
 /// of their own, and the catalogue may know bytea[]. 5: history is in pages.
 /// 6: the catalogue is one row per object.
-const FORMAT_VERSION: u32 = 6;
+pub const FORMAT_VERSION: u32 = 6;
 /// The oldest that it reads; what is opened gets the new stamp.
 const FORMAT_OLDEST: u32 = 1;
 const FILE: &str = "FORMAT";

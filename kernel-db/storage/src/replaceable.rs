@@ -312,6 +312,18 @@ impl StateSnapshot for ReplaceableState {
         held.noted(held.state.scan_batch(from, to, limit, ts, batch))
     }
 
+    fn scan_unchanged(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        let held = self.held();
+        held.noted(held.state.scan_unchanged(from, to, limit, ts, batch))
+    }
+
     fn ended_after(
         &self,
         ts: u64,

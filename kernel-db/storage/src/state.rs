@@ -216,6 +216,24 @@ pub trait StateSnapshot: Send + Sync {
         let last = rows.last().filter(|_| rows.len() == limit);
         Ok(last.map(|(key, _)| crate::gaps::successor(key)))
     }
+    /// As `scan_batch`, but only the rows that are still current. It needs no history.
+    fn scan_unchanged(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        let mut rows = Vec::new();
+        self.scan(from, to, false, limit, &mut rows)?;
+        batch.clear();
+        for (key, row) in rows.iter().filter(|(_, row)| row.ts <= ts) {
+            batch.push(key, &row.value);
+        }
+        let last = rows.last().filter(|_| rows.len() == limit);
+        Ok(last.map(|(key, _)| crate::gaps::successor(key)))
+    }
     /// Versions that stopped being current after `ts`, in order of (end, key), behind the one `after` that an earlier call
     /// gave; `limit` at most. 72000 as for `get_at`.
     fn ended_after(

@@ -52,6 +52,11 @@ pub enum Command {
         #[command(subcommand)]
         command: ClusterCommand,
     },
+    /// Back up a running cluster, check a backup, or restore one into a new cluster
+    Backup {
+        #[command(subcommand)]
+        command: crate::backup::BackupCommand,
+    },
     /// Run one node in the foreground until SIGTERM or Ctrl-C
     Node {
         /// The node's configuration file; `dbos config --default` prints an example

@@ -1,6 +1,7 @@
 //! `dbos`: nodes, local clusters, SQL, and every service's commands in one binary.
 
 mod args;
+mod backup;
 mod bench;
 mod cluster;
 mod dashboard;
@@ -68,6 +69,7 @@ fn run(command: Command) -> Result<()> {
         Command::Completions { shell } => help::completions(shell),
         Command::Man { directory } => help::man_pages(&directory),
         Command::Cluster { command } => block_on(cluster::run(command)),
+        Command::Backup { command } => block_on(backup::run(command)),
         Command::Sql(args) => block_on(sql::run(args)),
         Command::Top(args) => block_on(top::run(args)),
         Command::Task { command, target } => block_on(task::run(command, &target)),

@@ -27,6 +27,7 @@ use kernel_base::error::{Error, Result};
 use kernel_replication::membership::Topology;
 use kernel_replication::partition::{Place, Transaction, Waited};
 use kernel_replication::txn::messages::Work;
+use kernel_sql::backup::Load;
 use kernel_sql::schema::{SchemaWork, decode};
 use kernel_sql::transaction::schema_changed;
 use kernel_storage::{StateSnapshot, StateStore};
@@ -104,6 +105,11 @@ impl Gateway {
                 let page = self.core.loops().history.page(&pull).encode_to_vec();
                 std::future::ready(Ok(answer::Body::Reply(page.into()))).boxed_local()
             }
+            call::Body::BackupScan(request) => self.backup_scan(request),
+            call::Body::HoldHistory(ts) => {
+                (self.core.loops().holds).renew(ts, std::time::Instant::now());
+                std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
+            }
             call::Body::Ping(_) => {
                 std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
             }
@@ -149,6 +155,7 @@ impl Gateway {
                 .boxed_local();
             }
             maintain::Work::Schema(bytes) => decode::<SchemaWork>(&bytes).map(|w| Arc::new(w) as _),
+            maintain::Work::RestoreRows(bytes) => Ok(Arc::new(Load(bytes))),
             maintain::Work::TopologyRead(_) => Ok(Arc::new(ReadTopology)),
             maintain::Work::TopologyWrite(bytes) => {
                 Topology::from_bytes(&bytes).map(|next| Arc::new(WriteTopology(next)) as _)
@@ -187,7 +194,7 @@ impl Gateway {
     }
 
     /// Calls `read` when the replica here has applied what the scan needs.
-    fn read_replica(
+    pub(super) fn read_replica(
         &self,
         scan: SnapshotScan,
         read: impl AsyncFnOnce(Arc<State>, SnapshotScan) -> Result<Page> + 'static,

@@ -95,6 +95,7 @@ impl Gateway {
         if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
+        let warning = super::backup::unfinished_warning(&catalog).or(warning);
         Ok(Admission { context, warning })
     }
 

@@ -8,6 +8,7 @@
 mod activity;
 mod as_of;
 mod audit;
+mod backup;
 mod calls;
 mod cluster_store;
 mod cluster_view;
@@ -323,6 +324,9 @@ impl Backend for Gateway {
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
         let connection = self.connection(conn);
+        if let Some(step) = backup::statement(sql) {
+            return std::future::ready(Ok(step)).boxed_local();
+        }
         let first = self.plan_for(&connection, sql, param_oids);
         match first {
             // The name may have been created through another node a moment ago.
@@ -390,7 +394,10 @@ impl Backend for Gateway {
         txn: Vec<Bound>,
         number: Option<(u128, u64)>,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
-        self.submit_transaction(conn, txn, number)
+        match self.submit_step(conn, &txn) {
+            Some(step) => step,
+            None => self.submit_transaction(conn, txn, number),
+        }
     }
 
     fn direct_calls(&self, conn: &Rc<ConnInfo>) -> Option<Rc<dyn pg::DirectCalls>> {

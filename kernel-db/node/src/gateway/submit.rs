@@ -490,7 +490,13 @@ pub(super) fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> boo
 pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
     Arc::clone(&bound.statement.handle)
         .downcast::<Plan>()
-        .map_err(|_| Error::internal("a statement of another backend"))
+        .map_err(|_| match super::backup::step_of(bound) {
+            Some(_) => Error::new(
+                "25001",
+                "a step of a backup cannot run inside a transaction",
+            ),
+            None => Error::internal("a statement of another backend"),
+        })
 }
 
 /// Runs statements that write nothing; an error carries the outcomes of those before.

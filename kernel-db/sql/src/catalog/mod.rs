@@ -19,6 +19,7 @@ mod object;
 mod options;
 mod past;
 mod resolve;
+mod restore;
 mod role;
 mod scope;
 mod serial;
@@ -46,6 +47,7 @@ pub use past::Past;
 pub use resolve::{
     DO_BLOCK, KERNEL_SCHEMA, PG_CATALOG, PG_TEMP, PUBLIC, Relation, is_built_in_schema, no_schema,
 };
+pub use restore::Restore;
 pub use role::{
     BOOTSTRAP_ROLE, DATABASE_OWNER_ROLE, DefaultAcl, MONITOR_ROLE, PUBLIC_ROLE, READ_ALL_ROLE,
     Role, WRITE_ALL_ROLE,

@@ -61,6 +61,9 @@ pub struct Database {
     /// A tombstone: the database of this name was dropped or renamed. A connection to the name
     /// fails, where a name that never existed may reach the default database.
     pub dropped: bool,
+    /// Only in the default database, if the cluster was restored from a backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<super::Restore>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

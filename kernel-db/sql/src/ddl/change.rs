@@ -288,6 +288,11 @@ impl Change<'_> {
             let message = format!("cannot execute {tag} in a read-only transaction");
             return Err(Error::new("25006", message));
         }
+        if tag != super::restore::TAG
+            && let Some(restore) = before.unfinished_restore()
+        {
+            return Err(restore.unfinished_error());
+        }
         for oid in read.keys().filter_map(Key::oid) {
             self.access.want(Lock::Catalog(Key::object(oid)), Mode::Use);
         }

@@ -14,6 +14,7 @@ mod lock_table;
 mod namespace;
 mod options;
 mod overloads;
+mod restore;
 mod syntax;
 mod tables;
 
@@ -25,6 +26,7 @@ pub use backfill_end::end_backfill;
 pub use change::{Change, DdlPlan};
 use kernel_base::error::{Error, Result};
 pub use namespace::{COMMIT_ACTIONS, DISCARD_TEMP};
+pub use restore::{begin_restore, finish_restore};
 pub use syntax::{DdlStatement, Parse, Syntax, parse_own};
 
 /// Parsers that get each statement before `sqlparser` does, in this order.

@@ -30,6 +30,8 @@ pub enum SchemaWork {
     ReserveIds(u32),
     /// System group: the response is a `Vec<Garbage>` of what is due.
     DueGarbage,
+    /// System group: the response is false if no object was ever dropped.
+    HasDropped,
     /// Partition: removes what is due at once, and evicts the rest from the row cache.
     Retire(Vec<Garbage>),
     /// Partition: removes all of it.
@@ -58,6 +60,7 @@ impl Transaction for SchemaWork {
             Self::Fetch { known, from } => return page(store, *known, *from),
             Self::ReserveIds(count) => return encode(&reserve_ids(store, *count)?),
             Self::DueGarbage => return encode(&due_garbage(store, env.wall_us)?),
+            Self::HasDropped => return encode(&has_dropped(store)?),
             Self::Migrate => migrate(store)?,
             Self::Retire(all) => {
                 for garbage in all {
@@ -75,7 +78,10 @@ impl Transaction for SchemaWork {
     }
 
     fn read_only(&self) -> bool {
-        matches!(self, Self::Fetch { .. } | Self::DueGarbage)
+        matches!(
+            self,
+            Self::Fetch { .. } | Self::DueGarbage | Self::HasDropped
+        )
     }
 
     fn label(&self) -> &str {
@@ -156,6 +162,15 @@ fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {
     let rows = rows_between(store, &from, &to, GARBAGE_MAX)?;
     let due = rows.iter().filter_map(|(key, _)| Garbage::of_key(key));
     Ok(due.collect())
+}
+
+fn has_dropped(store: &mut dyn Store) -> Result<bool> {
+    let mut found = stored_version(store)? > REMOVALS_KEPT;
+    for kind in [REMOVED, GARBAGE] {
+        let (from, to) = (row_key(kind, 0, 0), row_key(kind, u64::MAX, 0));
+        found |= !rows_between(store, &from, &to, 1)?.is_empty();
+    }
+    Ok(found)
 }
 
 fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {

@@ -31,8 +31,26 @@ impl RocksState {
         ts: u64,
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
-        batch.clear();
         snapshot_too_old(ts, self.history_start())?;
+        let resume = self.read_unchanged((from, to), limit, ts, batch)?;
+        let end = resume.clone().unwrap_or_else(|| to.to_vec());
+        let as_of = AsOf::new(from, &end, ts, false, limit).within(BATCH_BYTES);
+        let (past, last) = self.replaced(as_of)?;
+        if !past.is_empty() {
+            merge(batch, &past, last.as_deref());
+        }
+        Ok(last.map(|last| successor(&last)).or(resume))
+    }
+
+    /// See `StateSnapshot::scan_unchanged`.
+    pub(super) fn read_unchanged(
+        &self,
+        (from, to): (&[u8], &[u8]),
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        batch.clear();
         let (mut resume, mut left) = (Some(from.to_vec()), limit);
         let mut was_stored = false;
         while left > 0
@@ -43,13 +61,7 @@ impl RocksState {
             resume = self.add_piece((start, to), keys, ts, batch, &mut was_stored)?;
             left -= keys;
         }
-        let end = resume.clone().unwrap_or_else(|| to.to_vec());
-        let as_of = AsOf::new(from, &end, ts, false, limit).within(BATCH_BYTES);
-        let (past, last) = self.replaced(as_of)?;
-        if !past.is_empty() {
-            merge(batch, &past, last.as_deref());
-        }
-        Ok(last.map(|last| successor(&last)).or(resume))
+        Ok(resume)
     }
 
     /// Visits at most `keys` keys, and appends the current rows that were there at `ts`. Returns the

@@ -379,6 +379,17 @@ impl StateSnapshot for RocksState {
         self.read_batch((from, to), limit, ts, batch)
     }
 
+    fn scan_unchanged(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        ts: u64,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        self.read_unchanged((from, to), limit, ts, batch)
+    }
+
     fn ended_after(
         &self,
         ts: u64,

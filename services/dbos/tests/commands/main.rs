@@ -1,5 +1,6 @@
 //! The `dbos` commands, run as a user runs them. One binary, so that tests that wait overlap.
 
+mod backup;
 mod cli;
 mod cluster;
 mod cookbook;

@@ -185,3 +185,18 @@ fn a_file_command_migrates_and_replaces_the_procedures_of_release_46ffae7() {
         home.dbos(&["sql", "-c", &put_back]);
     }
 }
+
+#[test]
+fn a_backup_of_a_cluster_of_release_46ffae7_is_restored_into_another_shape() {
+    let home = unpack("46ffae7.tar.gz");
+    let backup = home.path().join("backup");
+    let backup = backup.to_str().unwrap();
+    home.dbos(&["cluster", "up"]);
+    home.dbos(&["backup", "create", backup, "--pace", "100"]);
+    home.dbos(&["cluster", "destroy", "--yes"]);
+    home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
+    home.dbos(&["backup", "restore", backup]);
+    assert_tables_are_whole(&home);
+    assert_user_schema_works(&home);
+    assert_services_work(&home);
+}

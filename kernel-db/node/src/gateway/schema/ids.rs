@@ -20,10 +20,20 @@ impl Gateway {
         deadline: Instant,
     ) -> Result<Range<u32>> {
         let spare = self.spare_ids.borrow_mut().pop();
-        if let Some(ids) = spare.filter(|ids| ids.len() >= count as usize) {
+        let floor = self.catalog().id_floor();
+        if let Some(ids) = spare.filter(|ids| ids.len() >= count as usize && ids.start >= floor) {
             return Ok(ids);
         }
-        let work = SchemaWork::ReserveIds(count.max(BLOCK_IDS));
+        self.reserve_ids(count.max(BLOCK_IDS), deadline).await
+    }
+
+    /// The next `count` ids that no node has reserved.
+    pub(in super::super) async fn reserve_ids(
+        &self,
+        count: u32,
+        deadline: Instant,
+    ) -> Result<Range<u32>> {
+        let work = SchemaWork::ReserveIds(count);
         decode(&self.schema_work(SYSTEM, work, deadline).await?)
     }
 

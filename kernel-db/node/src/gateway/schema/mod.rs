@@ -37,7 +37,12 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 const UPKEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Gateway {
-    async fn schema_work(&self, group: u32, work: SchemaWork, deadline: Instant) -> Result<Bytes> {
+    pub(super) async fn schema_work(
+        &self,
+        group: u32,
+        work: SchemaWork,
+        deadline: Instant,
+    ) -> Result<Bytes> {
         let work = Upkeep {
             wire: maintain::Work::Schema(encode(&work)?),
             txn: Arc::new(work),

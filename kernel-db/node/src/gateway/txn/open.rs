@@ -257,6 +257,7 @@ impl Gateway {
         let committed = self.catalog();
         let plan = self.current(&request.plan, &open.catalog(&committed))?;
         open.check_snapshot(&plan)?;
+        super::super::backup::check_ids(&committed, &open.access)?;
         let isolation = match plan.prepared.takes_snapshot() {
             true => request.isolation,
             false => Isolation::ReadCommitted,

@@ -1,0 +1,135 @@
+//! Restoring a backup: marking a new cluster, loading the rows, and committing the catalogue.
+//!
+//! Objects keep their ids. So the cluster must never have had objects whose garbage could still be
+//! purged, and nodes must give up the ids that they reserved before the restore.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::Instant;
+
+use super::super::Gateway;
+use super::super::leader::Upkeep;
+use super::{invalid, on_thread};
+use crate::placement::SYSTEM;
+use crate::protocol::maintain;
+use kernel_base::error::{Error, Notice, Result};
+use kernel_pg_server::ConnInfo;
+use kernel_sql::backup::{self, Load};
+use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID, Restore};
+use kernel_sql::schema::{SchemaAccess, SchemaWork, decode};
+
+const BACKUP_ID_BYTES_MAX: usize = 64;
+const LOADS_AT_ONCE: usize = 16;
+
+impl Gateway {
+    /// Returns true if this backup is restored already. The catalogue has just been refreshed.
+    pub(super) async fn begin_restore(
+        &self,
+        info: &ConnInfo,
+        backup: &str,
+        next_id: i64,
+        deadline: Instant,
+    ) -> Result<bool> {
+        let id_floor = u32::try_from(next_id).map_err(|_| invalid("object id"))?;
+        if backup.len() > BACKUP_ID_BYTES_MAX || !backup.bytes().all(|b| b.is_ascii_hexdigit()) {
+            return Err(invalid("backup id"));
+        }
+        let catalog = self.catalog();
+        match catalog.restore() {
+            Some(restore) if restore.backup == backup => return Ok(restore.finished),
+            Some(restore) if !restore.finished => return Err(restore.unfinished_error()),
+            Some(_) => return Err(not_new("another backup was restored into it")),
+            None => self.check_new(&catalog, deadline).await?,
+        }
+        let unreserved = self.reserve_ids(0, deadline).await?.end;
+        (self.reserve_ids(id_floor.saturating_sub(unreserved), deadline)).await?;
+        let restore = Restore {
+            backup: backup.to_string(),
+            id_floor,
+            finished: false,
+        };
+        let begin = backup::begin_restore(&catalog, restore)?;
+        (self.run_internal(begin, Some(info.context()), deadline)).await?;
+        Ok(false)
+    }
+
+    async fn check_new(&self, catalog: &Catalog, deadline: Instant) -> Result<()> {
+        if let Some(object) = catalog.objects().find(|o| o.oid() >= FIRST_TABLE_ID) {
+            let cause = format!("it has the {} \"{}\"", object.kind(), object.name());
+            return Err(not_new(&cause));
+        }
+        let response = self.schema_work(SYSTEM, SchemaWork::HasDropped, deadline);
+        match decode(&response.await?)? {
+            true => Err(not_new("objects were dropped in it")),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) async fn restore_rows(
+        &self,
+        backup: &str,
+        records: &[u8],
+        deadline: Instant,
+    ) -> Result<()> {
+        let catalog = self.catalog();
+        let Some(restore) = catalog.unfinished_restore().filter(|r| r.backup == backup) else {
+            return Err(Error::new("55000", "this backup is not being restored"));
+        };
+        let groups = self.placement.partition_groups();
+        let group_of = |slot| self.placement.group_of(slot);
+        let loads = Load::split(records, catalog.version, restore.id_floor, groups, group_of)?;
+        let load = |(group, load): (u32, Load)| async move {
+            let work = Upkeep {
+                wire: maintain::Work::RestoreRows(load.0.clone()),
+                txn: Arc::new(load),
+            };
+            self.upkeep(group, &work, deadline).await.map(drop)
+        };
+        let loads = stream::iter(loads).map(load);
+        loads.buffer_unordered(LOADS_AT_ONCE).try_collect().await
+    }
+
+    pub(super) async fn finish_restore(
+        &self,
+        info: &ConnInfo,
+        backup: &str,
+        catalogue: Bytes,
+        deadline: Instant,
+    ) -> Result<()> {
+        let objects = on_thread(move || Catalog::from_bytes(&catalogue)).await?;
+        let finish = backup::finish_restore(&self.catalog(), backup, objects)?;
+        (self.run_internal(finish, Some(info.context()), deadline)).await
+    }
+}
+
+fn not_new(cause: &str) -> Error {
+    let message = format!("cannot restore into a cluster that is not new: {cause}");
+    Error::new("55000", message)
+        .hint("create a cluster with `dbos cluster up --name NAME`, and restore into that")
+}
+
+/// Fails if the transaction has taken ids on a node that did not know of a restore yet.
+pub(in super::super) fn check_ids(catalog: &Catalog, access: &SchemaAccess) -> Result<()> {
+    let mut taken = access.own_ids.iter().filter(|ids| !ids.is_empty());
+    match taken.any(|ids| ids.start < catalog.id_floor()) {
+        true => {
+            let message = "could not serialize access: a backup was restored meanwhile";
+            Err(Error::retry("40001", message).hint("run the transaction again"))
+        }
+        false => Ok(()),
+    }
+}
+
+/// The warning for a new connection to a cluster whose restore is unfinished.
+pub(in super::super) fn unfinished_warning(catalog: &Catalog) -> Option<Notice> {
+    let error = catalog.unfinished_restore()?.unfinished_error();
+    Some(Notice {
+        severity: "WARNING".to_string(),
+        sqlstate: "01000".to_string(),
+        message: error.message().to_string(),
+        detail: None,
+        hint: error.get_hint().map(str::to_string),
+    })
+}

@@ -1,0 +1,91 @@
+//! The statements of `dbos backup`. A gateway recognises them by their exact text.
+
+use crate::DataType::{self, Bool, Bytea, Int8, Text};
+
+/// Each step is a transaction of its own, needs a superuser, and may be repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Chooses the backup's commit stamp, and returns the catalogue and the sequences of that time.
+    Snapshot,
+    /// Makes all nodes retain the row versions of a stamp for two more minutes.
+    Hold,
+    /// Takes a stamp, a partition and a key. Returns rows that have not changed since the stamp,
+    /// and the key to resume at.
+    UnchangedRows,
+    /// Takes a stamp, a partition and a cursor, which is empty at first. Returns rows that were
+    /// changed or deleted since the stamp, and the next cursor. It must follow the last
+    /// `UnchangedRows` of the partition.
+    ReplacedRows,
+    /// Takes the snapshot's catalogue. Fails if DDL has removed some of its rows since.
+    Check,
+    /// Takes the backup's id and its first unused object id, and marks a new cluster as being
+    /// restored. Returns true if that backup is restored already.
+    BeginRestore,
+    /// Takes the backup's id and records.
+    RestoreRows,
+    /// Takes the backup's id and its catalogue, and makes the restored rows visible.
+    FinishRestore,
+}
+
+impl Step {
+    const ALL: [Self; 8] = [
+        Self::Snapshot,
+        Self::Hold,
+        Self::UnchangedRows,
+        Self::ReplacedRows,
+        Self::Check,
+        Self::BeginRestore,
+        Self::RestoreRows,
+        Self::FinishRestore,
+    ];
+
+    pub fn of_text(text: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|step| step.text() == text)
+    }
+
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Snapshot => "BACKUP SNAPSHOT",
+            Self::Hold => "BACKUP HOLD $1",
+            Self::UnchangedRows => "BACKUP UNCHANGED ROWS $1, $2, $3",
+            Self::ReplacedRows => "BACKUP REPLACED ROWS $1, $2, $3",
+            Self::Check => "BACKUP CHECK $1",
+            Self::BeginRestore => "RESTORE BEGIN $1, $2",
+            Self::RestoreRows => "RESTORE ROWS $1, $2",
+            Self::FinishRestore => "RESTORE FINISH $1, $2",
+        }
+    }
+
+    pub fn params(self) -> &'static [DataType] {
+        match self {
+            Self::Snapshot => &[],
+            Self::Hold => &[Int8],
+            Self::UnchangedRows | Self::ReplacedRows => &[Int8, Int8, Bytea],
+            Self::Check => &[Bytea],
+            Self::BeginRestore => &[Text, Int8],
+            Self::RestoreRows | Self::FinishRestore => &[Text, Bytea],
+        }
+    }
+
+    /// The columns of the one row that the step returns.
+    pub fn columns(self) -> &'static [(&'static str, DataType)] {
+        match self {
+            Self::Snapshot => &[
+                ("stamp", Int8),
+                ("partitions", Int8),
+                ("catalogue", Bytea),
+                ("sequences", Bytea),
+            ],
+            Self::UnchangedRows | Self::ReplacedRows => &[("records", Bytea), ("resume", Bytea)],
+            Self::BeginRestore => &[("finished", Bool)],
+            Self::Hold | Self::Check | Self::RestoreRows | Self::FinishRestore => &[("done", Bool)],
+        }
+    }
+
+    pub fn is_restore(self) -> bool {
+        matches!(
+            self,
+            Self::BeginRestore | Self::RestoreRows | Self::FinishRestore
+        )
+    }
+}

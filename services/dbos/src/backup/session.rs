@@ -1,0 +1,102 @@
+//! The SQL connection of a backup or a restore. It outlasts the failure of a node.
+
+use std::time::{Duration, Instant};
+
+use kernel_db::sql::backup::{SNAPSHOT_LOST, Step};
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Row};
+
+use crate::args::TargetArgs;
+use crate::db;
+use crate::exit::{Failure, Result, TRY_AGAIN, UNKNOWN};
+
+/// How long one attempt may take, and for how long a step is repeated after its first failure.
+const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Why a step has failed for good.
+pub enum Stop {
+    /// The rows of the snapshot are gone. A new snapshot may succeed.
+    SnapshotLost(String),
+    Failed(Failure),
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<kernel_db::Error> for Stop {
+    fn from(error: kernel_db::Error) -> Self {
+        Self::Failed(Failure::new(error))
+    }
+}
+
+impl From<Stop> for Failure {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Failed(failure) => failure,
+            Stop::SnapshotLost(cause) => Self::with_code(TRY_AGAIN, cause).hint(
+                "no backup was added; try again with a higher --pace, or at a time without schema \
+                 changes and node failures",
+            ),
+        }
+    }
+}
+
+pub struct Session<'a> {
+    target: &'a TargetArgs,
+    client: Client,
+}
+
+impl<'a> Session<'a> {
+    pub async fn open(target: &'a TargetArgs) -> Result<Self> {
+        let client = db::connect_to(target).await?;
+        Ok(Self { target, client })
+    }
+
+    /// Runs a step. Every step may be repeated, even if its outcome is unknown.
+    pub async fn run(&mut self, step: Step, params: &[&(dyn ToSql + Sync)]) -> Result<Row, Stop> {
+        let mut first_failure = None;
+        loop {
+            let attempt = self.client.query_one(step.text(), params);
+            let (failure, is_node_lost) = match tokio::time::timeout(PATIENCE, attempt).await {
+                Ok(Ok(row)) => return Ok(row),
+                Ok(Err(error)) => (transient(&error)?, error.code().is_none()),
+                Err(_) => (Failure::new("the node does not respond"), true),
+            };
+            let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
+            if waited >= PATIENCE {
+                let hint = "run the same command again when the cluster is available";
+                return Err(Failure::with_code(TRY_AGAIN, failure.message)
+                    .hint(hint)
+                    .into());
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+            if is_node_lost && let Ok(client) = db::connect_to(self.target).await {
+                self.client = client;
+            }
+        }
+    }
+}
+
+/// The error as a failure if another attempt may succeed.
+fn transient(error: &tokio_postgres::Error) -> Result<Failure, Stop> {
+    let failure = db::failure(error);
+    let Some(error) = error.as_db_error() else {
+        return Ok(failure);
+    };
+    match error.code().code() {
+        SNAPSHOT_LOST => Err(Stop::SnapshotLost(error.message().to_string())),
+        "42601" | "0A000" => {
+            let failure = Failure::new("the server does not support `dbos backup`");
+            Err(failure
+                .hint("upgrade its nodes; for PostgreSQL, use pg_dump")
+                .into())
+        }
+        "57014" | "57P01" | "08P01" => Ok(failure),
+        _ if matches!(failure.code, TRY_AGAIN | UNKNOWN) => Ok(failure),
+        _ => Err(failure.into()),
+    }
+}

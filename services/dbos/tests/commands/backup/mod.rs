@@ -1,0 +1,113 @@
+//! `dbos backup`. Each test backs up the cluster `default`, and restores into other clusters.
+
+mod contents;
+mod faults;
+mod refusals;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+use testkit::{Ended, Home};
+
+/// A home whose commands run in its directory, so that backups have short relative paths.
+struct Site(Home);
+
+impl Site {
+    fn new(shape: &str) -> Self {
+        let site = Self(Home::new());
+        site.run(&format!("cluster up {shape}"));
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// The arguments in `line` contain no spaces.
+    fn command(&self, line: &str) -> Command {
+        let mut command = self.0.command(&line.split(' ').collect::<Vec<_>>());
+        command.current_dir(self.0.path());
+        command
+    }
+
+    fn output(&self, line: &str) -> Ended {
+        let output = self.command(line).output().unwrap();
+        Ended {
+            code: output.status.code(),
+            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        }
+    }
+
+    #[track_caller]
+    fn run(&self, line: &str) -> String {
+        let ended = self.output(line);
+        assert_eq!(ended.code, Some(0), "{line}: {ended:?}");
+        ended.stdout
+    }
+
+    #[track_caller]
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{line} --json"))).unwrap()
+    }
+
+    #[track_caller]
+    fn refused(&self, line: &str, code: i32, cause: &str) {
+        let ended = self.output(line);
+        assert_eq!(ended.code, Some(code), "{line}: {ended:?}");
+        assert!(ended.stderr.contains(cause), "{line}: {ended:?}");
+    }
+
+    /// The rows of the statements, as lines of JSON.
+    #[track_caller]
+    fn sql(&self, cluster: &str, sql: &str) -> String {
+        (self.0).dbos(&["sql", "--name", cluster, "--json", "-c", sql])
+    }
+
+    /// The only value of a query.
+    #[track_caller]
+    fn value(&self, cluster: &str, sql: &str) -> Value {
+        let row: Value = serde_json::from_str(&self.sql(cluster, sql)).unwrap();
+        row.as_object().unwrap().values().next().unwrap().clone()
+    }
+
+    #[track_caller]
+    fn sql_fails(&self, cluster: &str, sql: &str, cause: &str) {
+        let ended = self.0.output(&["sql", "--name", cluster, "-c", sql]);
+        assert_ne!(ended.code, Some(0), "{sql}: {ended:?}");
+        assert!(ended.stderr.contains(cause), "{sql}: {ended:?}");
+    }
+
+    fn url(&self, cluster: &str, node: u16, user: &str, database: &str) -> String {
+        let file = self.path(&format!("dbos/{cluster}/node-{node}/config.toml"));
+        let config: toml::Table = fs::read_to_string(file).unwrap().parse().unwrap();
+        format!("postgres://{user}@127.0.0.1:{}/{database}", config["port"])
+    }
+}
+
+/// All files and directories below `directory`.
+fn tree(directory: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(tree(&path));
+        }
+        found.push(path);
+    }
+    found
+}
+
+/// About 200 bytes in each row.
+fn fill(site: &Site, rows: u32) {
+    let create = "CREATE TABLE big (k int PRIMARY KEY, v text)";
+    let insert = format!(
+        "INSERT INTO big SELECT n, repeat(md5(n::text), 6) FROM generate_series(1, {rows}) n"
+    );
+    site.sql("default", create);
+    site.sql("default", &insert);
+}
+
+const DIGEST: &str = "SELECT count(*), md5(string_agg(k || v, '' ORDER BY k)) FROM big";
