@@ -84,12 +84,7 @@ fn the_services_continue_in_a_restored_cluster() {
     let received = site.run("queue receive --name copy --ack orders");
     assert!(received.contains("first"), "{received}");
     assert_eq!(site.run("run --name copy -- echo after"), "after\n");
-    assert_eq!(
-        site.run("job list --name copy --all --json")
-            .lines()
-            .count(),
-        2
-    );
+    assert_eq!(site.run("job list --name copy --json").lines().count(), 2);
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn restored_digest(site: &Site) -> String {
 }
 
 #[test]
-#[ignore = "long tier"]
+#[ignore = "long: make test-long"]
 fn long_a_backup_outlasts_the_history_window() {
     for window in [1, 0] {
         let site = Site::new("--nodes 1 --partitions 2");
@@ -104,7 +104,7 @@ fn long_a_backup_outlasts_the_history_window() {
 }
 
 #[test]
-#[ignore = "long tier"]
+#[ignore = "long: make test-long"]
 fn long_a_backup_keeps_truncated_rows_and_starts_over_after_a_rewrite() {
     for (change, starts_over) in [
         ("TRUNCATE big", false),
@@ -123,7 +123,7 @@ fn long_a_backup_keeps_truncated_rows_and_starts_over_after_a_rewrite() {
 }
 
 #[test]
-#[ignore = "long tier"]
+#[ignore = "long: make test-long"]
 fn long_a_killed_backup_and_a_killed_restore_are_repeated() {
     let site = Site::new("--nodes 1 --partitions 2");
     fill(&site, 100_000);
@@ -140,7 +140,7 @@ fn long_a_killed_backup_and_a_killed_restore_are_repeated() {
 }
 
 #[test]
-#[ignore = "long tier"]
+#[ignore = "long: make test-long"]
 fn long_a_backup_and_a_restore_survive_the_loss_of_their_node() {
     let site = Site::new("--nodes 3 --partitions 3");
     fill(&site, 100_000);
@@ -158,7 +158,7 @@ fn long_a_backup_and_a_restore_survive_the_loss_of_their_node() {
 }
 
 #[test]
-#[ignore = "long tier"]
+#[ignore = "long: make test-long"]
 fn long_a_catalogue_at_the_limit_is_restored_and_a_larger_one_is_refused() {
     let site = Site::new("--nodes 1 --partitions 2");
     let create = |first: u32, last: u32| {

@@ -83,7 +83,10 @@ impl Site {
     fn url(&self, cluster: &str, node: u16, user: &str, database: &str) -> String {
         let file = self.path(&format!("dbos/{cluster}/node-{node}/config.toml"));
         let config: toml::Table = fs::read_to_string(file).unwrap().parse().unwrap();
-        format!("postgres://{user}@127.0.0.1:{}/{database}", config["port"])
+        let sql = config["nodes"][usize::from(node) - 1]["sql"]
+            .as_str()
+            .unwrap();
+        format!("postgres://{user}@{sql}/{database}")
     }
 }
 
