@@ -52,7 +52,10 @@ impl Directory {
             fs::set_permissions(path, Permissions::from_mode(0o700)),
         )?;
         let lock_path = path.join(LOCK);
-        let lock = at(&lock_path, private().create(true).open(&lock_path))?;
+        let lock = at(
+            &lock_path,
+            private().create(true).truncate(false).open(&lock_path),
+        )?;
         match lock.try_lock() {
             Ok(()) => directory._lock = Some(lock),
             Err(TryLockError::Error(error)) => return Err(Failure::of_file(&lock_path, &error)),
