@@ -121,7 +121,10 @@ impl Refresh {
         while !page.is_empty() {
             let (version, oid, value) = take_row(&mut page).ok_or_else(damaged)?;
             self.from = (version, oid.saturating_add(1));
+            let is_newer = |object: &Object| object.meta().version > version;
             match value {
+                // A restore has reused the oid since this removal.
+                [] if self.catalog.object(oid).is_some_and(is_newer) => {}
                 [] => drop(self.catalog.uninstall(oid)),
                 value => self.catalog.install(Object::from_bytes(value)?),
             }

@@ -30,7 +30,7 @@ pub enum SchemaWork {
     ReserveIds(u32),
     /// System group: the response is a `Vec<Garbage>` of what is due.
     DueGarbage,
-    /// System group: the response is false if no object was ever dropped.
+    /// System group: the response is false if no table or sequence was ever dropped.
     HasDropped,
     /// Partition: removes what is due at once, and evicts the rest from the row cache.
     Retire(Vec<Garbage>),
@@ -164,13 +164,15 @@ fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {
     Ok(due.collect())
 }
 
+/// Its row exists once any garbage has been purged.
+fn purged_key() -> Bytes {
+    meta_key(b"purged")
+}
+
 fn has_dropped(store: &mut dyn Store) -> Result<bool> {
-    let mut found = stored_version(store)? > REMOVALS_KEPT;
-    for kind in [REMOVED, GARBAGE] {
-        let (from, to) = (row_key(kind, 0, 0), row_key(kind, u64::MAX, 0));
-        found |= !rows_between(store, &from, &to, 1)?.is_empty();
-    }
-    Ok(found)
+    let (from, to) = (row_key(GARBAGE, 0, 0), row_key(GARBAGE, u64::MAX, 0));
+    let is_pending = !rows_between(store, &from, &to, 1)?.is_empty();
+    Ok(is_pending || store.get(&purged_key(), None)?.is_some())
 }
 
 fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {
@@ -189,6 +191,10 @@ fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {
 fn forget(store: &mut dyn Store, purged: &[Garbage]) -> Result<()> {
     for garbage in purged {
         store.delete(&garbage.key())?;
+    }
+    // Another node may still repeat the purge, so a restore must not reuse these ids.
+    if !purged.is_empty() {
+        store.put(purged_key(), Bytes::new())?;
     }
     let oldest = stored_version(store)?.saturating_sub(REMOVALS_KEPT).max(1);
     let (from, to) = (row_key(REMOVED, 0, 0), row_key(REMOVED, oldest, 0));

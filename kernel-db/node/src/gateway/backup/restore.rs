@@ -1,6 +1,6 @@
 //! Restoring a backup: marking a new cluster, loading the rows, and committing the catalogue.
 //!
-//! Objects keep their ids. So the cluster must never have had objects whose garbage could still be
+//! Objects keep their ids. So the cluster must never have had tables whose garbage could still be
 //! purged, and nodes must give up the ids that they reserved before the restore.
 
 use std::sync::Arc;
@@ -62,7 +62,7 @@ impl Gateway {
         }
         let response = self.schema_work(SYSTEM, SchemaWork::HasDropped, deadline);
         match decode(&response.await?)? {
-            true => Err(not_new("objects were dropped in it")),
+            true => Err(not_new("tables or sequences were dropped in it")),
             false => Ok(()),
         }
     }

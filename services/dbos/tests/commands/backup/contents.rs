@@ -25,8 +25,12 @@ async fn every_kind_of_object_is_restored_into_another_shape() {
     // This makes node 2 reserve ids that the backup uses too.
     let second = connect(&site.url("copy", 2, "dbos", "dbos")).await;
     query(&second, "ALTER DATABASE dbos SET lock_timeout = '50s'").await;
+    // A restored object reuses the oid of this role. A restarted node must not remove that object.
+    query(&second, "CREATE ROLE passing").await;
+    query(&second, "DROP ROLE passing").await;
     site.run("backup restore b --name copy");
     query(&second, "CREATE TABLE fresh AS SELECT 1 AS n").await;
+    site.run("cluster restart 1 --name copy");
     let queries = include_str!("queries.sql");
     assert_eq!(site.sql("copy", queries), site.sql("default", queries));
 

@@ -83,7 +83,9 @@ fn unsuitable_users_clusters_and_directories_are_refused() {
     site.refused(&format!("backup restore b --target {ann}"), 1, "superuser");
     site.refused("backup restore b", 1, "it has the role \"ann\"");
     site.sql("default", "DROP USER ann");
-    site.refused("backup restore b", 1, "objects were dropped");
+    site.sql("default", "CREATE TABLE t (k int)");
+    site.sql("default", "DROP TABLE t");
+    site.refused("backup restore b", 1, "were dropped");
     site.refused("backup create dbos", 1, "not a backup directory");
     site.refused("backup create c --pace 0", 2, "--pace");
     let lock = fs::File::open(site.path("b/lock")).unwrap();
