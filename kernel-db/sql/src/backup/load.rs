@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{EVERY_PARTITION, Record, Records};
 use crate::catalog::{AUDIT, COUNTER_TABLE_ID, FIRST_TABLE_ID};
-use crate::schema::stored_version;
+use crate::schema::{restored_key, stored_version};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{SLOTS, Slot, Store, Transaction, TxnEnv};
 
@@ -68,6 +68,7 @@ impl Transaction for Load {
         if stored_version(store)? != u64::from_be_bytes(*version) {
             return Err(Error::retry("40001", "the restore has ended meanwhile"));
         }
+        store.put(restored_key(), Bytes::new())?;
         for record in Records(records) {
             let Record { key, value, .. } = record?;
             store.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))?;

@@ -12,6 +12,7 @@ pub use access::{Lock, Mode, RESTART, SchemaAccess};
 pub use fetch::Refresh;
 pub use rows::{CommitRows, Garbage, catalog_lock_key};
 pub use uncommitted::Uncommitted;
+pub(crate) use work::restored_key;
 pub use work::{GARBAGE_MAX, SchemaWork, decode, encode, stored_version};
 
 /// In a private catalogue, stands for the version that the transaction will commit.

@@ -5,7 +5,6 @@
 //! | `object/`, version (u64), oid (u32) | the object as JSON |
 //! | `removed/`, version, oid | empty |
 //! | `garbage/`, due time (u64), storage id (u32), index id (u16) if any | empty |
-//! | `purged` | empty; present once garbage has been purged |
 //! | `next id` | the first id that no node has reserved (u32) |
 //!
 //! An object has one row, under the version that last changed it. So the changes since any version

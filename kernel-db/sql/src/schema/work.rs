@@ -30,12 +30,15 @@ pub enum SchemaWork {
     ReserveIds(u32),
     /// System group: the response is a `Vec<Garbage>` of what is due.
     DueGarbage,
-    /// System group: the response is false if no table or sequence was ever dropped.
-    HasDropped,
+    /// System group: the response is true if some garbage is not purged yet.
+    HasGarbage,
     /// Partition: removes what is due at once, and evicts the rest from the row cache.
     Retire(Vec<Garbage>),
     /// Partition: removes all of it.
     Purge(Vec<Garbage>),
+    /// Partition: a purge of garbage that may be older than a restore. It fails in a restored
+    /// partition, where the backup's tables may have the same ids.
+    UnlessRestored(Box<SchemaWork>),
     /// System group: every partition has purged this. Also forgets old removals.
     Forget(Vec<Garbage>),
 }
@@ -60,7 +63,13 @@ impl Transaction for SchemaWork {
             Self::Fetch { known, from } => return page(store, *known, *from),
             Self::ReserveIds(count) => return encode(&reserve_ids(store, *count)?),
             Self::DueGarbage => return encode(&due_garbage(store, env.wall_us)?),
-            Self::HasDropped => return encode(&has_dropped(store)?),
+            Self::HasGarbage => return encode(&has_garbage(store)?),
+            Self::UnlessRestored(work) => {
+                if store.get(&restored_key(), None)?.is_some() {
+                    return Err(Error::new("55000", "a backup was restored meanwhile"));
+                }
+                return work.run(store, env);
+            }
             Self::Migrate => migrate(store)?,
             Self::Retire(all) => {
                 for garbage in all {
@@ -80,7 +89,7 @@ impl Transaction for SchemaWork {
     fn read_only(&self) -> bool {
         matches!(
             self,
-            Self::Fetch { .. } | Self::DueGarbage | Self::HasDropped
+            Self::Fetch { .. } | Self::DueGarbage | Self::HasGarbage
         )
     }
 
@@ -164,15 +173,14 @@ fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {
     Ok(due.collect())
 }
 
-/// Its row exists once any garbage has been purged.
-fn purged_key() -> Bytes {
-    meta_key(b"purged")
+/// A partition has this row once it has loaded rows of a backup.
+pub(crate) fn restored_key() -> Bytes {
+    meta_key(b"restored")
 }
 
-fn has_dropped(store: &mut dyn Store) -> Result<bool> {
+fn has_garbage(store: &mut dyn Store) -> Result<bool> {
     let (from, to) = (row_key(GARBAGE, 0, 0), row_key(GARBAGE, u64::MAX, 0));
-    let is_pending = !rows_between(store, &from, &to, 1)?.is_empty();
-    Ok(is_pending || store.get(&purged_key(), None)?.is_some())
+    Ok(!rows_between(store, &from, &to, 1)?.is_empty())
 }
 
 fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {
@@ -191,10 +199,6 @@ fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {
 fn forget(store: &mut dyn Store, purged: &[Garbage]) -> Result<()> {
     for garbage in purged {
         store.delete(&garbage.key())?;
-    }
-    // Another node may still repeat the purge, so a restore must not reuse these ids.
-    if !purged.is_empty() {
-        store.put(purged_key(), Bytes::new())?;
     }
     let oldest = stored_version(store)?.saturating_sub(REMOVALS_KEPT).max(1);
     let (from, to) = (row_key(REMOVED, 0, 0), row_key(REMOVED, oldest, 0));

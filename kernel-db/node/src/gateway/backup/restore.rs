@@ -1,7 +1,7 @@
 //! Restoring a backup: marking a new cluster, loading the rows, and committing the catalogue.
 //!
-//! Objects keep their ids. So the cluster must never have had tables whose garbage could still be
-//! purged, and nodes must give up the ids that they reserved before the restore.
+//! Objects keep their ids. So the cluster must have no objects and no garbage, and nodes must give
+//! up the ids that they reserved before the restore.
 
 use std::sync::Arc;
 
@@ -40,8 +40,8 @@ impl Gateway {
         match catalog.restore() {
             Some(restore) if restore.backup == backup => return Ok(restore.finished),
             Some(restore) if !restore.finished => return Err(restore.unfinished_error()),
-            Some(_) => return Err(not_new("another backup was restored into it")),
-            None => self.check_new(&catalog, deadline).await?,
+            Some(_) => return Err(not_empty("another backup was restored into it")),
+            None => self.check_empty(&catalog, deadline).await?,
         }
         let unreserved = self.reserve_ids(0, deadline).await?.end;
         (self.reserve_ids(id_floor.saturating_sub(unreserved), deadline)).await?;
@@ -55,14 +55,17 @@ impl Gateway {
         Ok(false)
     }
 
-    async fn check_new(&self, catalog: &Catalog, deadline: Instant) -> Result<()> {
+    async fn check_empty(&self, catalog: &Catalog, deadline: Instant) -> Result<()> {
         if let Some(object) = catalog.objects().find(|o| o.oid() >= FIRST_TABLE_ID) {
             let cause = format!("it has the {} \"{}\"", object.kind(), object.name());
-            return Err(not_new(&cause));
+            return Err(not_empty(&cause));
         }
-        let response = self.schema_work(SYSTEM, SchemaWork::HasDropped, deadline);
+        let response = self.schema_work(SYSTEM, SchemaWork::HasGarbage, deadline);
         match decode(&response.await?)? {
-            true => Err(not_new("tables or sequences were dropped in it")),
+            true => {
+                let message = "the rows of dropped or truncated tables are not removed yet";
+                Err(Error::retry("55P03", message))
+            }
             false => Ok(()),
         }
     }
@@ -104,8 +107,8 @@ impl Gateway {
     }
 }
 
-fn not_new(cause: &str) -> Error {
-    let message = format!("cannot restore into a cluster that is not new: {cause}");
+fn not_empty(cause: &str) -> Error {
+    let message = format!("cannot restore into a cluster that is not empty: {cause}");
     Error::new("55000", message)
         .hint("create a cluster with `dbos cluster up --name NAME`, and restore into that")
 }

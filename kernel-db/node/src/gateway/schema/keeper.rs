@@ -50,11 +50,14 @@ impl Gateway {
     }
 
     /// Removes what a commit has dropped. What fails here is left to `collect_garbage`.
-    pub(super) async fn retire(self: Rc<Self>, garbage: Vec<Garbage>) {
+    pub(super) async fn retire(self: Rc<Self>, garbage: Vec<Garbage>, after_restore: bool) {
         for part in garbage.chunks(GARBAGE_MAX) {
             let purged = part.iter().filter(|garbage| garbage.due_us == 0);
             let work = SchemaWork::Retire(part.to_vec());
-            if let Err(error) = self.purge(work, purged.copied().collect()).await {
+            if let Err(error) = self
+                .purge(work, purged.copied().collect(), after_restore)
+                .await
+            {
                 return tracing::debug!("could not remove the rows of dropped tables: {error}");
             }
         }
@@ -63,17 +66,29 @@ impl Gateway {
     async fn collect_garbage(&self) -> Result<()> {
         loop {
             let deadline = Instant::now() + UPKEEP_TIMEOUT;
+            let after_restore = self.catalog().restore().is_some();
             let due = self.schema_work(SYSTEM, SchemaWork::DueGarbage, deadline);
             let due: Vec<Garbage> = decode(&due.await?)?;
             if due.is_empty() {
                 return Ok(());
             }
-            self.purge(SchemaWork::Purge(due.clone()), due).await?;
+            self.purge(SchemaWork::Purge(due.clone()), due, after_restore)
+                .await?;
         }
     }
 
     /// Runs `work` in every partition, then deletes the system group's records of `purged`.
-    async fn purge(&self, work: SchemaWork, purged: Vec<Garbage>) -> Result<()> {
+    /// `after_restore`: the garbage is known to be newer than a restore of this cluster.
+    async fn purge(
+        &self,
+        work: SchemaWork,
+        purged: Vec<Garbage>,
+        after_restore: bool,
+    ) -> Result<()> {
+        let work = match after_restore {
+            true => work,
+            false => SchemaWork::UnlessRestored(Box::new(work)),
+        };
         let deadline = Instant::now() + UPKEEP_TIMEOUT;
         let groups = self.placement.partition_groups();
         try_join_all(groups.map(|group| self.schema_work(group, work.clone(), deadline))).await?;

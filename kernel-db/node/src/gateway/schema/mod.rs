@@ -104,6 +104,8 @@ impl Gateway {
             self.record_event(EventKind::SchemaChange, self.config.node_id, summary);
         }
         let (gateway, version) = (self.own(), committed.version);
+        let known = self.catalog();
+        let after_restore = known.version < version && known.restore().is_some();
         let task = tokio::task::spawn_local(async move {
             let notify = |node| {
                 let body = call::Body::Publish(Publish { version });
@@ -114,7 +116,7 @@ impl Gateway {
             let own = gateway.catch_up_node(version, Instant::now() + UPKEEP_TIMEOUT);
             // A node that misses this meets the version in a partition, or in its next poll.
             let _ = tokio::join!(others, own);
-            tokio::task::spawn_local(Rc::clone(&gateway).retire(committed.garbage));
+            tokio::task::spawn_local(Rc::clone(&gateway).retire(committed.garbage, after_restore));
         });
         // The task fails only when the node stops.
         let _ = task.await;

@@ -25,7 +25,9 @@ async fn every_kind_of_object_is_restored_into_another_shape() {
     // This makes node 2 reserve ids that the backup uses too.
     let second = connect(&site.url("copy", 2, "dbos", "dbos")).await;
     query(&second, "ALTER DATABASE dbos SET lock_timeout = '50s'").await;
-    // A restored object reuses the oid of this role. A restarted node must not remove that object.
+    // Restored objects reuse these ids. Neither a purge nor a restarted node may remove them.
+    query(&second, "CREATE TABLE passing AS SELECT 1 AS n").await;
+    query(&second, "DROP TABLE passing").await;
     query(&second, "CREATE ROLE passing").await;
     query(&second, "DROP ROLE passing").await;
     site.run("backup restore b --name copy");

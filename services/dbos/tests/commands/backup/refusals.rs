@@ -82,10 +82,6 @@ fn unsuitable_users_clusters_and_directories_are_refused() {
     site.refused(&format!("backup create c --target {ann}"), 1, "superuser");
     site.refused(&format!("backup restore b --target {ann}"), 1, "superuser");
     site.refused("backup restore b", 1, "it has the role \"ann\"");
-    site.sql("default", "DROP USER ann");
-    site.sql("default", "CREATE TABLE t (k int)");
-    site.sql("default", "DROP TABLE t");
-    site.refused("backup restore b", 1, "were dropped");
     site.refused("backup create dbos", 1, "not a backup directory");
     site.refused("backup create c --pace 0", 2, "--pace");
     let lock = fs::File::open(site.path("b/lock")).unwrap();
@@ -131,5 +127,50 @@ async fn an_unfinished_restore_is_marked_until_the_same_backup_finishes_it() {
     assert_eq!(site.value("copy", "SELECT count(*) FROM big"), 0);
     let late = run(Step::RestoreRows, &[&id, &Vec::<u8>::new()]).await;
     assert_eq!(late.unwrap(), "55000");
-    site.refused("backup restore other --name copy", 1, "not new");
+    site.refused("backup restore other --name copy", 1, "not empty");
+}
+
+#[test]
+fn a_purge_from_before_a_restore_spares_the_restored_rows() {
+    use kernel_db::partition::Transaction;
+    use kernel_db::sql::backup::{Load, Record};
+    use kernel_db::sql::schema::{Garbage, SchemaWork};
+
+    let mut db = kernel_db::sql::testing::Database::default();
+    let (key, mut records) = ([0, 0, 0, 100, 0, 0, 1], Vec::new());
+    let (slot, value) = (0, &[7][..]);
+    Record {
+        slot,
+        key: &key,
+        value,
+    }
+    .append_to(&mut records);
+    let (_, load) = Load::split(&records, 1, 101, 1..=1, |_| 1)
+        .unwrap()
+        .remove(0);
+    let mut env = kernel_db::partition::TxnEnv {
+        wall_us: 0,
+        seed: 0,
+        partition: 0,
+        partitions: 1,
+        budget: kernel_db::partition::Budget::new(1000),
+        wait: None,
+        lease: None,
+        clock: Default::default(),
+        context: None,
+    };
+    load.run(&mut db.rows, &mut env).unwrap();
+    let purge = SchemaWork::Purge(vec![Garbage {
+        due_us: 0,
+        table: 100,
+        index: None,
+    }]);
+    let late = SchemaWork::UnlessRestored(Box::new(purge.clone()));
+    assert_eq!(
+        late.run(&mut db.rows, &mut env).unwrap_err().sqlstate(),
+        "55000"
+    );
+    assert!(db.rows.rows.contains_key(&key[..]));
+    purge.run(&mut db.rows, &mut env).unwrap();
+    assert!(!db.rows.rows.contains_key(&key[..]));
 }
