@@ -46,6 +46,7 @@ pub struct Loops {
     pub history: Arc<History>,
     /// Only a secure node has them.
     pub certificates: Option<Arc<Certificates>>,
+    pub holds: crate::holds::HistoryHolds,
 }
 
 struct Mailbox {
@@ -87,6 +88,7 @@ impl Loops {
             topology_file: Mutex::default(),
             history: Arc::new(History::new(config.node_id)),
             certificates,
+            holds: Default::default(),
         };
         (Arc::new(loops), receivers)
     }

@@ -118,6 +118,7 @@ impl Gateway {
         if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
+        warnings.extend(super::backup::unfinished_warning(&catalog));
         Ok(Admission { context, warnings })
     }
 
