@@ -164,6 +164,10 @@ DECLARE
     stored   int8;
 BEGIN
     SELECT * INTO f FROM fs.lock_content(in_home, in_user, in_inode, in_mount);
+    IF f.kind = 1 THEN
+        -- Access control admits parallel blocks only for a file that is parallel already.
+        UPDATE directory SET kind = 2 WHERE home = in_home AND file_id = in_inode AND user_name = in_user;
+    END IF;
     IF f.kind = 1 AND f.size > 0 THEN
         INSERT INTO parallel_file (block_key, file_id, block_no, data)
             SELECT dbfs_block_key(in_inode, l.block_no), in_inode, l.block_no, l.data FROM localized_file l

@@ -8,9 +8,20 @@
 //!
 //! * [`FileSystem`]: users. [`Tree`]: one user's directories and files.
 //! * [`posix::Volume`]: the same tree by inode number, with modes, owners, links and locks.
+//! * [`ACCESS`]: owners and sharing, for a database with several roles.
 //! * Block size is data: an UPDATE of `fs_user.block_size` holds for files made by trees opened afterwards, one of `directory.block_size` for
 //!   an empty file. For a file with content it is refused (23514): [`Tree::set_block_size`] cuts that anew.
 
+macro_rules! sql_file {
+    ($name:literal) => {
+        (
+            concat!("dbfs/sql/", $name),
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/", $name)),
+        )
+    };
+}
+
+mod access;
 mod cached;
 mod content;
 mod many;
@@ -21,19 +32,11 @@ mod tree;
 
 use dbos_client::{Client, Error, PartitionKey, Result, field, first_field};
 
+pub use access::{ACCESS, Identity, Right, Share, identity};
 pub use content::{PARALLEL_BLOCKS_MAX, WRITE_MAX};
 pub use path::{NAME_BYTES_MAX, hidden_name, is_hidden_name};
 pub use step::StepHook;
 pub use tree::{Entry, Kind, Stat, Tree};
-
-macro_rules! sql_file {
-    ($name:literal) => {
-        (
-            concat!("dbfs/sql/", $name),
-            include_str!(concat!("../sql/", $name)),
-        )
-    };
-}
 
 /// The service's SQL, in the order in which it is installed. The length is part of the released
 /// interface, so the last entry holds several files.
@@ -92,9 +95,14 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
     replaceable: &[],
 };
 
-/// Brings the tables up to date and restores all procedures.
+/// Brings the tables up to date and restores all procedures, also those of [`ACCESS`] if the database
+/// has it.
 pub async fn install(client: &Client) -> Result<()> {
-    SERVICE.install(client).await
+    SERVICE.install(client).await?;
+    match identity(client).await? {
+        Some(_) => ACCESS.install(client).await,
+        None => Ok(()),
+    }
 }
 
 /// What a new user is given.
@@ -139,7 +147,16 @@ impl FileSystem {
             block_size,
         } = user;
         path::check_name(name)?;
-        let home = home.unwrap_or_else(|| PartitionKey::Text(name).slot().into());
+        let slot = i64::from(PartitionKey::Text(name).slot());
+        let home = match home {
+            Some(home) => home,
+            // Access control needs a home that no other user has. This one is in the same slot.
+            None if identity(&self.client).await?.is_some() => {
+                let fresh = tree::fresh_id() >> 1;
+                fresh - i64::from(PartitionKey::Int(fresh).slot()) + slot
+            }
+            None => slot,
+        };
         let sql = "SELECT dbfs_create_user($1, $2, $3)";
         first_field(
             &self

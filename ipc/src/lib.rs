@@ -16,6 +16,15 @@
 //! A mailbox holds `mailbox.message_limit` messages; a send past it is refused with 53400, of class `Retry`: at
 //! once, because the client does not know whether anybody empties it. A sender that does may try again.
 
+macro_rules! sql_file {
+    ($name:literal) => {
+        (
+            concat!("ipc/sql/", $name),
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/", $name)),
+        )
+    };
+}
+
 pub mod mq;
 
 use std::time::{Duration, Instant, SystemTime};
@@ -23,14 +32,7 @@ use std::time::{Duration, Instant, SystemTime};
 use dbos_client::{Call, Client, Error, Params, Result, Row, ToSql, field, first_field, first_row};
 use futures::future::{join_all, try_join_all};
 
-macro_rules! sql_file {
-    ($name:literal) => {
-        (
-            concat!("ipc/sql/", $name),
-            include_str!(concat!("../sql/", $name)),
-        )
-    };
-}
+pub use mq::access::{ACCESS, has_access_control};
 
 /// The SQL files of the mailboxes, in the order in which they are installed.
 pub const FILES: [(&str, &str); 4] = [
@@ -86,9 +88,18 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
     replaceable: &[],
 };
 
-/// Brings the tables up to date and restores all procedures.
+/// Brings the tables up to date and restores all procedures, also those of [`ACCESS`] if the database
+/// has it.
 pub async fn install(client: &Client) -> Result<()> {
-    SERVICE.install(client).await
+    if !has_access_control(client).await? {
+        return SERVICE.install(client).await;
+    }
+    SERVICE.migrate(client).await?;
+    ACCESS.migrate(client).await?;
+    // One transaction, so that no role meets a procedure without its gate.
+    let files = SERVICE.procedures.iter().chain(ACCESS.procedures);
+    let texts: Vec<&str> = files.map(|(_, sql)| *sql).collect();
+    client.script(&texts.join("\n")).await
 }
 
 /// A message as its receiver gets it.

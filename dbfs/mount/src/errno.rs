@@ -15,6 +15,7 @@ pub(crate) fn errno(error: Error) -> Errno {
         "58P01" => Errno::ENOENT,
         "58P02" | "23505" => Errno::EEXIST,
         "55000" if error.message().starts_with("directory not empty") => Errno::ENOTEMPTY,
+        "42501" => Errno::EACCES,
         "22023" => Errno::EINVAL,
         // The moment of a read-only mount has left the history window.
         "72000" => Errno::ESTALE,

@@ -58,7 +58,7 @@ impl Mount {
         let path = mountpoint::prepare(directory)?;
         let config = config(&volume, allow_other);
         let description = format!("process {} at {}", std::process::id(), path.display());
-        let session = match volume.is_past() {
+        let session = match volume.is_read_only() {
             true => None,
             false => Some(
                 Session::join(volume.clone(), description)
@@ -126,7 +126,7 @@ fn config(volume: &Volume, allow_other: bool) -> Config {
     ];
     config
         .mount_options
-        .extend(volume.is_past().then_some(MountOption::RO));
+        .extend(volume.is_read_only().then_some(MountOption::RO));
     if allow_other {
         config.acl = SessionACL::All;
     }

@@ -29,8 +29,8 @@ pub(crate) struct Operations(pub Arc<State>);
 impl AsyncFilesystem for Operations {
     async fn init(&self, config: &mut KernelConfig) -> io::Result<()> {
         let mut wanted = InitFlags::FUSE_AUTO_INVAL_DATA | InitFlags::FUSE_PARALLEL_DIROPS;
-        // Nothing changes at an earlier moment, so Linux keeps its locks locally.
-        if !self.0.volume.is_past() {
+        // A read-only mount cannot store locks, so Linux keeps them locally.
+        if !self.0.volume.is_read_only() {
             wanted |= InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS;
         }
         let lacking = |flags| io::Error::other(format!("this kernel's FUSE lacks {flags:?}"));

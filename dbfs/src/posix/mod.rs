@@ -32,6 +32,7 @@ pub struct Volume {
     tree: Tree,
     /// The `AS OF SYSTEM TIME` clause of every read, or nothing.
     as_of: String,
+    is_read_only: bool,
     lookups: Arc<inode::Lookups>,
 }
 
@@ -44,6 +45,7 @@ impl Volume {
         let lookups = Arc::new(inode::Lookups::new(&as_of));
         Self {
             tree,
+            is_read_only: !as_of.is_empty(),
             as_of,
             lookups,
         }
@@ -72,6 +74,18 @@ impl Volume {
         Ok(past)
     }
 
+    /// The same tree for a role that may not write it.
+    #[must_use]
+    pub fn read_only(mut self) -> Self {
+        self.is_read_only = true;
+        self
+    }
+
+    /// True after [`Volume::read_only`], and for an earlier moment.
+    pub fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
     pub fn is_past(&self) -> bool {
         !self.as_of.is_empty()
     }
@@ -84,6 +98,9 @@ impl Volume {
     async fn call(&self, procedure: &str, args: Params<'_>) -> Result<Vec<Row>> {
         if self.is_past() {
             return Err(Error::request("an earlier moment is read-only").sqlstate_is("FS030"));
+        } else if self.is_read_only {
+            let message = "permission denied: the tree is shared only for reading";
+            return Err(Error::request(message).sqlstate_is("42501"));
         }
         let sql = call_text(procedure, args.len());
         self.tree.at_home(&sql, &self.with_owner(args)).await

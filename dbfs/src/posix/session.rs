@@ -158,7 +158,7 @@ impl Volume {
     pub async fn collect(&self) -> Result<()> {
         let any =
             "SELECT 1 FROM directory WHERE home = $1 AND user_name = $2 AND parent = '~' LIMIT 1";
-        if self.query(any, &[]).await?.is_empty() {
+        if self.is_read_only() || self.query(any, &[]).await?.is_empty() {
             return Ok(());
         }
         loop {

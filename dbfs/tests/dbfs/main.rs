@@ -1,5 +1,6 @@
 //! The file system on PostgreSQL and on the kernel.
 
+mod access;
 mod at_once;
 mod cached;
 mod files;

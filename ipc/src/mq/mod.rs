@@ -3,6 +3,7 @@
 //! [`Broker`] creates and opens queues, and publishes to topics. A [`Queue`] sends and receives. A
 //! subscription is a queue too. docs/messages.md states the guarantees and the limits.
 
+pub(crate) mod access;
 mod broker;
 mod message;
 mod queue;
@@ -10,6 +11,7 @@ mod receive;
 mod request;
 mod topics;
 
+pub use access::Right;
 pub use broker::{Broker, QueueSettings};
 pub use message::{
     BATCH_BYTES_MAX, BATCH_MAX, Delivery, Headers, PAYLOAD_BYTES_MAX, SendOptions, Sent,

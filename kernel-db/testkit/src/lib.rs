@@ -8,6 +8,7 @@
 //! | node processes to kill, pause and restart | [`NodeProcesses`] |
 //! | a node in the test's own process | [`NodeThread`] |
 //! | node configuration files | [`Configs`] |
+//! | a service's permission table | [`permissions`] |
 //! | exact protocol messages | [`raw`] |
 //! | PostgreSQL as an oracle | [`postgres()`] |
 //!
@@ -24,6 +25,7 @@
 
 mod configs;
 mod home;
+pub mod permissions;
 mod postgres;
 mod processes;
 pub mod raw;

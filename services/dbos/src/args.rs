@@ -124,9 +124,9 @@ pub enum Command {
         command: FsCommand,
         #[command(flatten)]
         target: TargetArgs,
-        /// The owner of the files; each user has a separate directory tree
-        #[arg(long, global = true, default_value = "dbos")]
-        user: String,
+        /// Whose directory tree to use [default: dbos, or with access control your role's name]
+        #[arg(long, global = true)]
+        user: Option<String>,
     },
     /// Send messages to queues, and share them among consumers
     Queue {

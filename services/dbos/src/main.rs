@@ -82,7 +82,7 @@ fn run(command: Command) -> Result<()> {
             command,
             target,
             user,
-        } => block_on(fs::run(command, &target, &user)),
+        } => block_on(fs::run(command, &target, user.as_deref())),
         Command::Queue { command, common } => block_on(mq::queue::run(*command, &common)),
         Command::Topic { command, common } => block_on(mq::topic::run(*command, &common)),
         Command::Msg { command, target } => block_on(msg::run(command, &target)),

@@ -9,6 +9,9 @@ use crate::exit::{Failure, Result};
 /// For a service whose tables or procedures are missing, perhaps only those that are new.
 pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to install all services on a local cluster, or run `dbos task install`, `dbos msg install` or `dbos fs install`. Use the same --name or --target as in this command";
 
+/// For a command that shares something in a database without the services' access rules.
+pub const NO_ACCESS_CONTROL: &str = "nothing can be shared, because this database has no access control for the service; a secure cluster has it";
+
 /// A client of the command's target.
 pub async fn client(target: &TargetArgs) -> Result<Client> {
     let options = Options {

@@ -1,5 +1,6 @@
 //! Queues, topics and requests.
 
+mod access;
 mod queues;
 mod topics;
 mod waiting;

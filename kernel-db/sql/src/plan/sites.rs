@@ -274,6 +274,7 @@ impl<'a> Found<'a> {
                 }
             }
         }
+        let known = self.last_key(own.filter(|_| !is_generated(rules, own)));
         if let Some(conflict) = &insert.conflict
             && let ConflictAction::Update {
                 assignments,
@@ -287,8 +288,19 @@ impl<'a> Found<'a> {
         if table_is_scattered(&insert.rules.table) {
             self.sites.push(Site::Unknown);
         }
+        self.levels.push(known);
         self.rules(rules);
+        self.levels.pop();
         insert.returning.iter().flatten().for_each(|e| self.expr(e));
+    }
+
+    /// What an insert's policies know of its partition key `column`: the site that was added last.
+    /// The key of each row is a site already, so that of the last row can stand for all.
+    fn last_key(&self, column: Option<usize>) -> Vec<(usize, Expr)> {
+        match (column, self.sites.last()) {
+            (Some(column), Some(Site::Key(key))) => vec![(column, key.clone())],
+            _ => Vec::new(),
+        }
     }
 
     /// The partition key of INSERT ... SELECT: what the query's column is known to be.

@@ -165,6 +165,34 @@ pub enum FsCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Let a role read the user's whole tree, or read and write it
+    Share {
+        /// The role, or public for all roles
+        role: String,
+        /// It may also create, change and delete files
+        #[arg(long)]
+        write: bool,
+        /// It becomes the owner; only an administrator may do this
+        #[arg(long, conflicts_with = "write")]
+        owner: bool,
+        /// Print one line of JSON: user, role and privilege
+        #[arg(long)]
+        json: bool,
+    },
+    /// Stop sharing the user's tree with a role; an owner stays the owner
+    Unshare {
+        /// The role, or public
+        role: String,
+        /// Print one line of JSON, as share does
+        #[arg(long)]
+        json: bool,
+    },
+    /// List the tree's owner and the roles with which it is shared
+    Shares {
+        /// Print one JSON object per role: role, privilege and is_valid
+        #[arg(long)]
+        json: bool,
+    },
     /// Verify the tables of all users
     ///
     /// The exit code is 1 if there is a problem.

@@ -1,5 +1,6 @@
 //! `dbos fs`: files and directories by hand.
 
+mod access;
 pub mod args;
 mod get;
 mod mount;
@@ -12,8 +13,8 @@ mod space;
 
 use std::time::{Duration, SystemTime};
 
+use dbfs::Right;
 use dbfs::posix::{Changes, Volume};
-use dbfs::{FileSystem, NewUser};
 use dbos_client::{Client, Options, first_field};
 
 use crate::args::TargetArgs;
@@ -21,6 +22,7 @@ use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::output::late_spinner;
 use crate::service::{client_with, failure};
+use access::Actor;
 use args::FsCommand;
 
 /// Of the body of `dbfs_delete` at commit 46ffae7.
@@ -28,7 +30,7 @@ const RELEASED_DELETE_MD5: &str = "2b4d4dd6ad447c55b88d34876dbebbab";
 /// Longer than a node's default `statement_timeout`.
 const LONG_STATEMENT: Duration = Duration::from_secs(60);
 
-pub async fn run(command: FsCommand, target: &TargetArgs, user: &str) -> Result<()> {
+pub async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Result<()> {
     match &command {
         FsCommand::Mount(args) => return mount::mount(args, target, user).await,
         FsCommand::Unmount { directory } => return mount::unmount(directory),
@@ -45,13 +47,21 @@ pub async fn run(command: FsCommand, target: &TargetArgs, user: &str) -> Result<
         (options.deadline, options.attempt_timeout) = (LONG_STATEMENT, LONG_STATEMENT);
     }
     let client = client_with(target, options).await?;
+    let actor = Actor::new(&client, user).await?;
+    if let FsCommand::Share { .. } | FsCommand::Unshare { .. } | FsCommand::Shares { .. } = command
+    {
+        actor.require_access_control()?;
+    }
     match command {
-        FsCommand::Install => install(client, user).await,
+        FsCommand::Install => install(&client, &actor).await,
         FsCommand::Check { json } => {
             upgrade(&client).await?;
             space::check(&client, json).await
         }
-        command => run_in_tree(command, &volume(client, user).await?).await,
+        command => {
+            let volume = volume(&client, &actor, access::needed_by(&command)).await?;
+            run_in_tree(command, &volume).await
+        }
     }
 }
 
@@ -102,6 +112,21 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
             space::df(volume, json).await
         }
         FsCommand::Restore { path, to, json } => names::restore(volume, &path, &to, json).await,
+        FsCommand::Share {
+            role,
+            write,
+            owner,
+            json,
+        } => {
+            let right = match (owner, write) {
+                (true, _) => Right::Own,
+                (_, true) => Right::Write,
+                _ => Right::Read,
+            };
+            access::share(tree, &role, Some(right), json).await
+        }
+        FsCommand::Unshare { role, json } => access::share(tree, &role, None, json).await,
+        FsCommand::Shares { json } => access::list(tree, json).await,
     }
 }
 
@@ -120,26 +145,25 @@ async fn truncate(volume: &Volume, path: &str, size: i64) -> dbos_client::Result
     }
 }
 
-async fn install(client: Client, user: &str) -> Result<()> {
+async fn install(client: &Client, actor: &Actor) -> Result<()> {
     let progress = late_spinner("installing");
-    dbfs::install(&client).await.map_err(failure)?;
-    let fresh = FileSystem::new(client)
-        .create_user(NewUser::named(user))
-        .await
-        .map_err(failure)?;
+    // Such a role finds the service installed, and may not change it.
+    if !actor.is_restricted() {
+        dbfs::install(client).await.map_err(failure)?;
+    }
+    let fresh = actor.create_user(client).await?;
     progress.finish_and_clear();
     println!(
         "file system installed; user {} {}",
-        escape::line(user),
+        escape::line(&actor.user),
         if fresh { "created" } else { "already exists" }
     );
     Ok(())
 }
 
-async fn volume(client: Client, user: &str) -> Result<Volume> {
-    upgrade(&client).await?;
-    let tree = FileSystem::new(client).tree(user).await;
-    tree.map(Volume::new).map_err(failure)
+async fn volume(client: &Client, actor: &Actor, needed: Right) -> Result<Volume> {
+    upgrade(client).await?;
+    actor.open(client, needed).await
 }
 
 /// Migrates a file system that an earlier release has installed. Also restores the procedures if that

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use dbfs_mount::Mount;
 use serde_json::json;
 
+use super::access::Actor;
 use super::args::MountArgs;
 use crate::args::TargetArgs;
 use crate::cluster::daemon::in_new_session;
@@ -15,7 +16,7 @@ use crate::exit::{Failure, Result, written};
 use crate::interrupts::Interrupts;
 use crate::service::{client_with, failure};
 
-pub async fn mount(args: &MountArgs, target: &TargetArgs, user: &str) -> Result<()> {
+pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) -> Result<()> {
     if args.background {
         return start_in_background();
     }
@@ -28,7 +29,8 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: &str) -> Result<
         .with_ansi(false)
         .try_init();
     let client = client_with(target, dbfs_mount::client_options()).await?;
-    let mut volume = super::volume(client, user).await?;
+    let actor = Actor::new(&client, user).await?;
+    let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
     if let Some(time) = &args.as_of {
         volume = volume.as_of(time).await.map_err(failure)?;
     }
@@ -42,7 +44,7 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: &str) -> Result<
         true => json!({"directory": path.to_string_lossy(), "pid": pid}).to_string(),
         false => format!(
             "user {} is mounted at {} (process {pid})",
-            escape::line(user),
+            escape::line(&actor.user),
             escape::path(&path)
         ),
     };

@@ -8,6 +8,7 @@ use chrono::{DateTime, Local, NaiveDate, NaiveDateTime, NaiveTime};
 use clap::{Args, Subcommand, value_parser};
 use ipc::mq::{QueueSettings, SendOptions, Start};
 
+use super::access::AccessCommand;
 use crate::args::TargetArgs;
 use crate::jobs::units;
 
@@ -101,6 +102,8 @@ pub enum QueueCommand {
         #[command(flatten)]
         request: RequestArgs,
     },
+    #[command(flatten)]
+    Access(AccessCommand),
 }
 
 #[derive(Subcommand)]
@@ -168,6 +171,8 @@ pub enum TopicCommand {
         #[command(flatten)]
         request: RequestArgs,
     },
+    #[command(flatten)]
+    Access(AccessCommand),
 }
 
 #[derive(Args)]

@@ -1,5 +1,6 @@
 //! `dbos queue` and `dbos topic`.
 
+mod access;
 pub mod args;
 mod consume;
 mod handler;

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::args::{Common, CreateArgs, QueueCommand, ReceiveArgs, RejectArgs};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{broker, consume, peek, report, rows};
+use super::{access, broker, consume, peek, report, rows};
 use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::interrupts::Interrupts;
@@ -74,6 +74,7 @@ pub async fn run(command: QueueCommand, common: &Common) -> Result<()> {
             let (queue, interrupts) = (open(&args.queue).await?, &mut Interrupts::listen()?);
             consume::run(&queue, &args.consumer, &args.command, as_json, interrupts).await
         }
+        C::Access(command) => access::run(&broker, access::Kind::Queue, command, as_json).await,
         C::Request { queue, request } => {
             Destination::Queue(&open(&queue).await?)
                 .request(&request, as_json)

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::args::{Common, SubscribeArgs, TopicCommand};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{broker, consume, report, rows};
+use super::{access, broker, consume, report, rows};
 use crate::exit::{Result, tell};
 use crate::interrupts::Interrupts;
 use crate::jobs::table;
@@ -97,6 +97,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
                 format!("removed subscription {group}"),
             );
         }
+        C::Access(command) => access::run(&broker, access::Kind::Topic, command, as_json).await?,
         C::Request { topic, request } => {
             Destination::Topic(&broker, &topic)
                 .request(&request, as_json)

@@ -16,6 +16,7 @@ mod messages;
 mod output;
 mod package;
 mod services;
+mod sharing;
 mod sql_scripts;
 mod top;
 mod tutorial;

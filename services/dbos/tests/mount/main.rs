@@ -11,5 +11,6 @@ mod history;
 mod locks;
 mod posix;
 mod programs;
+mod sharing;
 mod suites;
 mod tree;

@@ -1,0 +1,55 @@
+//! Mounts of roles that own a tree, or with which it is shared.
+
+use std::fs;
+use std::io::ErrorKind;
+
+use testkit::permissions::url_as;
+
+use crate::harness::{FileSystem, LARGE, MountPoint, text};
+
+#[test]
+fn a_mount_has_the_rights_of_its_role() {
+    let Some(files) = FileSystem::mountable(1) else {
+        return;
+    };
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let admin = files.cluster.client().await.unwrap();
+        dbfs::ACCESS.install(&admin).await.unwrap();
+        admin
+            .script("CREATE USER ann; CREATE USER bob")
+            .await
+            .unwrap();
+    });
+    let [ann, bob] = ["ann", "bob"].map(|role| url_as(&files.cluster.url(1), role));
+    let as_bob = ["--target", &bob, "--user", "ann"];
+    let own = files.mount_with(&["--target", &ann]);
+    let large = vec![7; LARGE];
+    fs::write(own.join("small"), "secret").unwrap();
+    fs::write(own.join("large"), &large).unwrap();
+
+    let point = MountPoint::new();
+    let refusal = files.refuse(&[&["mount", text(&point.path())][..], &as_bob].concat());
+    assert!(refusal.contains("may not read"), "{refusal}");
+
+    files.run(&["share", "bob", "--target", &ann]);
+    let reader = files.mount_with(&as_bob);
+    assert_eq!(fs::read(reader.join("small")).unwrap(), b"secret");
+    assert!(fs::read(reader.join("large")).unwrap() == large);
+    let refused = fs::write(reader.join("new"), "x").unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::ReadOnlyFilesystem);
+
+    files.run(&["share", "bob", "--write", "--target", &ann]);
+    let writer = files.mount_with(&as_bob);
+    fs::write(writer.join("small"), "changed").unwrap();
+    assert_eq!(fs::read(own.join("small")).unwrap(), b"changed");
+    assert_eq!(fs::read(reader.join("small")).unwrap(), b"changed");
+
+    files.run(&["unshare", "bob", "--target", &ann]);
+    for mount in [&reader, &writer] {
+        let hidden = fs::read(mount.join("small")).unwrap_err();
+        assert_eq!(hidden.kind(), ErrorKind::NotFound);
+    }
+    let refused = fs::create_dir(writer.join("d")).unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::PermissionDenied);
+    files.check();
+}
