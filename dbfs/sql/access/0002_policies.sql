@@ -1,36 +1,62 @@
 -- Opens the tables to all roles, under row-level security. The service's procedures run with their
 -- caller's rights, so the same policies bind commands, mounts and plain SQL.
 
-DO $$
-DECLARE
-    t record;
-BEGIN
-    -- In `test`, %L stands for the right.
-    FOR t IN SELECT * FROM (VALUES ('directory', 'fs.may(home, user_name, %L)'),
-                                   ('fs.root', 'fs.may(home, user_name, %L)'),
-                                   ('fs.tree', 'fs.may(home, user_name, %L)'),
-                                   ('fs.xattr', 'fs.may(home, user_name, %L)'),
-                                   ('fs.mount', 'fs.may(home, user_name, %L)'),
-                                   ('fs.handle', 'fs.may(home, user_name, %L)'),
-                                   ('fs.file_lock', 'fs.may(home, user_name, %L)'),
-                                   ('localized_file', 'fs.may(home, NULL, %L)'),
-                                   ('parallel_file', 'fs.may_parallel(file_id, %L)')) v (name, test)
-    LOOP
-        EXECUTE format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY', t.name);
-        EXECUTE format('DROP POLICY IF EXISTS reads ON %s', t.name);
-        EXECUTE format('DROP POLICY IF EXISTS inserts ON %s', t.name);
-        EXECUTE format('DROP POLICY IF EXISTS updates ON %s', t.name);
-        EXECUTE format('DROP POLICY IF EXISTS deletes ON %s', t.name);
-        EXECUTE format('CREATE POLICY reads ON %s FOR SELECT USING (%s)', t.name, format(t.test, 'read'));
-        EXECUTE format('CREATE POLICY inserts ON %s FOR INSERT WITH CHECK (%s)', t.name, format(t.test, 'write'));
-        EXECUTE format('CREATE POLICY updates ON %s FOR UPDATE USING (%s)', t.name, format(t.test, 'write'));
-        EXECUTE format('CREATE POLICY deletes ON %s FOR DELETE USING (%s)', t.name, format(t.test, 'write'));
-        EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO PUBLIC', t.name);
-    END LOOP;
-    IF to_regrole('dbos_file_views') IS NULL THEN
-        CREATE ROLE dbos_file_views;
-    END IF;
-END $$;
+ALTER TABLE directory ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON directory;
+DROP POLICY IF EXISTS writes ON directory;
+CREATE POLICY reads ON directory FOR SELECT USING (fs.may(home, user_name, 'read'));
+CREATE POLICY writes ON directory USING (fs.may(home, user_name, 'write'));
+
+ALTER TABLE fs.root ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON fs.root;
+DROP POLICY IF EXISTS writes ON fs.root;
+CREATE POLICY reads ON fs.root FOR SELECT USING (fs.may(home, user_name, 'read'));
+CREATE POLICY writes ON fs.root USING (fs.may(home, user_name, 'write'));
+
+ALTER TABLE fs.tree ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON fs.tree;
+DROP POLICY IF EXISTS writes ON fs.tree;
+CREATE POLICY reads ON fs.tree FOR SELECT USING (fs.may(home, user_name, 'read'));
+CREATE POLICY writes ON fs.tree USING (fs.may(home, user_name, 'write'));
+
+ALTER TABLE fs.xattr ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON fs.xattr;
+DROP POLICY IF EXISTS writes ON fs.xattr;
+CREATE POLICY reads ON fs.xattr FOR SELECT USING (fs.may(home, user_name, 'read'));
+CREATE POLICY writes ON fs.xattr USING (fs.may(home, user_name, 'write'));
+
+ALTER TABLE fs.mount ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON fs.mount;
+DROP POLICY IF EXISTS writes ON fs.mount;
+CREATE POLICY reads ON fs.mount FOR SELECT USING (fs.may(home, user_name, 'read'));
+CREATE POLICY writes ON fs.mount USING (fs.may(home, user_name, 'write'));
+
+ALTER TABLE fs.handle ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON fs.handle;
+DROP POLICY IF EXISTS writes ON fs.handle;
+CREATE POLICY reads ON fs.handle FOR SELECT USING (fs.may(home, user_name, 'read'));
+CREATE POLICY writes ON fs.handle USING (fs.may(home, user_name, 'write'));
+
+ALTER TABLE fs.file_lock ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON fs.file_lock;
+DROP POLICY IF EXISTS writes ON fs.file_lock;
+CREATE POLICY reads ON fs.file_lock FOR SELECT USING (fs.may(home, user_name, 'read'));
+CREATE POLICY writes ON fs.file_lock USING (fs.may(home, user_name, 'write'));
+
+ALTER TABLE localized_file ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON localized_file;
+DROP POLICY IF EXISTS writes ON localized_file;
+CREATE POLICY reads ON localized_file FOR SELECT USING (fs.may(home, NULL, 'read'));
+CREATE POLICY writes ON localized_file USING (fs.may(home, NULL, 'write'));
+
+ALTER TABLE parallel_file ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON parallel_file;
+DROP POLICY IF EXISTS writes ON parallel_file;
+CREATE POLICY reads ON parallel_file FOR SELECT USING (fs.may_parallel(file_id, 'read'));
+CREATE POLICY writes ON parallel_file USING (fs.may_parallel(file_id, 'write'));
+
+GRANT SELECT, INSERT, UPDATE, DELETE ON directory, fs.root, fs.tree, fs.xattr, fs.mount, fs.handle, fs.file_lock,
+                                        localized_file, parallel_file TO PUBLIC;
 
 -- A role creates only a user that is named after it. Otherwise it could prepare the tree that another
 -- role's commands use by default.
@@ -70,6 +96,12 @@ FROM fs.access a, LATERAL (
 WHERE h.key IS NOT NULL;
 
 -- A view reads with its owner's rights. This owner has none of its own, so the policies apply.
+DO $$
+BEGIN
+    IF to_regrole('dbos_file_views') IS NULL THEN
+        CREATE ROLE dbos_file_views;
+    END IF;
+END $$;
 ALTER VIEW fs.files OWNER TO dbos_file_views;
 
 GRANT USAGE ON SCHEMA fs TO PUBLIC;

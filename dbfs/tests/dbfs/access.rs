@@ -104,6 +104,6 @@ async fn the_rules_keep_localized_files_in_one_partition() {
             .simple_query(&format!("EXPLAIN SELECT * FROM {call}"))
             .await;
         let plan = format!("{:?}", plan.unwrap());
-        assert!(plan.contains("slot 1"), "{call}: {plan}");
+        assert!(plan.contains("Partitions: one, of key 1"), "{call}: {plan}");
     }
 }

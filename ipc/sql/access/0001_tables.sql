@@ -50,7 +50,8 @@ CREATE OR REPLACE TRIGGER track_home AFTER INSERT ON mq.shard
     FOR EACH ROW WHEN (NEW.home <> 'sub') EXECUTE FUNCTION mq_core.track_home();
 CREATE OR REPLACE TRIGGER forget_home AFTER DELETE ON mq.shard
     FOR EACH ROW WHEN (OLD.home <> 'sub') EXECUTE FUNCTION mq_core.forget_home();
-INSERT INTO mq_core.secret (home) SELECT home FROM mq.shard UNION SELECT 'sub' ON CONFLICT DO NOTHING;
+INSERT INTO mq_core.secret (home) VALUES ('sub') ON CONFLICT DO NOTHING;
+INSERT INTO mq_core.secret (home) SELECT home FROM mq.shard WHERE home <> 'sub' ON CONFLICT DO NOTHING;
 
 -- 64 hexadecimal digits, and then the role's name.
 CREATE OR REPLACE FUNCTION mq.sign(in_secret text, in_role text) RETURNS text
