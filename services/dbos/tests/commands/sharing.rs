@@ -102,5 +102,5 @@ async fn a_role_uses_its_own_queues_and_topics_and_those_shared_with_it() {
     roles.fails("bob", "topic publish news x", "may not send");
     roles.ok("ann", "topic unshare news bob");
     assert_eq!(roles.ok("bob", "topic list --json"), "");
-    roles.fails("ann", "msg send 1 x", "permission denied");
+    roles.fails("ann", "msg send --to 1 x", "permission denied");
 }
