@@ -8,6 +8,7 @@
 //! | node processes to kill, pause and restart | [`NodeProcesses`] |
 //! | a node in the test's own process | [`NodeThread`] |
 //! | node configuration files | [`Configs`] |
+//! | a service's permission table | [`permissions`] |
 //! | exact protocol messages | [`raw`] |
 //! | certificates, and connections with TLS | [`tls`] |
 //! | damaged copies of valid input | [`fuzz`] |
@@ -27,6 +28,7 @@
 mod configs;
 pub mod fuzz;
 mod home;
+pub mod permissions;
 mod postgres;
 mod processes;
 pub mod raw;

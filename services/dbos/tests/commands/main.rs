@@ -18,6 +18,7 @@ mod output;
 mod package;
 mod secure;
 mod services;
+mod sharing;
 mod sql_scripts;
 mod top;
 mod tutorial;
