@@ -18,7 +18,9 @@ pub mod runner;
 mod schema;
 pub mod worker;
 
-pub use schema::{FILES, SERVICE, install, install_missing};
+pub use schema::{
+    ACCESS, FILES, SERVICE, has_access_rules, install, install_access, install_missing,
+};
 
 /// A worker or task that is not there: a worker that was reaped, say.
 pub const NOT_THERE: &str = "P0002";

@@ -1,6 +1,6 @@
 //! The scheduler's SQL files and their installation.
 
-use dbos_client::{Client, Result, Service, SqlFile, WAIT_FOR_CHANGE};
+use dbos_client::{Client, Result, Service, SqlFile, WAIT_FOR_CHANGE, first_field};
 
 macro_rules! sql {
     ($name:literal) => {
@@ -47,6 +47,7 @@ pub const SERVICE: Service = Service {
         sql!("jobs/reports.sql"),
         sql!("jobs/services.sql"),
         sql!("jobs/cron.sql"),
+        sql!("jobs/entry_points.sql"),
         sql!("policies/builtin.sql"),
         sql!("policies/learned.sql"),
         sql!("policies/switch.sql"),
@@ -58,12 +59,69 @@ pub const SERVICE: Service = Service {
     ],
 };
 
-/// Brings the tables up to date and restores all procedures.
+/// The optional access rules, which need [`SERVICE`]. Reloading that service's procedures closes
+/// the scheduler to all but administrators until these are reloaded too. The functions of this
+/// module see to that.
+pub const ACCESS: Service = Service {
+    name: "scheduler_access",
+    tables: &[
+        "sched.caller",
+        "sched.job_reader",
+        "sched.output_reader",
+        "sched.unix_user",
+    ],
+    migrations: &[
+        sql!("access/0001_tables.sql"),
+        sql!("access/0002_policies.sql"),
+    ],
+    procedures: &[
+        sql!("access/workers.sql"),
+        sql!("access/gates.sql"),
+        sql!("access/users.sql"),
+        sql!("access/privileges.sql"),
+    ],
+    replaceable: &[],
+};
+
+/// Brings the tables up to date and restores all procedures. Access rules stay in force.
 pub async fn install(client: &Client) -> Result<()> {
-    SERVICE.install(client).await
+    if !has_access_rules(client).await? {
+        return SERVICE.install(client).await;
+    }
+    install_missing(client).await?;
+    load_together(client, &[SERVICE.procedures, ACCESS.procedures]).await
 }
 
 /// As [`install`], but a policy that the user has replaced stays.
 pub async fn install_missing(client: &Client) -> Result<()> {
-    SERVICE.migrate(client).await.map(drop)
+    SERVICE.migrate(client).await?;
+    if has_access_rules(client).await? {
+        install_access(client).await?;
+    }
+    Ok(())
+}
+
+/// Installs [`ACCESS`], or restores what a reinstallation of [`SERVICE`] has undone. It needs a
+/// superuser. Returns false if the rules were in force.
+pub async fn install_access(client: &Client) -> Result<bool> {
+    let migrated = ACCESS.migrate(client).await?;
+    let sql = include_str!("../sql/access/in_force.sql");
+    let in_force: bool = first_field(&client.read_all(sql, &[]).await?)?;
+    if !in_force {
+        load_together(client, &[ACCESS.migrations, ACCESS.procedures]).await?;
+    }
+    Ok(migrated || !in_force)
+}
+
+/// True if [`ACCESS`] has been installed.
+pub async fn has_access_rules(client: &Client) -> Result<bool> {
+    let sql = "SELECT count(*) > 0 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
+               WHERE n.nspname = 'sched' AND c.relname IN ('caller', 'unix_user')";
+    first_field(&client.read_all(sql, &[]).await?)
+}
+
+/// Runs the files in one transaction.
+async fn load_together(client: &Client, lists: &[&[SqlFile]]) -> Result<()> {
+    let texts: Vec<&str> = lists.concat().into_iter().map(|(_, sql)| sql).collect();
+    client.script(&texts.join("\n")).await
 }

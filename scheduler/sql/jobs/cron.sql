@@ -102,7 +102,7 @@ END
 $$;
 
 -- Adds a schedule, and returns its first due time.
-CREATE OR REPLACE FUNCTION sched.add_schedule(
+CREATE OR REPLACE FUNCTION sched.insert_schedule(
     in_pool int4, in_name text, in_schedule text, in_time_zone text, in_spec jsonb)
 RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE
@@ -127,7 +127,7 @@ END
 $$;
 
 -- Pauses or resumes a schedule, and returns its next due time. Times during a pause do not fire.
-CREATE OR REPLACE FUNCTION sched.pause_schedule(in_pool int4, in_name text, in_paused bool)
+CREATE OR REPLACE FUNCTION sched.set_paused(in_pool int4, in_name text, in_paused bool)
 RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_pool(in_pool);
@@ -143,7 +143,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.remove_schedule(in_pool int4, in_name text)
+CREATE OR REPLACE FUNCTION sched.delete_schedule(in_pool int4, in_name text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM sched.lock_pool(in_pool);

@@ -289,7 +289,7 @@ END
 $$;
 
 -- Runs the tasks of an ended job again that did not succeed; of a gang, all. Returns their number.
-CREATE OR REPLACE FUNCTION sched.retry(in_pool int4, in_job_id int8)
+CREATE OR REPLACE FUNCTION sched.retry_job(in_pool int4, in_job_id int8)
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_pool(in_pool);

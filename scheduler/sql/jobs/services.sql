@@ -119,7 +119,7 @@ $$;
 
 -- Merges in_spec into the current version's specification, and rolls the result out as a new
 -- version, which it returns. The keys of "env" and "resources" are merged one by one.
-CREATE OR REPLACE FUNCTION sched.update_service(in_pool int4, in_name text, in_spec jsonb)
+CREATE OR REPLACE FUNCTION sched.add_version(in_pool int4, in_name text, in_spec jsonb)
 RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_service(in_pool, in_name);
@@ -152,7 +152,7 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.create_service(
+CREATE OR REPLACE FUNCTION sched.add_service(
     in_pool int4, in_name text, in_replicas int4, in_spec jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -165,11 +165,11 @@ BEGIN
         RAISE EXCEPTION 'the service % exists, or is still being removed', in_name
             USING ERRCODE = '42710';
     END IF;
-    PERFORM sched.update_service(in_pool, in_name, in_spec);
+    PERFORM sched.add_version(in_pool, in_name, in_spec);
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.scale_service(in_pool int4, in_name text, in_replicas int4)
+CREATE OR REPLACE FUNCTION sched.set_replicas(in_pool int4, in_name text, in_replicas int4)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_service(in_pool, in_name);
@@ -183,7 +183,7 @@ $$;
 
 -- Rolls out in_version again, and returns it. NULL means the newest earlier version that was fully
 -- healthy, or else the previous one.
-CREATE OR REPLACE FUNCTION sched.roll_back_service(in_pool int4, in_name text, in_version int4)
+CREATE OR REPLACE FUNCTION sched.restore_version(in_pool int4, in_name text, in_version int4)
 RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_service(in_pool, in_name);
@@ -205,7 +205,7 @@ END
 $$;
 
 -- Stops the replicas. The service's rows go when the last replica has ended.
-CREATE OR REPLACE FUNCTION sched.remove_service(in_pool int4, in_name text)
+CREATE OR REPLACE FUNCTION sched.retire_service(in_pool int4, in_name text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_service(in_pool, in_name);

@@ -116,6 +116,15 @@ impl Jobs {
         self.call("SELECT sched.retry($1, $2)", &[&job_id]).await
     }
 
+    /// Lets `role` read a job, or with `shared` false no longer. It needs the access rules.
+    pub async fn share(&self, job_id: i64, role: &str, shared: bool) -> Result<()> {
+        let sql = match shared {
+            true => "SELECT sched.share($1, $2, $3)",
+            false => "SELECT sched.unshare($1, $2, $3)",
+        };
+        self.execute(sql, &[&job_id, &role]).await.map(drop)
+    }
+
     /// Makes the function `sched.policy_NAME` the pool's policy.
     pub async fn use_policy(&self, name: &str) -> Result<()> {
         let sql = "SELECT sched.use_policy($1, $2)";

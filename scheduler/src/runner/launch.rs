@@ -33,15 +33,20 @@ pub fn spawn(start: &Start, group: Option<&Group>) -> io::Result<i32> {
     for output in [io::stdout().as_fd(), io::stderr().as_fd()] {
         let _ = rustix::io::ioctl_fionbio(output, false);
     }
+    let procs = group.map(Group::procs).transpose()?;
     let own_umask = start
         .umask
         .map(|mask| umask(Mode::from_bits_truncate(mask)));
-    let pid = start_process(start, group);
+    let pid = match &start.account {
+        Some(account) => account.act(|| start_process(start, procs)),
+        None => start_process(start, procs),
+    };
     own_umask.map(umask);
     pid
 }
 
-fn start_process(start: &Start, group: Option<&Group>) -> io::Result<i32> {
+/// `procs` is the file through which the process enters its cgroup.
+fn start_process(start: &Start, procs: Option<File>) -> io::Result<i32> {
     let Some((name, arguments)) = start.command.split_first() else {
         return Err(io::Error::other("the command is empty"));
     };
@@ -70,8 +75,8 @@ fn start_process(start: &Start, group: Option<&Group>) -> io::Result<i32> {
     command.envs(&start.variables).process_group(0);
     redirect(&mut command, start, cwd)?;
     // A command without a pre_exec hook uses posix_spawn, which is faster than fork.
-    match (group, rlimits(start)) {
-        (Some(group), _) => sys::confine(&mut command, Some(group.procs()?), Vec::new()),
+    match (procs, rlimits(start)) {
+        (Some(procs), _) => sys::confine(&mut command, Some(procs), Vec::new()),
         (None, limits) if !limits.is_empty() => sys::confine(&mut command, None, limits),
         (None, _) => {}
     }

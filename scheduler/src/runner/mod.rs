@@ -10,6 +10,7 @@
 //! Left out: without a cgroup, a process that has left its session survives if its runner is
 //! killed with SIGKILL.
 
+mod account;
 mod cgroup;
 mod launch;
 mod pool;
@@ -18,6 +19,7 @@ mod serve;
 mod sys;
 mod tree;
 
+pub(crate) use account::Account;
 pub use cgroup::Delegation;
 pub use launch::script_text;
 pub(crate) use pool::{Output, Pipes};

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::fchown;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::process::Stdio;
@@ -48,6 +49,9 @@ pub struct Runners {
 pub struct Runner {
     pub link: Link,
     pub pipes: Option<Pipes>,
+    /// The Unix user of its tasks, unless that is the worker's own. A task can keep the runner's
+    /// pipes open, so a runner never serves two users.
+    uid: Option<u32>,
 }
 
 pub struct Link {
@@ -73,16 +77,25 @@ impl Runners {
         self.cgroup.as_ref().map_or("rlimit", |_| "cgroup")
     }
 
-    pub(crate) fn take(&self, output: Output) -> io::Result<Runner> {
+    /// A runner for `start`.
+    pub(crate) fn take(&self, output: Output, start: &Start) -> io::Result<Runner> {
+        let uid = start.account.as_ref().map(|account| account.uid);
         let mut idle = self.idle();
-        let suits = |runner: &Runner| runner.pipes.is_some() == (output == Output::Piped);
+        let suits = |runner: &Runner| {
+            runner.uid == uid && runner.pipes.is_some() == (output == Output::Piped)
+        };
         while let Some(at) = idle.iter().rposition(suits) {
             let mut runner = idle.swap_remove(at);
             if matches!(runner.link.process.try_wait(), Ok(None)) {
                 return Ok(runner);
             }
         }
-        self.start(output).map_err(context("cannot start a runner"))
+        // The new runner replaces another user's, so that idle runners do not add up over all users.
+        if let Some(at) = idle.iter().position(|runner| runner.uid != uid) {
+            idle.remove(at);
+        }
+        self.start(output, uid)
+            .map_err(context("cannot start a runner"))
     }
 
     /// Keeps a runner whose task has ended.
@@ -97,7 +110,7 @@ impl Runners {
         lease: watch::Receiver<Deadline>,
         stop: impl Future<Output = ()>,
     ) -> Ended {
-        let mut runner = match self.take(Output::Inherited) {
+        let mut runner = match self.take(Output::Inherited, &start) {
             Ok(runner) => runner,
             Err(error) => return Ended::not_started(&error),
         };
@@ -110,7 +123,7 @@ impl Runners {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn start(&self, output: Output) -> io::Result<Runner> {
+    fn start(&self, output: Output, uid: Option<u32>) -> io::Result<Runner> {
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         let mut command = Command::new(&self.program);
@@ -119,10 +132,20 @@ impl Runners {
         if output == Output::Piped {
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
         }
+        if uid.is_some() {
+            // A task must not inherit a directory that its user could not reach.
+            command.current_dir("/");
+        }
         let mut process = command.stdin(OwnedFd::from(theirs)).spawn()?;
         let pid = process.id().unwrap_or_default() as i32;
         let pipes = process.stdout.take().zip(process.stderr.take());
+        // A task reopens the pipes when it writes to /dev/stdout or /dev/stderr.
+        if let (Some((stdout, stderr)), Some(_)) = (&pipes, uid) {
+            fchown(stdout, uid, None)?;
+            fchown(stderr, uid, None)?;
+        }
         Ok(Runner {
+            uid,
             pipes: pipes.map(|(stdout, stderr)| Pipes { stdout, stderr }),
             link: Link {
                 process,

@@ -7,6 +7,8 @@ use std::time::Duration;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
+use super::Account;
+
 /// Time since the machine booted, which all its processes share and which includes suspension.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline(Duration);
@@ -59,6 +61,8 @@ pub struct Start {
     pub time_limit: Option<Duration>,
     /// A group that the runner creates for the task. Without one it uses rlimits.
     pub cgroup: Option<PathBuf>,
+    /// The Unix user to run as, instead of the runner's own.
+    pub account: Option<Account>,
 }
 
 /// The values of `sched.attempt.cause` that a worker reports.

@@ -1,5 +1,6 @@
 //! The scheduler on PostgreSQL and on the kernel.
 
+mod access;
 mod jobs;
 mod leaders;
 mod placement;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use dbos_client::{Client, first_field};
 use scheduler::jobs::Jobs;
-use scheduler::jobs::agent::{self, Mode, Offer, ReplicaDefaults};
+use scheduler::jobs::agent::{self, Mode, Offer, ReplicaDefaults, TaskLogin, TaskUrl};
 use scheduler::runner::{Delegation, Runners};
 use scheduler::{Registration, Scheduler, worker};
 use serde_json::json;
@@ -19,7 +19,7 @@ use crate::args::TargetArgs;
 use crate::db;
 use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
-use crate::jobs::units;
+use crate::jobs::{task_login, units};
 use crate::machine;
 use crate::service::{client, failure};
 use crate::workflow::recovery;
@@ -197,6 +197,7 @@ impl Worker {
             node: args.node,
             runners: self.runners.clone(),
             replica_defaults: self.replica_defaults()?,
+            task_url: self.task_url()?,
             log: |line| tell(line),
         };
         let jobs = Jobs::new(self.client.clone(), args.pool);
@@ -208,14 +209,28 @@ impl Worker {
 
     /// The database URLs and the executor id, from the nodes that are alive when a replica starts.
     fn replica_defaults(&self) -> Result<ReplicaDefaults> {
+        let (target, pool) = (self.first_target()?, self.args.pool);
+        let client = self.client.clone();
+        Ok(Arc::new(
+            move |instance: &str, login: Option<&TaskLogin>| {
+                let own = login.map(|login| task_login::config(&target, login));
+                let deployment = Deployment::new(own.as_ref().unwrap_or(&target), pool);
+                deployment.variables(instance, &client.topology().nodes)
+            },
+        ))
+    }
+
+    fn task_url(&self) -> Result<TaskUrl> {
+        let (target, client) = (self.first_target()?, self.client.clone());
+        Ok(Arc::new(move |user: &str| {
+            task_login::url(&target, user, &client.topology().nodes)
+        }))
+    }
+
+    fn first_target(&self) -> Result<tokio_postgres::Config> {
         let urls = db::urls(&self.args.target)?.join(",");
         let first = urls.split(',').next().unwrap_or_default();
-        let target = first.parse().map_err(|error| db::failure(&error))?;
-        let deployment = Deployment::new(&target, self.args.pool);
-        let client = self.client.clone();
-        Ok(Arc::new(move |instance: &str| {
-            deployment.variables(instance, &client.topology().nodes)
-        }))
+        first.parse().map_err(|error| db::failure(&error))
     }
 
     async fn run_tasks(&self) -> Result<worker::Report> {

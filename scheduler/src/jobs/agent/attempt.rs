@@ -1,16 +1,22 @@
 //! One attempt, from its order to its last event.
 
 use std::future::pending;
+use std::time::Duration;
 
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::ReplicaDefaults;
 use super::health::Probe;
+use super::login::Logins;
 use super::order::{AttemptId, Order};
 use super::output::Log;
+use super::owner::Owner;
+use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
 use crate::runner::{Cause, Deadline, Ended, Output, Runners};
+use crate::worker::may_pass;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// What the attempts of one registration of a worker share.
 pub struct Context {
@@ -18,8 +24,26 @@ pub struct Context {
     pub runners: Runners,
     pub host: String,
     pub replica_defaults: ReplicaDefaults,
+    pub task_url: TaskUrl,
+    pub logins: Logins,
     pub lease: watch::Receiver<Deadline>,
     pub events: mpsc::UnboundedSender<Event>,
+}
+
+impl Context {
+    /// Repeats a call whose error may pass, for as long as the worker's lease lasts.
+    pub async fn while_leased<T, F>(&self, call: impl Fn() -> F) -> dbos_client::Result<T>
+    where
+        F: Future<Output = dbos_client::Result<T>>,
+    {
+        loop {
+            match call().await {
+                Err(error) if may_pass(&error) && !self.lease.borrow().left().is_zero() => {}
+                result => return result,
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
 }
 
 /// An element of the events that `sched.sync` takes.
@@ -68,7 +92,18 @@ async fn execute(
     stop: oneshot::Receiver<()>,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
-    let (start, check) = order.prepare(gpus.as_deref(), &context.replica_defaults)?;
+    let launch = order.launch()?;
+    let owner = match launch.owned {
+        false => None,
+        true => match Owner::of(context, order.id.job_id, log).await {
+            Err(_) if context.lease.borrow().left().is_zero() => {
+                return Ok(Ended::because(Cause::WorkerLost));
+            }
+            owner => Some(owner?),
+        },
+    };
+    let defaults = &context.replica_defaults;
+    let (start, check) = order.prepare(launch, gpus.as_deref(), defaults, owner.as_ref())?;
     for (stream, file) in [("stdout", &start.stdout), ("stderr", &start.stderr)] {
         if let Some(file) = file {
             log.notice(&format!("{stream} goes to {}", file.display()));
@@ -92,13 +127,20 @@ async fn execute(
             None => pending().await,
         }
     };
-    let mut runner = context.runners.take(Output::Piped)?;
+    let renew_login = async {
+        match &owner {
+            Some(owner) => owner.renew_login(context, order.id.job_id).await,
+            None => pending().await,
+        }
+    };
+    let mut runner = context.runners.take(Output::Piped, &start)?;
     let (finished, has_finished) = oneshot::channel();
     let process = async {
         let stop = async { drop(stop.await) };
         let ended = tokio::select! {
             ended = runner.link.run(start, context.lease.clone(), stop) => ended,
             never = watch_health => match never {},
+            never = renew_login => match never {},
         };
         drop(finished);
         ended

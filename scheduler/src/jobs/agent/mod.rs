@@ -7,8 +7,10 @@
 mod attempt;
 mod expiry;
 mod health;
+mod login;
 mod order;
 mod output;
+mod owner;
 mod session;
 
 use std::collections::BTreeMap;
@@ -23,6 +25,7 @@ use super::{Jobs, is_not_installed};
 use crate::NOT_THERE;
 use crate::runner::Runners;
 use crate::worker::may_pass;
+pub use login::TaskLogin;
 use session::Session;
 
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
@@ -43,8 +46,12 @@ pub struct Offer {
 }
 
 /// Returns variables for the replica with this instance name. Each applies only if the replica's
-/// environment lacks it.
-pub type ReplicaDefaults = Arc<dyn Fn(&str) -> Vec<(&'static str, String)> + Send + Sync>;
+/// environment lacks it. If the replica has a login, no variable may hold the worker's own.
+pub type ReplicaDefaults =
+    Arc<dyn Fn(&str, Option<&TaskLogin>) -> Vec<(&'static str, String)> + Send + Sync>;
+
+/// Returns the URL of the scheduler's database for this user, without a password.
+pub type TaskUrl = Arc<dyn Fn(&str) -> String + Send + Sync>;
 
 #[derive(Clone)]
 pub struct Options {
@@ -53,6 +60,7 @@ pub struct Options {
     pub node: Option<i32>,
     pub runners: Runners,
     pub replica_defaults: ReplicaDefaults,
+    pub task_url: TaskUrl,
     /// Receives messages for the worker's log.
     pub log: fn(&str),
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ReplicaDefaults;
 use super::health::Check;
+use super::owner::Owner;
 use crate::runner::Start;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -38,7 +39,10 @@ pub struct Order {
 
 /// `sched.launch.spec`.
 #[derive(Deserialize)]
-struct Launch {
+pub struct Launch {
+    /// The job was submitted under the access rules.
+    #[serde(default)]
+    pub owned: bool,
     command: Vec<String>,
     script: Option<String>,
     cwd: Option<PathBuf>,
@@ -78,20 +82,30 @@ impl Order {
         self.kind == "service"
     }
 
+    pub fn launch(&self) -> serde_json::Result<Launch> {
+        serde_json::from_str(&self.spec)
+    }
+
     /// The process to run and its health check. `gpus` are the devices that it may use.
     pub fn prepare(
         &mut self,
+        launch: Launch,
         gpus: Option<&[String]>,
         defaults: &ReplicaDefaults,
+        owner: Option<&Owner>,
     ) -> std::io::Result<(Start, Option<Check>)> {
-        let launch: Launch = serde_json::from_str(&self.spec)?;
+        if self.environment.is_none() {
+            self.environment = owner.map(Owner::environment);
+        }
         let mut variables = launch.env;
         if self.is_service() {
-            for (name, value) in self.not_inherited(defaults(&self.job_name))? {
+            let defaults = defaults(&self.job_name, owner.map(Owner::login));
+            for (name, value) in self.not_inherited(defaults)? {
                 variables.entry(name.into()).or_insert(value);
             }
         }
         let mut own = self.variables();
+        own.extend(owner.into_iter().flat_map(Owner::variables));
         own.extend(launch.task_name.map(|name| ("DBOS_TASK_NAME", name)));
         own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
         let script = launch.script.as_deref().unwrap_or_default();
@@ -116,6 +130,7 @@ impl Order {
             memory: self.memory.try_into().unwrap_or(0),
             time_limit: time_limit.and_then(|limit| limit.ok()),
             cgroup: None,
+            account: owner.and_then(Owner::other_account),
         };
         Ok((start, launch.health))
     }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use dbos_client::Params;
+use dbos_client::{Params, Result};
 use tokio::io::AsyncReadExt;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::attempt::Context;
 use super::order::AttemptId;
 use crate::runner::Pipes;
-use crate::worker::may_pass;
 
 /// An attempt keeps its first and its last bytes.
 const HEAD_BYTES: usize = 15 << 20;
@@ -33,6 +32,8 @@ pub struct Log<'a> {
     context: &'a Context,
     id: AttemptId,
     is_service: bool,
+    /// The job's owner, until the database has been told that this role may read the output.
+    pub reader: Option<String>,
     batch: Vec<Piece>,
     batch_bytes: usize,
     next_chunk: i64,
@@ -48,6 +49,7 @@ impl<'a> Log<'a> {
             context,
             id,
             is_service,
+            reader: None,
             batch: Vec::new(),
             batch_bytes: 0,
             next_chunk: 0,
@@ -150,6 +152,16 @@ impl<'a> Log<'a> {
         self.batch_bytes >= BATCH_BYTES || self.batch.len() >= BATCH_CHUNKS
     }
 
+    async fn admit_reader(&self) -> Result<()> {
+        let (jobs, Some(reader)) = (&self.context.jobs, &self.reader) else {
+            return Ok(());
+        };
+        let sql = "SELECT sched.add_output_reader($1, $2, $3)";
+        let params: Params<'_> = &[&self.id.job_id, &jobs.pool(), reader];
+        let admit = || jobs.client().call(self.id.job_id, sql, params);
+        self.context.while_leased(admit).await.map(drop)
+    }
+
     /// Retries for as long as the worker's lease lasts.
     async fn store(&mut self) {
         if self.batch.is_empty() {
@@ -173,14 +185,15 @@ impl<'a> Log<'a> {
             &data,
             &keep,
         ];
-        let mut lost = None;
-        while let Err(error) = jobs.client().call(id.job_id, sql, params).await {
-            if !may_pass(&error) || self.context.lease.borrow().left().is_zero() {
-                tracing::warn!(%error, id.job_id, "cannot store a task's output");
-                lost = Some(error);
-                break;
-            }
-            sleep(DELAY).await;
+        let append = || jobs.client().call(id.job_id, sql, params);
+        let stored = match self.admit_reader().await {
+            Ok(()) => self.context.while_leased(append).await.map(drop),
+            failed => failed,
+        };
+        let lost = stored.err();
+        match &lost {
+            Some(error) => tracing::warn!(%error, id.job_id, "cannot store a task's output"),
+            None => self.reader = None,
         }
         self.next_chunk += data.len() as i64;
         self.batch_bytes = 0;

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::attempt::{self, Context, Event};
+use super::login::Logins;
 use super::order::{AttemptId, Order};
 use super::{Mode, Options, log_once};
 use crate::NOT_THERE;
@@ -68,6 +69,8 @@ impl<'a> Session<'a> {
             runners: options.runners.clone(),
             host: options.offer.host.clone(),
             replica_defaults: options.replica_defaults.clone(),
+            task_url: options.task_url.clone(),
+            logins: Logins::new(worker_id),
             lease: lease_receiver,
             events,
         };

@@ -188,6 +188,27 @@ pub enum JobCommand {
         /// The job's id
         id: i64,
     },
+    /// Let another role read a job's command, environment and output
+    Share {
+        /// The job's id
+        id: i64,
+        /// The role; its members may read the job too
+        role: String,
+        /// End the sharing
+        #[arg(long)]
+        revoke: bool,
+    },
+    /// List or set the Unix users under which the jobs of roles run
+    RunAs {
+        /// Only this role
+        role: Option<String>,
+        /// The role's new Unix user; only an administrator can set it
+        #[arg(value_name = "USER")]
+        unix_user: Option<String>,
+        /// Remove the role's Unix user, so that its tasks fail
+        #[arg(long, requires = "role", conflicts_with = "unix_user")]
+        remove: bool,
+    },
     /// List the pool's workers and their free resources
     Workers,
     /// Show the scheduling policies, or switch to one

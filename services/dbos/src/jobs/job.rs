@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::args::{JobCommand, PoolArgs};
 use super::logs::{Printer, Reader};
 use super::spec::Spec;
-use super::{connect, failure, report, show, table};
+use super::{access, connect, failure, report, show, table};
 use crate::escape;
 use crate::exit::{Failure, Result, TRY_AGAIN, tell};
 use crate::output::late_spinner;
@@ -61,6 +61,14 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
             Ok(())
         }
         JobCommand::Why { id } => why(jobs, id, json).await,
+        JobCommand::Share { id, role, revoke } => {
+            access::share(jobs, id, &role, !revoke, json).await
+        }
+        JobCommand::RunAs {
+            role,
+            unix_user,
+            remove,
+        } => access::run_as(jobs, role, unix_user, remove, json).await,
         JobCommand::Workers => workers(jobs, json).await,
         JobCommand::Policy { name } => policy(jobs, name, json).await,
     }

@@ -1,5 +1,6 @@
 //! `dbos run`, `dbos job`, `dbos service` and `dbos cron`.
 
+mod access;
 pub mod args;
 pub mod cron;
 mod graph;
@@ -12,6 +13,7 @@ pub mod service;
 mod show;
 mod spec;
 pub mod table;
+pub mod task_login;
 pub mod units;
 
 use dbos_client::Error;

@@ -1,5 +1,6 @@
 //! Jobs, services and schedules with real workers and processes.
 
+mod access;
 mod batch;
 mod faults;
 mod services;

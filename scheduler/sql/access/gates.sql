@@ -1,0 +1,166 @@
+-- The SECURITY DEFINER procedures through which users change jobs, services and schedules.
+--
+-- Inside them current_user is the administrator who installed the rules. session_user does not name
+-- the caller either: one role's function may run in another role's session. The caller therefore
+-- writes a row of sched.caller with its own privileges, and passes that row's token (A3).
+
+CREATE OR REPLACE FUNCTION sched.prove_caller(in_pool int4)
+RETURNS uuid LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    proof uuid := gen_random_uuid();
+BEGIN
+    INSERT INTO sched.caller (pool, token) VALUES (in_pool, proof);
+    RETURN proof;
+END
+$$;
+
+-- Uses up a token, and returns the role that made it.
+CREATE OR REPLACE FUNCTION sched.take_caller(in_pool int4, in_token uuid)
+RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+    caller text;
+BEGIN
+    DELETE FROM sched.caller c WHERE c.pool = in_pool AND c.token = in_token
+    RETURNING c.role_name INTO caller;
+    IF to_regrole(quote_ident(caller)) IS NULL THEN
+        RAISE EXCEPTION 'permission denied: the caller is not a known role' USING ERRCODE = '42501';
+    END IF;
+    RETURN caller;
+END
+$$;
+
+-- in_what names the object in the error, as in 'job 7'.
+CREATE OR REPLACE FUNCTION sched.require_owner(in_caller text, in_owner text, in_what text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT (sched.acts_for(in_caller, in_owner) OR sched.acts_for(in_caller, current_user)) THEN
+        RAISE EXCEPTION 'permission denied: % belongs to %', in_what,
+            coalesce(in_owner, 'the administrators') USING ERRCODE = '42501';
+    END IF;
+END
+$$;
+
+-- Locks the pool, checks that the token's role may change the job, and returns the time.
+CREATE OR REPLACE FUNCTION sched.lock_own_job(in_pool int4, in_token uuid, in_job_id int8)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    caller  text := sched.take_caller(in_pool, in_token);
+    holder  text;
+BEGIN
+    PERFORM sched.require_job(in_pool, in_job_id);
+    SELECT j.owner INTO holder FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    PERFORM sched.require_owner(caller, holder, 'job ' || in_job_id);
+    RETURN at_time;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.gate_submit(in_pool int4, in_token uuid, in_spec jsonb)
+RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    at_time timestamptz := sched.lock_pool(in_pool);
+    caller  text := sched.take_caller(in_pool, in_token);
+    id      int8;
+BEGIN
+    id := sched.add_job(in_pool, at_time, in_spec || jsonb_build_object('user', caller), false);
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN id;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.gate_cancel(in_pool int4, in_token uuid, in_job_id int8)
+RETURNS bool LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    at_time timestamptz := sched.lock_own_job(in_pool, in_token, in_job_id);
+    active  bool := sched.cancel_job(in_pool, at_time, in_job_id);
+BEGIN
+    PERFORM sched.dispatch(in_pool, at_time);
+    RETURN active;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.gate_retry(in_pool int4, in_token uuid, in_job_id int8)
+RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM sched.lock_own_job(in_pool, in_token, in_job_id);
+    RETURN sched.retry_job(in_pool, in_job_id);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.gate_share(
+    in_pool int4, in_token uuid, in_job_id int8, in_role text, in_shared bool)
+RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM sched.lock_own_job(in_pool, in_token, in_job_id);
+    PERFORM sched.require(j.owner IS DISTINCT FROM in_role, 'the owner can always read a job')
+    FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    IF in_shared THEN
+        PERFORM sched.require_role(in_role);
+        INSERT INTO sched.job_reader (pool, job_id, role_name) VALUES (in_pool, in_job_id, in_role)
+        ON CONFLICT DO NOTHING;
+        PERFORM sched.add_output_reader(in_job_id, in_pool, in_role);
+    ELSE
+        DELETE FROM sched.job_reader r
+        WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.role_name = in_role;
+        DELETE FROM sched.output_reader r
+        WHERE r.job_id = in_job_id AND r.pool = in_pool AND r.role_name = in_role;
+    END IF;
+END
+$$;
+
+-- in_number is the number of replicas, or for 'roll back' the version. The result is the new
+-- version, if the action chooses one.
+CREATE OR REPLACE FUNCTION sched.gate_service(
+    in_pool int4, in_token uuid, in_action text, in_name text, in_number int4, in_spec jsonb)
+RETURNS int4 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    caller text := sched.take_caller(in_pool, in_token);
+    holder text;
+BEGIN
+    IF in_action = 'create' THEN
+        PERFORM sched.add_service(in_pool, in_name, in_number,
+                                  in_spec || jsonb_build_object('user', caller));
+        RETURN NULL;
+    END IF;
+    PERFORM sched.lock_service(in_pool, in_name);
+    SELECT v.spec ->> 'user' INTO holder FROM sched.service_version v
+    WHERE v.pool = in_pool AND v.name = in_name ORDER BY v.version DESC LIMIT 1;
+    PERFORM sched.require_owner(caller, holder, 'the service ' || in_name);
+    CASE in_action
+        WHEN 'update' THEN RETURN sched.add_version(in_pool, in_name, in_spec - 'user');
+        WHEN 'roll back' THEN RETURN sched.restore_version(in_pool, in_name, in_number);
+        WHEN 'scale' THEN PERFORM sched.set_replicas(in_pool, in_name, in_number);
+        WHEN 'remove' THEN PERFORM sched.retire_service(in_pool, in_name);
+    END CASE;
+    RETURN NULL;
+END
+$$;
+
+-- Returns the next due time, if there is one.
+CREATE OR REPLACE FUNCTION sched.gate_schedule(
+    in_pool int4, in_token uuid, in_action text, in_name text, in_schedule text, in_time_zone text,
+    in_spec jsonb)
+RETURNS timestamptz LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    caller text := sched.take_caller(in_pool, in_token);
+    holder text;
+BEGIN
+    IF in_action = 'add' THEN
+        RETURN sched.insert_schedule(in_pool, in_name, in_schedule, in_time_zone,
+                                     in_spec || jsonb_build_object('user', caller));
+    END IF;
+    PERFORM sched.lock_pool(in_pool);
+    SELECT c.spec ->> 'user' INTO holder FROM sched.cron c
+    WHERE c.pool = in_pool AND c.name = in_name;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'there is no schedule %', in_name USING ERRCODE = 'P0002';
+    END IF;
+    PERFORM sched.require_owner(caller, holder, 'the schedule ' || in_name);
+    CASE in_action
+        WHEN 'pause' THEN RETURN sched.set_paused(in_pool, in_name, true);
+        WHEN 'resume' THEN RETURN sched.set_paused(in_pool, in_name, false);
+        WHEN 'remove' THEN PERFORM sched.delete_schedule(in_pool, in_name);
+    END CASE;
+    RETURN NULL;
+END
+$$;

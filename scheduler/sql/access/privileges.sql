@@ -1,0 +1,45 @@
+-- Who may call each procedure. This file is loaded last.
+
+-- Makes procedures of the schema sched SECURITY DEFINER. The kernel's ALTER FUNCTION cannot.
+CREATE OR REPLACE FUNCTION sched.make_definers(in_names text[])
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    definition text;
+BEGIN
+    FOREACH definition IN ARRAY ARRAY(
+        SELECT pg_get_functiondef(p.oid) FROM pg_proc p
+        JOIN pg_namespace n ON n.oid = p.pronamespace
+        WHERE n.nspname = 'sched' AND p.proname::text = ANY (in_names) AND NOT p.prosecdef)
+    LOOP
+        EXECUTE definition || ' SECURITY DEFINER SET search_path = pg_catalog, pg_temp';
+    END LOOP;
+END
+$$;
+
+-- None of these depends on who calls it.
+SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_output', 'expire',
+                                 'purge', 'purge_output', 'tick', 'ahead']);
+
+REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
+
+GRANT EXECUTE ON FUNCTION
+    sched.submit, sched.cancel, sched.retry, sched.share, sched.unshare, sched.wait, sched.jobs,
+    sched.describe, sched.why, sched.warning, sched.first_failure, sched.read_output,
+    sched.create_service, sched.update_service, sched.scale_service, sched.roll_back_service,
+    sched.remove_service, sched.services, sched.add_schedule, sched.pause_schedule,
+    sched.remove_schedule, sched.cron_next, sched.policies, sched.tick
+TO PUBLIC;
+
+-- What the procedures above, and the policies, call with the user's privileges.
+GRANT EXECUTE ON FUNCTION
+    sched.prove_caller, sched.gate_submit, sched.gate_cancel, sched.gate_retry, sched.gate_share,
+    sched.gate_service, sched.gate_schedule, sched.acts_for, sched.may_read, sched.may_read_output,
+    sched.require, sched.require_job, sched.misfit, sched.slots, sched.add_resources, sched.ahead,
+    sched.why_queued, sched.replicas, sched.cron_fields, sched.cron_values
+TO PUBLIC;
+
+GRANT EXECUTE ON FUNCTION
+    sched.join, sched.leave, sched.sync, sched.await_orders, sched.set_shards, sched.append_output,
+    sched.expire, sched.purge, sched.purge_output, sched.task_owner, sched.add_output_reader,
+    sched.open_login, sched.drop_expired_logins
+TO dbos_worker;

@@ -1,0 +1,149 @@
+-- The procedures that users call. They run with the caller's privileges, and most replace those of
+-- the same name in jobs/.
+
+-- Also refuses a job that the current role may not read, so that no report shows a part of one.
+CREATE OR REPLACE FUNCTION sched.require_job(in_pool int4, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    holder text;
+BEGIN
+    SELECT j.owner INTO holder FROM sched.job j
+    WHERE j.pool = in_pool AND j.job_id = in_job_id AND NOT j.expired;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'there is no job %', in_job_id USING ERRCODE = 'P0002';
+    END IF;
+    PERFORM 1 FROM sched.step s WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'permission denied: job % belongs to %', in_job_id,
+            coalesce(holder, 'the administrators')
+            USING ERRCODE = '42501', HINT = 'its owner can share it with dbos job share';
+    END IF;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.require_role(in_role text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF to_regrole(quote_ident(in_role)) IS NULL THEN
+        RAISE EXCEPTION 'there is no role %', in_role USING ERRCODE = 'P0002';
+    END IF;
+END
+$$;
+
+-- Sets the Unix user of a role's jobs. NULL removes it. Only administrators can write the table.
+CREATE OR REPLACE FUNCTION sched.set_unix_user(in_role text, in_unix_user text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF in_unix_user IS NULL THEN
+        DELETE FROM sched.unix_user u WHERE u.role_name = in_role;
+        IF NOT FOUND THEN
+            RAISE EXCEPTION 'the role % has no Unix user', in_role USING ERRCODE = 'P0002';
+        END IF;
+        RETURN;
+    END IF;
+    PERFORM sched.require_role(in_role);
+    PERFORM sched.require(in_unix_user ~ '^[^\s:/]{1,255}$',
+        'the name of a Unix user has 1 to 255 characters, and no space, colon or slash');
+    INSERT INTO sched.unix_user (role_name, unix_user) VALUES (in_role, in_unix_user)
+    ON CONFLICT (role_name) DO UPDATE SET unix_user = EXCLUDED.unix_user;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.submit(in_pool int4, in_spec jsonb)
+RETURNS int8 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.gate_submit(in_pool, sched.prove_caller(in_pool), in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.cancel(in_pool int4, in_job_id int8)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.gate_cancel(in_pool, sched.prove_caller(in_pool), in_job_id);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.retry(in_pool int4, in_job_id int8)
+RETURNS int8 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.gate_retry(in_pool, sched.prove_caller(in_pool), in_job_id);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.share(in_pool int4, in_job_id int8, in_role text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.gate_share(in_pool, sched.prove_caller(in_pool), in_job_id, in_role, true);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.unshare(in_pool int4, in_job_id int8, in_role text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.gate_share(in_pool, sched.prove_caller(in_pool), in_job_id, in_role, false);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.create_service(
+    in_pool int4, in_name text, in_replicas int4, in_spec jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool),
+        'create', in_name, in_replicas, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.update_service(in_pool int4, in_name text, in_spec jsonb)
+RETURNS int4 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.gate_service(in_pool, sched.prove_caller(in_pool),
+        'update', in_name, NULL, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.scale_service(in_pool int4, in_name text, in_replicas int4)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool),
+        'scale', in_name, in_replicas, NULL);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.roll_back_service(in_pool int4, in_name text, in_version int4)
+RETURNS int4 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.gate_service(in_pool, sched.prove_caller(in_pool),
+        'roll back', in_name, in_version, NULL);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.remove_service(in_pool int4, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool), 'remove', in_name, NULL, NULL);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.add_schedule(
+    in_pool int4, in_name text, in_schedule text, in_time_zone text, in_spec jsonb)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.gate_schedule(in_pool, sched.prove_caller(in_pool),
+        'add', in_name, in_schedule, in_time_zone, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.pause_schedule(in_pool int4, in_name text, in_paused bool)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.gate_schedule(in_pool, sched.prove_caller(in_pool),
+        CASE WHEN NOT in_paused THEN 'resume' ELSE 'pause' END, in_name, NULL, NULL, NULL);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.remove_schedule(in_pool int4, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.gate_schedule(in_pool, sched.prove_caller(in_pool),
+        'remove', in_name, NULL, NULL, NULL);
+END
+$$;

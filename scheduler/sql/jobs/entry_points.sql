@@ -1,0 +1,67 @@
+-- The public names of the procedures that change a job, a service or a schedule. The access rules
+-- replace these with versions that check the caller first.
+
+CREATE OR REPLACE FUNCTION sched.retry(in_pool int4, in_job_id int8)
+RETURNS int8 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.retry_job(in_pool, in_job_id);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.create_service(
+    in_pool int4, in_name text, in_replicas int4, in_spec jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.add_service(in_pool, in_name, in_replicas, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.update_service(in_pool int4, in_name text, in_spec jsonb)
+RETURNS int4 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.add_version(in_pool, in_name, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.scale_service(in_pool int4, in_name text, in_replicas int4)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.set_replicas(in_pool, in_name, in_replicas);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.roll_back_service(in_pool int4, in_name text, in_version int4)
+RETURNS int4 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.restore_version(in_pool, in_name, in_version);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.remove_service(in_pool int4, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.retire_service(in_pool, in_name);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.add_schedule(
+    in_pool int4, in_name text, in_schedule text, in_time_zone text, in_spec jsonb)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.insert_schedule(in_pool, in_name, in_schedule, in_time_zone, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.pause_schedule(in_pool int4, in_name text, in_paused bool)
+RETURNS timestamptz LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.set_paused(in_pool, in_name, in_paused);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.remove_schedule(in_pool int4, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.delete_schedule(in_pool, in_name);
+END
+$$;
