@@ -86,31 +86,105 @@ GRANT USAGE ON SCHEMA sched TO PUBLIC;
 GRANT SELECT ON sched.task_list, sched.worker_list, sched.endpoint TO PUBLIC;
 
 -- A2: every table has row-level security and no policy for writes, so that pg_write_all_data
--- cannot decide what runs or as whom. The second column selects the rows that a role may read.
-DO $$
-DECLARE
-    rule record;
-    name text;
-BEGIN
-    FOR rule IN SELECT * FROM (VALUES
-        ('sched.pool sched.job sched.task sched.edge sched.dependency sched.queue sched.worker '
-            || 'sched.running sched.reservation sched.account sched.policy_switch sched.model '
-            || 'sched.service sched.replica sched.job_reader sched.output_reader sched.unix_user '
-            || 'sched.task_worker worker', 'true'),
-        ('sched.step sched.launch sched.environment sched.attempt', 'sched.may_read(pool, job_id)'),
-        ('sched.output sched.output_size', 'sched.may_read_output(job_id, pool)'),
-        ('sched.cron sched.service_version', 'sched.acts_for(current_user, spec ->> ''user'')')
-    ) AS r (tables, visible)
-    LOOP
-        FOREACH name IN ARRAY string_to_array(rule.tables, ' ') LOOP
-            EXECUTE format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY', name);
-            EXECUTE format('DROP POLICY IF EXISTS readers ON %s', name);
-            EXECUTE format('CREATE POLICY readers ON %s FOR SELECT USING (%s)', name, rule.visible);
-            EXECUTE format('GRANT SELECT ON %s TO PUBLIC', name);
-        END LOOP;
-    END LOOP;
-END
-$$;
+-- cannot decide what runs or as whom. The statements are spelt out, because the kernel would run a
+-- loop again from its start for each table that it must lock.
+
+-- Every role may read these.
+ALTER TABLE sched.pool ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.pool;
+CREATE POLICY readers ON sched.pool FOR SELECT USING (true);
+ALTER TABLE sched.job ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.job;
+CREATE POLICY readers ON sched.job FOR SELECT USING (true);
+ALTER TABLE sched.task ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.task;
+CREATE POLICY readers ON sched.task FOR SELECT USING (true);
+ALTER TABLE sched.edge ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.edge;
+CREATE POLICY readers ON sched.edge FOR SELECT USING (true);
+ALTER TABLE sched.dependency ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.dependency;
+CREATE POLICY readers ON sched.dependency FOR SELECT USING (true);
+ALTER TABLE sched.queue ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.queue;
+CREATE POLICY readers ON sched.queue FOR SELECT USING (true);
+ALTER TABLE sched.worker ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.worker;
+CREATE POLICY readers ON sched.worker FOR SELECT USING (true);
+ALTER TABLE sched.running ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.running;
+CREATE POLICY readers ON sched.running FOR SELECT USING (true);
+ALTER TABLE sched.reservation ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.reservation;
+CREATE POLICY readers ON sched.reservation FOR SELECT USING (true);
+ALTER TABLE sched.account ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.account;
+CREATE POLICY readers ON sched.account FOR SELECT USING (true);
+ALTER TABLE sched.policy_switch ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.policy_switch;
+CREATE POLICY readers ON sched.policy_switch FOR SELECT USING (true);
+ALTER TABLE sched.model ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.model;
+CREATE POLICY readers ON sched.model FOR SELECT USING (true);
+ALTER TABLE sched.service ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.service;
+CREATE POLICY readers ON sched.service FOR SELECT USING (true);
+ALTER TABLE sched.replica ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.replica;
+CREATE POLICY readers ON sched.replica FOR SELECT USING (true);
+ALTER TABLE sched.job_reader ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.job_reader;
+CREATE POLICY readers ON sched.job_reader FOR SELECT USING (true);
+ALTER TABLE sched.output_reader ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.output_reader;
+CREATE POLICY readers ON sched.output_reader FOR SELECT USING (true);
+ALTER TABLE sched.unix_user ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.unix_user;
+CREATE POLICY readers ON sched.unix_user FOR SELECT USING (true);
+ALTER TABLE sched.task_worker ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.task_worker;
+CREATE POLICY readers ON sched.task_worker FOR SELECT USING (true);
+ALTER TABLE worker ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON worker;
+CREATE POLICY readers ON worker FOR SELECT USING (true);
+GRANT SELECT ON sched.pool, sched.job, sched.task, sched.edge, sched.dependency, sched.queue,
+    sched.worker, sched.running, sched.reservation, sched.account, sched.policy_switch, sched.model,
+    sched.service, sched.replica, sched.job_reader, sched.output_reader, sched.unix_user,
+    sched.task_worker, worker TO PUBLIC;
+
+-- Only the owner and the readers of a job may read these.
+ALTER TABLE sched.step ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.step;
+CREATE POLICY readers ON sched.step FOR SELECT USING (sched.may_read(pool, job_id));
+ALTER TABLE sched.launch ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.launch;
+CREATE POLICY readers ON sched.launch FOR SELECT USING (sched.may_read(pool, job_id));
+ALTER TABLE sched.environment ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.environment;
+CREATE POLICY readers ON sched.environment FOR SELECT USING (sched.may_read(pool, job_id));
+ALTER TABLE sched.attempt ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.attempt;
+CREATE POLICY readers ON sched.attempt FOR SELECT USING (sched.may_read(pool, job_id));
+GRANT SELECT ON sched.step, sched.launch, sched.environment, sched.attempt TO PUBLIC;
+
+ALTER TABLE sched.output ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.output;
+CREATE POLICY readers ON sched.output FOR SELECT USING (sched.may_read_output(job_id, pool));
+ALTER TABLE sched.output_size ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.output_size;
+CREATE POLICY readers ON sched.output_size FOR SELECT USING (sched.may_read_output(job_id, pool));
+GRANT SELECT ON sched.output, sched.output_size TO PUBLIC;
+
+-- Only the owner may read a specification.
+ALTER TABLE sched.cron ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.cron;
+CREATE POLICY readers ON sched.cron FOR SELECT
+    USING (sched.acts_for(current_user, spec ->> 'user'));
+ALTER TABLE sched.service_version ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS readers ON sched.service_version;
+CREATE POLICY readers ON sched.service_version FOR SELECT
+    USING (sched.acts_for(current_user, spec ->> 'user'));
+GRANT SELECT ON sched.cron, sched.service_version TO PUBLIC;
 
 ALTER TABLE sched.caller ENABLE ROW LEVEL SECURITY;
 DROP POLICY IF EXISTS callers ON sched.caller;
