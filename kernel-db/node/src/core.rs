@@ -5,12 +5,14 @@
 //! together share a batch, and carries the outputs out: messages of all groups for one node leave in one frame.
 
 mod members;
+mod quarantine;
 mod shrink;
 mod siblings;
 mod turn;
 mod waiters;
 
 use members::Leaving;
+pub use quarantine::Quarantined;
 pub use siblings::Siblings;
 pub use waiters::ReplySink;
 use waiters::{Waiter, Waiters};
@@ -116,6 +118,7 @@ pub struct Core {
     counters: Counters,
     activity: Activity,
     leaving: RefCell<BTreeMap<u32, Leaving>>,
+    quarantined: RefCell<BTreeMap<u32, Quarantined>>,
     chores: RefCell<Option<UnboundedSender<Chore>>>,
     siblings: Siblings,
 }
@@ -156,6 +159,7 @@ impl Core {
             counters: Counters::default(),
             activity: Activity::default(),
             leaving: RefCell::default(),
+            quarantined: RefCell::default(),
             siblings,
         })
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::core::{Core, Opener, Siblings};
+use super::core::{Core, Opener, Quarantined, Siblings};
 use super::datadir::DataDir;
 use super::loops::{Job, Loops};
 use super::peers::Peers;
@@ -110,21 +110,36 @@ impl PlannedLoop {
     pub fn open(self) -> Result<OpenLoop> {
         let (storage, index) = (&self.storage, self.index);
         let (config, loops, placement) = (&storage.config, &storage.loops, &storage.placement);
-        let mut replicas = Vec::new();
+        let (mut replicas, mut damaged) = (Vec::new(), Vec::new());
         for group in placement.groups().filter(|g| loops.owner(*g) == index) {
             // What was made here later is here still; what the configuration places here is made at the first start.
             let placed = storage.founds && founders(config, group).contains(&config.node_id);
             let state_dir = storage.state_dir(group);
             if state_dir.exists() || placed {
-                let (replica, store) = storage.open_replica(group)?;
-                replicas.push((group, replica, store));
+                let can_rebuild = placement.topology().can_spare_a_voter(group)
+                    || placement
+                        .topology()
+                        .damaged_on(config.node_id)
+                        .any(|g| g == group);
+                match storage.open_store(group) {
+                    Ok(store) => {
+                        replicas.push((group, storage.open_replica(group, &store)?, store))
+                    }
+                    Err(error) if error.sqlstate() == "XX001" && can_rebuild => {
+                        damaged.push((group, error));
+                    }
+                    Err(error) => return Err(error),
+                }
             } else {
                 finish_drop(&*storage.log, config.node_id, group, &state_dir)?;
             }
         }
         let peers = Peers::new(config, storage.disk, &placement.nodes(), loops, index);
         let opening = Arc::clone(storage);
-        let opener: Opener = Box::new(move |group| opening.open_replica(group));
+        let opener: Opener = Box::new(move |group| {
+            let store = opening.open_store(group)?;
+            Ok((opening.open_replica(group, &store)?, store))
+        });
         let core = Core::new(
             replicas,
             opener,
@@ -134,6 +149,11 @@ impl PlannedLoop {
             placement.clone(),
             Siblings::new(Arc::clone(loops), index),
         );
+        for (group, damage) in damaged {
+            let storage = Arc::clone(storage);
+            let delete = Box::new(move || storage.delete_unopened(group));
+            core.hold(group, Quarantined::Unopened(delete), &damage);
+        }
         core.groups().keys().for_each(|group| core.announce(*group));
         Ok(OpenLoop {
             config: Rc::new(config.clone()),
@@ -165,17 +185,29 @@ impl Storage {
         self.states.join(group.to_string())
     }
 
-    /// Opens the replica of a group. One that is not placed here by the configuration is a member of nothing until its leader
-    /// fills it; so is any, unless this node `founds` the cluster.
-    fn open_replica(&self, group: u32) -> Result<(Replica<State>, Arc<State>)> {
-        let (config, log) = (&self.config, &self.log);
+    fn open_store(&self, group: u32) -> Result<Arc<State>> {
         let identity = Identity {
-            cluster: config.cluster_number(),
+            cluster: self.config.cluster_number(),
             number: group,
         };
         let state_dir = self.state_dir(group);
-        finish_drop(&**log, config.node_id, group, &state_dir)?;
-        let store = Arc::new(State::open(&state_dir, &self.rocks, identity)?);
+        finish_drop(&*self.log, self.config.node_id, group, &state_dir)?;
+        Ok(Arc::new(State::open(&state_dir, &self.rocks, identity)?))
+    }
+
+    /// Deletes a replica whose state store does not open.
+    fn delete_unopened(&self, group: u32) -> Result<()> {
+        let state_dir = self.state_dir(group);
+        if state_dir.exists() {
+            State::set_aside(&state_dir)?;
+        }
+        finish_drop(&*self.log, self.config.node_id, group, &state_dir)
+    }
+
+    /// Opens the replica of a group. One that is not placed here by the configuration is a member of nothing until its leader
+    /// fills it; so is any, unless this node `founds` the cluster.
+    fn open_replica(&self, group: u32, store: &Arc<State>) -> Result<Replica<State>> {
+        let (config, log) = (&self.config, &self.log);
         let voters = match self.founds && is_new(&**log, group)? {
             true => founders(config, group),
             false => Vec::new(),
@@ -185,8 +217,7 @@ impl Storage {
             unsent: Arc::clone(&self.loops.unsent),
             ..replica_config(config, group, voters, self.tail_lost)
         };
-        let replica = Replica::new(replica_config, Arc::clone(&store), Arc::clone(log))?;
-        Ok((replica, store))
+        Replica::new(replica_config, Arc::clone(store), Arc::clone(log))
     }
 }
 

@@ -5,7 +5,7 @@
 //! that after a failure the leaders are spread again.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::clock::wall_us;
-use super::core::{Core, fatal};
+use super::core::Core;
 use super::peers::Peers;
 use super::placement::Placement;
 use super::{Durability, NodeConfig, datadir};
@@ -48,6 +48,8 @@ pub struct Upkeep {
     leading: RefCell<BTreeMap<u32, Instant>>,
     /// Since when each group has offered a checkpoint that no member fetches.
     offered: RefCell<BTreeMap<u32, Instant>>,
+    /// Groups whose damaged leader here was asked to hand over at the last check.
+    retiring: RefCell<BTreeSet<u32>>,
 }
 
 impl Upkeep {
@@ -60,6 +62,7 @@ impl Upkeep {
             flushed: RefCell::default(),
             leading: RefCell::default(),
             offered: RefCell::default(),
+            retiring: RefCell::default(),
         })
     }
 
@@ -113,7 +116,7 @@ impl Upkeep {
         loop {
             interval.tick().await;
             self.drift();
-            self.make_room();
+            self.retire_damaged();
             self.withdraw();
             if self.config.history_window_s == 0 {
                 self.keep_no_history();
@@ -266,29 +269,24 @@ impl Upkeep {
         due.into_iter().map(|(_, number)| number).collect()
     }
 
-    /// Others hold what a leader here cannot read: the node stops, and one of them leads. Where a majority needs this node, it serves what
-    /// can be read.
-    fn make_room(&self) {
-        let groups = self.core.groups();
-        for (&number, group) in groups.iter() {
+    /// A leader that has found damage hands its group over, and is then quarantined. If the majority
+    /// needs this replica, it goes on serving what it can read.
+    fn retire_damaged(&self) {
+        let mut retiring = self.retiring.borrow_mut();
+        for (&number, group) in self.core.groups().iter() {
             let Some(damage) = group.store.damage() else {
                 continue;
             };
-            let spare = self.core.status(number).is_some_and(|s| is_spare(&s));
-            // The node's other groups may have their voters elsewhere.
-            if spare
-                && (self.core.node_groups().into_iter()).all(|group| self.goes_on_without(group))
-            {
-                fatal(&damage);
+            let Some(status) = self.core.status(number) else {
+                continue;
+            };
+            if is_spare(&status) {
+                retiring.insert(number);
+                give_away(&self.core, &self.peers, |group, _| group == number);
+            } else if retiring.remove(&number) && status.role != Role::Leader {
+                self.core.quarantine(number, &damage);
             }
         }
-    }
-
-    /// True if a majority of the group's voters is there without this node.
-    fn goes_on_without(&self, group: u32) -> bool {
-        let (voters, own) = (self.placement.voters(group), self.config.node_id);
-        let there = |node: &&u64| **node != own && self.peers.connected(**node);
-        !voters.contains(&own) || voters.iter().filter(there).count() * 2 > voters.len()
     }
 
     /// Checkpoints that nobody has fetched from for long pin files on disk.

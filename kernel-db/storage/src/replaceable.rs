@@ -158,10 +158,15 @@ impl ReplaceableState {
         let aside = dropped_dir(&self.dir);
         remove_dir(&aside)?;
         // First: whoever writes behind the rename fails, and is to know why.
-        let _ = self.doomed.0.set(aside.clone());
+        let _ = self.doomed.0.set(aside);
         self.cancel_reclaim();
-        fs::rename(&self.dir, &aside).map_err(|error| io_error("rename", &self.dir, &error))?;
-        self.dir.parent().map_or(Ok(()), sync_dir)
+        Self::set_aside(&self.dir)
+    }
+
+    /// Durably renames a replica's directory, so that [`Self::was_dropped`] is true.
+    pub fn set_aside(dir: &Path) -> Result<()> {
+        fs::rename(dir, dropped_dir(dir)).map_err(|error| io_error("rename", dir, &error))?;
+        dir.parent().map_or(Ok(()), sync_dir)
     }
 
     /// Nothing that is applied from now on matters, or need succeed.

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use kernel_db::node::{Durability, NodeConfig};
+use kernel_db::node::Durability;
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
 use crate::cluster::{Cluster, PATIENCE, READ_PANICS, SYNC_FAILS, eventually, first, query};
@@ -74,47 +74,6 @@ async fn a_failed_fsync_stops_the_node_and_loses_nothing() {
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
     assert_rows(&client, 20).await;
-}
-
-/// Flips a bit in the middle of the largest file that a stopped node has of partition 0.
-fn damage_rows(cluster: &Cluster, node: u64) {
-    let dir = cluster.dir().join(node.to_string());
-    let files = std::fs::read_dir(dir.join("state").join("1").join("rocksdb")).unwrap();
-    let files = files.map(|file| file.unwrap().path());
-    let tables = files.filter(|path| path.extension().is_some_and(|kind| kind == "sst"));
-    let largest = tables.max_by_key(|path| path.metadata().unwrap().len());
-    let largest = largest.unwrap();
-    let mut bytes = std::fs::read(&largest).unwrap();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    std::fs::write(&largest, bytes).unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_leader_that_cannot_read_its_rows_makes_room_for_another() {
-    let quickly = |config: &mut NodeConfig| config.flush_interval_s = 1;
-    let cluster = Cluster::prepare(3, 1, 3, Durability::Fsync).configured(quickly);
-    let mut cluster = cluster.started();
-    let client = cluster.connect(2).await;
-    cluster.ready(&client).await;
-    query(&client, "CREATE TABLE t (k int4 PRIMARY KEY, v text)").await;
-    let rows = "SELECT k, repeat('x', 100) FROM generate_series(1, 5000) k";
-    query(&client, &format!("INSERT INTO t {rows}")).await;
-    let flushed = "SELECT count(*) FROM dbos.replicas WHERE partition_id = 0 AND node_id = 1 \
-        AND durable_index = last_index";
-    eventually(&client, flushed, |count| count == "1").await;
-    cluster.kill(1);
-    damage_rows(&cluster, 1);
-    let leader = "SELECT leader FROM dbos.partitions WHERE partition_id = 0";
-    eventually(&client, leader, |leader| ["2", "3"].contains(&leader)).await;
-    // The partition's first node leads again as soon as it has caught up.
-    cluster.spawn(1);
-    eventually(&client, leader, |leader| leader == "1").await;
-    let count = "SELECT count(*) FROM t";
-    // XX001, unless the node stops before that answer has left.
-    let _ = client.simple_query(count).await;
-    assert_eq!(cluster.ended(1).await, Some(EXIT_FATAL));
-    eventually(&client, count, |count| count == "5000").await;
 }
 
 /// A file system of its own for one node's data, in a mount namespace that goes with the process that holds it.

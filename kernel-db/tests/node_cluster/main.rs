@@ -25,6 +25,7 @@ mod past;
 mod pipeline;
 mod pushdown;
 mod read_only;
+mod rebuild;
 mod retries;
 mod roles;
 mod rollback;

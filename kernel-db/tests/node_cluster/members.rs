@@ -8,7 +8,7 @@ use kernel_db::node::{Durability, NodeConfig};
 use crate::cluster::{Cluster, PATIENCE, eventually, query};
 
 /// Waits until the cluster has these nodes, and nothing is left to move.
-async fn settled(cluster: &Cluster, asked: Administration<'_>, nodes: &[u64]) {
+pub async fn settled(cluster: &Cluster, asked: Administration<'_>, nodes: &[u64]) {
     let end = Instant::now() + PATIENCE;
     loop {
         let progress = asked.progress().await;

@@ -70,7 +70,7 @@ struct Control {
 
 impl Cluster {
     /// Connects to the first seed that answers and learns what it is.
-    pub async fn discover(seeds: Vec<Endpoint>) -> Result<Self> {
+    pub async fn discover(mut seeds: Vec<Endpoint>) -> Result<Self> {
         let attempts = seeds.iter().map(open_and_identify).collect();
         let (connection, version) = first_success(attempts).await.map_err(|last| {
             last.map_or_else(
@@ -78,6 +78,11 @@ impl Cluster {
                 Failure::into_error,
             )
         })?;
+        if kind_of(&version) == ServerKind::PostgreSql {
+            // New connections try the primary first.
+            let found = seeds.iter().position(|seed| seed == connection.endpoint());
+            seeds.rotate_left(found.unwrap_or(0));
+        }
         let control = Control {
             connection: Some(connection),
             refreshed: None,

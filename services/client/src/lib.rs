@@ -24,6 +24,7 @@ mod client;
 mod cluster;
 mod connection;
 mod error;
+mod hosts;
 mod key;
 mod lane;
 #[doc(hidden)]

@@ -31,7 +31,7 @@ pub(crate) struct Endpoint {
 impl Target {
     pub fn parse(text: &str) -> Result<Self> {
         let mut seeds = Vec::new();
-        for url in text.split(',').map(str::trim).filter(|url| !url.is_empty()) {
+        for url in &crate::hosts::one_url_per_host(text) {
             let config = Config::from_str(url).map_err(|error| bad(text, &error.to_string()))?;
             if config.get_hosts().len() != 1 {
                 return Err(bad(text, "each URL must name exactly one host"));

@@ -208,8 +208,8 @@ impl Worker {
 
     /// The database URLs and the executor id, from the nodes that are alive when a replica starts.
     fn replica_defaults(&self) -> Result<ReplicaDefaults> {
-        let urls = db::urls(&self.args.target)?.join(",");
-        let first = urls.split(',').next().unwrap_or_default();
+        let urls = db::urls(&self.args.target)?;
+        let first = urls.first().map_or("", String::as_str);
         let target = first.parse().map_err(|error| db::failure(&error))?;
         let deployment = Deployment::new(&target, self.args.pool);
         let client = self.client.clone();

@@ -30,7 +30,10 @@ impl Core {
     /// Makes an empty replica of `group`, which its leader then fills; nothing happens if there is one, or if what is left of
     /// an earlier one still goes.
     pub fn join(&self, group: u32) -> Result<()> {
-        if self.group(group).is_some() || self.leaving.borrow().contains_key(&group) {
+        if self.group(group).is_some()
+            || self.leaving.borrow().contains_key(&group)
+            || self.quarantined.borrow().contains_key(&group)
+        {
             return Ok(());
         }
         let (replica, store) = (self.opener)(group)?;
@@ -48,12 +51,17 @@ impl Core {
         let Some(gone) = groups.remove(&group) else {
             return;
         };
-        tracing::info!(group, "dropped a replica");
         *self.groups.borrow_mut() = Rc::new(groups);
         self.announce(group);
+        self.delete(group, &gone);
+    }
+
+    /// Deletes the state and the log of a replica that this loop no longer steps.
+    pub(super) fn delete(&self, group: u32, gone: &Group) {
+        tracing::info!(group, "dropped a replica");
         // The state goes first: one that is there without its log would not open.
         match gone.store.doom() {
-            Ok(()) => self.end_log(group, &gone),
+            Ok(()) => self.end_log(group, gone),
             Err(error) => tracing::error!(
                 group,
                 "the dropped replica stays on disk until the next start: {error}"
@@ -126,6 +134,9 @@ impl Core {
 
     /// Every replica here holds what it ever acknowledged. One that knows its leader may still be on the way there.
     pub fn is_complete(&self) -> bool {
+        if !self.quarantined.borrow().is_empty() {
+            return false;
+        }
         let groups = self.groups();
         groups.values().all(|group| {
             let replica = group.replica.borrow();

@@ -168,10 +168,4 @@ impl Core {
             }
         });
     }
-
-    /// The groups with a replica on any loop of this node.
-    pub fn node_groups(&self) -> Vec<u32> {
-        let (own, others) = (self.groups(), self.siblings.replicas.borrow());
-        own.keys().chain(others.keys()).copied().collect()
-    }
 }

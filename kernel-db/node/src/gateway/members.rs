@@ -104,7 +104,7 @@ impl Gateway {
     }
 
     /// Writes the next version and tells everybody. 40001 if somebody else did.
-    async fn write_topology(&self, next: Topology) -> Result<()> {
+    pub(super) async fn write_topology(&self, next: Topology) -> Result<()> {
         let known = self.placement.topology();
         let work = Upkeep {
             wire: maintain::Work::TopologyWrite(next.to_bytes()?.into()),
@@ -199,10 +199,14 @@ impl Gateway {
             let groups: Vec<u32> = self.core.groups().keys().copied().collect();
             let member = |group: &u32| Some((*group, self.core.member(*group)?));
             let here = groups.iter().filter_map(member).collect::<Vec<_>>();
+            let quarantined = self.core.quarantined_groups();
             match self.read_topology().await {
                 Ok(topology) => {
-                    self.adopt_topology(topology);
+                    self.adopt_topology(topology.clone());
                     self.drop_replicas(&here);
+                    if let Err(error) = self.rebuild(&topology, &quarantined).await {
+                        tracing::warn!("could not rebuild a replica: {error}");
+                    }
                 }
                 Err(error) => {
                     tracing::debug!("could not read the topology: {error}");

@@ -21,6 +21,7 @@ mod members;
 mod order;
 mod plans;
 mod reads;
+mod rebuild;
 mod reshape;
 mod schema;
 mod statistics;

@@ -1,5 +1,6 @@
 //! Which nodes hold the replicas of each group, and how a group moves to other nodes.
 
+mod damage;
 mod steps;
 mod topology;
 

@@ -4,6 +4,7 @@
 //! left over, so that all nodes agree without asking and the first start moves nothing. From the first change on the row counts. Nodes are added and removed by moving replicas one group at
 //! a time: `moving` says which, before anything of it is done, so that whoever leads the system group can go on with it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,9 @@ pub struct Topology {
     pub groups: Vec<Vec<u64>>,
     /// The group whose members are changing now.
     pub moving: Option<Move>,
+    /// By group, the node whose replica is damaged and not deleted yet.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub damaged: BTreeMap<u32, u64>,
     /// A fault planted by a test.
     #[serde(skip)]
     pub planted: Planted,
@@ -79,6 +83,7 @@ impl Topology {
             nodes,
             leaving: Vec::new(),
             moving: None,
+            damaged: BTreeMap::new(),
             planted: Planted::default(),
         };
         dealt.evened_out()
@@ -218,10 +223,11 @@ impl Topology {
         let mut next = self.next();
         next.nodes.retain(|node| !left.contains(&node.id));
         next.leaving.retain(|node| !left.contains(node));
+        next.damaged.retain(|_, node| !left.contains(node));
         Some(next)
     }
 
-    fn next(&self) -> Self {
+    pub(super) fn next(&self) -> Self {
         let mut next = self.clone();
         next.version += 1;
         next
@@ -265,11 +271,15 @@ impl Topology {
 
     /// Voters of `group` on nodes that stay, those that it has first. None if there are too few nodes.
     fn repaired(&self, group: u32) -> Option<Vec<u64>> {
-        let staying = self.staying();
-        let wanted = match group {
+        let mut staying = self.staying();
+        let mut wanted = match group {
             SYSTEM => system_replicas(staying.len(), self.replicas),
             _ => self.replicas,
         };
+        if self.damaged.contains_key(&group) {
+            staying.retain(|node| !self.is_damaged(group, *node));
+            wanted = wanted.min(staying.len());
+        }
         let before = self.voters(group);
         let mut voters: Vec<u64> = before
             .iter()
@@ -299,6 +309,7 @@ impl Topology {
         }
         let (group, voters) = (1..)
             .zip(&self.groups[1..])
+            .filter(|(group, _)| !self.is_damaged(*group, least))
             .find(|(_, voters)| voters.contains(&most) && !voters.contains(&least))?;
         let swap = |node: &u64| if *node == most { least } else { *node };
         Some(Move {

@@ -5,7 +5,7 @@
 //! dropping the value stops it and removes the directory. PostgreSQL refuses to run as root, so as root it runs under
 //! `postgres` or, where that user is missing, `nobody`.
 //!
-//! Left out: TLS, passwords, replication. A parent killed with SIGKILL leaves the child behind.
+//! Left out: TLS and passwords. A parent killed with SIGKILL leaves the child behind.
 
 mod template;
 
@@ -88,18 +88,29 @@ struct Owner {
 }
 
 /// Makes a data directory, with the arguments of [`initdb`].
-type Initialise = fn(&Path, &Path, Option<Owner>) -> Result<()>;
+type Initialise<'a> = &'a dyn Fn(&Path, &Path, Option<Owner>) -> Result<()>;
 
 impl LocalPostgres {
     /// Makes a data directory, starts a server on it and waits until it accepts connections. Blocks for some seconds.
     pub fn start(settings: &Settings) -> Result<Self> {
-        Self::start_with(settings, initdb)
+        Self::start_with(settings, &initdb)
     }
 
     /// As [`Self::start`], for a process that starts many servers. Only the first one runs `initdb`.
     /// The others begin with a copy of its result, which the process keeps in memory.
     pub fn start_from_template(settings: &Settings) -> Result<Self> {
-        Self::start_with(settings, template::initdb_once)
+        Self::start_with(settings, &template::initdb_once)
+    }
+
+    /// Starts a standby that streams from `primary`, with the settings of [`Settings::test`].
+    pub fn start_standby(primary: &Self) -> Result<Self> {
+        Self::start_with(&Settings::test(), &|bin, dir, owner| {
+            let mut copy = command(&bin.join("pg_basebackup"), dir, owner);
+            copy.arg("-D").arg(dir.join("data"));
+            copy.args(["--dbname", &primary.url(), "--write-recovery-conf"]);
+            copy.args(["--checkpoint=fast", "--no-sync"]);
+            run(copy, "pg_basebackup")
+        })
     }
 
     fn start_with(settings: &Settings, initialise: Initialise) -> Result<Self> {

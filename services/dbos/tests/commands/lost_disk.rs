@@ -71,7 +71,7 @@ fn the_hint_of_a_damaged_node_works_when_followed() {
     insert(&cluster, 0);
     cluster.dbos(&["cluster", "kill", "2"]).unwrap();
     let node = cluster.data().join("node-2");
-    std::fs::write(node.join("data/state/1/CURRENT"), "rubbish").unwrap();
+    std::fs::write(node.join("data/TOPOLOGY"), "rubbish").unwrap();
     let config = node.join("config.toml");
     let refused = cluster.dbos(&["node", "--config", &config.to_string_lossy()]);
     let refused = refused.unwrap_err().to_string();

@@ -3,6 +3,7 @@
 mod batch;
 mod faults;
 mod services;
+mod standby;
 mod workers;
 
 use std::fs;
