@@ -6,7 +6,7 @@ use kernel_db::node::admin::Administration;
 use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::Client;
 
-use crate::cluster::{Cluster, eventually, query, state};
+use crate::cluster::{Cluster, eventually, state};
 use crate::members::settled;
 
 const LEADER: &str = "SELECT leader FROM dbos.partitions WHERE partition_id = 0";
@@ -20,12 +20,19 @@ async fn with_node_one_stopped() -> (Cluster, Client) {
     let mut cluster = cluster.started();
     let client = cluster.connect(2).await;
     cluster.ready(&client).await;
-    query(&client, "CREATE TABLE t (k int4 PRIMARY KEY, v text)").await;
+    let table = "CREATE TABLE IF NOT EXISTS t (k int4 PRIMARY KEY, v text)";
+    eventually(&client, table, |_| true).await;
     let rows = "SELECT k, repeat('x', 100) FROM generate_series(1, 5000) k";
-    query(&client, &format!("INSERT INTO t {rows}")).await;
-    let flushed = "SELECT count(*) FROM dbos.replicas WHERE partition_id = 0 AND node_id = 1 \
-        AND durable_index = last_index";
-    eventually(&client, flushed, |count| count == "1").await;
+    let insert = format!("INSERT INTO t {rows} ON CONFLICT DO NOTHING");
+    eventually(&client, &insert, |_| true).await;
+    let replicas = "FROM dbos.replicas WHERE partition_id = 0";
+    let last = format!("SELECT max(last_index) {replicas}");
+    let last = eventually(&client, &last, |index| !index.is_empty()).await;
+    // An election's empty entry is flushed only with a later write.
+    let write = "UPDATE t SET v = 'y' WHERE k = 1";
+    eventually(&client, write, |_| true).await;
+    let flushed = format!("SELECT count(*) {replicas} AND node_id = 1 AND durable_index >= {last}");
+    eventually(&client, &flushed, |count| count == "1").await;
     cluster.kill(1);
     eventually(&client, LEADER, |leader| ["2", "3"].contains(&leader)).await;
     (cluster, client)

@@ -105,7 +105,10 @@ impl LocalPostgres {
     /// Starts a standby that streams from `primary`, with the settings of [`Settings::test`].
     pub fn start_standby(primary: &Self) -> Result<Self> {
         Self::start_with(&Settings::test(), &|bin, dir, owner| {
-            let mut copy = command(&bin.join("pg_basebackup"), dir, owner);
+            // `bin` may hold links to only some of the programs.
+            let server = fs::canonicalize(bin.join("postgres"));
+            let server = server.map_err(|e| failed("finding pg_basebackup", e))?;
+            let mut copy = command(&server.with_file_name("pg_basebackup"), dir, owner);
             copy.arg("-D").arg(dir.join("data"));
             copy.args(["--dbname", &primary.url(), "--write-recovery-conf"]);
             copy.args(["--checkpoint=fast", "--no-sync"]);

@@ -63,7 +63,7 @@ fn a_promoted_standby_has_all_acknowledged_work_and_the_worker_follows() {
         site.ok(&format!("{command} --target {url}"));
     }
     let mut worker = site.command(&format!("worker --target {url}"));
-    let _worker = super::Process(worker.spawn().unwrap());
+    let _worker = super::Process(worker.stderr(std::process::Stdio::null()).spawn().unwrap());
 
     let acknowledged = Mutex::new(Vec::new());
     let count = || acknowledged.lock().unwrap().len();
