@@ -238,8 +238,8 @@ impl Worker {
     }
 
     fn first_target(&self) -> Result<tokio_postgres::Config> {
-        let urls = db::urls(&self.args.target)?.join(",");
-        let first = urls.split(',').next().unwrap_or_default();
+        let urls = db::urls(&self.args.target)?;
+        let first = urls.first().map_or("", String::as_str);
         // Replicas never get the worker's certificate, and its password only on PostgreSQL.
         let first = match self.client.kind() {
             ServerKind::KernelDb => without_password(first),

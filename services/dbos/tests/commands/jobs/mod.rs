@@ -4,6 +4,7 @@ mod access;
 mod batch;
 mod faults;
 mod services;
+mod standby;
 mod workers;
 
 use std::fs;
