@@ -110,6 +110,8 @@ test: setup-test rocksdb
 	$(TEST) --release $(SIMULATOR)
 
 test-long: setup-long torture
+	$(CARGO) build --release --locked --workspace --features kernel-node/next-version --bin dbos
+	cp "$(CARGO_TARGET_DIR)/release/dbos" "$(CARGO_TARGET_DIR)/release/dbos-next-version"
 	$(CARGO) build --release --locked --workspace --all-targets
 	$(TEST) --release $(SIMULATOR) -- --ignored long_
 	$(TEST) --release --tests -- --ignored long_

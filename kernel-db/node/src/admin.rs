@@ -12,8 +12,8 @@ pub use super::gateway::{
 };
 use super::{NodeAddress, NodeConfig, peer_tls};
 use crate::protocol::{
-    AddNode, Admin, Answer, Call, FrameReader, Hello, PROTOCOL, admin, answer, call, encode_frame,
-    frame, from_failure,
+    AddNode, Admin, Answer, Call, FrameReader, Hello, PROTOCOL, PROTOCOL_OLDEST, admin, answer,
+    call, encode_frame, frame, from_failure,
 };
 use kernel_base::error::{Error, Result};
 use kernel_replication::membership::Topology;
@@ -112,6 +112,7 @@ impl Administration<'_> {
             disk: 0,
             event_loop: 0,
             protocol: PROTOCOL,
+            floor: PROTOCOL_OLDEST,
             cluster: Bytes::copy_from_slice(&self.config.cluster_number().to_be_bytes()),
             from: 0,
             to: self.node,

@@ -1,8 +1,8 @@
 //! A node's data directory: one process at a time, and never the directory of another cluster, node or newer format.
 //!
 //! `LOCK` is held for the life of the process; `NODE` names whose directory it is; `TOPOLOGY` is the newest list of nodes
-//! heard of; `EVENTS` holds the rows of `dbos.events`. Below it: `log/` (the log of all
-//! groups) and `state/<group>/` (one store per replica).
+//! heard of; `PROTOCOL` has the protocol versions; `EVENTS` holds the rows of `dbos.events`.
+//! Below it: `log/` (the log of all groups) and `state/<group>/` (one store per replica).
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::Write;

@@ -9,6 +9,7 @@
 //! * [`protocol`] holds the messages between nodes.
 //! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
 //! * `upkeep` does what is due by the clock.
+//! * `versions` lets adjacent programs run in one cluster.
 //! * `reclaim` returns disk space.
 //! * `monitor` records events, samples and statistics for the tables of the schema `dbos`.
 //!
@@ -49,6 +50,7 @@ mod shell_tests;
 pub mod threads;
 mod timer;
 mod upkeep;
+mod versions;
 
 pub use config::{Durability, NodeAddress, NodeConfig};
 pub use huge_pages::do_without_huge_pages;

@@ -19,6 +19,7 @@ use super::NodeConfig;
 use super::certificates::Certificates;
 use super::event_loop::EventLoop;
 use super::monitor::History;
+use super::versions::StoredVersions;
 use kernel_replication::partition::{Input, Unsent};
 
 /// Work that one loop hands to another. Jobs start in the order of their posting.
@@ -46,6 +47,7 @@ pub struct Loops {
     pub history: Arc<History>,
     /// Only a secure node has them.
     pub certificates: Option<Arc<Certificates>>,
+    pub versions: Arc<StoredVersions>,
     pub holds: crate::holds::HistoryHolds,
 }
 
@@ -63,6 +65,7 @@ impl Loops {
         config: &NodeConfig,
         nodes: usize,
         certificates: Option<Arc<Certificates>>,
+        versions: StoredVersions,
     ) -> (Arc<Self>, Vec<UnboundedReceiver<Job>>) {
         let machine = std::thread::available_parallelism().map_or(1, usize::from);
         let count = loop_count(config, nodes, machine);
@@ -88,6 +91,7 @@ impl Loops {
             topology_file: Mutex::default(),
             history: Arc::new(History::new(config.node_id)),
             certificates,
+            versions: Arc::new(versions),
             holds: Default::default(),
         };
         (Arc::new(loops), receivers)

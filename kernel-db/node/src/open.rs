@@ -13,6 +13,7 @@ use super::loops::{Job, Loops};
 use super::peers::Peers;
 use super::placement::Placement;
 use super::threads::{Report, Threads};
+use super::versions::StoredVersions;
 use super::{Durability, NodeConfig, State};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{self, Replica, ReplicaConfig};
@@ -63,6 +64,7 @@ pub fn open(
     open_log: impl FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 ) -> Result<(Arc<Storage>, Vec<PlannedLoop>)> {
     let certificates = Certificates::open(config)?;
+    let versions = StoredVersions::open(dir.path())?;
     let cluster = config.cluster_number();
     let number =
         u32::try_from(config.node_id).map_err(|_| Error::new("F0000", "node_id is too large"))?;
@@ -81,7 +83,7 @@ pub fn open(
             dir.stopped_cleanly();
         }
     }
-    let (loops, jobs) = Loops::new(config, placement.nodes().len(), certificates);
+    let (loops, jobs) = Loops::new(config, placement.nodes().len(), certificates, versions);
     let (senders, reports): (_, Vec<_>) = jobs.iter().map(|_| unbounded_channel()).unzip();
     let threads = Threads::start_all(&log, config.commit_round(), senders)?;
     let storage = Arc::new(Storage {

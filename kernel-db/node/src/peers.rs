@@ -27,6 +27,7 @@ use super::clock::NodeClock;
 use super::core::fatal;
 use super::disks::LOST;
 use super::loops::Loops;
+use super::versions::StoredVersions;
 use super::{NodeAddress, NodeConfig, peer_tls};
 use crate::protocol::{
     Answer, Call, Cancel, FrameReader, GroupMessage, Hello, PROTOCOL, Ping, REFUSAL_ID, answer,
@@ -115,6 +116,7 @@ pub struct Peers {
     leaders: Leaders,
     clock: Rc<NodeClock>,
     certificates: Option<Arc<Certificates>>,
+    versions: Arc<StoredVersions>,
     /// Memory of results that wait for this node's clients.
     pub unsent: Arc<Unsent>,
 }
@@ -139,6 +141,7 @@ impl Peers {
             leaders: Leaders::default(),
             clock: NodeClock::new(Arc::clone(&loops.seen)),
             certificates: loops.certificates.clone(),
+            versions: Arc::clone(&loops.versions),
             unsent: Arc::clone(&loops.unsent),
         };
         peers.know(nodes);
@@ -184,14 +187,17 @@ impl Peers {
         for link in self.links.borrow().values() {
             let hello = Hello {
                 protocol: PROTOCOL,
+                // Each connection sends the current one.
+                floor: 0,
                 cluster: Bytes::copy_from_slice(&self.cluster.to_be_bytes()),
                 from: self.own,
                 to: link.node,
                 disk: self.disk,
                 event_loop: self.event_loop,
             };
-            let certificates = self.certificates.clone();
-            let start = || tokio::task::spawn_local(Rc::clone(link).keep(hello, certificates));
+            let (certificates, versions) = (self.certificates.clone(), Arc::clone(&self.versions));
+            let start =
+                || tokio::task::spawn_local(Rc::clone(link).keep(hello, certificates, versions));
             self.tasks
                 .borrow_mut()
                 .entry(link.node)
@@ -255,6 +261,9 @@ impl Peers {
             for batch in raft_batches(messages) {
                 // Checked first, so that a dropped batch is not copied into a frame.
                 let fits = link.has_room(batch.encoded_len());
+                #[cfg(feature = "next-version")]
+                let batch =
+                    crate::protocol::next_version::encode(batch, self.versions.get().active);
                 if !(fits && link.enqueue(encode_frame(frame::Body::Raft(batch)))) {
                     tracing::debug!(node = link.node, "queue full, messages dropped");
                 }
@@ -374,7 +383,12 @@ impl Link {
         true
     }
 
-    async fn keep(self: Rc<Self>, hello: Hello, certificates: Option<Arc<Certificates>>) {
+    async fn keep(
+        self: Rc<Self>,
+        mut hello: Hello,
+        certificates: Option<Arc<Certificates>>,
+        versions: Arc<StoredVersions>,
+    ) {
         let mut backoff = BACKOFF.0;
         loop {
             if let Ok(Ok(stream)) =
@@ -384,6 +398,7 @@ impl Link {
                 let _ = stream.set_nodelay(true);
                 tracing::info!(node = self.node, "connected");
                 let started = tokio::time::Instant::now();
+                hello.floor = versions.get().floor;
                 let error = match peer_tls::connect(certificates.as_deref(), stream).await {
                     Ok(socket) => self.serve(socket, hello.clone()).await,
                     Err(error) => error,

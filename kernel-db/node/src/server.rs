@@ -147,16 +147,8 @@ impl PeerServer {
     }
 
     fn check(&self, hello: &Hello, disks: &Disks) -> Result<u64> {
-        if hello.protocol != PROTOCOL {
-            return Err(Error::new(
-                "08P01",
-                format!(
-                    "node {} uses peer protocol version {}, but node {} uses version {PROTOCOL}",
-                    hello.from, hello.protocol, self.own
-                ),
-            )
-            .hint("run the same version of dbos on all nodes"));
-        }
+        let versions = &self.core.loops().versions;
+        versions.admit(hello.from, hello.protocol, hello.floor)?;
         if hello.cluster[..] != self.cluster.to_be_bytes() || hello.to != self.own {
             return Err(Error::new(
                 "08004",
@@ -168,6 +160,8 @@ impl PeerServer {
             .hint("`nodes` must be the same list in every node's configuration"));
         }
         disks.check(hello.from, hello.disk)?;
+        // A new node must have the cluster's floor before it stores anything in a newer format.
+        versions.raise(hello.floor.min(PROTOCOL), 0)?;
         Ok(hello.from)
     }
 
@@ -188,6 +182,8 @@ impl PeerServer {
     }
 
     fn raft(&self, batch: RaftBatch) -> Result<()> {
+        #[cfg(feature = "next-version")]
+        let batch = crate::protocol::next_version::decode(batch);
         let frame: usize = batch.messages.iter().map(|m| m.message.len()).sum();
         for message in batch.messages {
             let mut decoded = Message::parse_from_carllerche_bytes(&message.message)

@@ -40,6 +40,7 @@ async fn another_version_another_cluster_and_noise_are_refused() {
         event_loop: 0,
         disk: 0,
         protocol,
+        floor: protocol,
         cluster: Bytes::from_static(&[7; 16]),
         from: 2,
         to: 1,
@@ -55,6 +56,15 @@ async fn another_version_another_cluster_and_noise_are_refused() {
     }
     let (state, text) = refusal(&cluster, hello(PROTOCOL)).await;
     assert_eq!(state, "08004", "{text}");
+    // The next version passes the version check until its cluster has finished the upgrade.
+    let next = Hello {
+        floor: PROTOCOL,
+        ..hello(PROTOCOL + 1)
+    };
+    let (state, text) = refusal(&cluster, next).await;
+    assert_eq!(state, "08004", "{text}");
+    let current = format!("SELECT node_id FROM dbos.versions WHERE active = {PROTOCOL}");
+    assert_eq!(client.query(&current, &[]).await.unwrap().len(), 1);
 
     let noise = [
         b"GET / HTTP/1.1\r\n\r\n".to_vec(),
@@ -77,6 +87,7 @@ async fn told(cluster: &Cluster, tables: &[&str]) -> Vec<String> {
         event_loop: 0,
         disk: 0,
         protocol: PROTOCOL,
+        floor: PROTOCOL,
         cluster: Bytes::copy_from_slice(&config.cluster_number().to_be_bytes()),
         from: 0,
         to: 1,

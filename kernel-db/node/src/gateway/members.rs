@@ -89,7 +89,7 @@ impl Transaction for WriteTopology {
 
 impl Gateway {
     /// The newest topology.
-    async fn read_topology(&self) -> Result<Topology> {
+    pub(super) async fn read_topology(&self) -> Result<Topology> {
         let work = Upkeep {
             txn: Arc::new(ReadTopology),
             wire: maintain::Work::TopologyRead(true),

@@ -31,6 +31,7 @@ mod submit;
 mod system;
 mod target;
 mod txn;
+mod upgrade;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -171,6 +172,9 @@ impl Gateway {
         tokio::task::spawn_local(Rc::clone(&gateway).keep_topology());
         tokio::task::spawn_local(Rc::clone(&gateway).sweep_temporary_schemas());
         tokio::task::spawn_local(Rc::clone(&gateway).write_audit());
+        if gateway.core.index() == crate::loops::FIRST {
+            tokio::task::spawn_local(Rc::clone(&gateway).finish_upgrade());
+        }
         let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
         gateway.core.set_chores(chores);
         let txns = Rc::clone(&gateway.txns);

@@ -9,7 +9,9 @@ fn connected_to_node_2() -> (Rc<Peers>, Rc<Link>) {
         id: 2,
         ..config.nodes[0].clone()
     };
-    let peers = Peers::new(&config, 0, &[node], &Loops::new(&config, 2, None).0, 0);
+    let versions = StoredVersions::open(tempfile::tempdir().unwrap().path()).unwrap();
+    let (loops, _) = Loops::new(&config, 2, None, versions);
+    let peers = Peers::new(&config, 0, &[node], &loops, 0);
     let link = peers.link(2).unwrap();
     link.connected.set(true);
     (peers, link)

@@ -6,6 +6,8 @@ mod error;
 mod framing;
 #[cfg(test)]
 mod fuzz;
+#[cfg(feature = "next-version")]
+pub(crate) mod next_version;
 mod value;
 
 #[allow(missing_docs)]
@@ -18,8 +20,12 @@ pub use framing::{FrameReader, encode_frame, raft_batches, write_frames};
 pub use proto::*;
 pub use value::{decode_values, encode_values};
 
-/// Version of this protocol; both sides must agree.
-pub const PROTOCOL: u32 = 12;
+/// The newest version that this program knows. The feature `next-version` makes the successor for
+/// the test of live upgrades.
+pub const PROTOCOL: u32 = 13 + cfg!(feature = "next-version") as u32;
+
+/// The oldest version that this program can write: `PROTOCOL`, or the one before it.
+pub const PROTOCOL_OLDEST: u32 = 13;
 
 /// Number of the answer to a `Hello` that is refused; no call has it.
 pub const REFUSAL_ID: u64 = u64::MAX;

@@ -1,5 +1,7 @@
 //! Real clusters of node processes: their life, and what is left after every node was killed under load.
 
+mod live_upgrade;
+
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::io::{Read, Write};

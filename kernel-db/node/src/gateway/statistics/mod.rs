@@ -8,6 +8,7 @@ mod procedures;
 mod sizes;
 
 use super::Gateway;
+use super::upgrade::VERSIONS;
 use crate::protocol::{TableRows, encode_values};
 use kernel_sql::Value;
 
@@ -49,6 +50,7 @@ impl Gateway {
             let rows = match name.as_str() {
                 TABLE_SIZE_PARTS => self.table_size_parts().await,
                 PARTITION_SIZE_PARTS => self.partition_size_parts().await,
+                VERSIONS => vec![self.version_row()],
                 _ => continue,
             };
             parts.push(encoded(name, &rows));
