@@ -25,13 +25,6 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// This program with an empty data directory.
-    pub const INITIAL: Self = Self {
-        newest: PROTOCOL,
-        floor: PROTOCOL_OLDEST,
-        active: PROTOCOL_OLDEST,
-    };
-
     /// Different programs are peers only while both are at the older one's version.
     pub fn accepts(self, newest: u32, floor: u32) -> bool {
         let shared = self.newest.min(newest);

@@ -77,9 +77,10 @@ fn no_order_of_upgrades_downgrades_and_polls_shows_a_new_format_to_an_old_progra
 #[test]
 fn a_directory_of_a_newer_cluster_or_with_a_damaged_file_is_refused() {
     let dir = tempfile::tempdir().unwrap();
+    let initial = node(PROTOCOL, PROTOCOL_OLDEST, PROTOCOL_OLDEST);
     let open = || StoredVersions::open(dir.path()).map(|stored| stored.get());
-    assert_eq!(open().unwrap(), Versions::INITIAL);
-    assert_eq!(open().unwrap(), Versions::INITIAL);
+    assert_eq!(open().unwrap(), initial);
+    assert_eq!(open().unwrap(), initial);
     let newer = format!("floor {}\nactive {PROTOCOL}\n", PROTOCOL + 1);
     for (text, sqlstate) in [(&*newer, "F0000"), ("floor 1\n", "XX001"), ("", "XX001")] {
         std::fs::write(dir.path().join(FILE), text).unwrap();
@@ -91,5 +92,5 @@ fn a_directory_of_a_newer_cluster_or_with_a_damaged_file_is_refused() {
     }
     // After a full stop, a program may skip versions.
     std::fs::write(dir.path().join(FILE), "floor 2\nactive 1\n").unwrap();
-    assert_eq!(open().unwrap(), Versions::INITIAL);
+    assert_eq!(open().unwrap(), initial);
 }
