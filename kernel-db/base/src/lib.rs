@@ -15,6 +15,7 @@
 pub mod clock;
 pub mod context;
 pub mod error;
+pub mod lease_holder;
 pub mod locks;
 pub mod notifications;
 pub mod pushdown;

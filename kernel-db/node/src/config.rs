@@ -110,8 +110,8 @@ settings! {
     /// Which messages are logged: off, error, warn, info, debug or trace, or a filter such as
     /// `info,kernel_node::peers=debug`.
     log_level: String = "info".into();
-    /// Number of partitions, 1 to 1024. It is fixed when the cluster is created. More than two per
-    /// processor core gains little.
+    /// Number of partitions that the cluster is created with, 1 to 1024. Leave it unchanged after
+    /// `dbos cluster repartition`. More than two per processor core gains little.
     partitions: u32 = 4;
     /// Event loops of this node, up to 128. Each is a thread that runs its own share of the
     /// partitions, so there are never more loops than partitions. 0: the machine's processor cores,

@@ -19,7 +19,7 @@ use super::NodeConfig;
 use super::certificates::Certificates;
 use super::event_loop::EventLoop;
 use super::monitor::History;
-use kernel_replication::partition::{Input, Unsent};
+use kernel_replication::partition::{Input, SLOTS, Unsent};
 
 /// Work that one loop hands to another. Jobs start in the order of their posting.
 pub type Job = Box<dyn FnOnce(&EventLoop) + Send>;
@@ -76,8 +76,11 @@ impl Loops {
             (CachePadded::new(mailbox), receiver)
         };
         let (mailboxes, receivers) = (0..count).map(mailbox).unzip();
+        let mut owners = assign(config.partitions as usize, nodes, count);
+        // A repartitioning may add groups up to the number of slots.
+        owners.extend((owners.len()..=usize::from(SLOTS)).map(|group| (group - 1) % count));
         let loops = Self {
-            owners: assign(config.partitions as usize, nodes, count),
+            owners,
             mailboxes,
             seen: Arc::default(),
             unsent: Unsent::new(config.unsent_bytes_max as usize),
@@ -102,7 +105,7 @@ impl Loops {
         self.owners.get(group as usize).copied().unwrap_or(FIRST)
     }
 
-    /// The loop of each partition.
+    /// The loop of each partition, including those that may be added later.
     pub fn partition_owners(&self) -> &[usize] {
         &self.owners[1..]
     }

@@ -81,7 +81,11 @@ pub fn open(
             dir.stopped_cleanly();
         }
     }
-    let (loops, jobs) = Loops::new(config, placement.nodes().len(), certificates);
+    let grown = NodeConfig {
+        partitions: placement.partitions(),
+        ..config.clone()
+    };
+    let (loops, jobs) = Loops::new(&grown, placement.nodes().len(), certificates);
     let (senders, reports): (_, Vec<_>) = jobs.iter().map(|_| unbounded_channel()).unzip();
     let threads = Threads::start_all(&log, config.commit_round(), senders)?;
     let storage = Arc::new(Storage {
@@ -148,7 +152,7 @@ impl PlannedLoop {
             Arc::clone(&storage.log),
             self.threads,
             Rc::clone(&peers),
-            placement.clone(),
+            placement.for_loop(config.partitions),
             Siblings::new(Arc::clone(loops), index),
         );
         for (group, damage) in damaged {
@@ -210,7 +214,11 @@ impl Storage {
     /// fills it; so is any, unless this node `founds` the cluster.
     fn open_replica(&self, group: u32, store: &Arc<State>) -> Result<Replica<State>> {
         let (config, log) = (&self.config, &self.log);
-        let voters = match self.founds && is_new(&**log, group)? {
+        // An added group starts with one voter. Any later only voter has had a replica before.
+        let is_added = group > config.partitions;
+        let founds_added = is_added && self.placement.voters(group) == [config.node_id];
+        let voters = match (self.founds || founds_added) && is_new(&**log, group)? {
+            true if founds_added => vec![config.node_id],
             true => founders(config, group),
             false => Vec::new(),
         };

@@ -1,8 +1,10 @@
 //! Which node holds which replica, as the newest [`Topology`] known here says; slots to partitions.
 //!
-//! Group 0 is the system group (catalogue, topology), on up to five nodes. Partition `p` is group `p + 1`. Left out until slots
-//! can move: the map from slot to partition is `slot mod partitions`. Clones share what they know.
+//! Group 0 is the system group (catalogue, topology), on up to five nodes. Partition `p` is group `p + 1`. A slot's
+//! partition is `slot mod partitions`. Clones share what they know, but each event loop has its own
+//! number of partitions, which changes together with its catalogue.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use super::config::NodeAddress;
@@ -14,7 +16,7 @@ pub use kernel_replication::membership::SYSTEM;
 /// Where everything is.
 #[derive(Clone, Debug)]
 pub struct Placement {
-    partitions: u32,
+    partitions: Arc<AtomicU32>,
     topology: Arc<RwLock<Arc<Topology>>>,
     /// The setting `moved_nodes`.
     moved: Arc<[NodeAddress]>,
@@ -23,7 +25,7 @@ pub struct Placement {
 impl Placement {
     pub fn new(topology: Topology) -> Self {
         Self {
-            partitions: topology.groups.len() as u32 - 1,
+            partitions: Arc::new(topology.partition_groups().into()),
             topology: Arc::new(RwLock::new(Arc::new(topology))),
             moved: Arc::new([]),
         }
@@ -69,13 +71,25 @@ impl Placement {
         self.topology().nodes.clone()
     }
 
-    pub fn partitions(&self) -> u32 {
-        self.partitions
+    /// A handle with a number of partitions of its own.
+    pub fn for_loop(&self, partitions: u32) -> Self {
+        Self {
+            partitions: Arc::new(partitions.into()),
+            ..self.clone()
+        }
     }
 
-    /// All groups, the system group first.
+    pub fn partitions(&self) -> u32 {
+        self.partitions.load(Ordering::Relaxed)
+    }
+
+    pub fn set_partitions(&self, partitions: u32) {
+        self.partitions.store(partitions, Ordering::Relaxed);
+    }
+
+    /// All groups, the system group first. The last ones may hold no slots yet.
     pub fn groups(&self) -> std::ops::RangeInclusive<u32> {
-        SYSTEM..=self.partitions
+        SYSTEM..=self.partitions().max(self.topology().partition_groups())
     }
 
     /// Nodes that hold a replica of `group`; the first is its preferred leader.
@@ -89,18 +103,18 @@ impl Placement {
 
     /// Group that owns `slot`.
     pub fn group_of(&self, slot: Slot) -> u32 {
-        u32::from(slot) % self.partitions + 1
+        u32::from(slot) % self.partitions() + 1
     }
 
     /// Slots that `group` owns.
     pub fn slots(&self, group: u32) -> u32 {
         let all = u32::from(kernel_replication::partition::SLOTS);
-        all / self.partitions + u32::from(group - 1 < all % self.partitions)
+        all / self.partitions() + u32::from(group - 1 < all % self.partitions())
     }
 
     /// All partitions' groups.
     pub fn partition_groups(&self) -> std::ops::RangeInclusive<u32> {
-        1..=self.partitions
+        1..=self.partitions()
     }
 }
 

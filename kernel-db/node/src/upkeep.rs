@@ -138,7 +138,7 @@ impl Upkeep {
             for &group in self.core.groups().keys() {
                 let voters = self.placement.voters(group);
                 let leaderless = self.core.role(group).is_some_and(|r| r.leader.is_none());
-                if voters[0] != self.config.node_id || !leaderless {
+                if voters.first() != Some(&self.config.node_id) || !leaderless {
                     continue;
                 }
                 waiting = true;

@@ -113,7 +113,7 @@ impl Seat {
         let event_loop = match partition {
             Some(partition) => *owners.get(partition as usize).ok_or_else(|| {
                 invalid_partition(&partition.to_string())
-                    .detail(format!("the cluster has {} partitions", owners.len()))
+                    .detail(format!("a cluster has at most {} partitions", owners.len()))
             })?,
             None => (0..state.connections.len())
                 .min_by_key(|index| state.connections[*index])

@@ -80,6 +80,8 @@ pub enum Mutation {
     LogHeadShared,
     /// A snapshot that is taken under a lock misses the commit of the lock's last holder.
     SnapshotBeforeLastHolder,
+    /// A slot move misses what two-phase commits write to rows that it has copied already.
+    ResolvedWritesNotCopied,
 }
 
 /// The fault planted in a replica, if any.
@@ -111,7 +113,7 @@ impl Planted {
 #[cfg(feature = "injected-bugs")]
 impl Mutation {
     /// Every mutation with its name on the command line.
-    pub const ALL: [(&'static str, Mutation); 37] = [
+    pub const ALL: [(&'static str, Mutation); 38] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -155,6 +157,7 @@ impl Mutation {
             "snapshot-before-last-holder",
             Self::SnapshotBeforeLastHolder,
         ),
+        ("resolved-writes-not-copied", Self::ResolvedWritesNotCopied),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

@@ -120,7 +120,7 @@ async fn limits_and_metrics_cover_the_whole_node() {
         let error = refused.err().unwrap();
         error.code().unwrap().code().to_owned()
     };
-    assert_eq!(code(connect(&cluster, 4).await), "22023");
+    assert_eq!(code(connect(&cluster, 1024).await), "22023");
     let _third = connect(&cluster, 0).await.unwrap();
     assert_eq!(code(connect(&cluster, 1).await), "53300");
     assert_eq!(query(&odd, "SELECT count(*) FROM dbos.nodes").await, "1");

@@ -26,6 +26,18 @@ use crate::key::{OwnedKey, PartitionKey};
 /// Beside its values, an entry has about so many bytes of maps and lists.
 const ENTRY_BYTES: usize = 256;
 
+/// The low bits of a holder state the number of partitions that the client assumes. A cluster that
+/// was repartitioned grants no lease if it is wrong (`kernel-db/base/src/lease_holder.rs`).
+const HOLDER_MASK: i64 = 0xf_ffff;
+const HOLDER_TAG: i64 = 0x5_a800;
+
+/// A partition among a number of partitions. A lease's number is unique only there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Grantor {
+    pub partition: u32,
+    pub partitions: u32,
+}
+
 /// What a cache did so far, and holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CacheStats {
@@ -49,7 +61,7 @@ pub struct Question {
 struct Entry {
     rows: Arc<Rows>,
     until: Instant,
-    lease: (u32, i64),
+    lease: (Grantor, i64),
     bytes: usize,
     /// Entries that had ever been made when this one came to the front of the list.
     front: u64,
@@ -59,14 +71,14 @@ struct Entries {
     /// Those used last in front, roughly: see [`Entries::find`].
     entries: LruCache<Arc<[u8]>, Entry>,
     /// The entry of each lease.
-    leases: HashMap<(u32, i64), Arc<[u8]>>,
+    leases: HashMap<(Grantor, i64), Arc<[u8]>>,
     bytes: usize,
     /// Entries ever made.
     made: u64,
     /// Recalls of leases that no entry has.
     surprises: u64,
     /// Partitions whose recalls are listened to.
-    listening: HashMap<u32, Question>,
+    listening: HashMap<Grantor, Question>,
     hits: u64,
     misses: u64,
     recalls: u64,
@@ -75,8 +87,8 @@ struct Entries {
 }
 
 pub struct Cache {
-    /// This cache's name among all clients.
-    pub holder: i64,
+    /// The random part of its name among all clients.
+    name: i64,
     pub lease: Duration,
     bytes_max: usize,
     entries: Mutex<Entries>,
@@ -120,7 +132,7 @@ impl Cache {
             key: Vec::new(),
         };
         Self {
-            holder: rand::random(),
+            name: rand::random(),
             lease,
             bytes_max,
             entries: Mutex::new(entries),
@@ -175,7 +187,7 @@ impl Cache {
         &self,
         miss: Miss,
         rows: &Arc<Rows>,
-        lease: (u32, i64),
+        lease: (Grantor, i64),
         question: &Question,
     ) -> bool {
         let bytes = miss.key.len() + rows.size() + ENTRY_BYTES;
@@ -212,8 +224,13 @@ impl Cache {
         first
     }
 
+    /// This cache's name in a cluster with so many partitions.
+    pub fn holder(&self, partitions: u32) -> i64 {
+        self.name & !HOLDER_MASK | HOLDER_TAG | i64::from(partitions)
+    }
+
     /// A lease is wanted back: after this its entry is gone.
-    pub fn recall(&self, lease: (u32, i64)) {
+    pub fn recall(&self, lease: (Grantor, i64)) {
         let mut entries = lock(&self.entries);
         entries.recalls += 1;
         let Some(key) = entries.leases.get(&lease).cloned() else {
@@ -226,17 +243,17 @@ impl Cache {
     }
 
     /// Removes the entry of a read, and returns its lease for the caller to give back.
-    pub fn evict(&self, sql: &str, params: &[PartitionKey<'_>]) -> Option<i64> {
+    pub fn evict(&self, sql: &str, params: &[PartitionKey<'_>]) -> Option<(Grantor, i64)> {
         let mut key = Vec::new();
         put_key(&mut key, sql, params);
         let mut entries = lock(&self.entries);
         let old = entries.entries.pop(key.as_slice())?;
         entries.dropped(&old);
-        Some(old.lease.1)
+        Some(old.lease)
     }
 
     /// What to ask a partition with, whose recalls are listened to. None: there is nothing to listen for any more.
-    pub fn question(&self, partition: u32) -> Option<Question> {
+    pub fn question(&self, partition: Grantor) -> Option<Question> {
         let mut entries = lock(&self.entries);
         let now = Instant::now();
         let of_it = |entry: &Entry| entry.lease.0 == partition && now < entry.until;
@@ -248,7 +265,7 @@ impl Cache {
     }
 
     /// The question is refused: the next entry of the partition brings another.
-    pub fn not_listening(&self, partition: u32) {
+    pub fn not_listening(&self, partition: Grantor) {
         lock(&self.entries).listening.remove(&partition);
     }
 }
@@ -300,6 +317,11 @@ mod tests {
         key
     }
 
+    const THIRD: Grantor = Grantor {
+        partition: 3,
+        partitions: 4,
+    };
+
     fn question() -> Question {
         Question {
             sql: "SELECT".into(),
@@ -312,7 +334,7 @@ mod tests {
         let Err(miss) = cache.look_up("q", &[PartitionKey::Int(n)]) else {
             panic!("a hit");
         };
-        cache.keep(miss, &rows(100), (3, lease), &question())
+        cache.keep(miss, &rows(100), (THIRD, lease), &question())
     }
 
     fn hit(cache: &Cache, n: i64) -> bool {
@@ -325,7 +347,7 @@ mod tests {
         assert!(read(&cache, 1, 11));
         assert!(!read(&cache, 2, 12));
         assert!(hit(&cache, 1) && hit(&cache, 2) && !hit(&cache, 3));
-        cache.recall((3, 11));
+        cache.recall((THIRD, 11));
         assert!(!hit(&cache, 1) && hit(&cache, 2));
         let stats = cache.stats();
         assert_eq!((stats.hits, stats.misses, stats.recalls), (3, 4, 1));
@@ -335,7 +357,7 @@ mod tests {
         // Longer than the lease, however late it is.
         std::thread::sleep(Duration::from_millis(2));
         assert!(!hit(&short, 1));
-        assert!(short.question(3).is_none());
+        assert!(short.question(THIRD).is_none());
     }
 
     #[test]
@@ -354,8 +376,8 @@ mod tests {
         let Err(miss) = cache.look_up("q", &[PartitionKey::Int(1)]) else {
             panic!("a hit");
         };
-        cache.recall((3, 11));
-        assert!(!cache.keep(miss, &rows(100), (3, 11), &question()));
+        cache.recall((THIRD, 11));
+        assert!(!cache.keep(miss, &rows(100), (THIRD, 11), &question()));
         assert!(!hit(&cache, 1));
         read(&cache, 1, 12);
         assert!(hit(&cache, 1));
@@ -368,11 +390,11 @@ mod tests {
             .filter_map(|_| cache.look_up("q", &[PartitionKey::Int(1)]).err())
             .collect();
         for (miss, lease) in two.into_iter().zip([11, 12]) {
-            cache.keep(miss, &rows(100), (3, lease), &question());
+            cache.keep(miss, &rows(100), (THIRD, lease), &question());
         }
-        cache.recall((3, 11));
+        cache.recall((THIRD, 11));
         assert!(hit(&cache, 1), "it is under the other one");
-        cache.recall((3, 12));
+        cache.recall((THIRD, 12));
         assert!(!hit(&cache, 1));
         assert_eq!((cache.stats().entries, cache.stats().bytes), (0, 0));
     }
@@ -392,7 +414,7 @@ mod tests {
         let Err(miss) = cache.look_up("large", &[]) else {
             panic!("a hit");
         };
-        cache.keep(miss, &rows(10_000), (3, 5000), &question());
+        cache.keep(miss, &rows(10_000), (THIRD, 5000), &question());
         assert!(cache.look_up("large", &[]).is_err() && hit(&cache, 0));
     }
 
@@ -427,7 +449,7 @@ mod tests {
         assert_eq!(together(&[1, 2]).unwrap().len(), 2);
         let stats = cache.stats();
         assert_eq!((stats.hits, stats.misses), (2, 2));
-        cache.recall((3, 11));
+        cache.recall((THIRD, 11));
         assert!(together(&[2, 1]).is_none() && together(&[2]).is_some());
         assert_eq!(cache.stats().hits, 3);
 

@@ -14,7 +14,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;
 
 use crate::answer::Rows;
-use crate::cache::{Cache, CacheStats, Kept, Miss, Question};
+use crate::cache::{Cache, CacheStats, Grantor, Kept, Miss, Question};
 use crate::cluster::{Cluster, Place, ServerKind, Topology};
 use crate::connection::Params;
 use crate::error::{Class, Error, Result};
@@ -224,7 +224,9 @@ impl Client {
         );
         let ms = i32::try_from(cache.lease.as_millis()).unwrap_or(i32::MAX);
         let mut all = of_keys(params);
-        all.push(&cache.holder);
+        let topology = self.topology();
+        let holder = cache.holder(topology.partitions());
+        all.push(&holder);
         all.push(&ms);
         let found = self.read(params[0], &leased, &all).await?;
         let rows = Arc::new(Rows::copy(&found, 1)?);
@@ -233,7 +235,10 @@ impl Client {
             None => None,
         };
         if let Some(lease) = lease {
-            let partition = self.topology().partition_of(params[0].slot());
+            let partition = Grantor {
+                partition: topology.partition_of(params[0].slot()),
+                partitions: topology.partitions(),
+            };
             let question = Question {
                 sql: sql.into(),
                 params: params.iter().map(|param| OwnedKey::from(*param)).collect(),
@@ -251,11 +256,12 @@ impl Client {
         let Some(cache) = &self.inner.cache else {
             return;
         };
-        let (Some(key), Some(lease)) = (params.first(), cache.evict(sql, params)) else {
+        let (Some(key), Some((grantor, lease))) = (params.first(), cache.evict(sql, params)) else {
             return;
         };
         let mut all = of_keys(params);
-        all.extend_from_slice(&[&cache.holder, &lease, &0_f64]);
+        let holder = cache.holder(grantor.partitions);
+        all.extend_from_slice(&[&holder, &lease, &0_f64]);
         // After an error, the lease is recalled or expires.
         let _ = self
             .read(*key, &recalls::statement(sql, params.len()), &all)

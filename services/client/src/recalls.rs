@@ -7,7 +7,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::cache::Cache;
+use crate::cache::{Cache, Grantor};
 use crate::cluster::Place;
 use crate::key::OwnedKey;
 use crate::lane::{Lane, Shared};
@@ -18,17 +18,21 @@ use crate::rows::first_field;
 const LISTEN: Duration = Duration::from_secs(1);
 
 /// Ends when the cache is gone, or has nothing of the partition.
-pub fn listen(shared: &Arc<Shared>, cache: &Arc<Cache>, partition: u32) {
-    let lane = Lane::without_session(shared.clone(), Place::Partition(partition), Repeatable::Yes);
+pub fn listen(shared: &Arc<Shared>, cache: &Arc<Cache>, partition: Grantor) {
+    let lane = Lane::without_session(
+        shared.clone(),
+        Place::Partition(partition.partition),
+        Repeatable::Yes,
+    );
     tokio::spawn(until_nothing_is_left(
         lane,
         Arc::downgrade(cache),
-        cache.holder,
+        cache.holder(partition.partitions),
         partition,
     ));
 }
 
-async fn until_nothing_is_left(lane: Lane, cache: Weak<Cache>, holder: i64, partition: u32) {
+async fn until_nothing_is_left(lane: Lane, cache: Weak<Cache>, holder: i64, partition: Grantor) {
     let (mut returned, mut question) = (0_i64, None);
     loop {
         // What is to be given back is, also when nothing else is left.

@@ -383,7 +383,11 @@ fn warn_of_another_file_system() {
 
 /// A local cluster as a benchmark's target.
 pub fn of_cluster(spec: &ClusterSpec) -> Target {
-    let shape = [spec.ids().len() as u32, spec.partitions, spec.replicas];
+    let shape = [
+        spec.ids().len() as u32,
+        spec.current_partitions(),
+        spec.replicas,
+    ];
     Target::cluster(
         &spec.name,
         spec.urls(),

@@ -417,7 +417,7 @@ impl ClusterStore {
         if table.is_some_and(|table| self.without.contains(&table)) {
             let message = "AS OF SYSTEM TIME is earlier than the start of a table's history";
             return Err(Error::new("0A000", message)
-                .hint("the table was created or truncated after that time: read at a later time"));
+                .hint("the table was created, truncated or repartitioned after that time: read at a later time"));
         }
         Ok(())
     }

@@ -27,6 +27,7 @@ use super::counting::latency_us;
 use super::leader::Attempt;
 use super::order::{Order, Ticket};
 use super::plans::{Plan, work_of};
+use super::repartition::LateRequests;
 use super::submit::{Txn, failed, is_beside};
 use super::target::Target;
 use super::{Gateway, lock_wait};
@@ -48,6 +49,7 @@ pub(super) struct Calls {
     gateway: Weak<Gateway>,
     info: Rc<ConnInfo>,
     order: Rc<Order>,
+    pub late: LateRequests,
     /// The calls whose replies the connection has not taken, oldest first.
     slots: RefCell<VecDeque<Slot>>,
     /// The sequence number of the first slot.
@@ -114,11 +116,17 @@ impl Work {
 }
 
 impl Calls {
-    pub fn new(gateway: Weak<Gateway>, info: Rc<ConnInfo>, order: Rc<Order>) -> Rc<Self> {
+    pub fn new(
+        gateway: Weak<Gateway>,
+        info: Rc<ConnInfo>,
+        order: Rc<Order>,
+        partitions: u32,
+    ) -> Rc<Self> {
         Rc::new_cyclic(|this| Self {
             gateway,
             info,
             order,
+            late: LateRequests::new(partitions),
             slots: RefCell::default(),
             first: Cell::new(0),
             reported: Cell::new(0),
@@ -379,6 +387,9 @@ impl DirectCalls for Calls {
             return None;
         }
         let gateway = self.gateway.upgrade()?;
+        if session.is_some() && self.late.is_next_suspect(gateway.placement.partitions()) {
+            return None;
+        }
         let mut work = self.work(&gateway, statement)?;
         let group = self.local_group(&gateway, &work.plan, params, session);
         let Some(group) = group.filter(|group| admits(Lane::Partition(*group))) else {

@@ -176,6 +176,7 @@ impl Gateway {
     /// Updates this loop's links and hints after the node has adopted a topology.
     fn follow_topology(&self) {
         self.peers.set_nodes(&self.placement.nodes());
+        self.found_added_groups();
         // What was found out while a group of this node moved is not for its next move.
         self.hints
             .borrow_mut()
@@ -204,6 +205,7 @@ impl Gateway {
                 Ok(topology) => {
                     self.adopt_topology(topology.clone());
                     self.drop_replicas(&here);
+                    self.found_added_groups();
                     if let Err(error) = self.rebuild(&topology, &quarantined).await {
                         tracing::warn!("could not rebuild a replica: {error}");
                     }
@@ -266,6 +268,8 @@ impl Gateway {
             let Some(next) = topology.next_move() else {
                 if let Some(without) = topology.forget_left() {
                     self.write_topology(without).await?;
+                } else if let Some(grown) = self.with_next_group(&topology) {
+                    return self.write_topology(grown).await.map(|()| true);
                 }
                 return Ok(false);
             };

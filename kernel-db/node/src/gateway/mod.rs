@@ -24,6 +24,7 @@ mod order;
 mod plans;
 mod reads;
 mod rebuild;
+mod repartition;
 mod reshape;
 mod schema;
 mod statistics;
@@ -169,6 +170,7 @@ impl Gateway {
         tokio::task::spawn_local(Rc::clone(&gateway).serve_view(view_jobs));
         tokio::task::spawn_local(Rc::clone(&gateway).keep_schema());
         tokio::task::spawn_local(Rc::clone(&gateway).keep_topology());
+        tokio::task::spawn_local(Rc::clone(&gateway).keep_moving());
         tokio::task::spawn_local(Rc::clone(&gateway).sweep_temporary_schemas());
         tokio::task::spawn_local(Rc::clone(&gateway).write_audit());
         let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
@@ -239,7 +241,12 @@ impl Gateway {
             let order = Rc::default();
             Rc::new(Connection {
                 info: Rc::clone(info),
-                calls: direct::Calls::new(self.this.clone(), Rc::clone(info), Rc::clone(&order)),
+                calls: direct::Calls::new(
+                    self.this.clone(),
+                    Rc::clone(info),
+                    Rc::clone(&order),
+                    self.placement.partitions(),
+                ),
                 order,
                 block: RefCell::default(),
                 locks: txn::SessionLocks::default(),
@@ -340,7 +347,7 @@ impl Backend for Gateway {
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
         let connection = self.connection(conn);
-        if let Some(step) = backup::statement(sql) {
+        if let Some(step) = backup::statement(sql).or_else(|| repartition::statement(sql)) {
             return std::future::ready(Ok(step)).boxed_local();
         }
         let first = self.plan_for(&connection, sql, param_oids);
@@ -410,7 +417,8 @@ impl Backend for Gateway {
         txn: Vec<Bound>,
         number: Option<(u128, u64)>,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
-        match self.submit_step(conn, &txn) {
+        let step = self.submit_step(conn, &txn);
+        match step.or_else(|| self.submit_repartition(conn, &txn)) {
             Some(step) => step,
             None => self.submit_transaction(conn, txn, number),
         }

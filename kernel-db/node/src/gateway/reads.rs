@@ -145,7 +145,9 @@ impl Gateway {
         self.catch_up(met, Instant::now() + wait).await?;
         let catalog = self.catalog();
         let is_valid = |plan: &&Arc<Plan>| {
-            plan.catalog.is_same(&catalog) || plan.prepared.dependencies.hold_in(&catalog)
+            plan.catalog.is_same(&catalog)
+                || plan.catalog.routes_like(&catalog)
+                    && plan.prepared.dependencies.hold_in(&catalog)
         };
         match plans.iter().find(|plan| !is_valid(plan)) {
             Some(plan) => Err(schema_changed(plan.catalog.version, catalog.version)),

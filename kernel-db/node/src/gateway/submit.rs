@@ -95,12 +95,14 @@ impl Gateway {
             Err(error) => return async move { Err(error.into()) }.boxed_local(),
         };
         let connection = self.connection(info);
+        let is_late = session.is_some() && connection.calls.late.admit(self.placement.partitions());
         let began = Instant::now();
         let txn = Rc::new(Txn {
             work: work_of(&plans, bound.into_iter().map(|b| b.params), info.context()),
             plans,
             session,
-            may_repeat: session.is_some_and(|(_, number)| number == info.given_request.get()),
+            may_repeat: is_late
+                || session.is_some_and(|(_, number)| number == info.given_request.get()),
             cancel: connection.flag(),
             began,
             deadline: began + self.timeout(info),
@@ -258,6 +260,8 @@ impl Gateway {
     fn plan_anew(&self, txn: &mut Txn) -> Result<()> {
         let catalog = self.catalog();
         for plan in &mut txn.plans {
+            // I11: its client may have repeated it on another connection before a repartitioning.
+            txn.may_repeat |= txn.session.is_some() && !plan.catalog.routes_like(&catalog);
             *plan = self.current_shape(plan, &catalog, &txn.described)?;
         }
         txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), txn.context());
@@ -495,6 +499,9 @@ pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
                 "25001",
                 "a step of a backup cannot run inside a transaction",
             ),
+            None if super::repartition::is_statement(bound) => {
+                Error::new("25001", "REPARTITION cannot run inside a transaction")
+            }
             None => Error::internal("a statement of another backend"),
         })
 }

@@ -33,7 +33,7 @@ impl Gateway {
         session: Option<(u128, u64)>,
     ) -> Result<Target> {
         if plans.iter().any(|p| p.is_dynamic()) {
-            return Ok(Target::Dynamic(self.home_of(params.next(), session)));
+            return Ok(Target::Dynamic(self.lasting_home(params.next(), session)));
         }
         let timed = plans.iter().any(|p| p.prepared.is_timed());
         if timed && (plans.len() > 1 || plans.iter().any(|p| p.reads_system())) {
@@ -94,6 +94,20 @@ impl Gateway {
         match params.and_then(|p| p.first()) {
             Some(value) => self.placement.group_of(codec::slot(value)),
             None => self.any_group(session),
+        }
+    }
+
+    /// As `home_of`, for a transaction that may outlast a repartitioning. Its home never changes.
+    pub(super) fn lasting_home(
+        &self,
+        params: Option<&[Value]>,
+        session: Option<(u128, u64)>,
+    ) -> u32 {
+        let first = self.config.partitions;
+        match (session, params.and_then(|p| p.first())) {
+            (None, _) => self.home_of(params, None),
+            (Some(_), Some(value)) => u32::from(codec::slot(value)) % first + 1,
+            (Some((session, _)), None) => (session % u128::from(first)) as u32 + 1,
         }
     }
 

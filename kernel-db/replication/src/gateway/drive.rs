@@ -182,7 +182,7 @@ impl TxnManager {
         };
         for _ in 0..rounds {
             let budget = Budget::new(config.run_limit_steps).with_results(config.limits.bytes);
-            let result = job.run(work, config.partitions, budget);
+            let result = job.run(work, self.partitions(), budget);
             let needs = work.known.take_needs();
             if needs.is_empty() {
                 match result {
@@ -264,7 +264,7 @@ impl TxnManager {
             sent.map_err(|_| gone())?;
             response.recv().unwrap_or_else(|_| Err(gone()))
         })));
-        let (job, partitions) = (Arc::clone(job), self.config.partitions);
+        let (job, partitions) = (Arc::clone(job), self.partitions());
         let budget = Budget::until(Arc::clone(&job.bounds.cancel));
         let budget = budget.with_results(self.config.limits.bytes);
         self.env.run_on_thread(Box::new(move || {

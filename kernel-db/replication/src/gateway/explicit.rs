@@ -111,7 +111,7 @@ impl Explicit {
         if isolation == Isolation::ReadCommitted {
             return Ok(View::Latest);
         }
-        let groups: Vec<u32> = (1..=manager.config.partitions).collect();
+        let groups: Vec<u32> = (1..=manager.partitions()).collect();
         let fresh = manager.snapshot(&groups, job.bounds.deadline);
         let snapshot = Snapshot {
             first_updater_wins: true,
@@ -160,7 +160,7 @@ impl Explicit {
         bounds: &Bounds,
     ) -> Result<()> {
         let config = &self.manager.config;
-        let group = u32::from(notifications::SLOT) % config.partitions + 1;
+        let group = u32::from(notifications::SLOT) % self.manager.partitions() + 1;
         let mode = match config.planted.is(Mutation::LogHeadShared) {
             true => LockMode::KeyShare,
             false => LockMode::Update,

@@ -235,7 +235,7 @@ impl TxnManager {
         work: &mut Work,
         job: &Arc<Job<B>>,
     ) -> Result<B::Output, Failure> {
-        let groups: Vec<u32> = (1..=self.config.partitions).collect();
+        let groups: Vec<u32> = (1..=self.partitions()).collect();
         loop {
             let fresh = self.within(&job.bounds, self.snapshot(&groups, job.bounds.end()));
             let snapshot = Snapshot {
@@ -257,7 +257,7 @@ impl TxnManager {
         request: (u128, u64),
         deadline: std::time::Instant,
     ) -> Result<Option<Bytes>> {
-        let groups = 1..=self.config.partitions;
+        let groups = 1..=self.partitions();
         let asked = groups.map(|group| self.look_up(group, request, deadline));
         Ok(try_join_all(asked).await?.into_iter().flatten().next())
     }

@@ -91,7 +91,7 @@ impl TxnManager {
         };
         let wait = WaitPolicy::Wait;
         let mut changed = false;
-        for group in 1..=self.config.partitions {
+        for group in 1..=self.partitions() {
             let request = Lock {
                 ranges: vec![table_range(table)],
                 tables: holds.unlocked_tables(std::iter::once(table)),

@@ -30,12 +30,13 @@ mod owned;
 mod recovery;
 mod rollback;
 mod schema;
+mod slot_copy;
 mod snapshot;
 mod store;
 #[cfg(test)]
 mod store_tests;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
@@ -51,6 +52,7 @@ pub use overtime::Overtime;
 pub use owned::Owned;
 pub use recovery::Chore;
 pub use rollback::{Rollback, RollbackEvent};
+pub use slot_copy::{Copied, SlotCopy};
 pub use snapshot::{Far, Page, PageRequest, Source, rest};
 
 use crate::planted::Planted;
@@ -88,6 +90,8 @@ pub struct Limits {
 pub struct TxnManager {
     env: Rc<dyn Env>,
     config: Config,
+    /// `config.partitions`, until the cluster is repartitioned.
+    partitions: Cell<u32>,
     registry: Rc<holds::Registry>,
     detector: deadlock::Detector,
     /// Transactions that all participants have resolved, by coordinator.
@@ -107,6 +111,7 @@ impl TxnManager {
         );
         let manager = Rc::new(Self {
             env,
+            partitions: Cell::new(config.partitions),
             config,
             registry,
             detector: deadlock::Detector::default(),
@@ -115,6 +120,20 @@ impl TxnManager {
         manager.spawn(Rc::clone(&manager).serve_cleanups(cleanups));
         manager.spawn(Rc::clone(&manager).keep_locks());
         manager
+    }
+
+    /// Routes by this number from now on. The caller must repeat or abort what began before.
+    pub fn set_partitions(&self, partitions: u32) {
+        self.partitions.set(partitions);
+    }
+
+    fn partitions(&self) -> u32 {
+        self.partitions.get()
+    }
+
+    /// All groups in which a transaction may wait for a lock.
+    fn groups(&self) -> RangeInclusive<u32> {
+        *self.config.groups.start()..=self.partitions().max(*self.config.groups.end())
     }
 
     /// Repeats `work` until the group's leader has done it, an error rules that out, or time is up.

@@ -61,7 +61,7 @@ type Observer<'a> = &'a dyn Fn(RollbackEvent<'_>);
 impl TxnManager {
     /// Returns the commit timestamp. After an error nothing has happened, unless its class is Unknown.
     pub async fn roll_back(self: &Rc<Self>, plan: &Rollback, observe: Observer<'_>) -> Result<u64> {
-        let groups: Vec<u32> = (1..=self.config.partitions).collect();
+        let groups: Vec<u32> = (1..=self.partitions()).collect();
         let holds = self.registry.open(TxnId::OLDEST, Requester::default());
         let txn = holds.id;
         self.lock_everywhere(&holds, &groups, &plan.range).await?;

@@ -17,7 +17,7 @@ use crate::txn::messages::{LockMode, Span, WaitPolicy, schema_version_key, table
 use kernel_base::error::Result;
 use kernel_base::transaction::RowLock;
 
-const EXCLUSIVE: RowLock = RowLock {
+pub(super) const EXCLUSIVE: RowLock = RowLock {
     mode: LockMode::Update,
     wait: WaitPolicy::Wait,
 };
@@ -69,7 +69,7 @@ impl Explicit {
 
     /// Adds the next version row and the system group's `writes` to the commit.
     pub fn write_schema(&mut self, version_row: &Bytes, writes: Vec<(Bytes, Option<Bytes>)>) {
-        for group in self.system_group()..=self.manager.config.partitions {
+        for group in self.system_group()..=self.manager.partitions() {
             self.write(group, schema_version_key(), Some(version_row.clone()));
         }
         for (key, value) in writes {
@@ -90,7 +90,7 @@ impl Explicit {
         bounds: &Bounds,
     ) -> Result<()> {
         let one = |group| self.lock(group, keys.to_vec(), ranges.to_vec(), lock, bounds);
-        let groups = 1..=self.manager.config.partitions;
+        let groups = 1..=self.manager.partitions();
         try_join_all(groups.map(one)).await.map(drop)
     }
 }

@@ -1,6 +1,7 @@
 //! Which nodes hold the replicas of each group, and how a group moves to other nodes.
 
 mod damage;
+mod growth;
 mod steps;
 mod topology;
 

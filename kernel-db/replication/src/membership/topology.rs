@@ -349,14 +349,14 @@ impl Topology {
         self.groups[1..].iter().filter(of_node).count()
     }
 
-    fn leads(&self, node: u64) -> usize {
+    pub(super) fn leads(&self, node: u64) -> usize {
         let of_node = |voters: &&Vec<u64>| voters.first() == Some(&node);
         self.groups[1..].iter().filter(of_node).count()
     }
 }
 
 /// `replicas`, or the largest odd number that fits a cluster which does not have that many nodes.
-fn partition_replicas(nodes: usize, replicas: usize) -> usize {
+pub(super) fn partition_replicas(nodes: usize, replicas: usize) -> usize {
     match nodes >= replicas {
         true => replicas,
         false => nodes.saturating_sub(1) | 1,

@@ -7,6 +7,7 @@
 
 mod commit;
 mod counters;
+mod export;
 mod lease;
 mod local;
 mod promises;
@@ -23,6 +24,7 @@ use bytes::Bytes;
 use promises::SnapshotWait;
 
 use super::batch::{Batch, Held, InFlight, Rests, Stamp};
+use super::capture::Capture;
 use super::changes::Changes;
 use super::fence;
 use super::in_doubt::InDoubt;
@@ -68,6 +70,7 @@ pub struct Executor<S: StateStore> {
     pipelines: Pipelines,
     doubt: InDoubt,
     changes: Changes,
+    capture: Capture,
     /// The open batch must be closed before the next request is executed.
     close_first: bool,
     /// Highest index known to be committed.
@@ -147,6 +150,7 @@ impl<S: StateStore> Executor<S> {
             doubt,
             // Every change above it will be this executor's.
             changes: Changes::new(meta.last_ts, config.changes_bytes_max),
+            capture: Capture::load(&**store, config.planted)?,
             close_first: false,
             committed_index: meta.applied_index,
             ceiling_committed: meta.ceiling,
@@ -429,6 +433,7 @@ impl<S: StateStore> Executor<S> {
         self.ceiling_proposed = self.ceiling_proposed.max(ceiling);
         self.floor_told = floor;
         let mut ops = self.tip.close_batch(index);
+        self.capture.extend(index, &mut ops, &self.tip.stamped);
         let sections = self.tip.take_sections(&mut ops);
         let named = std::mem::take(&mut self.tip.named);
         let rewritten = std::mem::take(&mut self.tip.rewritten);

@@ -10,6 +10,7 @@
 
 pub mod apply;
 mod batch;
+pub(crate) mod capture;
 mod changes;
 mod encode;
 mod executor;
@@ -41,6 +42,6 @@ pub use replica::{
     Durability, FollowerStatus, Input, MemberChange, Now, Output, Replica, ReplicaConfig,
     ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
-pub use sessions::{decode_outcome, encode_outcome};
+pub use sessions::{WINDOW as REQUEST_WINDOW, decode_outcome, encode_outcome};
 pub use tip::view::TxnView;
 pub use tip::{Tip, TipLimits, TipStats};

@@ -20,6 +20,7 @@ const LEASES: u8 = 4;
 const RECALL: u8 = 5;
 const MEMBERS: u8 = 6;
 const HEARD: u8 = 7;
+const COPY_CURSOR: u8 = 8;
 
 /// Table, kind and transaction.
 const PREFIX: usize = 29;
@@ -137,6 +138,12 @@ pub fn lease_key() -> Bytes {
 /// Where the version of the topology is kept that may change this group's members: eight bytes, big-endian.
 pub fn members_key() -> Bytes {
     of_kind(MEMBERS).into()
+}
+
+/// Where a partition that is being copied keeps its `CopyCursor`.
+pub fn copy_cursor_key() -> Bytes {
+    const ID: [u8; 4] = RECORDS_TABLE_ID.to_be_bytes();
+    Bytes::from_static(&[ID[0], ID[1], ID[2], ID[3], COPY_CURSOR])
 }
 
 /// No row: what a holder of read leases watches.

@@ -29,13 +29,16 @@
 
 mod chunks;
 mod counters;
+mod export;
 mod queues;
+mod span;
 
 use bytes::Bytes;
 use prost::Message as _;
 
 pub use chunks::{Append, Chunk, ChunkWrite};
 pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues};
+pub use export::{CopyCursor, Export, Exported};
 pub use kernel_base::locks::{LockMode, WaitPolicy};
 pub use queues::*;
 
@@ -333,6 +336,8 @@ pub enum Work {
     Counter(Counter),
     #[prost(message, tag = "16")]
     Append(Append),
+    #[prost(message, tag = "17")]
+    Export(Export),
 }
 
 /// One row of `Locked`.
@@ -471,6 +476,8 @@ pub enum Answer {
     LockTable(LockTable),
     #[prost(message, tag = "13")]
     Counted(Counted),
+    #[prost(message, tag = "14")]
+    Exported(Exported),
 }
 
 /// SQLSTATE (class Retry) of a request with `WaitPolicy::Yield` that would have to wait long.
@@ -486,48 +493,18 @@ pub const DEADLINE_AHEAD_US_MAX: u64 = 60_000_000;
 struct WorkFrame {
     #[prost(
         oneof = "Work",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
     )]
     work: Option<Work>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct AnswerFrame {
-    #[prost(oneof = "Answer", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(
+        oneof = "Answer",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+    )]
     answer: Option<Answer>,
-}
-
-impl Span {
-    pub fn key(key: Bytes) -> Self {
-        Self {
-            from: key,
-            to: Bytes::new(),
-        }
-    }
-
-    pub fn range(from: Bytes, to: Bytes) -> Self {
-        Self { from, to }
-    }
-
-    pub fn is_key(&self) -> bool {
-        self.to.is_empty()
-    }
-
-    pub fn contains(&self, key: &[u8]) -> bool {
-        if self.is_key() {
-            self.from == key
-        } else {
-            self.from[..] <= *key && *key < self.to[..]
-        }
-    }
-
-    pub fn overlaps(&self, other: &Span) -> bool {
-        match (self.is_key(), other.is_key()) {
-            (true, _) => other.contains(&self.from),
-            (_, true) => self.contains(&other.from),
-            _ => self.from < other.to && other.from < self.to,
-        }
-    }
 }
 
 impl Work {
@@ -563,6 +540,7 @@ impl Work {
             Work::Append(w) => Some(w.txn),
             Work::Withdraw(w) => Some(w.txn),
             Work::Counter(w) => Some(w.txn),
+            Work::Export(_) => None,
             Work::KeepAlive(_) | Work::LookUp(_) | Work::Inspect(_) | Work::Interrupt(_) => None,
         }
     }

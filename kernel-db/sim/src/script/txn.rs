@@ -306,6 +306,7 @@ pub fn told(reply: &Bytes) -> Result<String> {
             format!("staged {rows}{more}")
         }
         Answer::More(_) => "more".into(),
+        Answer::Exported(exported) => format!("exported {}", exported.writes.len()),
         Answer::LockTable(table) => {
             let waits: Vec<String> = table.waiters.iter().map(wait_told).collect();
             format!("waits: {}", waits.join("; "))

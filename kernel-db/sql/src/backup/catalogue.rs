@@ -29,7 +29,10 @@ pub fn exported(catalog: &Catalog, next_id: u32) -> Catalog {
         }
         let mut object = object.clone();
         match &mut object {
-            Object::Database(database) => Arc::make_mut(database).restore = None,
+            Object::Database(database) => {
+                let database = Arc::make_mut(database);
+                (database.restore, database.layout) = (None, None);
+            }
             // `sequence_records` gives every sequence a row.
             Object::Sequence(sequence) => Arc::make_mut(sequence).striped = false,
             Object::Table(table) => forget_history(Arc::make_mut(table)),
@@ -88,7 +91,7 @@ pub fn check_intact(exported: &Catalog, now: &Catalog, wall_us: i64) -> Result<(
         Some(table) => {
             let message = format!(
                 "table \"{}\" was dropped, rewritten or truncated, or lost an index, during the \
-                 backup",
+                 backup; a repartitioning rewrites all tables",
                 table.name
             );
             Err(Error::new(SNAPSHOT_LOST, message))

@@ -93,6 +93,9 @@ impl Selection {
 }
 
 fn slot_of(table: &Table, stored: Stored, record: Record<'_>) -> Option<Slot> {
+    if table.is_audit() {
+        return Some(0);
+    }
     let primary_key_offset = match stored {
         Stored::Rows => PREFIX,
         _ => u32::from_le_bytes(*record.value.first_chunk()?) as usize,

@@ -1,7 +1,8 @@
 //! The audit table, `pg_catalog.dbos_audit`.
 //!
 //! Its rows are stored and replicated like those of a user's table. Its definition is built in and
-//! belongs to no schema, so no DDL statement can name it. Only the kernel writes it.
+//! belongs to no schema, so no DDL statement can name it. Only the kernel writes it. All rows have
+//! the slot 0: the storage id is fixed, so a repartitioning could not move them.
 
 use std::sync::{Arc, LazyLock};
 

@@ -14,6 +14,7 @@ mod audit;
 mod dependencies;
 mod enums;
 mod function;
+mod layout;
 mod names;
 mod object;
 mod options;
@@ -41,6 +42,7 @@ pub use enums::{EnumDef, EnumLabel};
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
 };
+pub use layout::{Growth, Layout};
 pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel};
 pub use past::Past;
@@ -96,6 +98,8 @@ pub struct Catalog {
     names: Names,
     /// The oids that were put or removed since [`Catalog::take_changed`].
     changed: RedBlackTreeSetSync<u32>,
+    /// That of the default database.
+    layout: Option<Layout>,
     scope: Arc<NameScope>,
     cache: Cache,
 }
@@ -159,6 +163,9 @@ impl Catalog {
     pub fn install(&mut self, object: Object) {
         self.uninstall(object.oid());
         self.names.add(&object);
+        if let (Object::Database(database), DEFAULT_DATABASE) = (&object, object.oid()) {
+            self.layout = database.layout;
+        }
         self.objects.insert_mut(object.oid(), object);
     }
 

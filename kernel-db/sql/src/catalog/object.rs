@@ -64,6 +64,9 @@ pub struct Database {
     /// Only in the default database, if the cluster was restored from a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<super::Restore>,
+    /// Only in the default database, if the cluster was repartitioned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub layout: Option<super::Layout>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

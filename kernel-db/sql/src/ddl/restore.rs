@@ -83,6 +83,9 @@ impl DdlStatement for Finish {
                 (Object::Table(table), _) => {
                     Arc::make_mut(table).since = Some(change.next_version());
                 }
+                (Object::Database(database), _) if database.meta.oid == DEFAULT_DATABASE => {
+                    Arc::make_mut(database).layout = change.catalog.layout();
+                }
                 (Object::Role(role), Some(own)) if role.meta.oid == BOOTSTRAP_ROLE => {
                     let role = Arc::make_mut(role);
                     role.password.clone_from(&own.password);

@@ -102,7 +102,12 @@ pub fn call(name: &str, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> 
 
 /// One `bigint` and two `integer`s are separate key spaces, and so is each database.
 fn key_of(args: &[Value], ctx: &ExecCtx<'_>) -> Option<AdvisoryKey> {
-    let slot = codec::slot(args.first()?);
+    let mut slot = codec::slot(args.first()?);
+    if let Some(layout) = ctx.committed.grown() {
+        // A lock may be held across a repartitioning, so it stays in its first partition p, which
+        // always owns the slot p.
+        slot = (u32::from(slot) % layout.first) as Slot;
+    }
     let database = ctx.env.context.as_ref().map_or(0, |c| c.database_id);
     let mut key = [ADVISORY, &database.to_be_bytes()].concat();
     key.push(args.len() as u8);
@@ -143,6 +148,9 @@ fn lock_for_transaction(
     waits: bool,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<bool> {
+    if ctx.committed.grown().is_some() && u32::from(key.slot) != ctx.env.partition {
+        ctx.leave_partition()?;
+    }
     let held = ctx.state.advisory.0.get_or_insert_default();
     if held.size() >= LOCKS_MAX && !held.contains(&key.key[..]) {
         return Err(too_many_locks());

@@ -67,11 +67,17 @@ pub fn append_primary(out: &mut Vec<u8>, table: &Table, row: &[Value]) {
 
 /// Slot of a row: of its partition key.
 pub fn slot_of(table: &Table, row: &[Value]) -> Option<Slot> {
+    if table.is_audit() {
+        return Some(0);
+    }
     table.partition_column().map(|c| codec::slot(&row[c]))
 }
 
 /// Slot of the row with this key, which `row_key` made.
 pub fn slot_of_key(table: &Table, row_key: &[u8]) -> Option<Slot> {
+    if table.is_audit() {
+        return Some(0);
+    }
     let column = table.partition_column()?;
     codec::slot_of_key(row_key.get(PREFIX..)?, table.columns[column].data_type).ok()
 }

@@ -133,6 +133,9 @@ impl<'a> ExecCtx<'a> {
         catalog: &'a Arc<Catalog>,
         system: Option<&'a dyn SystemTables>,
     ) -> Self {
+        if let Some(layout) = catalog.layout() {
+            env.partitions = layout.partitions;
+        }
         Self {
             _style: crate::time::style::enter_shared(env.context.as_ref()),
             is_overlay: store.is_overlay(),

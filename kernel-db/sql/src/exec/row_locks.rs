@@ -98,7 +98,10 @@ fn behind(lock: &TableLock, row: &[Value]) -> Option<(Bytes, Option<Slot>)> {
     }
     let mut key = keys::start(lock.table.id, 0);
     values.for_each(|value| codec::key::encode_value(&mut key, value, false));
-    let slot = lock.key.first().map(|place| codec::slot(&row[*place]));
+    let slot = match lock.table.is_audit() {
+        true => Some(0),
+        false => lock.key.first().map(|place| codec::slot(&row[*place])),
+    };
     Some((key.into(), slot))
 }
 

@@ -59,7 +59,8 @@ fn initial(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
     let mut steps = None;
     if sequence.striped {
         require_reach(true, ctx)?;
-        let (key, partitions) = (keys::counter_key(sequence.id), ctx.env.partitions);
+        let (key, layout) = (keys::counter_key(sequence.id), ctx.committed.layout());
+        let partitions = layout.map_or(ctx.env.partitions, |layout| layout.first);
         for partition in 0..partitions {
             let row = ctx.store.counter_row(&key, partition as Slot)?;
             let last = count_of(row.as_ref())?.checked_sub(1);

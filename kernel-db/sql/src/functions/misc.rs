@@ -97,6 +97,11 @@ pub(super) fn lease_reads(args: &[Value], context: &mut FnCtx<'_>) -> Result<Val
         return Err(Error::new("22023", "lease duration is out of range")
             .hint("use 1 to 10000 milliseconds"));
     }
+    if let Some(layout) = context.catalog.grown()
+        && !kernel_base::lease_holder::assumes(holder, layout.partitions)
+    {
+        return Ok(Value::Null);
+    }
     Ok(ask(context, LeaseAsk::Reads { holder, length_us }))
 }
 

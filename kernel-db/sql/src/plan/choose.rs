@@ -382,7 +382,7 @@ fn site(
     conditions: &[Expr],
     known: &[(usize, Expr)],
 ) -> Option<SiteKeys> {
-    let column = table.partition_column()?;
+    let column = table.partition_column().filter(|_| !table.is_audit())?;
     let resolve = |e: &Expr| match e {
         Expr::Column(c) => known.iter().find(|(k, _)| k == c).map(|(_, v)| v.clone()),
         other if from_outside(other) => Some(other.clone()),

@@ -243,6 +243,9 @@ impl<'a> Found<'a> {
     fn insert(&mut self, insert: &Insert) {
         let rules = &insert.rules;
         self.tables.push(rules.table.id);
+        if rules.table.is_audit() {
+            self.slot_site(0);
+        }
         // The columns that are the partition keys of the row and of its parents.
         let own = rules
             .table

@@ -2,14 +2,17 @@
 
 mod access;
 mod fetch;
+mod repartition;
 mod rows;
 mod summary;
 mod uncommitted;
 mod work;
 
 pub use crate::ddl::end_backfill;
+pub use crate::exec::keys::counter_key;
 pub use access::{Lock, Mode, RESTART, SchemaAccess};
 pub use fetch::Refresh;
+pub use repartition::{COPY_IDS, Copies, Owner, owner_of, with_storage_id};
 pub use rows::{CommitRows, Garbage, catalog_lock_key};
 pub use uncommitted::Uncommitted;
 pub(crate) use work::restored_key;

@@ -153,6 +153,11 @@ pub enum ClusterCommand {
         #[command(flatten)]
         name: Name,
     },
+    /// Add partitions to a running cluster, and spread the rows over all of them
+    ///
+    /// It needs a superuser, and free disk space for a second copy of the rows. The cluster
+    /// continues if the command is interrupted; run it again to wait for the end.
+    Repartition(super::repartition::RepartitionArgs),
     /// Roll back all tables of the cluster to an earlier time, in one transaction
     Rollback {
         /// A time ('2026-01-31 12:00:00+00'), an interval before now ('-90s'), or a commit

@@ -52,6 +52,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         }
         ClusterCommand::Add { node, name } => add(&name, node).await,
         ClusterCommand::Remove { node, name } => remove(&name, node).await,
+        ClusterCommand::Repartition(args) => super::repartition::run(&args).await,
         ClusterCommand::Rollback {
             to,
             yes,
@@ -135,7 +136,7 @@ pub fn print_started(started: &up::Started) {
         "cluster {} is {what}: {}, {} partitions, {} replicas, durability {}",
         spec.name,
         status::node_count(spec),
-        spec.partitions,
+        spec.current_partitions(),
         spec.replicas,
         spec.durability()
     );
@@ -243,7 +244,7 @@ fn list(name: Option<&str>, json: bool) -> Result<()> {
             spec.name.clone(),
             spec.ids().len().to_string(),
             running.to_string(),
-            spec.partitions.to_string(),
+            spec.current_partitions().to_string(),
             spec.replicas.to_string(),
             spec.durability(),
             spec.first_url(),

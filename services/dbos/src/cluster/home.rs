@@ -44,6 +44,7 @@ pub struct ClusterSpec {
     pub added: Vec<u16>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<u16>,
+    /// The number at creation; see [`ClusterSpec::current_partitions`].
     pub partitions: u32,
     pub replicas: u32,
     /// What the cluster was created with. The nodes follow their own configuration files.
@@ -344,6 +345,7 @@ impl ClusterSpec {
             remove_dir(&self.tls_dir())?;
             // Only a cluster on several machines has this file.
             let _ = fs::remove_file(self.data.join(OTHERS));
+            let _ = fs::remove_file(self.data.join(super::repartition::PARTITIONS_FILE));
             fs::remove_file(self.data.join(MARK))?;
         }
         // Only if empty: a directory given by --data may hold other things.
@@ -474,7 +476,7 @@ impl ClusterSpec {
             return !nodes.is_empty();
         }
         // Partition 0 is the system's own.
-        (0..=self.partitions).all(|partition| {
+        (0..=self.current_partitions()).all(|partition| {
             let replica = format!("state/{partition}");
             let has = |node: &&u16| self.data_dir(**node).join(&replica).exists();
             nodes.iter().filter(has).count() > self.replicas as usize / 2

@@ -21,6 +21,11 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
     if tables.is_some() {
         machines::refresh(spec).await;
     }
+    let partitions = tables
+        .iter()
+        .flatten()
+        .find(|(name, _)| *name == "partitions");
+    spec.note_partitions(partitions.map_or(0, |(_, rows)| rows.rows.len()));
     if json {
         println!("{}", as_json(spec, &tables));
         return Ok(());
@@ -29,7 +34,7 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
         "cluster {}: {}, {} partitions, {} replicas, durability {}, data {}",
         spec.name,
         node_count(spec),
-        spec.partitions,
+        spec.current_partitions(),
         spec.replicas,
         spec.durability(),
         escape::path(&spec.data)
@@ -149,7 +154,7 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
     let mut status = json!({
         "name": spec.name,
         "replicas": spec.replicas,
-        "partitions": spec.partitions,
+        "partitions": spec.current_partitions(),
         "durability": spec.durability(),
         "secure": spec.secure,
         "certificates_expire": certificates_expire(spec),

@@ -218,7 +218,7 @@ pub async fn wait_listening(spec: &ClusterSpec, node: u16) -> Result<()> {
 
 /// Waits until every partition has a leader, as SQL tells; fails at once if one of `nodes` ends.
 pub async fn wait_ready(spec: &ClusterSpec, nodes: &[u16]) -> Result<()> {
-    wait_led(spec, nodes, spec.partitions as usize).await
+    wait_led(spec, nodes, spec.current_partitions() as usize).await
 }
 
 /// Waits for all active nodes, including those that an interrupted command has just started.
@@ -241,7 +241,11 @@ pub async fn wait_serving(spec: &ClusterSpec) -> Result<()> {
 /// answers, and that is all.
 pub async fn wait_restarted(spec: &ClusterSpec, node: u16) -> Result<bool> {
     let enough = spec.have_majority(&process::active_nodes(spec));
-    let leaders = if enough { spec.partitions as usize } else { 0 };
+    let leaders = if enough {
+        spec.current_partitions() as usize
+    } else {
+        0
+    };
     wait_led(spec, &[node], leaders).await?;
     Ok(enough)
 }
@@ -265,7 +269,10 @@ async fn wait_led(spec: &ClusterSpec, nodes: &[u16], wanted: usize) -> Result<()
                 return Ok(());
             }
             Ok(leaders) => {
-                last = format!("{leaders} of {} partitions have a leader", spec.partitions)
+                last = format!(
+                    "{leaders} of {} partitions have a leader",
+                    spec.current_partitions()
+                )
             }
             Err(NotReady::Refused(failure)) => {
                 progress.finish_and_clear();
@@ -397,8 +404,11 @@ fn refuse_differences(spec: &ClusterSpec, args: &UpArgs) -> Result<()> {
     );
     check(
         "partitions",
-        args.partitions.map(|v| v.to_string()),
-        spec.partitions.to_string(),
+        // A script that created the cluster still starts it after a repartitioning.
+        args.partitions
+            .filter(|v| *v != spec.partitions)
+            .map(|v| v.to_string()),
+        spec.current_partitions().to_string(),
     );
     check(
         "replicas",

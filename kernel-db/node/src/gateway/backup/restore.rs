@@ -36,6 +36,7 @@ impl Gateway {
         if backup.len() > BACKUP_ID_BYTES_MAX || !backup.bytes().all(|b| b.is_ascii_hexdigit()) {
             return Err(invalid("backup id"));
         }
+        self.check_not_growing()?;
         let catalog = self.catalog();
         match catalog.restore() {
             Some(restore) if restore.backup == backup => return Ok(restore.finished),

@@ -90,7 +90,8 @@ impl Gateway {
             false => SchemaWork::UnlessRestored(Box::new(work)),
         };
         let deadline = Instant::now() + UPKEEP_TIMEOUT;
-        let groups = self.placement.partition_groups();
+        // The copies of a cancelled repartitioning are in groups that hold no slots.
+        let groups = self.placement.groups().skip(1);
         try_join_all(groups.map(|group| self.schema_work(group, work.clone(), deadline))).await?;
         let forget = self.schema_work(SYSTEM, SchemaWork::Forget(purged), deadline);
         forget.await.map(drop)

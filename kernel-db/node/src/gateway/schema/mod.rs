@@ -63,6 +63,10 @@ impl Gateway {
         };
         if catalog.version > self.catalog.borrow().version {
             tracing::debug!(version = catalog.version, "schema");
+            if let Some(layout) = catalog.layout() {
+                self.placement.set_partitions(layout.partitions);
+                self.txns.set_partitions(layout.partitions);
+            }
             *self.catalog.borrow_mut() = Arc::new(catalog);
             self.catalog_since.set(Instant::now());
         }

@@ -274,7 +274,7 @@ impl Block for GatewayBlock {
         let (cell, connection) = (Rc::clone(&self.state), Rc::clone(&self.connection));
         let record = self.request.get().map(|request| Recorded {
             request,
-            home: gateway.any_group(Some(request)),
+            home: gateway.lasting_home(None, Some(request)),
             outcome: encode_outcome(&Ok(Outcomes::encode(&[]))).unwrap_or_default(),
         });
         let has_rows = self.has_rows.get();

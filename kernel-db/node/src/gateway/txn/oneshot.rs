@@ -178,7 +178,8 @@ impl Gateway {
     /// have run elsewhere than the next one will, because the schema has changed since.
     pub(in super::super) fn may_have_moved(&self, txn: &Txn) -> bool {
         txn.may_repeat
-            && self.catalog_since.get().elapsed() < REPEATED_WITHIN
+            && (self.catalog_since.get().elapsed() < REPEATED_WITHIN
+                || self.placement.partitions() != self.config.partitions)
             && txn.plans.iter().any(|plan| plan.prepared.writes())
     }
 

@@ -17,6 +17,7 @@ use super::super::plans::Plan;
 use super::session_locks::SessionCalls;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::schema_version::version_of;
 use kernel_base::transaction::{Budget, RowLock, Store, TxnEnv};
 use kernel_replication::gateway::{Body, Bounds, Explicit, Isolation, Job, Recorded};
 use kernel_replication::txn::two_phase::Ended;
@@ -175,6 +176,19 @@ impl OpenTxn {
         }
     }
 
+    /// Continues with the gateway's number of partitions. 40001 if that has changed, and the
+    /// transaction has a snapshot or a catalogue of the old layout. Row locks would have kept the
+    /// number from changing.
+    fn follow_layout(&mut self, partitions: u32) -> Result<()> {
+        let is_bound = self.snapshot_version.is_some() || self.state.schema.is_some();
+        if self.env.partitions != partitions && is_bound {
+            let message = "could not serialize access: the cluster was repartitioned";
+            return Err(Error::retry("40001", message).hint("run the transaction again"));
+        }
+        self.env.partitions = partitions;
+        Ok(())
+    }
+
     /// Takes the locks that the last run wanted. Returns the tables that are locked exclusively.
     async fn take_wanted(&mut self, bounds: &Bounds) -> Result<Vec<u32>> {
         let wait = match std::mem::take(&mut self.access.no_wait) {
@@ -255,6 +269,7 @@ impl Gateway {
             Box::pin(self.provide_ids(open, request)).await?;
         }
         let committed = self.catalog();
+        open.follow_layout(self.placement.partitions())?;
         let plan = self.current(&request.plan, &open.catalog(&committed))?;
         open.check_snapshot(&plan)?;
         super::super::backup::check_ids(&committed, &open.access)?;
@@ -305,6 +320,7 @@ impl Gateway {
             self.catch_up(met, deadline).await?;
             let (now, mut keys) = (self.catalog(), plan.prepared.dependencies.keys());
             is_stale |= !Arc::ptr_eq(&committed, &now) && keys.any(|k| committed.differs(&now, k));
+            is_stale |= !committed.routes_like(&now);
         }
         if is_stale {
             return Ok(None);
@@ -385,7 +401,7 @@ impl Gateway {
         if let Some(pending) = open.state.outbox.take() {
             Box::pin(open.txn.append_notifications(pending, bounds)).await?;
         }
-        let Some(schema) = open.state.schema else {
+        let Some(schema) = open.state.schema.clone() else {
             return open.txn.commit_locked(record).await;
         };
         // Other holders of the version rows are committing, or are read leases, which expire.
@@ -394,6 +410,10 @@ impl Gateway {
             ..bounds.clone()
         };
         let version_row = open.txn.lock_version(&patient).await?;
+        // A repartitioning may have committed since the last statement, unknown to this gateway.
+        let version = version_of(version_row.as_deref());
+        self.catch_up(version, bounds.end().into()).await?;
+        open.follow_layout(self.placement.partitions())?;
         let mut rows = schema.commit_rows(&self.catalog(), version_row.as_deref())?;
         let writes = std::mem::take(&mut rows.writes);
         open.txn.write_schema(&rows.version_row, writes);

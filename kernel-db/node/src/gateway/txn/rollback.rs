@@ -138,9 +138,11 @@ impl Gateway {
     }
 
     async fn roll_back(self: &Rc<Self>, to: u64, progress: &Rollback) -> Result<()> {
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
         let deadline = Instant::now() + LEADER_WITHIN;
         self.refresh_catalog(deadline).await?;
+        // It would also roll back the copies of the tables.
+        self.check_not_growing()?;
+        let groups: Vec<u32> = self.placement.partition_groups().collect();
         let version = self.catalog().version;
         self.check_way_back(&groups, to, version, deadline).await?;
         let plan = gateway::Rollback {
@@ -202,7 +204,7 @@ impl Gateway {
                 false => Err(Error::unsupported(
                     "a rollback to before the last change of the schema",
                 )
-                .hint("go back to a time after the last CREATE, ALTER, DROP or TRUNCATE")),
+                .hint("go back to a time after the last CREATE, ALTER, DROP, TRUNCATE or repartitioning")),
             }
         };
         let checked = tokio::task::spawn_blocking(check).await;

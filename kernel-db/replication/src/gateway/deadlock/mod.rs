@@ -101,7 +101,7 @@ impl TxnManager {
 
     async fn detect(self: Rc<Self>) {
         while self.detector.wanted.take() {
-            let tables = self.inspect(self.config.groups.clone(), false).await;
+            let tables = self.inspect(self.groups(), false).await;
             self.break_cycles(&tables).await;
             let waiters: usize = tables.values().map(|table| table.waiters.len()).sum();
             (self.sleep(PAUSE_PER_WAITER * u32::try_from(waiters).unwrap_or(u32::MAX))).await;
@@ -140,7 +140,7 @@ impl TxnManager {
     /// table and mode are listed once for each group, and each advisory lock by itself.
     pub async fn locks(&self) -> Vec<LockInfo> {
         let mut all = Vec::new();
-        for (group, table) in self.inspect(self.config.groups.clone(), true).await {
+        for (group, table) in self.inspect(self.groups(), true).await {
             let granted = |txn, pid, span: &Span, mode| {
                 let locked = locked_table(&span.from);
                 LockInfo {

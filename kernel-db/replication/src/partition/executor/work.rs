@@ -5,10 +5,12 @@ use bytes::Bytes;
 use super::Executor;
 use super::queueing::{Asker, Patience, wait_aside};
 use crate::partition::batch::{Held, Rests};
+use crate::partition::capture;
 use crate::partition::changes::{Changed, Open};
 use crate::partition::locks::{Conflict, too_many_locks};
 use crate::partition::queues::{Parked, Wait};
 use crate::partition::reads::Answer as ReadAnswer;
+use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
 use crate::partition::tip::view::{Blocked, span_read};
 use crate::partition::{Scan, Store};
@@ -104,6 +106,7 @@ impl<S: StateStore> Executor<S> {
             }
             Work::LookUp(ask) => self.look_up(ask),
             Work::Append(append) => self.append(now, append),
+            Work::Export(export) => self.export(config, export),
             Work::Stage(stage) => self.stage(config, now, stage),
         };
         self.take_step(now, request, step);
@@ -459,7 +462,11 @@ impl<S: StateStore> Executor<S> {
         rows: impl Iterator<Item = (Bytes, Option<Bytes>, bool)>,
     ) -> Result<Option<Step>> {
         let mut view = self.tip.begin().unbounded();
+        let (cursor_key, mut cursor) = (copy_cursor_key(), None);
         for (key, value, absent) in rows {
+            if key == cursor_key {
+                cursor = Some(value.clone().map(capture::decode).transpose()?);
+            }
             let written = match value {
                 Some(value) if absent => view.put_new(key, value),
                 Some(value) => view.put(key, value),
@@ -473,6 +480,9 @@ impl<S: StateStore> Executor<S> {
             }
         }
         view.commit();
+        if let Some(cursor) = cursor {
+            self.capture.follow(cursor);
+        }
         Ok(None)
     }
 }

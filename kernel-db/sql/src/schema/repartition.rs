@@ -1,0 +1,158 @@
+//! What a repartitioning does to keys and to the catalogue.
+//!
+//! Each table is copied to a new storage id, with its rows placed for the new number of partitions.
+//! One schema change then gives all tables their new ids, like a rewrite.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{PENDING, Uncommitted};
+use crate::catalog::{
+    AUDIT, Catalog, DEFAULT_DATABASE, Database, Dropped, FIRST_TABLE_ID, Growth, Index, Layout,
+    Object, Table,
+};
+use crate::codec::{self, key};
+use crate::exec::keys::PREFIX;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
+
+/// The storage ids that a repartitioning reserves. A table that is created meanwhile needs one too.
+pub const COPY_IDS: u32 = 1 << 17;
+
+/// The storage id of each table's copy, by the table's storage id.
+pub type Copies = BTreeMap<u32, u32>;
+
+/// The partitions that get the copy of a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// The table or the index no longer exists.
+    Nobody,
+    Slot(Slot),
+    /// A deletion whose key does not tell its slot.
+    Everybody,
+}
+
+impl Growth {
+    /// The storage ids whose keys are copied. The audit table stays in partition 0.
+    pub fn sources(&self) -> Vec<Range<u32>> {
+        let ranges = [
+            FIRST_TABLE_ID..self.first_id,
+            self.first_id + COPY_IDS..AUDIT.id,
+        ];
+        ranges.into_iter().filter(|ids| !ids.is_empty()).collect()
+    }
+}
+
+/// Finds the slot of a stored key. `catalog` must have been fetched after the key was read.
+pub fn owner_of(catalog: &Catalog, key: &[u8], value: Option<&[u8]>) -> Result<Owner> {
+    let damaged = || Error::new("XX001", "a stored key is damaged");
+    let [a, b, c, d, e, f] = *key.first_chunk::<PREFIX>().ok_or_else(damaged)?;
+    let Some(table) = catalog.table_by_id(u32::from_be_bytes([a, b, c, d])) else {
+        return Ok(Owner::Nobody);
+    };
+    let mut primary_key = &key[PREFIX..];
+    if let id @ 1.. = u16::from_be_bytes([e, f]) {
+        let Some(index) = table.all_indexes().find(|index| index.id == id) else {
+            return Ok(Owner::Nobody);
+        };
+        let offset = match value {
+            Some(value) => u32::from_le_bytes(*value.first_chunk().ok_or_else(damaged)?) as usize,
+            None => match primary_key_offset(table, index, key) {
+                Some(offset) => offset,
+                None => return Ok(Owner::Everybody),
+            },
+        };
+        let (indexed, rest) = key.split_at_checked(offset).ok_or_else(damaged)?;
+        if table.is_global(index) {
+            return Ok(Owner::Slot(codec::slot_of_entry(indexed)));
+        }
+        primary_key = rest;
+    }
+    let column = table.partition_column().ok_or_else(damaged)?;
+    codec::slot_of_key(primary_key, table.columns[column].data_type).map(Owner::Slot)
+}
+
+/// Where the primary key begins in an entry's key. None if the index has an expression.
+fn primary_key_offset(table: &Table, index: &Index, entry: &[u8]) -> Option<usize> {
+    let skip = |offset: usize, column: usize, is_descending: bool| {
+        let mask = if is_descending { 0xff } else { 0 };
+        let ascending: Vec<u8> = entry[offset..].iter().map(|byte| byte ^ mask).collect();
+        let mut rest = &ascending[..];
+        key::skip_value(&mut rest, table.columns[column].data_type).ok()?;
+        Some(entry.len() - rest.len())
+    };
+    let mut columns = index.columns.iter();
+    let offset = columns.try_fold(PREFIX, |at, c| skip(at, c.position()?, c.desc))?;
+    let mut columns = table.primary_key.iter();
+    let end = columns.try_fold(offset, |at, column| skip(at, *column, false))?;
+    (end == entry.len()).then_some(offset)
+}
+
+/// The same key under another storage id.
+pub fn with_storage_id(key: &[u8], id: u32) -> Bytes {
+    [&id.to_be_bytes(), &key[size_of::<u32>()..]]
+        .concat()
+        .into()
+}
+
+impl Uncommitted {
+    /// The change that only records `layout`.
+    pub fn with_layout(committed: &Arc<Catalog>, layout: Layout) -> Result<Self> {
+        let database = committed.object(DEFAULT_DATABASE);
+        let Some(database) = database.and_then(Object::as_database) else {
+            return Err(Error::internal("the default database is missing"));
+        };
+        let mut change = Self::over(Arc::clone(committed));
+        change.put(Object::from(Database {
+            layout: Some(layout),
+            ..Database::clone(database)
+        }));
+        Ok(change)
+    }
+
+    /// Replaces every table by its copy. `copies` must include all tables.
+    pub fn switch_to(&mut self, copies: &Copies) -> Result<()> {
+        let (before, mut unused) = (Arc::clone(&self.catalog), copies.clone());
+        for old in before.all_tables() {
+            let Some(id) = unused.remove(&old.id) else {
+                return Err(Error::internal("a table has no copy"));
+            };
+            self.drop_keys(old.id, None);
+            // The copy may have entries of an index that was dropped meanwhile.
+            let is_gone = |id: &u16| old.all_indexes().all(|index| index.id != *id);
+            for index in (1..old.next_index_id).filter(is_gone) {
+                self.drop_keys(id, Some(index));
+            }
+            // Truncated rows are placed for the old number. Their garbage rows exist already.
+            self.put(Object::from(Table {
+                id,
+                since: Some(PENDING),
+                emptied: Vec::new(),
+                ..Table::clone(old)
+            }));
+        }
+        self.discard(&unused);
+        Ok(())
+    }
+
+    /// Makes garbage of these copies.
+    pub fn discard(&mut self, copies: &Copies) {
+        copies.values().for_each(|id| self.drop_keys(*id, None));
+    }
+
+    fn put(&mut self, object: Object) {
+        self.changed.insert_mut(object.oid());
+        Arc::make_mut(&mut self.catalog).put(object);
+    }
+
+    fn drop_keys(&mut self, table: u32, index: Option<u16>) {
+        self.dropped.push_front_mut(Dropped {
+            table,
+            index,
+            version: PENDING,
+        });
+    }
+}
