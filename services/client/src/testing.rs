@@ -119,7 +119,18 @@ impl FullCache {
         for (lease, key) in (0..).zip(keys) {
             if let Err(miss) = cache.look_up(sql, &key) {
                 let rows = Arc::new(Rows::of_bytes(&vec![7; bytes])?);
-                cache.keep(miss, &rows, (0, lease), &question);
+                cache.keep(
+                    miss,
+                    &rows,
+                    (
+                        crate::cache::Grantor {
+                            partition: 0,
+                            partitions: 1,
+                        },
+                        lease,
+                    ),
+                    &question,
+                );
             }
         }
         Ok(Self(cache))

@@ -187,6 +187,7 @@ pub struct Clients {
     /// False: a crossing operation reads both lists, or writes both.
     mixes_steps: bool,
     changes_schema: bool,
+    moves_slots: bool,
     notifies: bool,
     /// They send messages, and wait for them.
     waits: bool,
@@ -249,6 +250,7 @@ impl Clients {
             focus_permille: plan.focus_permille(),
             mixes_steps: !plan.slow_readers(),
             changes_schema: plan.changes_schema(),
+            moves_slots: plan.moves_slots(),
             notifies: plan.notifies(),
             waits: plan.waits,
             counting: plan.counting(),

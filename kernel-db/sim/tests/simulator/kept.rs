@@ -119,6 +119,7 @@ fn of_groups() -> Vec<Kept> {
         kept("table-locked-in-one-partition", 0, true, true, 2000, &[]),
         kept("log-head-shared", 0, true, true, 3000, &[]),
         kept("snapshot-before-last-holder", 0, true, true, 3000, &[]),
+        kept("resolved-writes-not-copied", 0, true, true, 6000, &[]),
         kept("applied-unwritten", 0, true, true, 200, &[]),
         kept("locks-not-looked-at", 4, true, true, 12000, FIRST).at(1),
     ]

@@ -11,6 +11,7 @@ use super::clients::lease_told;
 use super::notify::NotifyJob;
 use super::ranks;
 use super::schema::{self, SchemaJob};
+use super::slots::{self, SlotJob};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{LeaseAsk, RowLock, Slot, Store, Transaction, TxnEnv};
 use kernel_replication::txn::messages::{LockMode, WaitPolicy};
@@ -133,6 +134,7 @@ pub enum Job {
     /// Locks these rows, which ascend, and changes nothing.
     LockInOrder(Vec<u64>),
     Schema(SchemaJob),
+    Slots(SlotJob),
     Notify(NotifyJob),
     /// Replies with the balances of these accounts.
     Audit(Vec<u64>),
@@ -218,6 +220,7 @@ impl Job {
             Job::Send { .. } | Job::Receive { .. } => true,
             Job::Mark { .. } | Job::Rank { .. } => true,
             Job::Schema(job) => matches!(job, SchemaJob::Update(_)),
+            Job::Slots(job) => matches!(job, SlotJob::Local(_)),
             Job::Lists(steps) => steps.iter().any(|s| matches!(s, Step::Append(..))),
             Job::Get { .. } | Job::Audit(_) | Job::LockInOrder(_) => false,
             Job::Snapshot { .. } | Job::Rollback { .. } | Job::Notify(_) => false,
@@ -278,6 +281,8 @@ impl Job {
                 ranges.chain([((RANK, *row), true)]).collect()
             }
             Job::Schema(SchemaJob::Update(row)) => vec![((schema::VERSIONED, *row), true)],
+            Job::Slots(SlotJob::Local(tally)) => vec![((slots::TALLY, *tally), true)],
+            Job::Slots(_) => Vec::new(),
             Job::Rollback { .. } | Job::LockInOrder(_) | Job::Schema(_) | Job::Notify(_) => {
                 Vec::new()
             }
@@ -343,9 +348,14 @@ impl Job {
             }
             Job::Rank { ranges, row } => ranks::add(ranges, *row, store),
             Job::Schema(SchemaJob::Update(row)) => schema::update(*row, store).map(|()| Vec::new()),
-            Job::Snapshot { .. } | Job::Rollback { .. } | Job::Schema(_) | Job::Notify(_) => {
-                Err(Error::internal("no transaction of rows"))
+            Job::Slots(SlotJob::Local(tally)) => {
+                slots::change_locally(*tally, env.partitions, store).map(|()| Vec::new())
             }
+            Job::Slots(_)
+            | Job::Snapshot { .. }
+            | Job::Rollback { .. }
+            | Job::Schema(_)
+            | Job::Notify(_) => Err(Error::internal("no transaction of rows")),
         }
     }
 }

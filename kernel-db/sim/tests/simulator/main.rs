@@ -16,6 +16,7 @@
 //!   transaction manager of each node. * `load`, `ranks`: their
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.
 //! * `schema`: schema changes beside writers. `notify`: notifications and advisory locks.
+//! * `slots`: slot moves beside writers.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
 //! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
@@ -41,6 +42,7 @@ mod rng;
 mod runs;
 mod schema;
 mod shrink;
+mod slots;
 mod stalls;
 mod totals;
 mod verdict;

@@ -194,6 +194,13 @@ impl Plan {
         self.disasters % 16 == 8 || self.sought == Some(Mutation::TableLockedInOnePartition)
     }
 
+    /// A table's slots move beside its writers. Such a run has no other schema changes.
+    pub fn moves_slots(&self) -> bool {
+        let is_wanted =
+            self.disasters % 32 == 16 || self.sought == Some(Mutation::ResolvedWritesNotCopied);
+        is_wanted && !self.changes_schema()
+    }
+
     /// Clients notify, listen and take an advisory lock.
     pub fn notifies(&self) -> bool {
         self.disasters % 16 == 3

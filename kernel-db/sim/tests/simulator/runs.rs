@@ -331,6 +331,30 @@ fn more_seeds_give_correct_histories() {
     assert!(totals.get("fault: stalled links") > 0);
 }
 
+/// Every run moves slots.
+fn check_slot_moves(runs: u64) {
+    let plan = |seed| Plan {
+        sought: Some(Mutation::ResolvedWritesNotCopied),
+        ..Plan::of_seed(seed)
+    };
+    let totals = run_all(0, runs, plan).unwrap_or_else(|failure| {
+        show(&failure, &plan(failure.seed));
+        panic!("seed {} failed", failure.seed);
+    });
+    assert!(totals.get("slot moves") >= runs, "{totals}");
+}
+
+#[test]
+fn slot_moves_lose_nothing() {
+    check_slot_moves(3);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_slot_moves_lose_nothing_whatever_fails() {
+    check_slot_moves(number("RUNS", 100));
+}
+
 #[test]
 #[ignore = "long: make test-long"]
 fn long_the_history_is_right_whatever_fails() {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::check::{self, End, Known};
 use super::load::{Job, all_rows, all_versions, group_of, rows_at};
 use super::schema::SchemaJob;
+use super::slots::SlotJob;
 use super::world::{Node, Summary, World};
 use kernel_replication::partition::records::{self, Record};
 use kernel_storage::{SessionRecord, StateStore};
@@ -108,6 +109,7 @@ impl World {
                 (Job::Schema(SchemaJob::Alter), Known::Done(_)) => {
                     self.totals.add("schema changes", 1);
                 }
+                (Job::Slots(SlotJob::Move), Known::Done(_)) => self.totals.add("slot moves", 1),
                 (Job::Notify(_), Known::Done(_)) => self.totals.add("notifications and locks", 1),
                 _ => {}
             }

@@ -16,6 +16,7 @@ mod members;
 mod messages;
 mod output;
 mod package;
+mod repartition;
 mod secure;
 mod services;
 mod sharing;

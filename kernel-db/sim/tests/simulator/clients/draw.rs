@@ -9,6 +9,7 @@ use crate::notify::NotifyJob;
 use crate::ranks;
 use crate::rng::Rng;
 use crate::schema::SchemaJob;
+use crate::slots::SlotJob;
 
 /// Registers and lists of one group in use at a time, and how many operations begin with one before another takes its
 /// place.
@@ -93,10 +94,13 @@ impl Clients {
         }
     }
 
-    /// A schema change, a notification or an advisory lock, in some runs.
+    /// A schema change, a slot move, a notification or an advisory lock, in some runs.
     fn beside_rows(&self, op: u64, rng: &mut Rng) -> Option<Job> {
         if self.changes_schema && rng.range(0, 3) == 0 {
             return Some(Job::Schema(SchemaJob::draw(rng)));
+        }
+        if self.moves_slots && rng.range(0, 2) == 0 {
+            return Some(Job::Slots(SlotJob::draw(rng)));
         }
         if self.notifies && rng.range(0, 3) == 0 {
             return Some(Job::Notify(NotifyJob::draw(op, rng)));

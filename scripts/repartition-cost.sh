@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# What a slot move costs: the FIFO benchmark with and without a repartitioning under way, in
+# alternating pairs. Prints the median and the range of the pairs' ratios. Each pair has a new
+# cluster, which grows from 4 to 8 partitions. The clusters are removed at the end.
+#
+# usage: repartition-cost.sh [PAIRS]
+# NODES (1), ROWS (2000000, of about 200 bytes), PACE (20) and DURATION (10s) in the environment set
+# the size. The move must outlast the benchmark; the script fails if it does not.
+set -euo pipefail
+pairs=${1:-5}
+dbos=${DBOS:-target/release/dbos}
+export XDG_DATA_HOME
+XDG_DATA_HOME=$(mktemp -d -p "${TMPDIR:-/var/tmp}" dbos-repartition.XXXXXX)
+work=$XDG_DATA_HOME
+trap 'jobs -p | xargs -r kill; "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
+
+rate() {
+  "$dbos" bench sched --policy fifo --duration "$1" --json |
+    sed -n 's/.*"throughput_per_s":\([0-9.]*\).*/\1/p'
+}
+
+new_cluster() {
+  "$dbos" cluster destroy --all --yes >/dev/null
+  "$dbos" cluster up --nodes "${NODES:-1}" >/dev/null
+  "$dbos" sql -c 'CREATE TABLE ballast (k int PRIMARY KEY, v text)' >/dev/null
+  for ((first = 0; first < ${ROWS:-1000000}; first += 20000)); do
+    "$dbos" sql -c "INSERT INTO ballast SELECT n, repeat(md5(n::text), 6)
+                    FROM generate_series($first, $first + 19999) n" >/dev/null
+  done
+  # The first run installs the scheduler and warms the caches.
+  rate 2s >/dev/null
+}
+
+status() {
+  "$dbos" sql --json -c 'REPARTITION STATUS'
+}
+
+# The move is cancelled afterwards, so that both rates are those of 4 partitions.
+rate_during_move() {
+  "$dbos" cluster repartition 8 --pace "${PACE:-20}" >/dev/null 2>&1 &
+  local command=$!
+  until [[ $(status) =~ \"copied\":[1-9]|\"partitions\":8 ]]; do sleep 0.2; done
+  rate "${DURATION:-10s}" >"$work/during"
+  if [[ $(status) != *'"goal":8'* ]]; then
+    echo "the move ended before the benchmark: raise ROWS" >&2
+    exit 1
+  fi
+  status >&2
+  "$dbos" cluster repartition --cancel >/dev/null
+  wait "$command" || true
+}
+
+for ((pair = 1; pair <= pairs; pair++)); do
+  new_cluster
+  ((pair % 2)) || rate_during_move
+  alone=$(rate "${DURATION:-10s}")
+  ((pair % 2 == 0)) || rate_during_move
+  during=$(<"$work/during")
+  printf 'pair %d: %.0f/s alone, %.0f/s during a move\n' "$pair" "$alone" "$during"
+  awk -v alone="$alone" -v during="$during" 'BEGIN { print during / alone }' >>"$work/ratios"
+done
+sort -g "$work/ratios" | awk '{ v[NR] = $1 } END {
+  median = (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2
+  printf "during a move: %.2f of the rate alone (%.2f to %.2f)\n", median, v[1], v[NR] }'
