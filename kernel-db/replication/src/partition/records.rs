@@ -143,7 +143,8 @@ pub fn members_key() -> Bytes {
 /// Where a partition that is being copied keeps its `CopyCursor`.
 pub fn copy_cursor_key() -> Bytes {
     const ID: [u8; 4] = RECORDS_TABLE_ID.to_be_bytes();
-    Bytes::from_static(&[ID[0], ID[1], ID[2], ID[3], COPY_CURSOR])
+    const KEY: &[u8] = &[ID[0], ID[1], ID[2], ID[3], COPY_CURSOR];
+    Bytes::from_static(KEY)
 }
 
 /// No row: what a holder of read leases watches.

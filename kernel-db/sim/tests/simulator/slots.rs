@@ -190,7 +190,7 @@ async fn move_slots(
             write.key = key((new.table, row));
             (new.partition(row) + 1, write)
         });
-        Ok(relocated.collect())
+        Ok::<Vec<_>, Error>(relocated.collect())
     };
     for group in (0..ROUNDS).flat_map(|_| 1..=copy.sources) {
         match manager.copy_step(&copy, group, &relocate, bounds).await {
