@@ -22,13 +22,13 @@ rate() {
 new_cluster() {
   "$dbos" cluster destroy --all --yes >/dev/null
   "$dbos" cluster up --nodes "${NODES:-1}" >/dev/null
+  # This installs the scheduler. Its tables are copied first, so their changes must be copied too.
+  rate 2s >/dev/null
   "$dbos" sql -c 'CREATE TABLE ballast (k int PRIMARY KEY, v text)' >/dev/null
   for ((first = 0; first < ${ROWS:-1000000}; first += 20000)); do
     "$dbos" sql -c "INSERT INTO ballast SELECT n, repeat(md5(n::text), 6)
                     FROM generate_series($first, $first + 19999) n" >/dev/null
   done
-  # The first run installs the scheduler and warms the caches.
-  rate 2s >/dev/null
 }
 
 status() {

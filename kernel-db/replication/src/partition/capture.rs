@@ -17,7 +17,7 @@ use kernel_storage::{Op, StateStore};
 const LOG_TABLE_ID: u32 = 3;
 const ROW_KEYS_MAX: usize = 256;
 /// Consumed rows are deleted once in this many steps of the copy, because range deletions are slow.
-const STEPS_PER_TRIM: u32 = 64;
+const STEPS_PER_TRIM: u32 = 256;
 
 /// One row of the change log.
 #[derive(Clone, PartialEq, Message)]

@@ -33,9 +33,11 @@ pub struct RepartitionArgs {
     /// The new number of partitions, up to 1024
     #[arg(required_unless_present = "cancel", value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub partitions: Option<u32>,
-    /// Copy for this percentage of the time and pause for the rest; 100 is full speed
-    #[arg(long, value_name = "PERCENT", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100))]
-    pub pace: u32,
+    /// Copy for this percentage of the time and pause for the rest; 100 is full speed [default: 20]
+    ///
+    /// It also changes the pace of a repartitioning that is under way.
+    #[arg(long, value_name = "PERCENT",  value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub pace: Option<u32>,
     /// Stop the repartitioning that is under way, and delete its copies
     #[arg(long, conflicts_with_all = ["partitions", "pace"])]
     pub cancel: bool,
@@ -67,7 +69,9 @@ pub async fn run(args: &RepartitionArgs) -> Result<()> {
     let before = session.run(STATUS, &[]).await?;
     let partitions = match args.partitions.map(i64::from) {
         Some(goal) => {
-            let status = session.run(BEGIN, &[&goal, &i64::from(args.pace)]).await?;
+            let status = session
+                .run(BEGIN, &[&goal, &args.pace.map(i64::from)])
+                .await?;
             watch(&mut session, status, goal).await?
         }
         None => session.run(CANCEL, &[]).await?.partitions,

@@ -17,7 +17,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
 use kernel_replication::gateway::{Bounds, Explicit};
-use kernel_sql::catalog::{Growth, Layout};
+use kernel_sql::catalog::Growth;
 use kernel_sql::schema::{COPY_IDS, Uncommitted};
 use kernel_sql::{DataType, Value};
 
@@ -27,6 +27,9 @@ enum Statement {
     Status,
     Cancel,
 }
+
+/// The pace of a new repartitioning whose statement gives NULL.
+const DEFAULT_PACE: u32 = 20;
 
 /// `goal` is NULL unless a repartitioning is under way.
 const COLUMNS: [(&str, DataType); 4] = [
@@ -105,7 +108,10 @@ impl Gateway {
         match statement {
             Statement::Begin => {
                 let partitions = within(params.first(), "number of partitions", SLOTS.into())?;
-                let pace = within(params.get(1), "pace", 100)?;
+                let pace = params.get(1).filter(|pace| !pace.is_null());
+                let pace = pace
+                    .map(|pace| within(Some(pace), "pace", 100))
+                    .transpose()?;
                 self.begin_growth(partitions, pace, &bounds).await?;
             }
             Statement::Cancel => self.cancel_growth(&bounds).await?,
@@ -129,8 +135,8 @@ impl Gateway {
         Ok(row)
     }
 
-    /// Returns false if the cluster has this number of partitions, or is on its way there.
-    fn needs_growth(&self, partitions: u32) -> Result<bool> {
+    /// Returns false if the cluster has this number of partitions, or is on its way at this pace.
+    fn needs_growth(&self, partitions: u32, pace: Option<u32>) -> Result<bool> {
         let layout = self.layout();
         if let Some(restore) = self.catalog().unfinished_restore() {
             return Err(restore.unfinished_error());
@@ -143,34 +149,47 @@ impl Gateway {
                     .hint("restore a backup into a new cluster with fewer partitions"))
             }
             Some(growth) if growth.partitions != partitions => Err(under_way(growth)),
-            Some(_) => Ok(false),
+            Some(growth) => Ok(pace.is_some_and(|pace| pace != growth.pace)),
             None => Ok(partitions > layout.partitions),
         }
     }
 
-    async fn begin_growth(&self, partitions: u32, pace: u32, bounds: &Bounds) -> Result<()> {
-        if !self.needs_growth(partitions)? {
+    async fn begin_growth(
+        &self,
+        partitions: u32,
+        pace: Option<u32>,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        if !self.needs_growth(partitions, pace)? {
             return Ok(());
         }
         let (mut txn, version_row) = self.lock_for_layout(bounds).await?;
-        if !self.needs_growth(partitions)? {
+        if !self.needs_growth(partitions, pace)? {
             return Ok(());
         }
-        let growth = Growth {
-            partitions,
-            first_id: self.reserve_ids(COPY_IDS, bounds.end().into()).await?.start,
-            pace,
+        let mut layout = self.layout();
+        let mut growth = match layout.growth {
+            Some(growth) => growth,
+            None => {
+                let growth = Growth {
+                    partitions,
+                    first_id: self.reserve_ids(COPY_IDS, bounds.end().into()).await?.start,
+                    pace: DEFAULT_PACE,
+                };
+                txn.begin_copy(&slot_copy(layout, growth), bounds).await?;
+                Record::new(growth).write(&mut txn)?;
+                growth
+            }
         };
-        let layout = Layout {
-            growth: Some(growth),
-            ..self.layout()
-        };
-        txn.begin_copy(&slot_copy(layout, growth), bounds).await?;
-        Record::new(growth).write(&mut txn)?;
+        growth.pace = pace.unwrap_or(growth.pace);
+        layout.growth = Some(growth);
         let catalog = self.catalog();
         let change = Uncommitted::with_layout(&catalog, layout)?;
         let mut rows = change.commit_rows(&catalog, version_row.as_deref())?;
-        rows.summary = Some(format!("began to repartition to {partitions} partitions"));
+        rows.summary = Some(format!(
+            "repartitioning to {partitions} partitions at pace {}",
+            growth.pace
+        ));
         self.commit_layout(txn, rows).await
     }
 

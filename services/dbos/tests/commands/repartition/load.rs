@@ -169,7 +169,7 @@ async fn long_nodes_die_during_a_move_and_are_added_afterwards() {
         site.run(&format!("cluster restart {node}"));
     }
     drop(command);
-    site.run("cluster repartition 4");
+    site.run("cluster repartition 4 --pace 100");
     site.run("cluster add");
     site.run("cluster repartition 7 --pace 100");
     site.run("cluster remove 1");
