@@ -25,7 +25,7 @@ new_cluster() {
   # This installs the scheduler. Its tables are copied first, so their changes must be copied too.
   rate 2s >/dev/null
   "$dbos" sql -c 'CREATE TABLE ballast (k int PRIMARY KEY, v text)' >/dev/null
-  for ((first = 0; first < ${ROWS:-1000000}; first += 20000)); do
+  for ((first = 0; first < ${ROWS:-2000000}; first += 20000)); do
     "$dbos" sql -c "INSERT INTO ballast SELECT n, repeat(md5(n::text), 6)
                     FROM generate_series($first, $first + 19999) n" >/dev/null
   done

@@ -12,7 +12,7 @@ pub use crate::ddl::end_backfill;
 pub use crate::exec::keys::counter_key;
 pub use access::{Lock, Mode, RESTART, SchemaAccess};
 pub use fetch::Refresh;
-pub use repartition::{COPY_IDS, Copies, Owner, owner_of, with_storage_id};
+pub use repartition::{COPY_IDS, Copies, copy_of};
 pub use rows::{CommitRows, Garbage, catalog_lock_key};
 pub use uncommitted::Uncommitted;
 pub(crate) use work::restored_key;

@@ -25,16 +25,6 @@ pub const COPY_IDS: u32 = 1 << 17;
 /// The storage id of each table's copy, by the table's storage id.
 pub type Copies = BTreeMap<u32, u32>;
 
-/// The partitions that get the copy of a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Owner {
-    /// The table or the index no longer exists.
-    Nobody,
-    Slot(Slot),
-    /// A deletion whose key does not tell its slot.
-    Everybody,
-}
-
 impl Growth {
     /// The storage ids whose keys are copied. The audit table stays in partition 0.
     pub fn sources(&self) -> Vec<Range<u32>> {
@@ -46,33 +36,47 @@ impl Growth {
     }
 }
 
-/// Finds the slot of a stored key. `catalog` must have been fetched after the key was read.
-pub fn owner_of(catalog: &Catalog, key: &[u8], value: Option<&[u8]>) -> Result<Owner> {
+/// The key of a stored key's copy, and its slot. A deleted key may not tell its slot. None if the
+/// table or the index no longer exists. `catalog` must have been fetched after the key was read.
+pub fn copy_of(
+    catalog: &Catalog,
+    copies: &Copies,
+    key: &[u8],
+    value: Option<&[u8]>,
+) -> Result<Option<(Bytes, Option<Slot>)>> {
     let damaged = || Error::new("XX001", "a stored key is damaged");
     let [a, b, c, d, e, f] = *key.first_chunk::<PREFIX>().ok_or_else(damaged)?;
     let Some(table) = catalog.table_by_id(u32::from_be_bytes([a, b, c, d])) else {
-        return Ok(Owner::Nobody);
+        return Ok(None);
     };
+    let id = copies.get(&table.id).ok_or_else(no_copy)?;
+    let key = Bytes::from([&id.to_be_bytes(), &key[size_of::<u32>()..]].concat());
     let mut primary_key = &key[PREFIX..];
     if let id @ 1.. = u16::from_be_bytes([e, f]) {
         let Some(index) = table.all_indexes().find(|index| index.id == id) else {
-            return Ok(Owner::Nobody);
+            return Ok(None);
         };
         let offset = match value {
             Some(value) => u32::from_le_bytes(*value.first_chunk().ok_or_else(damaged)?) as usize,
-            None => match primary_key_offset(table, index, key) {
+            None => match primary_key_offset(table, index, &key) {
                 Some(offset) => offset,
-                None => return Ok(Owner::Everybody),
+                None => return Ok(Some((key, None))),
             },
         };
         let (indexed, rest) = key.split_at_checked(offset).ok_or_else(damaged)?;
         if table.is_global(index) {
-            return Ok(Owner::Slot(codec::slot_of_entry(indexed)));
+            // The hash includes the storage id, so this slot differs from that of the original.
+            return Ok(Some((key.clone(), Some(codec::slot_of_entry(indexed)))));
         }
         primary_key = rest;
     }
     let column = table.partition_column().ok_or_else(damaged)?;
-    codec::slot_of_key(primary_key, table.columns[column].data_type).map(Owner::Slot)
+    let slot = codec::slot_of_key(primary_key, table.columns[column].data_type)?;
+    Ok(Some((key, Some(slot))))
+}
+
+fn no_copy() -> Error {
+    Error::internal("a table has no copy")
 }
 
 /// Where the primary key begins in an entry's key. None if the index has an expression.
@@ -89,13 +93,6 @@ fn primary_key_offset(table: &Table, index: &Index, entry: &[u8]) -> Option<usiz
     let mut columns = table.primary_key.iter();
     let end = columns.try_fold(offset, |at, column| skip(at, *column, false))?;
     (end == entry.len()).then_some(offset)
-}
-
-/// The same key under another storage id.
-pub fn with_storage_id(key: &[u8], id: u32) -> Bytes {
-    [&id.to_be_bytes(), &key[size_of::<u32>()..]]
-        .concat()
-        .into()
 }
 
 impl Uncommitted {
@@ -117,9 +114,7 @@ impl Uncommitted {
     pub fn switch_to(&mut self, copies: &Copies) -> Result<()> {
         let (before, mut unused) = (Arc::clone(&self.catalog), copies.clone());
         for old in before.all_tables() {
-            let Some(id) = unused.remove(&old.id) else {
-                return Err(Error::internal("a table has no copy"));
-            };
+            let id = unused.remove(&old.id).ok_or_else(no_copy)?;
             self.drop_keys(old.id, None);
             // The copy may have entries of an index that was dropped meanwhile.
             let is_gone = |id: &u16| old.all_indexes().all(|index| index.id != *id);

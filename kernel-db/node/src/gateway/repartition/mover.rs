@@ -21,7 +21,7 @@ use kernel_replication::membership::Topology;
 use kernel_replication::txn::messages::{Write, schema_version_key, user_table_of};
 use kernel_sql::catalog::{Catalog, Growth, Layout};
 
-use kernel_sql::schema::{Copies, Owner, Uncommitted, counter_key, owner_of, with_storage_id};
+use kernel_sql::schema::{Copies, Uncommitted, copy_of, counter_key};
 
 /// Between two looks at the catalogue, and after a step that has failed.
 const IDLE: Duration = Duration::from_millis(200);
@@ -181,17 +181,12 @@ impl Mover<'_> {
         let (copies, partitions) = (self.copies.borrow(), self.growth.partitions);
         let mut relocated = Vec::with_capacity(writes.len());
         for Write { key, value } in writes {
-            let groups = match owner_of(&catalog, &key, value.as_deref())? {
-                Owner::Nobody => continue,
-                Owner::Everybody => 1..=partitions,
-                Owner::Slot(slot) => {
-                    let group = u32::from(slot) % partitions + 1;
-                    group..=group
-                }
+            let Some((key, slot)) = copy_of(&catalog, &copies, &key, value.as_deref())? else {
+                continue;
             };
-            let id = user_table_of(&key).and_then(|table| copies.get(&table));
-            let id = id.ok_or_else(|| Error::internal("a table has no copy"))?;
-            let key = with_storage_id(&key, *id);
+            let owner = slot.map(|slot| u32::from(slot) % partitions + 1);
+            // A deletion without a slot goes to all partitions.
+            let groups = owner.map_or(1..=partitions, |group| group..=group);
             let write = Write { key, value };
             relocated.extend(groups.map(|group| (group, write.clone())));
         }
