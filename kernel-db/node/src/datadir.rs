@@ -127,6 +127,17 @@ impl DataDir {
     }
 }
 
+/// Fails if the directory belongs to another node, or has a newer format. It takes no lock.
+pub fn check(config: &NodeConfig) -> Result<()> {
+    let path = &config.data_dir;
+    let stamp = path.join("NODE");
+    match std::fs::read_to_string(&stamp) {
+        Ok(text) => Stamp::parse(&text, path)?.check(&Stamp::of(config), path),
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound && !path.join(LOG).exists() => Ok(()),
+        Err(e) => Err(io_error("read", &stamp, &e)),
+    }
+}
+
 fn topology_path(data_dir: &Path) -> PathBuf {
     data_dir.join("TOPOLOGY")
 }

@@ -41,6 +41,11 @@ impl Disks {
         })
     }
 
+    /// The highest id that a node has connected with, or 0.
+    pub fn last_node(&self) -> u64 {
+        self.known.borrow().keys().max().copied().unwrap_or(0)
+    }
+
     /// Remembers the first that a node comes with; [`LOST`] for any other. 0 is a program that does not tell.
     pub fn check(&self, node: u64, disk: u64) -> Result<()> {
         let before = self.known.borrow().get(&node).copied();

@@ -127,7 +127,7 @@ impl EventLoop {
 }
 
 /// Runs `work` on a single-threaded runtime of the calling thread.
-pub fn block_on(work: impl Future<Output = Result<()>>) -> Result<()> {
+pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     shorten_slices("core");
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -10,6 +10,7 @@
 //! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
 //! * `upkeep` does what is due by the clock.
 //! * `reclaim` returns disk space.
+//! * `restart` holds the state of a restart that a superuser has asked for.
 //! * `monitor` records events, samples and statistics for the tables of the schema `dbos`.
 //!
 //! * `placement` knows the nodes and where every replica is; `arrivals` fetches checkpoints.
@@ -41,6 +42,7 @@ mod peers;
 mod placement;
 pub mod protocol;
 mod reclaim;
+mod restart;
 mod run;
 mod scratch;
 mod server;
@@ -52,7 +54,8 @@ mod upkeep;
 
 pub use config::{Durability, NodeAddress, NodeConfig};
 pub use huge_pages::do_without_huge_pages;
-pub use run::{run, run_on, terminated};
+pub use restart::{Preflight, Stopped, check};
+pub use run::{run, run_on, run_restartable, terminated};
 
 /// The state store of a real node.
 type State = kernel_storage::replaceable::ReplaceableState;

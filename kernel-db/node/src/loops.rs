@@ -47,6 +47,7 @@ pub struct Loops {
     /// Only a secure node has them.
     pub certificates: Option<Arc<Certificates>>,
     pub holds: crate::holds::HistoryHolds,
+    pub restart: crate::restart::Restart,
 }
 
 struct Mailbox {
@@ -89,6 +90,7 @@ impl Loops {
             history: Arc::new(History::new(config.node_id)),
             certificates,
             holds: Default::default(),
+            restart: Default::default(),
         };
         (Arc::new(loops), receivers)
     }

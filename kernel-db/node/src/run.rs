@@ -16,6 +16,7 @@ use super::loops::Loops;
 use super::metrics::Metrics;
 use super::monitor::Recorder;
 use super::open::{open, open_log};
+use super::restart::{Preflight, Stopped};
 use super::{NodeConfig, do_without_huge_pages, logging};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server as pg;
@@ -40,8 +41,32 @@ where
     })
 }
 
+/// As [`run()`], but the node also stops when a superuser calls `dbos_restart_node` and `preflight`
+/// succeeds. The caller must then start it again.
+pub fn run_restartable<F>(config: NodeConfig, shutdown: F, preflight: Preflight) -> Result<Stopped>
+where
+    F: Future<Output = ()> + 'static,
+{
+    let own = config.clone();
+    let log = move |dir: &Path, identity| open_log(&own, dir, identity);
+    run_with(config, shutdown, log, Some(preflight))
+}
+
 /// As `run`, with a log store that `log` opens, given its directory and whose it is: tests break the disk under it.
 pub fn run_on<F, L>(config: NodeConfig, shutdown: F, log: L) -> Result<()>
+where
+    F: Future<Output = ()> + 'static,
+    L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
+{
+    run_with(config, shutdown, log, None).map(drop)
+}
+
+fn run_with<F, L>(
+    config: NodeConfig,
+    shutdown: F,
+    log: L,
+    preflight: Option<Preflight>,
+) -> Result<Stopped>
 where
     F: Future<Output = ()> + 'static,
     L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
@@ -49,14 +74,19 @@ where
     config.validate()?;
     logging::start(&config)?;
     do_without_huge_pages();
-    let result = block_on(node(config, shutdown, log));
+    let result = block_on(node(config, shutdown, log, preflight));
     if let Err(error) = &result {
         tracing::error!("cannot start: {error}");
     }
     result
 }
 
-async fn node<F, L>(config: NodeConfig, shutdown: F, log: L) -> Result<()>
+async fn node<F, L>(
+    config: NodeConfig,
+    shutdown: F,
+    log: L,
+    preflight: Option<Preflight>,
+) -> Result<Stopped>
 where
     F: Future<Output = ()>,
     L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
@@ -74,6 +104,9 @@ where
     let disks = Disks::open(dir.path())?;
     let (storage, planned) = open(&config, &dir, log)?;
     let loops = Arc::clone(&storage.loops);
+    if let Some(preflight) = preflight {
+        loops.restart.preflight.get_or_init(|| preflight);
+    }
     let (limits, stop) = (limits(&config, &loops.unsent), CancellationToken::new());
     let clients = secure(clients, &config, &loops);
     let owners = loops.partition_owners();
@@ -98,7 +131,10 @@ where
     }
     let cores = loops.count();
     tracing::info!(node = own.id, sql = %own.sql, peer = %own.peer, cores, "node started");
-    shutdown.await;
+    let stopped = tokio::select! {
+        () = shutdown => Stopped::Shutdown,
+        () = loops.restart.due.cancelled() => Stopped::Restart,
+    };
     tracing::info!("stopping");
     stop.cancel();
     recorder.stop().await;
@@ -107,7 +143,7 @@ where
     }
     drop(threads);
     tracing::info!("stopped");
-    Ok(())
+    Ok(stopped)
 }
 
 /// On a secure node, requires logins of the clients and starts to watch the certificates.

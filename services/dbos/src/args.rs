@@ -62,6 +62,9 @@ pub enum Command {
         /// The node's configuration file; `dbos config --default` prints an example
         #[arg(long)]
         config: PathBuf,
+        /// Only check that the node could start, and print its identity as JSON. It may be running
+        #[arg(long)]
+        check: bool,
     },
     /// Print a node configuration that explains every setting
     Config {

@@ -19,6 +19,7 @@ mod mq;
 mod msg;
 mod node;
 mod output;
+mod program;
 mod service;
 mod sql;
 mod task;
@@ -41,6 +42,8 @@ use mimalloc as _;
 
 fn main() -> ExitCode {
     ::bench::raise_open_files();
+    // An upgrade may replace the file later. Those who need the path report an error.
+    let _ = program::path();
     let ended = match Cli::try_parse() {
         Ok(cli) => exit::end_where_output_ends(|| run(cli.command)),
         Err(error) if error.use_stderr() => return help::usage_error(&error),
@@ -61,7 +64,8 @@ fn run(command: Command) -> Result<()> {
         Command::Up { args, no_dashboard } => block_on(cluster::system::up(args, !no_dashboard)),
         Command::Down(args) => block_on(cluster::system::down(args)),
         Command::Dashboard(args) => block_on(dashboard::run(args)),
-        Command::Node { config } => node::run(&config),
+        Command::Node { config, check } if check => node::check(&config),
+        Command::Node { config, .. } => node::run(&config),
         Command::Config { .. } => {
             print!("{}", kernel_db::node::NodeConfig::default_toml());
             Ok(())

@@ -96,6 +96,10 @@ impl SystemTables for ClusterView {
         self.ask(async move |gateway| gateway.signal(pid, signal).await)
     }
 
+    fn restart(&self, node: i32, only_check: bool) -> Result<()> {
+        self.ask(async move |gateway| gateway.restart_node(node, only_check).await)
+    }
+
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>> {
         let store = self.ask(async |gateway| gateway.unbounded_snapshot().await)?;
         Ok(Some(Box::new(store)))

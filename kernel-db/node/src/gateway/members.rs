@@ -345,6 +345,15 @@ impl Gateway {
         .boxed_local()
     }
 
+    /// Begins to transfer this node's leaderships. Returns how many another node could take.
+    pub(super) async fn hand_over(&self) -> usize {
+        let own = give_away(&self.core, &self.peers, |_, _| true);
+        let others = self.core.ask_others(|other| {
+            std::future::ready(give_away(&other.core, &other.peers, |_, _| true))
+        });
+        own + others.await.into_iter().sum::<usize>()
+    }
+
     /// What an administrator asks.
     pub(super) fn administer(&self, ask: Admin) -> LocalBoxFuture<'static, Result<answer::Body>> {
         let gateway = self.own();
@@ -376,12 +385,11 @@ impl Gateway {
                     let topology = gateway.read_topology().await?;
                     String::from_utf8_lossy(&topology.to_bytes()?).into_owned()
                 }
-                Some(admin::Work::HandOver(_)) => {
-                    let own = give_away(&gateway.core, &gateway.peers, |_, _| true);
-                    let others = gateway.core.ask_others(|other| {
-                        std::future::ready(give_away(&other.core, &other.peers, |_, _| true))
-                    });
-                    (own + others.await.into_iter().sum::<usize>()).to_string()
+                Some(admin::Work::HandOver(_)) => gateway.hand_over().await.to_string(),
+                Some(work @ (admin::Work::Restart(_) | admin::Work::CheckRestart(_))) => {
+                    let only_check = matches!(work, admin::Work::CheckRestart(_));
+                    gateway.restart_here(only_check).await?;
+                    String::new()
                 }
                 Some(admin::Work::RollBack(time)) => {
                     gateway.begin_rollback(&time)?;

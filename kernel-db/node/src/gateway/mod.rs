@@ -25,6 +25,7 @@ mod plans;
 mod reads;
 mod rebuild;
 mod reshape;
+mod restart;
 mod schema;
 mod statistics;
 mod submit;

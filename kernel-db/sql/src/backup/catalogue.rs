@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::joins::exported_role;
 use super::{Record, SNAPSHOT_LOST};
 use crate::catalog::{Catalog, Emptied, IndexState, Object, Table};
 use crate::exec::ExecCtx;
@@ -33,6 +34,10 @@ pub fn exported(catalog: &Catalog, next_id: u32) -> Catalog {
             // `sequence_records` gives every sequence a row.
             Object::Sequence(sequence) => Arc::make_mut(sequence).striped = false,
             Object::Table(table) => forget_history(Arc::make_mut(table)),
+            Object::Role(role) => match exported_role(catalog, role) {
+                Some(exported) => *role = exported,
+                None => continue,
+            },
             _ => {}
         }
         exported.install(object);

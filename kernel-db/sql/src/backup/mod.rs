@@ -6,6 +6,7 @@
 //! The statements that move them are in [`Step`]. Files are the command's concern.
 
 mod catalogue;
+mod joins;
 mod load;
 mod records;
 mod selection;
@@ -13,6 +14,7 @@ mod step;
 
 pub use crate::ddl::{begin_restore, finish_restore};
 pub use catalogue::{CATALOGUE_BYTES_MAX, OBJECTS_MAX, check_intact, exported, sequence_records};
+pub use joins::{drop_join_object, is_join_role};
 pub use load::Load;
 pub use records::{EVERY_PARTITION, Record, Records};
 pub use selection::Selection;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::joins::is_join_table;
 use super::{EVERY_PARTITION, Record};
 use crate::catalog::{AUDIT, Catalog, Table};
 use crate::codec::{self, key};
@@ -32,7 +33,9 @@ impl Selection {
     /// `catalog` is a result of [`super::exported`].
     pub fn of(catalog: &Catalog) -> Self {
         let mut ranges = BTreeMap::new();
-        for table in catalog.all_tables().chain([&*AUDIT]) {
+        let tables = catalog.all_tables();
+        let tables = tables.filter(|table| !is_join_table(catalog, &table.name, &table.meta));
+        for table in tables.chain([&*AUDIT]) {
             let entries = table
                 .all_indexes()
                 .map(|index| match table.is_global(index) {

@@ -22,6 +22,7 @@ use sqlparser::ast::Statement;
 use sqlparser::parser::Parser;
 
 use super::catalog::{IndexState, Table};
+pub(crate) use access::role_uses;
 pub use backfill_end::end_backfill;
 pub use change::{Change, DdlPlan};
 use kernel_base::error::{Error, Result};

@@ -1,4 +1,4 @@
-//! What only the nodes know, and the functions that ask them: sizes, locks and signals.
+//! What only the nodes know, and the functions that ask them: sizes, locks, signals and restarts.
 
 use super::functions::oid_of;
 use super::model::{Class, object_by_oid};
@@ -20,6 +20,8 @@ pub const ACTIVITY: &str = "activity";
 pub const LOCKS: &str = "locks";
 /// One row per wait for a lock: the waiting pid and the blocking pid.
 pub const BLOCKERS: &str = "blockers";
+/// One row: the highest id of a present node, or of a former one that a reachable node has met.
+pub const LAST_NODE: &str = "last node";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
@@ -32,11 +34,14 @@ pub enum Signal {
 /// The executor's view of the nodes. A call may block. On the event loop it fails with `TOO_LONG`
 /// instead, and the gateway runs the statement again on another thread.
 pub trait SystemTables: Send + Sync {
-    /// The rows of a relation of the schema `dbos`, or [`ACTIVITY`], [`LOCKS`] or [`BLOCKERS`].
+    /// The rows of a relation of the schema `dbos`, or those of a name above, such as [`LOCKS`].
     fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>>;
 
     /// Signals a connection of any node. Returns false if there is no such connection.
     fn signal(&self, pid: i32, signal: Signal) -> Result<bool>;
+
+    /// Asks a node to restart. With `only_check`, it only checks that it could start again.
+    fn restart(&self, node: i32, only_check: bool) -> Result<()>;
 
     /// The committed rows of all partitions, read without locks. None means that the transaction's
     /// own store is the only one.
@@ -56,6 +61,10 @@ impl SystemTables for SinglePartition {
 
     fn signal(&self, _: i32, _: Signal) -> Result<bool> {
         Ok(false)
+    }
+
+    fn restart(&self, _: i32, _: bool) -> Result<()> {
+        Err(Error::unsupported("a restart without a node"))
     }
 
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>> {
@@ -114,6 +123,9 @@ lookups! {
     Cancel "pg_cancel_backend" (Int4) -> Bool,
     Terminate "pg_terminate_backend" (Int4) -> Bool,
     TerminateWithin "pg_terminate_backend" (Int4, Int8) -> Bool,
+    RestartNode "dbos_restart_node" (Int4) -> Void,
+    CheckRestart "dbos_check_restart" (Int4) -> Void,
+    LastNodeId "dbos_last_node_id" () -> Int4,
     NextVal "nextval" (Regclass) -> Int8,
     CurrVal "currval" (Regclass) -> Int8,
     LastVal "lastval" () -> Int8,
@@ -175,6 +187,17 @@ impl Lookup {
             Self::Cancel => return signal(ctx, number as i32, Signal::Cancel),
             Self::Terminate | Self::TerminateWithin => {
                 return signal(ctx, number as i32, Signal::Terminate);
+            }
+            Self::RestartNode | Self::CheckRestart if !catalog.is_superuser_role(ctx.role()) => {
+                return Err(denied("must be superuser to restart a node"));
+            }
+            Self::RestartNode | Self::CheckRestart => {
+                cluster(ctx)?.restart(number as i32, self == Self::CheckRestart)?;
+                return Ok(Value::text(""));
+            }
+            Self::LastNodeId => {
+                let mut values = cluster(ctx)?.rows(LAST_NODE)?.into_iter().flatten();
+                return Ok(values.next().unwrap_or(Value::Null));
             }
             // The ring holds the notifications of all databases.
             Self::Notifications if !catalog.is_superuser_role(ctx.role()) => {

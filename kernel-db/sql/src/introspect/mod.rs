@@ -22,7 +22,7 @@ pub(crate) mod sets;
 mod sizes;
 
 pub use cluster::{
-    ACTIVITY, BLOCKERS, LOCKS, Lookup, Signal, SinglePartition, SystemTables, backends_in,
-    send_signal,
+    ACTIVITY, BLOCKERS, LAST_NODE, LOCKS, Lookup, Signal, SinglePartition, SystemTables,
+    backends_in, send_signal,
 };
 pub(crate) use relations::rows;

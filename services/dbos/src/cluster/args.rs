@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::machines::{InitArgs, JoinArgs, Machine, TokenArgs};
+use super::restart::RestartArgs;
 use super::security::CertCommand;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -123,16 +124,10 @@ pub enum ClusterCommand {
     /// Start or restart one node, or restart all nodes with --rolling
     ///
     /// The configuration files are checked first. If one is invalid, no node is stopped.
-    Restart {
-        /// Node id
-        #[arg(required_unless_present = "rolling", conflicts_with = "rolling")]
-        node: Option<u16>,
-        /// Restart all nodes, one at a time; each catches up before the next one stops
-        #[arg(long)]
-        rolling: bool,
-        #[command(flatten)]
-        name: Name,
-    },
+    ///
+    /// On a cluster of several machines, and with --target, each node restarts itself from the
+    /// program file that is installed on its machine, and only while the other nodes are healthy.
+    Restart(RestartArgs),
     /// Add a node to a running cluster, and move a share of the replicas and leaders to it
     ///
     /// On a cluster of several machines, this prints a join token for the new machine.

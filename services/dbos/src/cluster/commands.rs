@@ -10,12 +10,11 @@ use super::confirm::Confirmation;
 use super::home::ClusterSpec;
 use super::lock::Lock;
 use super::{
-    background, dashboard, foreground, machines, members, ports, process, rollback, security,
+    background, dashboard, foreground, machines, members, process, restart, rollback, security,
     status, system, up,
 };
 use crate::escape;
-use crate::exit::{Failure, Result, tell, written};
-use crate::interrupts::Interrupts;
+use crate::exit::{Failure, Result, written};
 use crate::output::{ColumnType, Rows, spinner};
 
 pub async fn run(command: ClusterCommand) -> Result<()> {
@@ -35,15 +34,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             logs(&ClusterSpec::existing(&name.name)?, node, follow).await
         }
         ClusterCommand::Kill { node, name } => kill(&ClusterSpec::existing(&name.name)?, node),
-        ClusterCommand::Restart { node, name, .. } => {
-            let (spec, _lock) = to_change(&name).await?;
-            // Heard where the command waits, which is never between the end of a node and its next start.
-            let mut interrupts = Interrupts::listen()?;
-            tokio::select! {
-                restarted = restart(&spec, node) => restarted,
-                () = interrupts.recv() => Err(Failure::interrupted()),
-            }
-        }
+        ClusterCommand::Restart(args) => restart::run(args).await,
         ClusterCommand::Pause { node, name } => {
             pause(&ClusterSpec::existing(&name.name)?, node, true)
         }
@@ -202,30 +193,6 @@ fn pause(spec: &ClusterSpec, node: u16, stop: bool) -> Result<()> {
         );
     }
     println!("node {node} {}", if stop { "paused" } else { "resumed" });
-    Ok(())
-}
-
-/// One node, or all.
-async fn restart(spec: &ClusterSpec, node: Option<u16>) -> Result<()> {
-    let Some(node) = node else {
-        let restarted = members::restart_rolling(spec).await;
-        // Some nodes may have restarted.
-        return restarted.map_err(Failure::behind_changes);
-    };
-    spec.check_node(node)?;
-    spec.check_startable(node)?;
-    process::stop(spec, [node].into_iter())?;
-    ports::check_ports(spec, &[node])?;
-    process::start(spec, node)?;
-    let led = up::wait_restarted(spec, node).await?;
-    println!("node {node} is running: {}", spec.short_url(node));
-    if !led {
-        tell(format!(
-            "some partitions have no leader, because too few nodes are running: `dbos cluster up --name {0}` starts the others, \
-             `dbos cluster resume N --name {0}` resumes a paused one",
-            spec.name
-        ));
-    }
     Ok(())
 }
 

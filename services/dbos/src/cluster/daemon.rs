@@ -61,13 +61,13 @@ impl Daemon {
     /// A process group would not do. When the starter exits, the group is orphaned, and POSIX
     /// sends SIGHUP to an orphaned group that has a paused member.
     pub fn start(&self) -> Result<u32> {
-        let binary = std::env::current_exe()?;
+        let binary = crate::program::path()?;
         let mut options = fs::File::options();
         let log = options.create(true).append(true).open(&self.log_path);
         let log = log
             .map_err(|e| Failure::new(format!("cannot write {}: {e}", self.log_path.display())))?;
         let _ = fs::remove_file(self.stopping_path());
-        let mut command = Command::new(&binary);
+        let mut command = Command::new(binary);
         command
             .args(&self.args)
             .env(ANCESTOR_VARIABLE, &self.pid_path)

@@ -183,7 +183,7 @@ pub(super) async fn take_out(spec: &ClusterSpec, asked: u16, node: u16) -> Resul
 
 /// Restarts all nodes, one after the other. None before all can start, and those that are down first: while one is missed, another must
 /// not stop.
-pub async fn restart_rolling(spec: &ClusterSpec) -> Result<()> {
+pub async fn restart_rolling(spec: &ClusterSpec, json: bool) -> Result<()> {
     let mut nodes = spec.ids();
     nodes
         .iter()
@@ -198,10 +198,7 @@ pub async fn restart_rolling(spec: &ClusterSpec) -> Result<()> {
         process::start(spec, node)?;
         up::wait_restarted(spec, node).await?;
         caught_up(spec, node).await?;
-        println!(
-            "node {node} restarted in {:.1} s",
-            started.elapsed().as_secs_f64()
-        );
+        super::restart::report(node.into(), started, json);
     }
     Ok(())
 }

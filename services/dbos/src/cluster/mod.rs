@@ -18,6 +18,7 @@ mod machines;
 mod members;
 mod ports;
 mod process;
+mod restart;
 mod rollback;
 mod security;
 mod settings;

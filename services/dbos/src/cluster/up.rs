@@ -190,7 +190,13 @@ async fn start_all(spec: &ClusterSpec, nodes: &[u16], created: bool) -> Result<(
     if created || spec.machine.is_none() {
         return wait_ready(spec, nodes).await;
     }
-    // The first machine that returns after an outage has no quorum, and must stay up for the next.
+    wait_for_machines(spec).await
+}
+
+/// Waits for this machine's node, and briefly for leaders. The first machine that returns after an
+/// outage has no quorum, and must stay up for the next.
+pub async fn wait_for_machines(spec: &ClusterSpec) -> Result<()> {
+    let nodes = &[spec.first_node()];
     wait_listening(spec, spec.first_node()).await?;
     match tokio::time::timeout(QUORUM_TIMEOUT, wait_ready(spec, nodes)).await {
         Ok(ready) => ready?,

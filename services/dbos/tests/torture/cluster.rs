@@ -1,5 +1,6 @@
 //! Node processes of the `dbos` binary with a proxy between each two of them.
 
+use std::future::poll_fn;
 use std::ops::{Deref, DerefMut, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,9 +56,8 @@ impl Cluster {
         self.configs().url(node)
     }
 
-    pub fn target(&self) -> dbos_client::Target {
-        let urls: Vec<String> = self.nodes().map(|node| self.url(node)).collect();
-        urls.join(",").parse().unwrap()
+    pub fn urls(&self) -> Vec<String> {
+        self.nodes().map(|node| self.url(node)).collect()
     }
 
     /// Sends SIGTERM and returns the exit code. The proxies keep running meanwhile.
@@ -75,6 +75,11 @@ impl Cluster {
 
 /// `None` if there is no answer within a second.
 pub async fn connect(url: &str) -> Option<Client> {
-    let connecting = tokio::time::timeout(Duration::from_secs(1), testkit::sql::try_connect(url));
-    connecting.await.ok()?.ok()
+    let login = dbos_client::Login::parse(url).unwrap();
+    let connecting = tokio::time::timeout(Duration::from_secs(1), login.connect());
+    let (client, mut driver) = connecting.await.ok()?.ok()?;
+    tokio::spawn(
+        async move { while let Some(Ok(_)) = poll_fn(|cx| driver.poll_message(cx)).await {} },
+    );
+    Some(client)
 }

@@ -4,6 +4,7 @@
 //! an order; or they stay at one node. Clients that number their requests have none over several partitions.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -41,7 +42,7 @@ impl Default for Journal {
 }
 
 impl Journal {
-    fn now_us(&self) -> u64 {
+    pub fn now_us(&self) -> u64 {
         self.start.elapsed().as_micros() as u64
     }
 
@@ -89,6 +90,25 @@ impl Journal {
             steps,
         };
         transactions.push(transaction);
+    }
+
+    /// Records a backup as one transaction that has read every list.
+    pub fn note_backup(&self, during_us: Range<u64>, mut lists: isolation::Lists) {
+        let read = |list| Step::Read {
+            list,
+            found: lists.remove(&list).unwrap_or_default(),
+        };
+        let steps = (0..=self.list(LISTS - 1)).map(read).collect();
+        let mut transactions = self.transactions.lock().unwrap();
+        let id = transactions.len() as u64;
+        transactions.push(Transaction {
+            id,
+            client: None,
+            begun_us: during_us.start,
+            ended_us: during_us.end,
+            outcome: Outcome::Acknowledged,
+            steps,
+        });
     }
 
     /// What is wrong, if anything is.

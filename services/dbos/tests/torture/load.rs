@@ -9,9 +9,8 @@ use ipc::Messages;
 use scheduler::{Policy, Registration, Scheduler};
 use tokio::task::JoinHandle;
 
-use super::cluster::{self, Cluster};
 use super::history::{History, Outcome, outcome_of};
-use super::{Order, blocks, lists, money};
+use super::{Order, blocks, cluster, lists, money};
 
 const KEYS: u64 = 16;
 /// Mailboxes of plain connections, which nobody empties.
@@ -63,14 +62,14 @@ pub fn mailbox(number: u64) -> Option<i64> {
     }
 }
 
-pub async fn client(cluster: &Cluster) -> Client {
+pub async fn client(urls: &[String]) -> Client {
     let options = Options {
         deadline: Duration::from_secs(20),
         // Work goes on with the next leader while the last one is paused and may wake up any moment.
         attempt_timeout: Duration::from_millis(700),
         ..Options::default()
     };
-    Client::connect_with(&cluster.target(), options)
+    Client::connect_with(&urls.join(",").parse().unwrap(), options)
         .await
         .unwrap()
 }
@@ -115,30 +114,26 @@ pub async fn install(client: &Client) {
     }
 }
 
-/// Everybody at work until `history.stop`.
+/// Everybody at work until `history.stop`. `urls` are those of the nodes from 1 on.
 pub async fn start(
-    cluster: &Cluster,
+    urls: &[String],
     history: &Arc<History>,
     order: &mut Order,
 ) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::new();
     for n in 0..6 {
-        let (client, transfers) = (client(cluster).await, n >= 2);
+        let (client, transfers) = (client(urls).await, n >= 2);
         tasks.push(tokio::spawn(numbered(client, transfers, history.clone())));
     }
     for register in 0..REGISTERS {
         tasks.push(tokio::spawn(write(
-            client(cluster).await,
+            client(urls).await,
             register,
             history.clone(),
         )));
     }
-    tasks.push(tokio::spawn(receive(
-        client(cluster).await,
-        history.clone(),
-    )));
-    for node in cluster.nodes() {
-        let url = cluster.url(node);
+    tasks.push(tokio::spawn(receive(client(urls).await, history.clone())));
+    for (node, url) in (1..).zip(urls.to_vec()) {
         tasks.push(tokio::spawn(plain(url.clone(), history.clone())));
         for register in 0..REGISTERS {
             let reading = read(url.clone(), node, register, history.clone());
@@ -154,10 +149,9 @@ pub async fn start(
         tasks.push(tokio::spawn(stays));
     }
     for _ in 0..3 {
-        let urls = cluster.nodes().map(|node| cluster.url(node)).collect();
-        let walks = lists::walk(urls, history.clone(), order.next());
+        let walks = lists::walk(urls.to_vec(), history.clone(), order.next());
         tasks.push(tokio::spawn(walks));
-        let calls = lists::call(client(cluster).await, history.clone(), order.next());
+        let calls = lists::call(client(urls).await, history.clone(), order.next());
         tasks.push(tokio::spawn(calls));
     }
     tasks

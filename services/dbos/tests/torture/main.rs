@@ -7,6 +7,8 @@
 //! `TORTURE_FAULTS` (such as `Kill,Pause`) the kinds, `TORTURE_CORES` the event loops of each node (by default 2, 3 and 1).
 //! `make torture MINUTES=n` runs it as long as one likes.
 //!
+//! `machines` runs the same clients against a cluster in three network namespaces.
+//!
 //! A lease that runs too long shows only where no write waits at the deposed leader, which this load always makes sure of:
 //! `alone` is that case. Left out: full disks and failed fsyncs (kernel-db/tests/node_cluster), clocks (the simulator).
 
@@ -17,6 +19,7 @@ mod faults;
 mod history;
 mod lists;
 mod load;
+mod machines;
 mod money;
 mod proxy;
 
@@ -63,11 +66,11 @@ async fn histories_hold_while_nodes_are_killed_paused_and_cut_off() {
     for node in cluster.nodes() {
         cluster.connect(node).await;
     }
-    let client = load::client(&cluster).await;
+    let client = load::client(&cluster.urls()).await;
     load::install(&client).await;
     faults::settled(&cluster).await;
     let history = Arc::new(History::new(load::REGISTERS));
-    let working = load::start(&cluster, &history, &mut order).await;
+    let working = load::start(&cluster.urls(), &history, &mut order).await;
 
     let mut failovers = Failovers::default();
     let start = Instant::now();

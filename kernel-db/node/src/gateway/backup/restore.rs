@@ -17,7 +17,8 @@ use crate::protocol::maintain;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_pg_server::ConnInfo;
 use kernel_sql::backup::{self, Load};
-use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID, Restore};
+use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID, Object, Restore};
+use kernel_sql::prepare::prepare;
 use kernel_sql::schema::{SchemaAccess, SchemaWork, decode};
 
 const BACKUP_ID_BYTES_MAX: usize = 64;
@@ -41,8 +42,9 @@ impl Gateway {
             Some(restore) if restore.backup == backup => return Ok(restore.finished),
             Some(restore) if !restore.finished => return Err(restore.unfinished_error()),
             Some(_) => return Err(not_empty("another backup was restored into it")),
-            None => self.check_empty(&catalog, deadline).await?,
+            None => self.drop_join_objects(&catalog, deadline).await?,
         }
+        self.check_no_garbage(deadline).await?;
         let unreserved = self.reserve_ids(0, deadline).await?.end;
         (self.reserve_ids(id_floor.saturating_sub(unreserved), deadline)).await?;
         let restore = Restore {
@@ -55,11 +57,34 @@ impl Gateway {
         Ok(false)
     }
 
-    async fn check_empty(&self, catalog: &Catalog, deadline: Instant) -> Result<()> {
-        if let Some(object) = catalog.objects().find(|o| o.oid() >= FIRST_TABLE_ID) {
-            let cause = format!("it has the {} \"{}\"", object.kind(), object.name());
-            return Err(not_empty(&cause));
+    /// Succeeds only if the cluster has no objects. If they all serve for joining, it drops them and
+    /// asks for another attempt. Otherwise it changes nothing.
+    async fn drop_join_objects(&self, catalog: &Catalog, deadline: Instant) -> Result<()> {
+        let mut objects: Vec<&Object> = catalog.objects().collect();
+        objects.retain(|object| object.oid() >= FIRST_TABLE_ID);
+        if objects.is_empty() {
+            return Ok(());
         }
+        // A schema can be dropped only after its tables.
+        objects.sort_by_key(|object| object.as_schema().is_some());
+        let statement = |object: &Object| {
+            backup::drop_join_object(catalog, object).ok_or_else(|| {
+                not_empty(&format!(
+                    "it has the {} \"{}\"",
+                    object.kind(),
+                    object.name()
+                ))
+            })
+        };
+        let statements: Result<Vec<String>> = objects.into_iter().map(statement).collect();
+        for statement in statements? {
+            let prepared = prepare(&self.catalog(), &statement, &[])?;
+            self.run_internal(prepared, None, deadline).await?;
+        }
+        Err(Error::retry("55P03", "the join tokens are being revoked"))
+    }
+
+    async fn check_no_garbage(&self, deadline: Instant) -> Result<()> {
         let response = self.schema_work(SYSTEM, SchemaWork::HasGarbage, deadline);
         match decode(&response.await?)? {
             true => {
@@ -109,8 +134,9 @@ impl Gateway {
 
 fn not_empty(cause: &str) -> Error {
     let message = format!("cannot restore into a cluster that is not empty: {cause}");
-    Error::new("55000", message)
-        .hint("create a cluster with `dbos cluster up --name NAME`, and restore into that")
+    Error::new("55000", message).hint(
+        "restore into a new cluster from `dbos cluster up --name NAME` or `dbos cluster init`",
+    )
 }
 
 /// Fails if the transaction has taken ids on a node that did not know of a restore yet.

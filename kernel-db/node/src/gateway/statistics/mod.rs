@@ -3,6 +3,7 @@
 //! The parts travel as rows in the response to the peer call `Status`, under the names below. A
 //! node that does not know a name sends no rows for it.
 
+mod health;
 mod hot_keys;
 mod procedures;
 mod sizes;
@@ -10,6 +11,7 @@ mod sizes;
 use super::Gateway;
 use crate::protocol::{TableRows, encode_values};
 use kernel_sql::Value;
+use kernel_sql::introspect::LAST_NODE;
 
 type Rows = Vec<Vec<Value>>;
 
@@ -17,6 +19,7 @@ const PROCEDURE_PARTS: &str = "procedure parts";
 const HOT_KEY_PARTS: &str = "hot key parts";
 const TABLE_SIZE_PARTS: &str = "table size parts";
 const PARTITION_SIZE_PARTS: &str = "partition size parts";
+const HEALTH_PARTS: &str = "health parts";
 
 impl Gateway {
     /// The rows of a table of the schema `dbos` that needs all nodes.
@@ -28,6 +31,8 @@ impl Gateway {
             "hot_keys" => hot_keys::rows(&gather(HOT_KEY_PARTS).await),
             "table_sizes" => sizes::of_tables(&gather(TABLE_SIZE_PARTS).await, &self.catalog()),
             "partition_sizes" => sizes::of_partitions(gather(PARTITION_SIZE_PARTS).await),
+            "node_health" => self.health_rows().await,
+            LAST_NODE => vec![self.last_node_row().await],
             other => gather(other).await,
         }
     }
@@ -49,6 +54,7 @@ impl Gateway {
             let rows = match name.as_str() {
                 TABLE_SIZE_PARTS => self.table_size_parts().await,
                 PARTITION_SIZE_PARTS => self.partition_size_parts().await,
+                HEALTH_PARTS => self.health_parts().await,
                 _ => continue,
             };
             parts.push(encoded(name, &rows));

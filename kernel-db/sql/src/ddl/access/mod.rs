@@ -15,6 +15,8 @@ mod parse_role;
 mod policy;
 mod role;
 
+pub(crate) use role::role_uses;
+
 use std::sync::Arc;
 
 use sqlparser::parser::Parser;

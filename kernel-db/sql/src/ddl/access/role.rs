@@ -3,7 +3,7 @@
 use std::mem::discriminant;
 
 use super::RoleSpec;
-use crate::catalog::{BOOTSTRAP_ROLE, Meta, Object, Role, denied};
+use crate::catalog::{BOOTSTRAP_ROLE, Catalog, Meta, Object, Role, denied};
 use crate::ddl::namespace::{Action, describe};
 use crate::ddl::{Change, DdlStatement};
 use crate::{DataType, Value, text};
@@ -289,26 +289,7 @@ impl Change<'_> {
 
     /// 2BP01 if an object of any database refers to the role.
     fn check_role_is_unused(&self, role: &Role) -> Result<()> {
-        let oid = role.meta.oid;
-        let use_in = |object: &Object| {
-            if let Object::Role(other) = object {
-                let mut lists = self.catalog.default_acls(other);
-                let is_used = lists.any(|own| other.meta.oid == oid || own.acl.mentions(oid));
-                return is_used.then(|| format!("default privileges of role {}", other.name));
-            }
-            let (meta, table) = (object.meta(), object.as_table());
-            let mut policies = table.iter().flat_map(|t| &t.row_security.policies);
-            let relation = if meta.owner == oid {
-                "owner of"
-            } else if meta.acl.as_ref().is_some_and(|acl| acl.mentions(oid)) {
-                "privileges for"
-            } else {
-                policies.find(|policy| policy.roles.contains(&oid))?;
-                "target of a policy on"
-            };
-            Some(format!("{relation} {}", describe(&self.catalog, object)))
-        };
-        let uses = self.catalog.objects().filter_map(use_in);
+        let uses = role_uses(&self.catalog, role.meta.oid);
         let uses: Vec<String> = uses.take(LISTED_MAX).collect();
         if uses.is_empty() {
             return Ok(());
@@ -320,6 +301,29 @@ impl Change<'_> {
             .detail(uses.join("\n"))
             .hint("Run REASSIGN OWNED and DROP OWNED in each database first."))
     }
+}
+
+/// Describes each object that refers to a role, apart from memberships.
+pub fn role_uses(catalog: &Catalog, oid: u32) -> impl Iterator<Item = String> {
+    let use_in = move |object: &Object| {
+        if let Object::Role(other) = object {
+            let mut lists = catalog.default_acls(other);
+            let is_used = lists.any(|own| other.meta.oid == oid || own.acl.mentions(oid));
+            return is_used.then(|| format!("default privileges of role {}", other.name));
+        }
+        let (meta, table) = (object.meta(), object.as_table());
+        let mut policies = table.iter().flat_map(|t| &t.row_security.policies);
+        let relation = if meta.owner == oid {
+            "owner of"
+        } else if meta.acl.as_ref().is_some_and(|acl| acl.mentions(oid)) {
+            "privileges for"
+        } else {
+            policies.find(|policy| policy.roles.contains(&oid))?;
+            "target of a policy on"
+        };
+        Some(format!("{relation} {}", describe(catalog, object)))
+    };
+    catalog.objects().filter_map(use_in)
 }
 
 fn reserved(name: &str) -> Error {

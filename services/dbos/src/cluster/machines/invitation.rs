@@ -7,16 +7,22 @@ use std::time::{Duration, SystemTime};
 use dbos_client::{Error, url_encode};
 use humantime::format_rfc3339_seconds;
 use kernel_db::node::Durability;
+use kernel_db::sql::backup::is_join_role;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
 
-use super::token::{ROLE_PREFIX, Token};
+use super::token::Token;
 use crate::cluster::home::ClusterSpec;
 use crate::cluster::security::{self, write_private};
 use crate::db;
 use crate::exit::{Failure, Result};
 
-const IS_INSTALLED: &str = "SELECT 1 FROM pg_catalog.pg_namespace WHERE nspname = 'dbos_cluster'";
+const TABLES: &str = "SELECT 1 FROM pg_catalog.pg_tables \
+    WHERE schemaname = 'dbos_cluster' AND tablename IN ('invitation', 'machine')";
+const ROLES: &str = "SELECT rolname::text FROM pg_catalog.pg_roles";
+const INVITED: &str = "SELECT role_name FROM dbos_cluster.invitation";
+const MAY_CONNECT: &str = "SELECT has_database_privilege('public', 'dbos', 'CONNECT')";
 const INSERT: &str = "INSERT INTO dbos_cluster.invitation VALUES ($1, $2, $3)";
 const FETCH: &str = "SELECT sealed FROM dbos_cluster.invitation WHERE role_name = $1";
 const NEW_TOKEN: &str = "`dbos cluster token` on a machine of the cluster prints a new one";
@@ -54,8 +60,13 @@ pub async fn create(spec: &ClusterSpec, lifetime: Duration) -> Result<Token> {
         format_rfc3339_seconds(expires)
     );
     let stored = async {
+        let may_connect: bool = client.query_one(MAY_CONNECT, &[]).await?.try_get(0)?;
         let transaction = client.transaction().await?;
         transaction.batch_execute(&create_role).await?;
+        if !may_connect {
+            let grant = format!("GRANT CONNECT ON DATABASE dbos TO {role}");
+            transaction.batch_execute(&grant).await?;
+        }
         let inserted = transaction
             .execute(INSERT, &[&role, &expires, &sealed])
             .await;
@@ -66,29 +77,54 @@ pub async fn create(spec: &ClusterSpec, lifetime: Duration) -> Result<Token> {
     Ok(token)
 }
 
-/// Removes the expired invitations, or `all`, with their roles. Returns their number. Creates the
-/// tables if they are missing.
-pub async fn withdraw(client: &Client, all: bool) -> Result<usize> {
+/// Creates the tables if they are missing. A restore drops them.
+pub async fn install(client: &Client) -> Result<()> {
+    let installed = async {
+        if client.query(TABLES, &[]).await?.len() < 2 {
+            let script = include_str!("sql/install.sql");
+            client.batch_execute(script).await?;
+        }
+        Ok(())
+    };
+    installed.await.map_err(|error| db::failure(&error))
+}
+
+/// Removes the expired invitations, or `all`, and returns their number. It also drops every token's
+/// role that has no invitation, such as one that an interrupted command has left.
+pub async fn withdraw(client: &Client, all: bool) -> Result<u64> {
+    install(client).await?;
+    let names = async |sql: &str| -> Result<Vec<String>, tokio_postgres::Error> {
+        let rows = client.query(sql, &[]).await?;
+        rows.iter().map(|row| row.try_get(0)).collect()
+    };
     let withdrawn = async {
-        if client.query(IS_INSTALLED, &[]).await?.is_empty() {
-            client
-                .batch_execute(include_str!("sql/install.sql"))
-                .await?;
+        let delete = include_str!("sql/withdraw.sql");
+        let count = client.execute(delete, &[&all]).await?;
+        // In this order, because another machine may add a role with its invitation meanwhile.
+        let (roles, invited) = (names(ROLES).await?, names(INVITED).await?);
+        let is_stale = |role: &&String| is_join_role(role) && !invited.contains(role);
+        for role in roles.iter().filter(is_stale) {
+            drop_role(client, role).await?;
         }
-        let rows = client
-            .query(include_str!("sql/withdraw.sql"), &[&all])
-            .await?;
-        for row in &rows {
-            let role: &str = row.try_get(0)?;
-            let is_hex = |id: &str| id.bytes().all(|byte| byte.is_ascii_hexdigit());
-            if role.strip_prefix(ROLE_PREFIX).is_some_and(is_hex) {
-                let statement = format!("DROP ROLE IF EXISTS {role}");
-                client.batch_execute(&statement).await?;
-            }
-        }
-        Ok(rows.len())
+        Ok(count)
     };
     withdrawn.await.map_err(|error| db::failure(&error))
+}
+
+/// Disables the role instead if somebody has made other objects depend on it.
+async fn drop_role(client: &Client, role: &str) -> Result<(), tokio_postgres::Error> {
+    let attempts = [
+        format!("DROP ROLE IF EXISTS {role}"),
+        format!("REVOKE CONNECT ON DATABASE dbos FROM {role}; DROP ROLE {role}"),
+    ];
+    for statements in attempts {
+        match client.batch_execute(&statements).await {
+            Err(error) if error.code() == Some(&SqlState::DEPENDENT_OBJECTS_STILL_EXIST) => {}
+            result => return result,
+        }
+    }
+    let disable = format!("ALTER ROLE {role} NOLOGIN");
+    client.batch_execute(&disable).await
 }
 
 /// Logs in with the token at one of `addresses`. `roots` receives the authority's certificate.

@@ -127,7 +127,7 @@ async fn prepare(args: &JoinArgs, up: &UpArgs, token: &Token) -> Result<ClusterS
         machine: Some(machine.clone()),
     };
     check_address(&spec, &others)?;
-    spec.added.push(take_id(&client, &others, &machine).await?);
+    spec.added.push(take_id(&client, &machine).await?);
     spec.check_new(spec.first_node())?;
     let saved = (spec.mark_data())
         .and_then(|()| security::adopt(&spec, &authority))
@@ -168,9 +168,11 @@ fn check_address(spec: &ClusterSpec, others: &[NodeAddress]) -> Result<()> {
     }
 }
 
-async fn take_id(client: &Client, others: &[NodeAddress], machine: &Machine) -> Result<u16> {
-    let highest = others.iter().map(|node| node.id).max().unwrap_or(0);
-    let highest = i32::try_from(highest).map_err(Failure::new)?;
+async fn take_id(client: &Client, machine: &Machine) -> Result<u16> {
+    // A restore empties the table of ids, but the nodes remember those of removed nodes.
+    let highest = client.query_one("SELECT dbos_last_node_id()", &[]).await;
+    let highest = highest.and_then(|row| row.try_get::<_, i32>(0));
+    let highest = highest.map_err(|error| db::failure(&error))?;
     let is_conflict = |error: &tokio_postgres::Error| {
         let code = error.code().map(|code| code.code());
         matches!(code, Some("23505" | "40001" | "40P01"))

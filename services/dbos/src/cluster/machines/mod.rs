@@ -3,8 +3,7 @@
 //! Every machine has the cluster's authority, so every machine can administer the cluster. A node's
 //! certificate grants as much, because the nodes trust each other completely.
 //!
-//! Left out: restarting another machine's node, changing a machine's address, and replacing the
-//! authority.
+//! Left out: changing a machine's address, and replacing the authority.
 
 mod address;
 mod args;

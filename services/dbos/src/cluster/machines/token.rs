@@ -19,7 +19,7 @@ use crate::exit::{Failure, Result};
 /// Names the format, and lets commands recognise a token among their arguments.
 pub const PREFIX: &str = "dbos-join-1.";
 pub const VARIABLE: &str = "DBOS_JOIN_TOKEN";
-pub const ROLE_PREFIX: &str = "dbos_join_";
+const ROLE_PREFIX: &str = "dbos_join_";
 const CHECKSUM_BYTES: usize = 4;
 
 pub struct Token {
@@ -90,6 +90,7 @@ impl Token {
         format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
     }
 
+    /// Backups recognise such a role by the form of its name.
     pub fn role(&self) -> String {
         format!("{ROLE_PREFIX}{}", hex(&self.derive("role").as_ref()[..8]))
     }
@@ -142,6 +143,7 @@ mod tests {
         assert_eq!(decoded.authority(), authority.certificate());
         assert_eq!(decoded.open(sealed.clone()).unwrap(), b"key");
         assert_eq!(generate().open(sealed), None);
+        assert!(kernel_db::sql::backup::is_join_role(&token.role()));
         for length in 0..text.len() {
             assert!(Token::decode(&text[..length]).is_err(), "{length}");
         }

@@ -8,7 +8,7 @@ use testkit::{Home, wait_until};
 
 use super::{SMALL, command, fails, json, ok, run, sql, text, whoami};
 
-fn join(home: &Home, address: &str, listen: &str, token: &str) -> Command {
+pub fn join(home: &Home, address: &str, listen: &str, token: &str) -> Command {
     let mut join = home.command(&["cluster", "join", address, "--listen", listen]);
     join.env("DBOS_JOIN_TOKEN", token);
     join

@@ -3,7 +3,8 @@
 mod certificates;
 mod logins;
 mod machines;
-mod namespaces;
+mod restarts;
+mod restores;
 mod services;
 
 use std::path::PathBuf;

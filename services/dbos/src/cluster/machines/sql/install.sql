@@ -1,19 +1,21 @@
-CREATE SCHEMA dbos_cluster;
+-- A backup leaves out the rows of these tables, and a restore drops them from the new cluster.
+CREATE SCHEMA IF NOT EXISTS dbos_cluster;
 
 -- One row per join token. Only the token's role can read the row, and only the token decrypts it.
-CREATE TABLE dbos_cluster.invitation (
+CREATE TABLE IF NOT EXISTS dbos_cluster.invitation (
     role_name text PRIMARY KEY,
     expires_at timestamptz NOT NULL,
     sealed bytea NOT NULL
 );
 ALTER TABLE dbos_cluster.invitation ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS own ON dbos_cluster.invitation;
 CREATE POLICY own ON dbos_cluster.invitation FOR SELECT
     USING (role_name = current_user::text AND expires_at > now());
 GRANT USAGE ON SCHEMA dbos_cluster TO PUBLIC;
 GRANT SELECT ON dbos_cluster.invitation TO PUBLIC;
 
--- Every node id that a join has taken. Rows stay, because an id is never used twice.
-CREATE TABLE dbos_cluster.machine (
+-- The node ids that joins have taken, so that two machines never get the same one.
+CREATE TABLE IF NOT EXISTS dbos_cluster.machine (
     node_id int4 PRIMARY KEY,
     host text NOT NULL
 );
