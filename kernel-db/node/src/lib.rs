@@ -9,6 +9,7 @@
 //! * [`protocol`] holds the messages between nodes.
 //! * `gateway` plans, routes and repeats what clients ask, and changes the schema.
 //! * `upkeep` does what is due by the clock.
+//! * `versions` lets adjacent programs run in one cluster.
 //! * `reclaim` returns disk space.
 //! * `restart` holds the state of a restart that a superuser has asked for.
 //! * `monitor` records events, samples and statistics for the tables of the schema `dbos`.
@@ -51,6 +52,7 @@ mod shell_tests;
 pub mod threads;
 mod timer;
 mod upkeep;
+mod versions;
 
 pub use config::{Durability, NodeAddress, NodeConfig};
 pub use huge_pages::do_without_huge_pages;

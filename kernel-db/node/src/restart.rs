@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio_util::sync::CancellationToken;
 
 use super::certificates::Certificates;
-use super::{NodeConfig, datadir, logging};
+use super::{NodeConfig, datadir, logging, versions};
 use crate::clock::wall_us;
 use kernel_base::error::{Error, Result};
 
@@ -24,13 +24,14 @@ pub enum Stopped {
     Restart,
 }
 
-/// Fails if the configuration, the certificates, the log file or the identity of the data directory
-/// would keep the node from starting. The node may be running.
+/// Fails if the configuration, the certificates, the log file, or the identity or version of the
+/// data directory would keep the node from rejoining its cluster. The node may be running.
 pub fn check(config: &NodeConfig) -> Result<()> {
     config.validate()?;
     Certificates::open(config)?;
     logging::open_file(config)?;
-    datadir::check(config)
+    datadir::check(config)?;
+    versions::check(&config.data_dir)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

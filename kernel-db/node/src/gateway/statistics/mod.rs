@@ -9,6 +9,7 @@ mod procedures;
 mod sizes;
 
 use super::Gateway;
+use super::upgrade::VERSIONS;
 use crate::protocol::{TableRows, encode_values};
 use kernel_sql::Value;
 use kernel_sql::introspect::LAST_NODE;
@@ -54,6 +55,7 @@ impl Gateway {
             let rows = match name.as_str() {
                 TABLE_SIZE_PARTS => self.table_size_parts().await,
                 PARTITION_SIZE_PARTS => self.partition_size_parts().await,
+                VERSIONS => vec![self.version_row()],
                 HEALTH_PARTS => self.health_parts().await,
                 _ => continue,
             };

@@ -125,6 +125,14 @@ fn a_node_restarts_from_the_installed_program_only_if_that_runs() {
     fails(&mut restart, "no such library");
     install(&link, &script(&home, "other", "true"));
     fails(&mut restart, "is not a dbos program");
+    install(&link, Path::new(DBOS));
+    let versions = file(&home, "node-1/data/PROTOCOL");
+    let stored = fs::read(&versions).unwrap();
+    for (floor, cause) in [(999, "needs protocol version"), (1, "runs only beside")] {
+        fs::write(&versions, format!("floor {floor}\nactive 1\n")).unwrap();
+        fails(&mut restart, cause);
+    }
+    fs::write(&versions, stored).unwrap();
     assert_eq!(starts(&home), before);
 
     let upgraded = format!("VERSION=next exec '{DBOS}' \"$@\"");
