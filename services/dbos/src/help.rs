@@ -8,6 +8,7 @@ use clap::CommandFactory;
 use clap::error::ErrorKind;
 
 use crate::args::Cli;
+use crate::cluster::TOKEN_PREFIX;
 use crate::escape;
 use crate::exit::{Failure, Result, tell, written};
 
@@ -19,9 +20,14 @@ const SECOND_NAME: &str = "dbosctl";
 pub fn usage_error(error: &clap::Error) -> ExitCode {
     let args: Vec<_> = std::env::args_os().collect();
     let has_control = |arg: &std::ffi::OsString| arg.to_string_lossy().contains(char::is_control);
-    if args.iter().any(has_control) {
+    let rendered = error.render().to_string();
+    if rendered.contains(TOKEN_PREFIX) {
+        // The message would copy the token into whatever records standard error.
+        tell("error: a join token is not expected here");
+        tell("hint: run `dbos cluster join ADDRESS`, and paste the token when it asks");
+    } else if args.iter().any(has_control) {
         // The message may quote an argument, so it is escaped, at the cost of its colours.
-        tell(error.render().to_string().trim_end());
+        tell(rendered.trim_end());
     } else {
         let _ = error.print();
     }

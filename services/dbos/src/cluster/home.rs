@@ -495,6 +495,11 @@ impl ClusterSpec {
 
     /// Not found, for a node number that the cluster does not have.
     pub fn check_node(&self, node: u16) -> Result<()> {
+        if self.is_remote(node) {
+            let own = self.first_node();
+            let message = format!("this machine runs node {own}, not node {node}");
+            return Err(Failure::not_found(message).hint("run this command on that node's machine"));
+        }
         if !self.ids().contains(&node) {
             let ids: Vec<String> = self.ids().iter().map(u16::to_string).collect();
             return Err(Failure::not_found(format!(

@@ -31,6 +31,7 @@ pub use background::kill_worker;
 pub use commands::{destroy, run};
 pub use home::{ClusterSpec, NEW_NODE, home};
 pub use lock::Lock;
+pub use machines::TOKEN_PREFIX;
 pub use process::{kill, paused, running, start};
 pub use rollback::run as roll_back;
 pub use up::{up_locked, wait_ready};

@@ -18,6 +18,11 @@ use crate::exit::{Failure, Result};
 pub async fn init(args: InitArgs) -> Result<()> {
     let name = args.token.name.name.clone();
     check_name(&name)?;
+    if let Some(replicas) = args.replicas.filter(|n| ![1, 3, 5].contains(n)) {
+        return Err(Failure::usage(format!(
+            "--replicas {replicas}: use 1, 3 or 5"
+        )));
+    }
     let up = UpArgs {
         name,
         nodes: Some(1),

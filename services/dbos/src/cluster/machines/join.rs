@@ -10,7 +10,7 @@ use kernel_db::node::NodeAddress;
 use serde_json::json;
 use tokio_postgres::Client;
 
-use super::address::Machine;
+use super::address::{Address, Machine};
 use super::args::JoinArgs;
 use super::token::Token;
 use super::{invitation, members};
@@ -20,6 +20,7 @@ use crate::cluster::lock::{Lock, PORTS};
 use crate::cluster::security::{self, ADMINISTRATOR, Authority, Credentials, write_private};
 use crate::cluster::{ports, up};
 use crate::db;
+use crate::escape;
 use crate::exit::{Failure, Result, tell};
 
 const TOKEN_BYTES_MAX: u64 = 4_096;
@@ -38,7 +39,7 @@ pub async fn join(args: JoinArgs) -> Result<()> {
     };
     ClusterSpec::remove_unfinished(name, up::data_directory(&up)?)?;
     let spec = match ClusterSpec::load(name)? {
-        Some(spec) => check_same_cluster(spec, &token)?,
+        Some(spec) => check_same_place(check_same_cluster(spec, &token)?, &args, &up)?,
         None => prepare(&args, &up, &token).await?,
     };
     members::add_own_node(&spec).await?;
@@ -81,6 +82,26 @@ fn check_same_cluster(spec: ClusterSpec, token: &Token) -> Result<ClusterSpec> {
     }
     let message = format!("this machine has another cluster named {:?}", spec.name);
     Err(Failure::new(message).hint("choose another name on this machine with --name"))
+}
+
+/// A repeated join cannot move the node.
+fn check_same_place(spec: ClusterSpec, args: &JoinArgs, up: &UpArgs) -> Result<ClusterSpec> {
+    let (node, flag) = (spec.first_node(), spec.name_flag());
+    let is_moved = |address: &Address| -> Result<bool> {
+        let has_other_port = address.port.is_some_and(|port| port != spec.port);
+        Ok(has_other_port || address.machine()?.ip != spec.ip())
+    };
+    let place = if args.listen.as_ref().map(is_moved).transpose()? == Some(true) {
+        format!("at {}", spec.host_and_port(node))
+    } else if args.data.is_some() && up::data_directory(up)? != spec.data {
+        format!("with its data in {}", escape::path(&spec.data))
+    } else {
+        return Ok(spec);
+    };
+    let message = format!("this machine has already begun to join as node {node}, {place}");
+    Err(Failure::new(message).hint(format!(
+        "omit --listen and --data to continue, or run `dbos cluster remove {node}{flag}` first"
+    )))
 }
 
 /// Fetches the invitation, takes a node id, and writes this machine's files.

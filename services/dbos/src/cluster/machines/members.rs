@@ -59,6 +59,22 @@ async fn responsive_node(spec: &ClusterSpec, except: u16) -> Result<u16> {
     })
 }
 
+/// A restore forgets the id of an interrupted join, so another machine may have taken it since.
+async fn check_id_is_own(spec: &ClusterSpec, asked: u16) -> Result<()> {
+    let own = spec.node_address(spec.first_node());
+    let nodes = list(&db::connect(&[spec.url(asked)]).await?).await?;
+    match nodes.iter().find(|n| n.id == own.id && n.peer != own.peer) {
+        None => Ok(()),
+        Some(other) => {
+            let (id, address, flag) = (own.id, other.sql, spec.name_flag());
+            let message = format!("the machine at {address} has become node {id} meanwhile");
+            Err(Failure::new(message).hint(format!(
+                "run `dbos cluster destroy{flag}` here, and join again"
+            )))
+        }
+    }
+}
+
 /// Starts the node, has the cluster add it, and waits for its replicas. Skips what is done.
 pub async fn add_own_node(spec: &ClusterSpec) -> Result<()> {
     let node = spec.first_node();
@@ -70,13 +86,14 @@ pub async fn add_own_node(spec: &ClusterSpec) -> Result<()> {
             spec.node_address(node).peer
         ))
     };
+    let asked = responsive_node(spec, node).await.map_err(again)?;
+    check_id_is_own(spec, asked).await?;
     if process::running(spec, node).is_none() {
         spec.check_startable(node)?;
         ports::check_ports(spec, &[node])?;
         process::start(spec, node)?;
     }
     up::wait_listening(spec, node).await?;
-    let asked = responsive_node(spec, node).await.map_err(again)?;
     let is_member = |nodes: &[u64]| nodes.contains(&node.into());
     if !is_member(&progress_of(spec, asked).await.map_err(again)?.nodes) {
         ask_to_add(spec, asked, node).await.map_err(again)?;

@@ -64,7 +64,7 @@ pub async fn run(args: RestartArgs) -> Result<()> {
 
 /// Reports a node whose restart began at `began`.
 pub fn report(node: i32, began: Instant, json: bool) {
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = began.elapsed().as_millis() as f64 / 1e3;
     match json {
         true => println!("{}", json!({"node": node, "seconds": seconds})),
         false => println!("node {node} restarted in {seconds:.1} s"),

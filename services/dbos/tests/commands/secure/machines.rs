@@ -31,6 +31,9 @@ fn machines_join_replicate_and_leave() {
     ok(&mut join(&third, &address, "127.0.0.4", &token));
     assert!(piped.wait().unwrap().success());
     ok(&mut join(&third, &address, "127.0.0.4", &token));
+    let mut moved = join(&third, &address, "127.0.0.9", &token);
+    fails(&mut moved, "has already begun to join");
+    fails(&mut command(&third, "cluster kill 1"), "not node 1");
     for home in [&first, &second, &third] {
         let status = json(home, "cluster status");
         assert_eq!(status["dbos.nodes"].as_array().unwrap().len(), 3);
@@ -74,6 +77,8 @@ fn a_wrong_token_is_refused_with_its_cause_and_a_right_one_works() {
         let said = fails(&mut join(&second, &address, "127.0.0.3", token), cause);
         assert!(!said.contains(token), "{said}");
     };
+    let mut misplaced = second.command(&["cluster", "join", &address, &token]);
+    assert!(!fails(&mut misplaced, "not expected here").contains(&token));
     refused("nonsense", "not a join token");
     refused(&token[..token.len() - 8], "incomplete");
     refused(&text(&other["token"]), "another cluster");

@@ -21,7 +21,10 @@ fn backup(home: &Home, verb: &str, directory: &Path) -> Command {
 
 /// Returns the address and the token.
 fn init(home: &Home) -> (String, String) {
-    let init = json(home, &format!("cluster init --listen 127.0.0.2 {SMALL}"));
+    let line = format!("cluster init --listen 127.0.0.2 {SMALL} --json");
+    let init = command(home, &line).output().unwrap();
+    assert!(init.status.success() && init.stderr.is_empty(), "{init:?}");
+    let init: serde_json::Value = serde_json::from_slice(&init.stdout).unwrap();
     (text(&init["address"]), text(&init["token"]))
 }
 

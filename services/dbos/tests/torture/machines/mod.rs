@@ -58,7 +58,7 @@ async fn operate(network: &Network) {
     after_step();
     steps::cut_links(network, &history);
     after_step();
-    steps::restart_all(network);
+    steps::restart_all(network, 3);
     after_step();
     steps::catch_up_by_checkpoint(network, &history);
     after_step();
@@ -87,6 +87,8 @@ fn form_cluster(network: &Network) -> Vec<String> {
     assert_eq!(second["address"], "db2:5440");
     let third = network.join(3, &network.address(2), &invitation);
     assert_eq!(third["nodes"], 3);
+    steps::configure(network);
+    steps::restart_all(network, 1);
     for machine in MACHINES {
         network.run(machine, "up --no-dashboard");
     }

@@ -47,16 +47,23 @@ pub fn cut_links(network: &Network, history: &History) {
     network.set_links(cut, true);
 }
 
-/// One machine restarts all nodes, which then use their changed configuration.
-pub fn restart_all(network: &Network) {
+/// Changes the nodes' settings, which apply after [`restart_all`].
+pub fn configure(network: &Network) {
     for machine in MACHINES {
         let path = network.file(machine, &format!("node-{machine}/config.toml"));
         let mut config: toml::Table = fs::read_to_string(&path).unwrap().parse().unwrap();
         config["log_bytes_max"] = LOG_BYTES_MAX.cast_signed().into();
+        // The machines share their processors. One that waits for them must not lose its leaders.
+        config["election_ticks"] = 60.into();
+        config["leader_wait_ms"] = 15_000.into();
         fs::write(path, config.to_string()).unwrap();
     }
+}
+
+/// One machine restarts all nodes.
+pub fn restart_all(network: &Network, machine: u64) {
     let now = sql(network, 1, "SELECT now()");
-    let restarted = network.run(3, "cluster restart --rolling");
+    let restarted = network.run(machine, "cluster restart --rolling");
     assert_eq!(restarted.lines().count(), MACHINES.len(), "{restarted}");
     let new = format!("SELECT count(*) FROM dbos.node_health WHERE started_at > '{now}'");
     wait_for_value(network, 1, &new, "3");

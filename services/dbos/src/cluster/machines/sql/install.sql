@@ -1,4 +1,5 @@
 -- A backup leaves out the rows of these tables, and a restore drops them from the new cluster.
+SET client_min_messages = warning;
 CREATE SCHEMA IF NOT EXISTS dbos_cluster;
 
 -- One row per join token. Only the token's role can read the row, and only the token decrypts it.
