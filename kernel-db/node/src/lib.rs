@@ -11,6 +11,7 @@
 //! * `upkeep` does what is due by the clock.
 //! * `versions` lets adjacent programs run in one cluster.
 //! * `reclaim` returns disk space.
+//! * `restart` holds the state of a restart that a superuser has asked for.
 //! * `monitor` records events, samples and statistics for the tables of the schema `dbos`.
 //!
 //! * `placement` knows the nodes and where every replica is; `arrivals` fetches checkpoints.
@@ -42,6 +43,7 @@ mod peers;
 mod placement;
 pub mod protocol;
 mod reclaim;
+mod restart;
 mod run;
 mod scratch;
 mod server;
@@ -54,7 +56,8 @@ mod versions;
 
 pub use config::{Durability, NodeAddress, NodeConfig};
 pub use huge_pages::do_without_huge_pages;
-pub use run::{run, run_on, terminated};
+pub use restart::{Preflight, Stopped, check};
+pub use run::{run, run_on, run_restartable, terminated};
 
 /// The state store of a real node.
 type State = kernel_storage::replaceable::ReplaceableState;

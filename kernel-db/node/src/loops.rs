@@ -49,6 +49,7 @@ pub struct Loops {
     pub certificates: Option<Arc<Certificates>>,
     pub versions: Arc<StoredVersions>,
     pub holds: crate::holds::HistoryHolds,
+    pub restart: crate::restart::Restart,
 }
 
 struct Mailbox {
@@ -96,6 +97,7 @@ impl Loops {
             certificates,
             versions: Arc::new(versions),
             holds: Default::default(),
+            restart: Default::default(),
         };
         (Arc::new(loops), receivers)
     }

@@ -58,22 +58,7 @@ impl StoredVersions {
     /// Refuses a directory that needs a newer program. Call it before anything else is opened.
     pub fn open(data_dir: &Path) -> Result<Self> {
         let path = data_dir.join(FILE);
-        let (floor, active) = match std::fs::read_to_string(&path) {
-            Ok(text) => parse(&text).ok_or_else(|| {
-                Error::new("XX001", format!("{} is damaged", path.display()))
-                    .hint(REPLACE_NODE_HINT)
-            })?,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => (0, 0),
-            Err(error) => return Err(io_error("read", &path, &error)),
-        };
-        if floor > PROTOCOL {
-            let message = format!(
-                "data directory {} needs protocol version {floor}, but this dbos has version {PROTOCOL}",
-                data_dir.display()
-            );
-            let hint = "the cluster was upgraded: run the newer version of dbos";
-            return Err(Error::new("F0000", message).hint(hint));
-        }
+        let (floor, active) = read(data_dir)?;
         let current = Mutex::new(Versions {
             newest: PROTOCOL,
             floor,
@@ -113,6 +98,41 @@ impl StoredVersions {
             "install the newer dbos on all nodes; only adjacent versions run together, and only until every node has the newer one",
         ))
     }
+}
+
+/// Fails if this program could not take the place of the node that last used the directory, while
+/// that node's peers keep running.
+pub fn check(data_dir: &Path) -> Result<()> {
+    let (floor, _) = read(data_dir)?;
+    if (1..PROTOCOL_OLDEST).contains(&floor) {
+        let message = format!(
+            "the cluster is at protocol version {floor}, but this dbos runs only beside version {PROTOCOL_OLDEST} or later"
+        );
+        let hint = "upgrade one version at a time, or stop all nodes first";
+        return Err(Error::new("F0000", message).hint(hint));
+    }
+    Ok(())
+}
+
+/// The stored floor and active version, or zeros. Refuses a directory that needs a newer program.
+fn read(data_dir: &Path) -> Result<(u32, u32)> {
+    let path = data_dir.join(FILE);
+    let (floor, active) = match std::fs::read_to_string(&path) {
+        Ok(text) => parse(&text).ok_or_else(|| {
+            Error::new("XX001", format!("{} is damaged", path.display())).hint(REPLACE_NODE_HINT)
+        })?,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => (0, 0),
+        Err(error) => return Err(io_error("read", &path, &error)),
+    };
+    if floor > PROTOCOL {
+        let message = format!(
+            "data directory {} needs protocol version {floor}, but this dbos has version {PROTOCOL}",
+            data_dir.display()
+        );
+        let hint = "the cluster was upgraded: run the newer version of dbos";
+        return Err(Error::new("F0000", message).hint(hint));
+    }
+    Ok((floor, active))
 }
 
 fn parse(text: &str) -> Option<(u32, u32)> {

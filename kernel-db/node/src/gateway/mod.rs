@@ -26,6 +26,7 @@ mod reads;
 mod rebuild;
 mod repartition;
 mod reshape;
+mod restart;
 mod schema;
 mod statistics;
 mod submit;
