@@ -20,6 +20,13 @@ pub const ACCESS: Service = Service {
     replaceable: &[],
 };
 
+/// Installs [`ACCESS`], or restores what a migration of [`crate::SERVICE`] has undone. It needs a
+/// superuser. Returns false if the rules were in force.
+pub async fn install_access(client: &Client) -> Result<bool> {
+    let in_force = include_str!("../sql/access/in_force.sql");
+    ACCESS.enforce(client, in_force).await
+}
+
 /// What a role may do with a tree. Each right includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {

@@ -32,7 +32,7 @@ mod tree;
 
 use dbos_client::{Client, Error, PartitionKey, Result, field, first_field};
 
-pub use access::{ACCESS, Identity, Right, Share, identity};
+pub use access::{ACCESS, Identity, Right, Share, identity, install_access};
 pub use content::{PARALLEL_BLOCKS_MAX, WRITE_MAX};
 pub use path::{NAME_BYTES_MAX, hidden_name, is_hidden_name};
 pub use step::StepHook;
@@ -99,10 +99,11 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
 /// has it.
 pub async fn install(client: &Client) -> Result<()> {
     SERVICE.install(client).await?;
-    match identity(client).await? {
-        Some(_) => ACCESS.install(client).await,
-        None => Ok(()),
+    if identity(client).await?.is_none() {
+        return Ok(());
     }
+    install_access(client).await?;
+    client.install_schema(ACCESS.procedures).await
 }
 
 /// What a new user is given.

@@ -32,7 +32,7 @@ use std::time::{Duration, Instant, SystemTime};
 use dbos_client::{Call, Client, Error, Params, Result, Row, ToSql, field, first_field, first_row};
 use futures::future::{join_all, try_join_all};
 
-pub use mq::access::{ACCESS, has_access_control};
+pub use mq::access::{ACCESS, has_access_control, install_access};
 
 /// The SQL files of the mailboxes, in the order in which they are installed.
 pub const FILES: [(&str, &str); 4] = [
@@ -95,7 +95,7 @@ pub async fn install(client: &Client) -> Result<()> {
         return SERVICE.install(client).await;
     }
     SERVICE.migrate(client).await?;
-    ACCESS.migrate(client).await?;
+    install_access(client).await?;
     // One transaction, so that no role meets a procedure without its gate.
     let files = SERVICE.procedures.iter().chain(ACCESS.procedures);
     let texts: Vec<&str> = files.map(|(_, sql)| *sql).collect();

@@ -104,13 +104,8 @@ pub async fn install_missing(client: &Client) -> Result<()> {
 /// Installs [`ACCESS`], or restores what a reinstallation of [`SERVICE`] has undone. It needs a
 /// superuser. Returns false if the rules were in force.
 pub async fn install_access(client: &Client) -> Result<bool> {
-    let migrated = ACCESS.migrate(client).await?;
-    let sql = include_str!("../sql/access/in_force.sql");
-    let in_force: bool = first_field(&client.read_all(sql, &[]).await?)?;
-    if !in_force {
-        load_together(client, &[ACCESS.migrations, ACCESS.procedures]).await?;
-    }
-    Ok(migrated || !in_force)
+    let in_force = include_str!("../sql/access/in_force.sql");
+    ACCESS.enforce(client, in_force).await
 }
 
 /// True if [`ACCESS`] has been installed.

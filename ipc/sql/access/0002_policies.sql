@@ -1,34 +1,67 @@
 -- What each role reads. No role but the administrators writes a table directly.
 
 DO $$
-DECLARE
-    t record;
 BEGIN
     IF to_regrole('dbos_message_views') IS NULL THEN
         CREATE ROLE dbos_message_views;
     END IF;
-    FOR t IN SELECT * FROM (VALUES
-        ('mq.shard', $t$mq.allows(current_user::text, grants, 'see')$t$),
-        ('mq.topic', $t$mq.allows(current_user::text, grants, 'see')$t$),
-        ('mq.message', $t$EXISTS (SELECT 1 FROM mq.shard s WHERE s.home = message.home AND s.shard = message.shard
-                                  AND mq.allows(current_user::text, s.grants, 'peek'))$t$),
-        ('mq.dead_letter', $t$EXISTS (SELECT 1 FROM mq.shard s WHERE s.home = dead_letter.home
-                                      AND s.shard = dead_letter.shard AND mq.allows(current_user::text, s.grants, 'peek'))$t$),
-        ('mq.publication', $t$EXISTS (SELECT 1 FROM mq.topic t WHERE t.home = publication.home
-                                      AND t.topic = publication.topic AND mq.allows(current_user::text, t.grants, 'peek'))$t$),
-        ('mq.topic_cursor', $t$EXISTS (SELECT 1 FROM mq.topic t WHERE t.home = topic_cursor.home
-                                       AND t.topic = topic_cursor.topic)$t$)) v (name, test)
-    LOOP
-        EXECUTE format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY', t.name);
-        EXECUTE format('DROP POLICY IF EXISTS reads ON %s', t.name);
-        EXECUTE format('DROP POLICY IF EXISTS administrators ON %s', t.name);
-        EXECUTE format('CREATE POLICY reads ON %s FOR SELECT USING (%s)', t.name, t.test);
-        -- The views' owner is subject to the policies even when an administrator reads them.
-        EXECUTE format('CREATE POLICY administrators ON %s FOR SELECT TO dbos_message_views
-                        USING (NOT row_security_active(%L))', t.name, 'mq.shard');
-        EXECUTE format('GRANT SELECT ON %s TO PUBLIC', t.name);
-    END LOOP;
 END $$;
+
+-- The views' owner is subject to the policies even when an administrator reads them, so each table
+-- has a second policy. The statements are spelt out, because the kernel would run a loop again from
+-- its start for each table that it must lock.
+
+ALTER TABLE mq.shard ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON mq.shard;
+DROP POLICY IF EXISTS administrators ON mq.shard;
+CREATE POLICY reads ON mq.shard FOR SELECT USING (mq.allows(current_user::text, grants, 'see'));
+CREATE POLICY administrators ON mq.shard FOR SELECT TO dbos_message_views
+    USING (NOT row_security_active('mq.shard'));
+
+ALTER TABLE mq.topic ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON mq.topic;
+DROP POLICY IF EXISTS administrators ON mq.topic;
+CREATE POLICY reads ON mq.topic FOR SELECT USING (mq.allows(current_user::text, grants, 'see'));
+CREATE POLICY administrators ON mq.topic FOR SELECT TO dbos_message_views
+    USING (NOT row_security_active('mq.shard'));
+
+ALTER TABLE mq.message ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON mq.message;
+DROP POLICY IF EXISTS administrators ON mq.message;
+CREATE POLICY reads ON mq.message FOR SELECT USING (
+    EXISTS (SELECT 1 FROM mq.shard o WHERE o.home = message.home AND o.shard = message.shard
+            AND mq.allows(current_user::text, o.grants, 'peek')));
+CREATE POLICY administrators ON mq.message FOR SELECT TO dbos_message_views
+    USING (NOT row_security_active('mq.shard'));
+
+ALTER TABLE mq.dead_letter ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON mq.dead_letter;
+DROP POLICY IF EXISTS administrators ON mq.dead_letter;
+CREATE POLICY reads ON mq.dead_letter FOR SELECT USING (
+    EXISTS (SELECT 1 FROM mq.shard o WHERE o.home = dead_letter.home AND o.shard = dead_letter.shard
+            AND mq.allows(current_user::text, o.grants, 'peek')));
+CREATE POLICY administrators ON mq.dead_letter FOR SELECT TO dbos_message_views
+    USING (NOT row_security_active('mq.shard'));
+
+ALTER TABLE mq.publication ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON mq.publication;
+DROP POLICY IF EXISTS administrators ON mq.publication;
+CREATE POLICY reads ON mq.publication FOR SELECT USING (
+    EXISTS (SELECT 1 FROM mq.topic o WHERE o.home = publication.home AND o.topic = publication.topic
+            AND mq.allows(current_user::text, o.grants, 'peek')));
+CREATE POLICY administrators ON mq.publication FOR SELECT TO dbos_message_views
+    USING (NOT row_security_active('mq.shard'));
+
+ALTER TABLE mq.topic_cursor ENABLE ROW LEVEL SECURITY;
+DROP POLICY IF EXISTS reads ON mq.topic_cursor;
+DROP POLICY IF EXISTS administrators ON mq.topic_cursor;
+CREATE POLICY reads ON mq.topic_cursor FOR SELECT USING (
+    EXISTS (SELECT 1 FROM mq.topic o WHERE o.home = topic_cursor.home AND o.topic = topic_cursor.topic));
+CREATE POLICY administrators ON mq.topic_cursor FOR SELECT TO dbos_message_views
+    USING (NOT row_security_active('mq.shard'));
+
+GRANT SELECT ON mq.shard, mq.topic, mq.message, mq.dead_letter, mq.publication, mq.topic_cursor
+    TO PUBLIC;
 
 ALTER TABLE mq.dedup ENABLE ROW LEVEL SECURITY;
 ALTER TABLE mq.pending_reply ENABLE ROW LEVEL SECURITY;

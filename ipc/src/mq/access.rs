@@ -10,7 +10,7 @@ use super::{Broker, TOPICS_HOME, home};
 /// it after [`crate::SERVICE`].
 ///
 /// It replaces some procedures of that service. If they are loaded again, only administrators can
-/// use the service until [`Service::install`] has run for this one. [`crate::install`] does both.
+/// use the service until [`install_access`] has run. [`crate::install`] does both.
 pub const ACCESS: Service = Service {
     name: "messages access",
     tables: &["mq_core.secret"],
@@ -27,6 +27,13 @@ pub const ACCESS: Service = Service {
     ],
     replaceable: &[],
 };
+
+/// Installs [`ACCESS`], or restores what a migration of [`crate::SERVICE`] has undone. It needs a
+/// superuser. Returns false if the rules were in force.
+pub async fn install_access(client: &Client) -> Result<bool> {
+    let in_force = include_str!("../../sql/access/in_force.sql");
+    ACCESS.enforce(client, in_force).await
+}
 
 /// True if [`ACCESS`] is installed.
 pub async fn has_access_control(client: &Client) -> Result<bool> {

@@ -73,7 +73,7 @@ settings! {
     /// empty.
     cluster: String = "default".into();
     /// Identity of the cluster, as 32 hex digits. A node refuses a data directory of another
-    /// cluster. Empty: derived from the name.
+    /// cluster. Empty: derived from the name, which `tls_dir` does not allow.
     cluster_id: String = String::new();
     /// Id of this node. It must appear in `nodes`.
     node_id: u64 = 1;
@@ -421,7 +421,9 @@ mod tests {
         let nodes = "nodes = [{ id = 1, sql = '192.0.2.1:1', peer = '[2001:db8::1]:2' }]";
         let error = NodeConfig::from_toml(nodes).unwrap_err();
         assert!(error.get_hint().unwrap().contains("tls_dir"));
-        let secure = format!("tls_dir = 'tls'\n{nodes}");
+        let error = NodeConfig::from_toml("tls_dir = 'tls'").unwrap_err();
+        assert!(error.message().contains("needs a cluster_id"));
+        let secure = format!("tls_dir = 'tls'\ncluster_id = '{:032x}'\n{nodes}", 7);
         assert!(NodeConfig::from_toml(&secure).unwrap().is_secure());
         let error = NodeConfig::from_toml(&secure.replace("2001:db8::1", "::")).unwrap_err();
         assert!(error.message().contains("not the address of one machine"));

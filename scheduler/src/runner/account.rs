@@ -27,10 +27,10 @@ impl Account {
         User::from_name(name)?.map(Self::of).transpose()
     }
 
-    /// The user of this process. A container may have no entry for it.
-    pub fn own() -> io::Result<Option<Self>> {
-        let user = User::from_uid(nix::unistd::geteuid())?;
-        user.map(Self::of).transpose()
+    /// The user of this process. A container may have no entry for it, or no `/etc/passwd`.
+    pub fn own() -> Option<Self> {
+        let user = User::from_uid(nix::unistd::geteuid()).ok()??;
+        Self::of(user).ok()
     }
 
     fn of(user: User) -> io::Result<Self> {

@@ -89,6 +89,19 @@ impl Service {
         client.install_schema(self.procedures).await
     }
 
+    /// As [`Service::migrate`], for a service that changes the objects of another. If the query
+    /// `in_force` then returns false, all files run again in one transaction.
+    pub async fn enforce(&self, client: &Client, in_force: &str) -> Result<bool> {
+        let migrated = self.migrate(client).await?;
+        if first_field(&client.read_all(in_force, &[]).await?)? {
+            return Ok(migrated);
+        }
+        let files = self.migrations.iter().chain(self.procedures);
+        let texts: Vec<&str> = files.map(|(_, sql)| *sql).collect();
+        client.script(&texts.join("\n")).await?;
+        Ok(true)
+    }
+
     async fn inspect(&self, client: &Client) -> Result<Installed> {
         let wanted = [self.tables, &["service_migration"]].concat();
         let tables = existing(client, TABLES, &wanted).await?;

@@ -42,6 +42,10 @@ pub enum Command {
     },
     /// Stop what `dbos up` started: the dashboard, the workers and the nodes. The data is kept
     Down(DownArgs),
+    /// Install or update the scheduler, the file system and messaging, without starting anything
+    ///
+    /// `dbos up` does this for a local cluster. It is safe to run again at any time.
+    Install(crate::install::InstallArgs),
     /// Serve the web dashboard in the foreground until Ctrl-C
     ///
     /// The printed address holds a token, which the buttons and the SQL console need. `dbos up`

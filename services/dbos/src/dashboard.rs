@@ -48,12 +48,7 @@ fn host_name(text: &str) -> Result<String, &'static str> {
 pub async fn run(args: DashboardArgs) -> Result<()> {
     let mut interrupts = Interrupts::listen()?;
     let urls = db::urls(&args.target)?;
-    let spec = match args.target.target {
-        Some(_) => None,
-        None => Some(ClusterSpec::existing(
-            args.target.name.as_deref().unwrap_or("default"),
-        )?),
-    };
+    let spec = ClusterSpec::of_target(&args.target)?;
     let (listener, access) = match (&spec, &args.background) {
         (Some(spec), Some(_)) => cluster::dashboard::listen(spec).await?,
         _ => listen(&args).await?,

@@ -60,6 +60,7 @@ fn run(command: Command) -> Result<()> {
     match command {
         Command::Up { args, no_dashboard } => block_on(cluster::system::up(args, !no_dashboard)),
         Command::Down(args) => block_on(cluster::system::down(args)),
+        Command::Install(args) => block_on(install::run(args)),
         Command::Dashboard(args) => block_on(dashboard::run(args)),
         Command::Node { config } => node::run(&config),
         Command::Config { .. } => {

@@ -7,22 +7,31 @@ use crate::db;
 use crate::exit::{Failure, Result};
 
 /// For a service whose tables or procedures are missing, perhaps only those that are new.
-pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to install all services on a local cluster, or run `dbos task install`, `dbos msg install` or `dbos fs install`. Use the same --name or --target as in this command";
+pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to install all services on a local cluster, or run `dbos install`, `dbos task install`, `dbos msg install` or `dbos fs install`. Use the same --name or --target as in this command";
 
 /// For a command that shares something in a database without the services' access rules.
-pub const NO_ACCESS_CONTROL: &str = "nothing can be shared, because this database has no access control for the service; a secure cluster has it";
+pub const NO_ACCESS_CONTROL: &str = "nothing can be shared, because this database has no access control for the service; `dbos up --secure` and `dbos install --access-rules` install it";
 
 /// A client of the command's target.
 pub async fn client(target: &TargetArgs) -> Result<Client> {
+    client_at(&db::urls(target)?, target).await
+}
+
+/// As [`client`], with `urls` in place of the target's own.
+pub async fn client_at(urls: &[String], target: &TargetArgs) -> Result<Client> {
     let options = Options {
         application_name: "dbos".into(),
         ..Options::default()
     };
-    client_with(target, options).await
+    connect(urls, target, options).await
 }
 
 pub async fn client_with(target: &TargetArgs, options: Options) -> Result<Client> {
-    let urls = db::urls(target)?.join(",").parse().map_err(failure)?;
+    connect(&db::urls(target)?, target, options).await
+}
+
+async fn connect(urls: &[String], target: &TargetArgs, options: Options) -> Result<Client> {
+    let urls = urls.join(",").parse().map_err(failure)?;
     let connected = Client::connect_with(&urls, options).await;
     connected.map_err(|error| match error.class() {
         Class::Environment => db::unanswered(failure(error), target),

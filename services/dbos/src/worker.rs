@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use dbos_client::{CREDENTIAL_VARIABLES, Client, Login, ServerKind, first_field, without_password};
+use dbos_client::{CREDENTIAL_VARIABLES, Client, Login, first_field};
 use scheduler::jobs::Jobs;
 use scheduler::jobs::agent::{self, Mode, Offer, ReplicaDefaults, TaskLogin, TaskUrl};
 use scheduler::runner::{Delegation, Runners};
@@ -13,15 +13,14 @@ use scheduler::{Registration, Scheduler, worker};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use workflows::Deployment;
 
 use crate::args::TargetArgs;
 use crate::db;
 use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
-use crate::jobs::{task_login, units};
+use crate::jobs::{task_login::TaskLogins, units};
 use crate::machine;
-use crate::service::{client, failure};
+use crate::service::{client_at, failure};
 use crate::workflow::recovery;
 
 /// How long a worker that is told to stop at once tries to return its work.
@@ -92,17 +91,24 @@ pub enum Role {
 
 /// Runs until the first signal, and lets running tasks finish unless a second signal arrives.
 pub async fn run(args: WorkerArgs, role: Role) -> Result<()> {
+    run_as(db::urls(&args.target)?, args, role).await
+}
+
+/// As [`run`]. The worker takes its tasks through `urls`, which may name another role.
+pub async fn run_as(urls: Vec<String>, args: WorkerArgs, role: Role) -> Result<()> {
     let cgroup = match &args.cgroup {
         Some(path) => Some(Delegation::open(path)?),
         None => Delegation::detect(),
     };
-    let client = client(&args.target).await?;
+    let client = client_at(&urls, &args.target).await?;
+    let logins = Arc::new(TaskLogins::new(&urls, &args.target, client.kind())?);
     let mut interrupts = Interrupts::listen()?;
     let (mode, receiver) = watch::channel(Mode::Run);
     let worker = Worker {
         // This path stays valid when the program's file is replaced.
         runners: Runners::new("/proc/self/exe".into(), vec!["runner".into()], cgroup)
-            .hiding(hidden_variables(&args.target)?),
+            .hiding(hidden_variables(&urls)),
+        logins,
         client,
         args,
         role,
@@ -150,12 +156,12 @@ pub async fn run(args: WorkerArgs, role: Role) -> Result<()> {
 }
 
 /// A worker that logs in keeps the variables with credentials from its tasks.
-fn hidden_variables(target: &TargetArgs) -> Result<&'static [&'static str]> {
+fn hidden_variables(urls: &[String]) -> &'static [&'static str] {
     let logs_in = |url: &String| Login::parse(url).is_ok_and(|login| login.has_credentials());
-    Ok(match db::urls(target)?.iter().any(logs_in) {
+    match urls.iter().any(logs_in) {
         true => &CREDENTIAL_VARIABLES,
         false => &[],
-    })
+    }
 }
 
 struct Worker {
@@ -163,6 +169,7 @@ struct Worker {
     role: Role,
     client: Client,
     runners: Runners,
+    logins: Arc<TaskLogins>,
     mode: watch::Receiver<Mode>,
 }
 
@@ -206,47 +213,30 @@ impl Worker {
             },
             node: args.node,
             runners: self.runners.clone(),
-            replica_defaults: self.replica_defaults()?,
-            task_url: self.task_url()?,
+            replica_defaults: self.replica_defaults(),
+            task_url: self.task_url(),
             log: |line| tell(line),
         };
         let jobs = Jobs::new(self.client.clone(), args.pool);
         tokio::select! {
             finished = agent::run(&jobs, &options, self.mode.clone()) => finished.map_err(failure),
             never = recovery::run(&jobs, &args.target) => match never {},
+            never = self.logins.follow_rotations() => match never {},
         }
     }
 
     /// The database URLs and the executor id, from the nodes that are alive when a replica starts.
-    fn replica_defaults(&self) -> Result<ReplicaDefaults> {
-        let (target, pool) = (self.first_target()?, self.args.pool);
-        let client = self.client.clone();
-        Ok(Arc::new(
-            move |instance: &str, login: Option<&TaskLogin>| {
-                let own = login.map(|login| task_login::config(&target, login));
-                let deployment = Deployment::new(own.as_ref().unwrap_or(&target), pool);
-                deployment.variables(instance, &client.topology().nodes)
-            },
-        ))
+    fn replica_defaults(&self) -> ReplicaDefaults {
+        let (logins, client, pool) = (self.logins.clone(), self.client.clone(), self.args.pool);
+        Arc::new(move |instance: &str, login: Option<&TaskLogin>| {
+            let deployment = logins.deployment(login, pool);
+            deployment.variables(instance, &client.topology().nodes)
+        })
     }
 
-    fn task_url(&self) -> Result<TaskUrl> {
-        let (target, client) = (self.first_target()?, self.client.clone());
-        Ok(Arc::new(move |user: &str| {
-            task_login::url(&target, user, &client.topology().nodes)
-        }))
-    }
-
-    fn first_target(&self) -> Result<tokio_postgres::Config> {
-        let urls = db::urls(&self.args.target)?;
-        let first = urls.first().map_or("", String::as_str);
-        // Replicas never get the worker's certificate, and its password only on PostgreSQL.
-        let first = match self.client.kind() {
-            ServerKind::KernelDb => without_password(first),
-            ServerKind::PostgreSql => first.to_owned(),
-        };
-        let roots = |name: &str| std::env::var(name).ok().filter(|_| name == "PGSSLROOTCERT");
-        Ok(Login::parse_with(&first, roots).map_err(failure)?.config)
+    fn task_url(&self) -> TaskUrl {
+        let (logins, client) = (self.logins.clone(), self.client.clone());
+        Arc::new(move |user: &str| logins.url(user, &client.topology().nodes))
     }
 
     async fn run_tasks(&self) -> Result<worker::Report> {

@@ -28,6 +28,8 @@ pub struct Deployment {
     /// `host:port` of the worker's own target, for a server that does not list its nodes.
     address: String,
     pool: i32,
+    /// Each is `key=value`, encoded for a URL.
+    parameters: Vec<String>,
 }
 
 impl Deployment {
@@ -48,7 +50,13 @@ impl Deployment {
             login,
             address: format!("{host}:{port}"),
             pool,
+            parameters: Vec::new(),
         }
+    }
+
+    /// Adds parameters to the URLs. Each is `key=value`, and already encoded.
+    pub fn with_parameters(self, parameters: Vec<String>) -> Self {
+        Self { parameters, ..self }
     }
 
     /// The variables for the replica named `instance`, such as `shop-0`. `nodes` is empty on
@@ -56,12 +64,15 @@ impl Deployment {
     pub fn variables(&self, instance: &str, nodes: &[Node]) -> Vec<(&'static str, String)> {
         let (service, number) = instance.rsplit_once('-').unwrap_or((instance, "0"));
         let addresses = preferred_order(nodes, number.parse().unwrap_or(0));
-        let url = format!(
+        let mut url = format!(
             "postgresql://{}@{}/{}",
             self.login,
             addresses.first().copied().unwrap_or(&self.address),
             database_name(service)
         );
+        if !self.parameters.is_empty() {
+            url = format!("{url}?{}", self.parameters.join("&"));
+        }
         // Services in different pools may share a name.
         let executor = match self.pool {
             0 => instance.to_owned(),
@@ -98,9 +109,10 @@ fn with_failover(url: &str, instance: &str, addresses: &[&str]) -> String {
         .filter_map(|address| address.rsplit_once(':'))
         .map(|(host, port)| (host.trim_matches(['[', ']']), port))
         .unzip();
+    let separator = if url.contains('?') { '&' } else { '?' };
     // For libpq, the `#` becomes the last character of the application name.
     format!(
-        "{url}?application_name={instance}{FAILOVER}{}&port={}&connect_timeout={CONNECT_TIMEOUT_S}",
+        "{url}{separator}application_name={instance}{FAILOVER}{}&port={}&connect_timeout={CONNECT_TIMEOUT_S}",
         hosts.join(","),
         ports.join(",")
     )

@@ -25,6 +25,10 @@ impl NodeConfig {
         if !hex.is_empty() && (hex.len() != 32 || u128::from_str_radix(hex, 16).is_err()) {
             return Err(invalid("cluster_id must be empty or 32 hex digits"));
         }
+        if hex.is_empty() && self.is_secure() {
+            return Err(invalid("a node with tls_dir needs a cluster_id")
+                .hint("give all nodes the same 32 random hex digits, and keep them secret"));
+        }
         within("partitions", self.partitions.into(), 1, 1024)?;
         if ![1, 3, 5].contains(&self.replicas) {
             return Err(invalid(format!(

@@ -120,3 +120,13 @@ SELECT r.raised('r_team');
 SELECT current_user;
 DROP ROLE r_top;
 SELECT count(*) FROM pg_auth_members WHERE member = 'r_ann'::regrole;
+
+-- PL/pgSQL takes GRANT, REVOKE and REASSIGN OWNED without EXECUTE.
+RESET ROLE;
+CREATE ROLE pl_group;
+CREATE ROLE pl_member;
+DO $$ BEGIN GRANT pl_group TO pl_member; REASSIGN OWNED BY pl_member TO pl_group; END $$;
+SELECT pg_has_role('pl_member', 'pl_group', 'MEMBER');
+DO $$ BEGIN REVOKE pl_group FROM pl_member; END $$;
+SELECT pg_has_role('pl_member', 'pl_group', 'MEMBER');
+DROP ROLE pl_group, pl_member;

@@ -25,6 +25,7 @@ impl Secure {
         let secure = Self {
             cluster: cluster.configured(|config| {
                 config.tls_dir = format!("tls-{}", config.node_id).into();
+                config.cluster_id = "5ec0".repeat(8);
                 config.cores = 2;
             }),
             authority: Authority::generate(),

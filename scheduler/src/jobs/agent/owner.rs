@@ -24,7 +24,8 @@ pub struct Owner {
     account: Option<Account>,
     shared: SharedLogin,
     login: TaskLogin,
-    url: String,
+    /// `None` if the login has no password.
+    url: Option<String>,
 }
 
 /// The row of `sched.task_owner`.
@@ -50,7 +51,7 @@ impl Owner {
         Ok(Self {
             account,
             shared,
-            url: (context.task_url)(&login.user),
+            url: (login.password.is_some()).then(|| (context.task_url)(&login.user)),
             login,
         })
     }
@@ -83,11 +84,11 @@ impl Owner {
 
     /// The variables that hold the task's login.
     pub fn variables(&self) -> Vec<(&'static str, String)> {
-        let Some(password) = &self.login.password else {
+        let (Some(url), Some(password)) = (&self.url, &self.login.password) else {
             return Vec::new();
         };
         vec![
-            ("DBOS_TASK_URL", self.url.clone()),
+            ("DBOS_TASK_URL", url.clone()),
             ("DBOS_TASK_USER", self.login.user.clone()),
             ("DBOS_TASK_PASSWORD", password.clone()),
         ]
@@ -129,7 +130,7 @@ impl Mapping {
         let name = match &self.unix_user {
             _ if !self.role_exists => return refuse(format!("the role {role} no longer exists")),
             Some(name) => name,
-            None if self.is_administrator => return Account::own(),
+            None if self.is_administrator => return Ok(Account::own()),
             None => {
                 return refuse(format!(
                     "the role {role} has no Unix user; an administrator sets one with \

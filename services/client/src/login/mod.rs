@@ -7,7 +7,7 @@ mod failure;
 mod text;
 mod tls;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::MakeTlsConnect;
@@ -87,6 +87,22 @@ impl Login {
     /// True if it has a password or a certificate.
     pub fn has_credentials(&self) -> bool {
         self.config.get_password().is_some() || self.tls.certificate.is_some()
+    }
+
+    /// The value of `sslmode`, if it rules out a connection without TLS.
+    pub fn required_ssl_mode(&self) -> Option<&'static str> {
+        match self.tls.mode {
+            Mode::Disable | Mode::Allow | Mode::Prefer => None,
+            Mode::Require => Some("require"),
+            Mode::VerifyCa => Some("verify-ca"),
+            Mode::VerifyFull => Some("verify-full"),
+        }
+    }
+
+    /// The value of `sslrootcert`, unless TLS is disabled.
+    pub fn roots(&self) -> Option<&Path> {
+        let roots = self.tls.roots.as_deref();
+        roots.filter(|_| self.tls.mode != Mode::Disable)
     }
 
     pub(crate) fn requires_tls(&self) -> bool {

@@ -8,6 +8,7 @@ use kernel_db::node::NodeAddress;
 
 use super::home::{ClusterSpec, METRICS_PORTS, PEER_PORTS};
 use super::security::{ADMINISTRATOR, Credentials, write_private};
+use crate::args::TargetArgs;
 use crate::exit::{Failure, Result};
 
 /// File in the cluster's directory that caches the addresses of the other machines' nodes.
@@ -135,9 +136,33 @@ impl ClusterSpec {
             let with_user = |url: String| format!("{url}&user={}", url_encode(role));
             return Ok(self.urls().into_iter().map(with_user).collect());
         }
-        let owner = Credentials::owner(self, role)?;
-        let url = |node: u16| owner.url(&self.sql_address(node).to_string());
-        Ok(self.all_ids().map(url).collect())
+        Ok(self.urls_with(&Credentials::owner(self, role)?))
+    }
+
+    /// As [`ClusterSpec::urls`], for the workers of `dbos up`.
+    pub fn worker_urls(&self) -> Vec<String> {
+        match self.secure {
+            true => self.urls_with(&Credentials::worker(self)),
+            false => self.urls(),
+        }
+    }
+
+    /// The administrator's certificate and key, if the cluster is secure.
+    pub fn administrator_identity(&self) -> Option<PathBuf> {
+        let identity = Credentials::administrator(self).identity;
+        self.secure.then_some(identity)
+    }
+
+    /// The local cluster that a command selects. `None` with `--target`.
+    pub fn of_target(target: &TargetArgs) -> Result<Option<Self>> {
+        let name = target.name.as_deref().unwrap_or("default");
+        let local = target.target.is_none().then(|| Self::existing(name));
+        local.transpose()
+    }
+
+    fn urls_with(&self, credentials: &Credentials) -> Vec<String> {
+        let url = |node: u16| credentials.url(&self.sql_address(node).to_string());
+        self.all_ids().map(url).collect()
     }
 
     fn all_ids(&self) -> impl Iterator<Item = u16> {

@@ -140,7 +140,7 @@ pub async fn run(spec: &ClusterSpec, data: &Path, node: Option<u16>) -> Result<(
         target: spec.target(),
         ..WorkerArgs::default()
     };
-    crate::worker::run(args, Role::Background { takes_tasks }).await
+    crate::worker::run_as(spec.worker_urls(), args, Role::Background { takes_tasks }).await
 }
 
 /// Starts the workers that are not running, and waits until all accept work. The first comes first.

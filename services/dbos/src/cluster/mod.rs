@@ -32,4 +32,5 @@ pub use home::{ClusterSpec, NEW_NODE, home};
 pub use lock::Lock;
 pub use process::{kill, paused, running, start};
 pub use rollback::run as roll_back;
+pub use security::ADMINISTRATOR;
 pub use up::{up_locked, wait_ready};

@@ -10,7 +10,7 @@ use super::args::{DownArgs, UpArgs};
 use super::home::{ClusterSpec, check_name};
 use super::lock::Lock;
 use super::up::Started;
-use super::{background, commands, dashboard, foreground, process, up};
+use super::{background, commands, dashboard, foreground, process, security, up};
 use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::install::{self, Outcome};
@@ -62,8 +62,10 @@ pub async fn start_services(
     up::wait_serving(spec).await?;
     let progress = spinner("installing the services");
     let client = service::client(&spec.target()).await?;
-    let services = install::migrate_services(&client).await?;
-    // `client` is the administrator. What `spec.secure` requires must hold before a worker starts.
+    let services = install::migrate_services(&client, spec.secure).await?;
+    if spec.secure {
+        security::create_worker_role(&client).await?;
+    }
     progress.set_message("starting the workers");
     let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;
     progress.finish_and_clear();
@@ -103,12 +105,7 @@ fn print_text(
     let spec = &nodes.spec;
     let flag = spec.name_flag();
     commands::print_started(nodes);
-    let describe = |outcome: &Outcome| match outcome.installed {
-        true => format!("{} (installed now)", outcome.service),
-        false => outcome.service.to_owned(),
-    };
-    let services: Vec<String> = services.iter().map(describe).collect();
-    println!("services: {}", services.join(", "));
+    println!("{}", install::summary(services));
     for worker in workers {
         let state = if worker.started {
             "running"
@@ -141,11 +138,9 @@ fn print_json(
     dashboard: Option<String>,
 ) {
     let spec = &nodes.spec;
-    let service =
-        |outcome: &Outcome| json!({"name": outcome.service, "installed": outcome.installed});
     let mut report = commands::started_json(nodes);
     report["url"] = url(spec).into();
-    report["services"] = services.iter().map(service).collect();
+    report["services"] = services.iter().map(Outcome::to_json).collect();
     if let Some(first) = workers.first() {
         report["worker"] = background::as_json(spec, Some(first.pid));
         report["worker"]["started"] = first.started.into();

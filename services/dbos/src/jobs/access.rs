@@ -58,9 +58,8 @@ async fn require_rules(jobs: &Jobs) -> Result<()> {
     match installed.map_err(failure)? {
         true => Ok(()),
         false => Err(
-            Failure::new("the scheduler's access rules are not installed").hint(
-                "without them every client reads all jobs, and jobs run as their worker's user",
-            ),
+            Failure::new("the scheduler's access rules are not installed")
+                .hint("`dbos up --secure` and `dbos install --access-rules` install them"),
         ),
     }
 }

@@ -6,6 +6,7 @@ pub mod cron;
 mod graph;
 pub mod job;
 mod logs;
+mod public_roots;
 pub mod replay;
 pub mod run;
 mod sbatch;

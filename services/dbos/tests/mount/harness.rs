@@ -39,15 +39,7 @@ impl FileSystem {
 
     /// As [`Self::start`]. Reports the test as skipped and returns `None` if it could not mount.
     pub fn mountable(nodes: u16) -> Option<Self> {
-        if let Err(error) = open_existing("/dev/fuse") {
-            report(&format!("SKIPPED: cannot use /dev/fuse: {error}"));
-            return None;
-        }
-        if let Err(reason) = may_mount() {
-            report(&format!("SKIPPED: {reason}"));
-            return None;
-        }
-        Some(Self::start(nodes))
+        can_mount().then(|| Self::start(nodes))
     }
 
     /// The standard output of `dbos fs ARGS`, which must succeed.
@@ -120,6 +112,16 @@ impl FileSystem {
         assert!(mount.point.is_mounted());
         mount
     }
+}
+
+/// Reports the test as skipped if the result is false.
+pub fn can_mount() -> bool {
+    if let Err(error) = open_existing("/dev/fuse") {
+        report(&format!("SKIPPED: cannot use /dev/fuse: {error}"));
+        return false;
+    }
+    let allowed = may_mount().inspect_err(|reason| report(&format!("SKIPPED: {reason}")));
+    allowed.is_ok()
 }
 
 /// Root needs CAP_SYS_ADMIN, which a container may lack. Other users need fusermount3.

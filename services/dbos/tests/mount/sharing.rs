@@ -3,24 +3,33 @@
 use std::fs;
 use std::io::ErrorKind;
 
-use testkit::permissions::url_as;
+use serde_json::Value;
+use testkit::LocalCluster;
 
-use crate::harness::{FileSystem, LARGE, MountPoint, text};
+use crate::harness::{FileSystem, LARGE, MountPoint, can_mount, public_dir, text};
 
 #[test]
-fn a_mount_has_the_rights_of_its_role() {
-    let Some(files) = FileSystem::mountable(1) else {
+fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
+    if !can_mount() {
         return;
-    };
-    tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let admin = files.cluster.client().await.unwrap();
-        dbfs::ACCESS.install(&admin).await.unwrap();
-        admin
-            .script("CREATE USER ann; CREATE USER bob")
-            .await
-            .unwrap();
+    }
+    let cluster = LocalCluster::start(&["--nodes", "1", "--secure"]).unwrap();
+    cluster.dbos(&["install"]).unwrap();
+    let (files, keys) = (FileSystem { cluster }, public_dir());
+    files.sql("CREATE USER ann; CREATE USER bob");
+    let [ann, bob] = ["ann", "bob"].map(|role| {
+        let issue = [
+            "cluster",
+            "cert",
+            "issue",
+            role,
+            "--json",
+            "--out",
+            text(keys.path()),
+        ];
+        let issued: Value = files.cluster.dbos(&issue).unwrap().parse().unwrap();
+        issued["url"].as_str().unwrap().to_owned()
     });
-    let [ann, bob] = ["ann", "bob"].map(|role| url_as(&files.cluster.url(1), role));
     let as_bob = ["--target", &bob, "--user", "ann"];
     let own = files.mount_with(&["--target", &ann]);
     let large = vec![7; LARGE];

@@ -11,8 +11,8 @@ const REFUSED: [&str; 9] = [
     "open", "fetch", "move", "close", "commit", "rollback", "call", "listen", "unlisten",
 ];
 /// Words that begin a statement about the schema.
-const SCHEMA: [&str; 7] = [
-    "create", "alter", "drop", "truncate", "comment", "lock", "do",
+const SCHEMA: [&str; 10] = [
+    "create", "alter", "drop", "truncate", "comment", "lock", "do", "grant", "revoke", "reassign",
 ];
 
 impl Parser<'_> {

@@ -43,7 +43,7 @@ pub enum CertCommand {
         #[command(flatten)]
         name: Name,
     },
-    /// Give this machine's nodes and administrator new keys, without a restart
+    /// Give this machine's nodes, workers and administrator new keys, without a restart
     Rotate {
         /// Replace the authority too. This revokes every certificate that it has issued
         #[arg(long)]

@@ -14,13 +14,16 @@ use crate::cluster::home::ClusterSpec;
 use crate::exit::{Failure, Result};
 
 pub const ADMINISTRATOR: &str = "dbos";
+/// The role as which the workers of `dbos up` log in.
+pub const WORKER_ROLE: &str = "dbos_cluster_worker";
 pub const AUTHORITY: &str = "authority.pem";
 pub const NEXT_AUTHORITY: &str = "next-authority.pem";
 pub const ROOTS: &str = "ca.crt";
 const ADMIN: &str = "admin.pem";
+const WORKER: &str = "worker.pem";
 const NODE: &str = "node.pem";
 
-/// For the nodes and the administrator. `up` renews their certificates in the second year.
+/// For the nodes, the workers and the administrator. `up` renews them in the second year.
 const LIFETIME: Duration = YEAR.saturating_mul(2);
 const OWNER_LIFETIME: Duration = Duration::from_secs(3_600);
 
@@ -38,6 +41,14 @@ impl Credentials {
             role: ADMINISTRATOR.into(),
             roots: spec.tls_dir().join(ROOTS),
             identity: spec.tls_dir().join(ADMIN),
+        }
+    }
+
+    pub fn worker(spec: &ClusterSpec) -> Self {
+        Self {
+            role: WORKER_ROLE.into(),
+            identity: spec.tls_dir().join(WORKER),
+            ..Self::administrator(spec)
         }
     }
 
@@ -138,11 +149,13 @@ pub fn write_roots(spec: &ClusterSpec) -> Result<()> {
     directories.try_for_each(|directory| write_private(&directory.join(ROOTS), &roots))
 }
 
-/// Gives the nodes and the administrator new keys and certificates.
+/// Gives the nodes, the workers and the administrator new keys and certificates.
 pub fn renew(spec: &ClusterSpec, authority: &Authority) -> Result<()> {
     present(spec).try_for_each(|node| renew_node(spec, node, authority))?;
-    let pem = authority.issue_user(ADMINISTRATOR, LIFETIME)?;
-    write_private(&spec.tls_dir().join(ADMIN), &pem)
+    for user in [Credentials::worker(spec), Credentials::administrator(spec)] {
+        write_private(&user.identity, &authority.issue_user(&user.role, LIFETIME)?)?;
+    }
+    Ok(())
 }
 
 fn renew_node(spec: &ClusterSpec, node: u16, authority: &Authority) -> Result<()> {
@@ -158,11 +171,11 @@ fn present(spec: &ClusterSpec) -> impl Iterator<Item = u16> {
     spec.ids().into_iter().filter(has_directory)
 }
 
-/// When the first certificate of the nodes and the administrator expires. `None` if one of them is
-/// missing or damaged.
+/// When the first certificate that [`renew`] writes expires. `None` if one of them is missing or
+/// damaged.
 pub fn expiry(spec: &ClusterSpec) -> Option<SystemTime> {
     let of_nodes = present(spec).map(|node| spec.node_tls_dir(node).join(NODE));
-    let paths = of_nodes.chain([spec.tls_dir().join(ADMIN)]);
+    let paths = of_nodes.chain([ADMIN, WORKER].map(|name| spec.tls_dir().join(name)));
     paths.map(|path| not_after(&fs::read(path).ok()?)).min()?
 }
 

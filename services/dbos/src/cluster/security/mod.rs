@@ -6,6 +6,7 @@
 //! | `tls/next-authority.pem` | its successor, during `cert rotate --authority` |
 //! | `tls/ca.crt`, `node-N/tls/ca.crt` | the certificates of both |
 //! | `tls/admin.pem` | the certificate and key of the role `dbos` |
+//! | `tls/worker.pem` | those of the role `dbos_cluster_worker` |
 //! | `tls/owners/ROLE.pem` | a short-lived login as the owner of workflow tables |
 //! | `node-N/tls/node.pem` | the node's certificate and key |
 //!
@@ -15,6 +16,7 @@ mod authority;
 mod commands;
 mod enable;
 mod files;
+mod worker_role;
 
 pub use authority::Authority;
 pub use commands::{CertCommand, run};
@@ -23,3 +25,4 @@ pub use files::{
     ADMINISTRATOR, Credentials, adopt, authority, create, equip_node, expiry, renew_if_due,
     write_private,
 };
+pub use worker_role::create_worker_role;

@@ -11,6 +11,7 @@ use std::process::Command;
 use testkit::Home;
 
 pub use http::Dashboard;
+pub use server::Foreground;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 /// Markup, SQL and a shell command in one valid name.

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 use testkit::{Home, wait_until};
@@ -19,7 +19,10 @@ pub struct Foreground {
 
 impl Foreground {
     pub fn start(home: &Home, flags: &[&str]) -> Self {
-        let mut command = home.command(&[&["dashboard", "--json"], flags].concat());
+        Self::spawn(home.command(&[&["dashboard", "--json"], flags].concat()))
+    }
+
+    pub fn spawn(mut command: Command) -> Self {
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let line = BufReader::new(child.stdout.take().unwrap()).lines().next();
         let dashboard = Dashboard::of(&line.unwrap().unwrap(), "url");

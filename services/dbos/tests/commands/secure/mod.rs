@@ -4,7 +4,9 @@ mod certificates;
 mod logins;
 mod machines;
 mod namespaces;
+mod rules;
 mod services;
+mod users;
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,0 +1,178 @@
+//! The routes to a user's data: commands, plain SQL and the dashboard.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use super::{User, fails, ok, sql};
+use crate::dashboard::Foreground;
+
+const NEWEST: &str = "9223372036854775807";
+
+/// Each query returns the secrets of all users whose rows the role may read.
+const QUERIES: [&str; 8] = [
+    "SELECT convert_from(data, 'UTF8') FROM localized_file",
+    "SELECT convert_from(payload, 'UTF8') FROM mq.message",
+    "SELECT convert_from(payload, 'UTF8') FROM mq.messages",
+    "SELECT convert_from(payload, 'UTF8') FROM mq.publication",
+    "SELECT convert_from(data, 'UTF8') FROM sched.output",
+    "SELECT command FROM sched.step",
+    "SELECT spec FROM sched.launch",
+    "SELECT * FROM sched.environment",
+];
+
+/// The panels that need the role `pg_monitor`, or a job that the role may read.
+const REFUSED_PANELS: [&str; 3] = ["activity/hot_keys", "cluster/sessions", "jobs/why"];
+
+/// Where a user's secret is.
+pub struct Data {
+    owner: &'static str,
+    secret: String,
+    pub job: String,
+    files_home: String,
+}
+
+impl Data {
+    pub fn of(user: &User<'_>) -> Self {
+        let name = user.name;
+        let job = format!("SELECT max(job_id) FROM sched.job WHERE owner = '{name}'");
+        let home = format!("SELECT home FROM fs_user WHERE user_name = '{name}'");
+        Self {
+            owner: name,
+            secret: user.secret(),
+            job: sql(user.home, &job),
+            files_home: sql(user.home, &home),
+        }
+    }
+
+    fn is_in(&self, text: &str) -> bool {
+        text.contains(&self.secret) || text.contains(&BASE64_STANDARD.encode(&self.secret))
+    }
+
+    /// The parameters of a panel that ask for this data.
+    fn parameters(&self, panel: &str) -> Value {
+        let (name, job, home) = (self.owner, &self.job, &self.files_home);
+        match panel {
+            "activity/hot_keys" => json!([null]),
+            "activity/latencies" => json!(["dbos", "sched.submit"]),
+            "activity/procedures" | "jobs/summary" => json!(["0"]),
+            "activity/tables" => json!([null, "0"]),
+            "cluster/events" => json!([null, null, null, "0"]),
+            "cluster/sessions" => json!(["1", "0"]),
+            "cluster/timeline" => json!([null, null]),
+            "console/columns" => json!(["sched", "job"]),
+            "console/tables" | "files/users" | "queues/list" => json!([""]),
+            "files/home" | "queues/show" => json!([name]),
+            "files/list" => json!([name, "/", home, ""]),
+            "files/preview" | "files/show" => json!([name, "/", home, "note"]),
+            "files/space_by_directory" => json!([name, "/", home]),
+            "jobs/attempts" => json!(["0", job, "0", NEWEST, "0"]),
+            "jobs/by_state" | "jobs/search" => json!(["0", NEWEST, "failed", null, null]),
+            "jobs/graph" | "jobs/show" | "jobs/why" => json!(["0", job]),
+            "jobs/list" => json!(["0", NEWEST]),
+            "jobs/log" => json!(["0", job, NEWEST]),
+            "jobs/queue" => json!(["0", "0"]),
+            "jobs/task_log" => json!(["0", job, NEWEST, "0"]),
+            "queues/dead_letters" | "queues/messages" => json!([name, "0"]),
+            "queues/publications" => json!([name, NEWEST]),
+            "queues/subscriptions" | "queues/topics" => json!([name, "0"]),
+            "services/cron" | "services/list" | "workers/list" => json!(["0", null, "0"]),
+            "services/replicas" => json!(["0", name, "0"]),
+            "workers/timeline" => json!(["0", "3600"]),
+            _ => json!([]),
+        }
+    }
+}
+
+/// A user with a dashboard that logs in as that user.
+pub struct Reader<'a> {
+    user: &'a User<'a>,
+    server: Foreground,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(user: &'a User<'a>) -> Self {
+        let server = Foreground::spawn(user.command("dashboard --json"));
+        Self { user, server }
+    }
+
+    /// Asserts that every route shows the data, or that none does.
+    pub fn finds(&self, data: &Data, is_allowed: bool) {
+        let (name, job) = (data.owner, &data.job);
+        let check = |route: &str, found: &str| {
+            let reader = self.user.name;
+            assert_eq!(data.is_in(found), is_allowed, "{reader}, {route}: {found}");
+        };
+        for line in [
+            format!("fs cat --user {name} /note"),
+            format!("queue peek {name}"),
+            format!("job logs {job}"),
+            format!("job show {job}"),
+        ] {
+            let output = self.user.command(&line).output().unwrap();
+            let both = [output.stdout, output.stderr].concat();
+            check(&line, &String::from_utf8_lossy(&both));
+        }
+        for query in QUERIES {
+            check(query, &ok(self.user.command("sql --csv -c").arg(query)));
+        }
+        let dashboard = &self.server.dashboard;
+        let console = dashboard.post("console", json!({"sql": QUERIES[0]}));
+        check("the console", &console.ok().to_string());
+        let mut showing = Vec::new();
+        for panel in dashboard::panel_names().filter(|name| !name.starts_with("workflows/")) {
+            let request = json!({"params": data.parameters(panel)});
+            let response = dashboard.post(&format!("panels/{panel}"), request);
+            showing.extend(data.is_in(&response.body).then_some(panel));
+            if response.status != 200 {
+                assert!(REFUSED_PANELS.contains(&panel), "{panel}: {response:?}");
+                response.fails(422, "42501");
+            }
+        }
+        showing.sort_unstable();
+        let all = "files/preview jobs/graph jobs/log jobs/show jobs/task_log queues/messages \
+            queues/publications";
+        assert_eq!(showing.join(" "), if is_allowed { all } else { "" });
+    }
+
+    /// The system tables show no statement, key or value of another role.
+    pub fn sees_only_its_own_activity(&self, other: &Data) {
+        let user = self.user;
+        let query = |sql: &str| {
+            let mut command = user.command("sql --csv -c");
+            command.arg(sql);
+            command
+        };
+        let tables = "SELECT c.relname FROM pg_class c JOIN pg_namespace n \
+            ON n.oid = c.relnamespace WHERE n.nspname = 'dbos' ORDER BY 1";
+        let tables = ok(&mut query(tables));
+        assert!(tables.contains("events"), "{tables}");
+        let (monitored, open): (Vec<&str>, Vec<&str>) = (tables.lines().skip(1))
+            .partition(|name| ["hot_keys", "sessions", "statements"].contains(name));
+        let select = |name: &&str| format!("SELECT * FROM dbos.{name};");
+        for name in &monitored {
+            fails(&mut query(&select(name)), "permission denied");
+        }
+        let all: String = open.iter().map(select).collect();
+        assert!(!other.is_in(&ok(&mut query(&all))));
+        let statements =
+            "SELECT DISTINCT query FROM pg_stat_activity WHERE usename <> current_user";
+        let statements = ok(&mut query(statements));
+        assert_eq!(statements, "query\n<insufficient privilege>\n");
+        let audit = "SELECT * FROM pg_catalog.dbos_audit";
+        fails(&mut query(audit), "permission denied");
+        let listings = [
+            "top --once",
+            "job list",
+            "job workers",
+            "service list",
+            "queue list",
+        ];
+        for line in listings {
+            assert!(!other.is_in(&user.run(line)), "{line}");
+        }
+        let cancel =
+            json!({"action": "cancel_job", "pool": 0, "job": other.job.parse::<i64>().unwrap()});
+        let refused = self.server.dashboard.post("actions", cancel);
+        refused.fails(422, "42501");
+    }
+}

@@ -1,0 +1,57 @@
+//! As whom a task runs, and how it logs in.
+
+use std::fs;
+
+use testkit::{Home, wait_until};
+
+use super::{User, file, is_root, ok, run};
+
+/// Prints the Unix user, the role and the password.
+const TASK: &str = r#"id -un
+PGPASSWORD=$DBOS_TASK_PASSWORD psql -XAtc 'SELECT current_user' "$DBOS_TASK_URL"
+echo "$DBOS_TASK_PASSWORD $DBOS_TASK_URL""#;
+
+/// Prints the role of each of a replica's URLs.
+const REPLICA: &str = r#"for url in "$DBOS_DATABASE_URL" "$DBOS_SYSTEM_DATABASE_URL"; do
+    psql -XAtc 'SELECT current_user' "$url"
+done
+echo done; exec sleep 600"#;
+
+/// Returns the passwords that the tasks were given.
+pub fn check(ann: &User<'_>, bob: &User<'_>) -> Vec<String> {
+    let home = ann.home;
+    let mut passwords = Vec::new();
+    for user in [ann, bob] {
+        let output = user.shell(TASK);
+        let words: Vec<&str> = output.split_whitespace().collect();
+        assert_eq!(words[..2], [&user.unix_user, user.name], "{output}");
+        assert!(words[3].contains("sslmode=verify-full"), "{output}");
+        passwords.push(words[2].to_owned());
+        let (_, roots) = words[3].split_once("sslrootcert=").unwrap();
+        let roots = fs::read(roots.split('&').next().unwrap()).unwrap();
+        assert_eq!(roots, fs::read(file(home, "tls/ca.crt")).unwrap());
+    }
+    assert_ne!(passwords[0], passwords[1]);
+    if is_root() {
+        let key = file(home, "tls/worker.pem");
+        let script = format!("test -r {} || echo closed", key.display());
+        assert_eq!(ann.shell(&script), "closed\n");
+    }
+
+    ok(ann.command("sql -c").arg("CREATE DATABASE shop_dbos_sys"));
+    ok(ann.command("service create shop -- sh -c").arg(REPLICA));
+    assert_eq!(replica_output(home, "shop"), "ann ann done");
+    assert!(!bob.run("service list").contains("psql"));
+    home.dbos(&["sql", "-c", "CREATE DATABASE own_dbos_sys"]);
+    home.dbos(&["service", "create", "own", "--", "sh", "-c", REPLICA]);
+    assert_eq!(replica_output(home, "own"), "dbos dbos done");
+    passwords
+}
+
+fn replica_output(home: &Home, service: &str) -> String {
+    let logs = || run(home, &format!("service logs {service}"));
+    wait_until("the replica has logged in", || logs().contains("done"));
+    let logs = logs();
+    let values = logs.lines().filter_map(|line| line.rsplit(' ').next());
+    values.collect::<Vec<_>>().join(" ")
+}
