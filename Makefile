@@ -15,6 +15,7 @@
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
 #   make sim-small   minimise the run that finds each injected bug [MUTATION=name]
+#   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
 #   make repro       redraw the paper's figures within 30 minutes; FULL=1 adds all sweeps (docs/performance.md)
@@ -25,6 +26,7 @@
 
 CARGO ?= cargo
 MINUTES ?= 10
+FUZZ_SECONDS ?= 60
 PREFIX ?= /usr/local
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
@@ -50,7 +52,7 @@ MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
 TRANSACT_MANIFEST = --manifest-path kernel-db/tests/clients/transact_rust/Cargo.toml
 TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 
-.PHONY: build demo example-workflows install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
+.PHONY: build demo example-workflows install uninstall dist quick test test-long torture repro repro-publish check fuzz audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -140,6 +142,7 @@ check: setup-check rocksdb
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples scripts/mount-bench ipc/examples
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
+	rustfmt --edition 2024 --check kernel-db/fuzz/build.rs kernel-db/fuzz/src/main.rs
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
 	if [ "$$(rustc --version | cut -d. -f2)" -ge 95 ]; then $(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings; \
 	  else echo "check: clippy skips transact_rust, which needs Rust 1.95" >&2; fi
@@ -147,6 +150,9 @@ check: setup-check rocksdb
 	$(CARGO) clippy --release --locked --workspace $(SIMULATOR) -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items
 	$(CARGO) test --release --locked -p tidy
+
+fuzz: setup
+	@CARGO="$(CARGO)" scripts/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)
 
 audit:
 	@scripts/audit.sh

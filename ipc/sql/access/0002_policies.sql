@@ -86,3 +86,7 @@ ALTER VIEW mq.shares OWNER TO dbos_message_views;
 GRANT USAGE ON SCHEMA mq, mq_gate TO PUBLIC;
 GRANT SELECT ON mq.messages, mq.dead_letters, mq.shards, mq.queues, mq.publications, mq.topics, mq.subscriptions,
                 mq.shares, mq.proofs TO PUBLIC;
+
+-- The procedures follow in this transaction. Compiling each with all that it calls would take most
+-- of the installation's time.
+SET LOCAL check_function_bodies = off;

@@ -22,8 +22,8 @@ mod direct;
 mod dispatch;
 mod format;
 mod frame;
-#[cfg(test)]
-mod fuzz;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzz;
 mod identity;
 mod implicit;
 mod listen;

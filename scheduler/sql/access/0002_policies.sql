@@ -206,3 +206,7 @@ DROP POLICY IF EXISTS workers_report ON task;
 CREATE POLICY workers_report ON task FOR UPDATE TO dbos_worker USING (true);
 DROP POLICY IF EXISTS workers_place ON task;
 CREATE POLICY workers_place ON task FOR INSERT TO dbos_worker WITH CHECK (command = '');
+
+-- The procedures follow in this transaction. Compiling each with all that it calls would take most
+-- of the installation's time.
+SET LOCAL check_function_bodies = off;

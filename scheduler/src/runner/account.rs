@@ -33,6 +33,15 @@ impl Account {
         Self::of(user).ok()
     }
 
+    /// The variables that name this user.
+    pub fn variables(&self) -> [(&'static str, String); 3] {
+        [
+            ("HOME", self.home.to_string_lossy().into_owned()),
+            ("USER", self.name.clone()),
+            ("LOGNAME", self.name.clone()),
+        ]
+    }
+
     fn of(user: User) -> io::Result<Self> {
         let groups = getgrouplist(&CString::new(user.name.as_str())?, user.gid)?;
         Ok(Self {

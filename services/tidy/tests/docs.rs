@@ -138,7 +138,9 @@ fn the_service_reference_names_every_table_and_procedure() {
         // The manual names the public functions of jobs and queues, and calls all others internal.
         let sql = sql.replace("CREATE OR REPLACE FUNCTION sched.", "");
         let sql = sql.replace("CREATE OR REPLACE FUNCTION mq.", "");
-        let objects = created_objects(&sql);
+        let mut objects = created_objects(&sql);
+        // It calls these two schemas internal as a whole.
+        objects.retain(|name| !name.starts_with("mq_gate.") && !name.starts_with("mq_core."));
         assert!(!objects.is_empty(), "found no object in {folder}");
         let undocumented = objects.into_iter().filter(|name| !documented(name));
         missing.extend(undocumented.map(|name| format!("{folder}: {name}")));

@@ -1,15 +1,23 @@
 //! Damaged frames never make a decoder panic, or reserve more memory than a frame's limit.
+//!
+//! The test here damages samples at random. `make fuzz` drives the same targets by coverage.
 
 use bytes::Bytes;
 use futures::FutureExt;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, Message};
-use testkit::fuzz;
 
 use super::framing::FRAME_BYTES_MAX;
 use super::*;
 use kernel_base::error::Error;
 use kernel_sql::Value;
+
+/// A name, valid samples, and a decoder that returns whether it has accepted its input.
+pub type Target = (&'static str, Vec<Vec<u8>>, fn(&[u8]) -> bool);
+
+pub fn targets() -> Vec<Target> {
+    vec![peer_frames(), parameter_lists()]
+}
 
 fn frames() -> [frame::Body; 4] {
     let mut append = Message::default();
@@ -57,27 +65,38 @@ fn decodes(bytes: &[u8]) -> bool {
     }
 }
 
-#[test]
-fn peer_frames() {
+fn peer_frames() -> Target {
     let samples = frames().map(|body| encode_frame(body).to_vec());
-    fuzz::run(&samples, |bytes| {
+    ("peer-frames", samples.into(), |bytes| {
         // With the right length, a damaged frame gets past the first check.
         let body = bytes.get(4..).unwrap_or_default();
         decodes(bytes) | decodes(&[&(body.len() as u32).to_be_bytes(), body].concat())
-    });
+    })
 }
 
-#[test]
-fn parameter_lists() {
+fn parameter_lists() -> Target {
     let values = [
         Value::Int8(-1),
         Value::Text("täst".into()),
         Value::Numeric(std::sync::Arc::new("-123.4500".parse().unwrap())),
         Value::Record(vec![Value::Uuid([9; 16]), Value::Null].into()),
     ];
-    fuzz::run(&[encode_values(&values).to_vec()], |bytes| {
-        let decoded = decode_values(Bytes::copy_from_slice(bytes));
-        let decoded = decoded.inspect(|values| assert!(values.capacity() <= 4 + 2 * bytes.len()));
-        decoded.is_ok()
-    });
+    (
+        "peer-values",
+        vec![encode_values(&values).to_vec()],
+        |bytes| {
+            let decoded = decode_values(Bytes::copy_from_slice(bytes));
+            let decoded =
+                decoded.inspect(|values| assert!(values.capacity() <= 4 + 2 * bytes.len()));
+            decoded.is_ok()
+        },
+    )
+}
+
+#[test]
+fn seeded() {
+    for (name, samples, decode) in targets() {
+        println!("{name}");
+        testkit::fuzz::run(&samples, decode);
+    }
 }

@@ -4,8 +4,8 @@
 
 mod error;
 mod framing;
-#[cfg(test)]
-mod fuzz;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzz;
 #[cfg(feature = "next-version")]
 pub(crate) mod next_version;
 mod value;

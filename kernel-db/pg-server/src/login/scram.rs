@@ -183,7 +183,7 @@ fn binding_failed() -> Error {
 }
 
 /// The example of RFC 7677, whose password is `pencil`.
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod example {
     use super::*;
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::ReplicaDefaults;
 use super::health::Check;
 use super::owner::Owner;
-use crate::runner::Start;
+use crate::runner::{Account, Start};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct AttemptId {
@@ -98,6 +98,11 @@ impl Order {
             self.environment = owner.map(Owner::environment);
         }
         let mut variables = launch.env;
+        let account = owner.and_then(Owner::other_account);
+        // The submitter's home may be closed to this user, and programs such as psql then fail.
+        for (name, value) in account.iter().flat_map(Account::variables) {
+            variables.entry(name.into()).or_insert(value);
+        }
         if self.is_service() {
             let defaults = defaults(&self.job_name, owner.map(Owner::login));
             for (name, value) in self.not_inherited(defaults)? {
@@ -130,7 +135,7 @@ impl Order {
             memory: self.memory.try_into().unwrap_or(0),
             time_limit: time_limit.and_then(|limit| limit.ok()),
             cgroup: None,
-            account: owner.and_then(Owner::other_account),
+            account,
         };
         Ok((start, launch.health))
     }

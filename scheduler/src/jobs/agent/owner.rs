@@ -74,10 +74,8 @@ impl Owner {
                 variables[name] = value.into();
             }
         }
-        if let Some(account) = &self.account {
-            variables["HOME"] = account.home.to_string_lossy().into();
-            variables["USER"] = account.name.as_str().into();
-            variables["LOGNAME"] = account.name.as_str().into();
+        for (name, value) in self.account.iter().flat_map(Account::variables) {
+            variables[name] = value.into();
         }
         variables.to_string()
     }

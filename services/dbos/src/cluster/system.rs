@@ -64,7 +64,7 @@ pub async fn start_services(
     let client = service::client(&spec.target()).await?;
     let services = install::migrate_services(&client, spec.secure).await?;
     if spec.secure {
-        security::create_worker_role(&client).await?;
+        security::set_up(&client).await?;
     }
     progress.set_message("starting the workers");
     let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;

@@ -16,7 +16,7 @@ mod authority;
 mod commands;
 mod enable;
 mod files;
-mod worker_role;
+mod setup;
 
 pub use authority::Authority;
 pub use commands::{CertCommand, run};
@@ -25,4 +25,4 @@ pub use files::{
     ADMINISTRATOR, Credentials, adopt, authority, create, equip_node, expiry, renew_if_due,
     write_private,
 };
-pub use worker_role::create_worker_role;
+pub use setup::set_up;

@@ -119,8 +119,10 @@ fn each_user_reads_only_what_is_theirs_or_shared_with_them() {
     as_bob.finds(&of_ann, true);
     as_ann.finds(&of_bob, false);
 
-    let passwords = tasks::check(&ann, &bob);
+    let (passwords, roots) = tasks::check(&ann, &bob);
     let token = crate::dashboard::Dashboard::of(&up.to_string(), "dashboard").token;
     secrets::check(&bob, &[passwords, vec![token]].concat());
     assert_eq!(sql(&home, "SELECT count(*) FROM sched.caller"), "0");
+    run(&home, "down");
+    assert_eq!(roots.exists(), !is_root(), "root's worker removes its copy");
 }

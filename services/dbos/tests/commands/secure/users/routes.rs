@@ -20,8 +20,16 @@ const QUERIES: [&str; 8] = [
     "SELECT * FROM sched.environment",
 ];
 
-/// The panels that need the role `pg_monitor`, or a job that the role may read.
-const REFUSED_PANELS: [&str; 3] = ["activity/hot_keys", "cluster/sessions", "jobs/why"];
+/// The SQLSTATE that a panel shows in place of rows. The other panels of its page still load.
+fn refusal(panel: &str, is_allowed: bool) -> Option<&'static str> {
+    match panel {
+        "activity/hot_keys" | "cluster/sessions" => Some("42501"),
+        _ if is_allowed => None,
+        "jobs/why" => Some("42501"),
+        "queues/dead_letters" | "queues/messages" | "queues/show" => Some("P0002"),
+        _ => None,
+    }
+}
 
 /// Where a user's secret is.
 pub struct Data {
@@ -123,9 +131,9 @@ impl<'a> Reader<'a> {
             let request = json!({"params": data.parameters(panel)});
             let response = dashboard.post(&format!("panels/{panel}"), request);
             showing.extend(data.is_in(&response.body).then_some(panel));
-            if response.status != 200 {
-                assert!(REFUSED_PANELS.contains(&panel), "{panel}: {response:?}");
-                response.fails(422, "42501");
+            match refusal(panel, is_allowed) {
+                Some(code) => response.fails(422, code),
+                None => assert_eq!(response.status, 200, "{panel}: {}", response.body),
             }
         }
         showing.sort_unstable();

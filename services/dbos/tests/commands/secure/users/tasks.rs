@@ -1,6 +1,7 @@
 //! As whom a task runs, and how it logs in.
 
 use std::fs;
+use std::path::PathBuf;
 
 use testkit::{Home, wait_until};
 
@@ -17,20 +18,21 @@ const REPLICA: &str = r#"for url in "$DBOS_DATABASE_URL" "$DBOS_SYSTEM_DATABASE_
 done
 echo done; exec sleep 600"#;
 
-/// Returns the passwords that the tasks were given.
-pub fn check(ann: &User<'_>, bob: &User<'_>) -> Vec<String> {
+/// Returns the passwords that the tasks were given, and their file of trusted authorities.
+pub fn check(ann: &User<'_>, bob: &User<'_>) -> (Vec<String>, PathBuf) {
     let home = ann.home;
-    let mut passwords = Vec::new();
+    let (mut passwords, mut roots) = (Vec::new(), PathBuf::new());
     for user in [ann, bob] {
         let output = user.shell(TASK);
         let words: Vec<&str> = output.split_whitespace().collect();
         assert_eq!(words[..2], [&user.unix_user, user.name], "{output}");
         assert!(words[3].contains("sslmode=verify-full"), "{output}");
         passwords.push(words[2].to_owned());
-        let (_, roots) = words[3].split_once("sslrootcert=").unwrap();
-        let roots = fs::read(roots.split('&').next().unwrap()).unwrap();
-        assert_eq!(roots, fs::read(file(home, "tls/ca.crt")).unwrap());
+        let (_, rest) = words[3].split_once("sslrootcert=").unwrap();
+        roots = rest.split('&').next().unwrap().into();
     }
+    let original = fs::read_to_string(file(home, "tls/ca.crt")).unwrap();
+    assert_eq!(fs::read_to_string(&roots).unwrap(), original);
     assert_ne!(passwords[0], passwords[1]);
     if is_root() {
         let key = file(home, "tls/worker.pem");
@@ -42,10 +44,17 @@ pub fn check(ann: &User<'_>, bob: &User<'_>) -> Vec<String> {
     ok(ann.command("service create shop -- sh -c").arg(REPLICA));
     assert_eq!(replica_output(home, "shop"), "ann ann done");
     assert!(!bob.run("service list").contains("psql"));
-    home.dbos(&["sql", "-c", "CREATE DATABASE own_dbos_sys"]);
+    // A library creates its database through this one.
+    home.dbos(&[
+        "sql",
+        "-d",
+        "postgres",
+        "-c",
+        "CREATE DATABASE own_dbos_sys",
+    ]);
     home.dbos(&["service", "create", "own", "--", "sh", "-c", REPLICA]);
     assert_eq!(replica_output(home, "own"), "dbos dbos done");
-    passwords
+    (passwords, roots)
 }
 
 fn replica_output(home: &Home, service: &str) -> String {
