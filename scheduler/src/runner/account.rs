@@ -27,10 +27,19 @@ impl Account {
         User::from_name(name)?.map(Self::of).transpose()
     }
 
-    /// The user of this process. A container may have no entry for it.
-    pub fn own() -> io::Result<Option<Self>> {
-        let user = User::from_uid(nix::unistd::geteuid())?;
-        user.map(Self::of).transpose()
+    /// The user of this process. A container may have no entry for it, or no `/etc/passwd`.
+    pub fn own() -> Option<Self> {
+        let user = User::from_uid(nix::unistd::geteuid()).ok()??;
+        Self::of(user).ok()
+    }
+
+    /// The variables that name this user.
+    pub fn variables(&self) -> [(&'static str, String); 3] {
+        [
+            ("HOME", self.home.to_string_lossy().into_owned()),
+            ("USER", self.name.clone()),
+            ("LOGNAME", self.name.clone()),
+        ]
     }
 
     fn of(user: User) -> io::Result<Self> {

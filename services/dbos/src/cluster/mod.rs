@@ -35,4 +35,5 @@ pub use lock::Lock;
 pub use machines::TOKEN_PREFIX;
 pub use process::{kill, paused, running, start};
 pub use rollback::run as roll_back;
+pub use security::ADMINISTRATOR;
 pub use up::{up_locked, wait_ready};

@@ -5,7 +5,9 @@ mod logins;
 mod machines;
 mod restarts;
 mod restores;
+mod rules;
 mod services;
+mod users;
 
 use std::path::PathBuf;
 use std::process::Command;
