@@ -6,6 +6,8 @@
 #   make install     install the binary, completions and man pages [PREFIX=/usr/local] [DESTDIR=]
 #   make uninstall   remove them [PREFIX=/usr/local]
 #   make dist        leave a .deb and a tarball in target/dist
+#   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/boot.md)
+#   make boot        start a cluster of three QEMU guests from that image [PORT=6440]; make boot-down stops them
 #
 #   make check       format, clippy, rustdoc, ruff, mypy, ESLint, tsc, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
@@ -50,7 +52,7 @@ MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
 TRANSACT_MANIFEST = --manifest-path kernel-db/tests/clients/transact_rust/Cargo.toml
 TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 
-.PHONY: build demo example-workflows install uninstall dist quick test test-long torture repro repro-publish check audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
+.PHONY: build demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -98,6 +100,17 @@ uninstall:
 dist: build
 	@scripts/setup.sh dist
 	@scripts/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
+
+image: build
+	@scripts/setup.sh image
+	@scripts/image.sh "$(CARGO_TARGET_DIR)/release/dbos" target/image
+
+boot: image
+	@scripts/setup.sh boot
+	@scripts/boot.sh up target/boot target/image $(PORT)
+
+boot-down:
+	@scripts/boot.sh down target/boot
 
 # The skipped tests start nodes, or take tens of seconds without optimisation. `make test` runs them.
 quick: rocksdb

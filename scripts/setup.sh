@@ -2,9 +2,9 @@
 # Checks the Rust toolchain and installs the packages that a build, or the tests, lack.
 # On Debian and Ubuntu by apt (with sudo when not root); on another system it names what is missing and stops.
 #
-# usage: setup.sh build|check|test|long|dist|bench-mount
+# usage: setup.sh build|check|test|long|dist|bench-mount|image|boot
 set -euo pipefail
-goal=${1:?usage: setup.sh build|check|test|long|dist|bench-mount}
+goal=${1:?usage: setup.sh build|check|test|long|dist|bench-mount|image|boot}
 here=$(cd "$(dirname "$0")/.." && pwd)
 
 needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/Cargo.toml")
@@ -45,7 +45,7 @@ command -v ar >/dev/null || missing+=(binutils)
 has_libclang || missing+=(libclang-dev)
 [[ $goal != @(test|long) ]] || has_postgres || missing+=(postgresql)
 # The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
-[[ $goal == @(build|dist) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+[[ $goal == @(build|dist|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The checks run ESLint and tsc.
 [[ $goal != @(check|long) ]] || command -v npm >/dev/null || missing+=(npm)
 if [ "$goal" = long ]; then
@@ -62,7 +62,12 @@ fi
 [[ $goal != @(test|long|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
 [ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)
 # dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
-[[ $goal == @(build|check|bench-mount) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+[[ $goal == @(build|check|bench-mount|image|boot) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+if [[ $goal == @(image|boot|long) ]]; then
+  command -v cpio >/dev/null || missing+=(cpio)
+  PATH=$PATH:/usr/sbin:/sbin command -v mke2fs >/dev/null || missing+=(e2fsprogs)
+fi
+[[ $goal != @(boot|long) ]] || command -v qemu-system-x86_64 >/dev/null || missing+=(qemu-system-x86)
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get >/dev/null; then
@@ -72,8 +77,22 @@ fi
 sudo=
 [ "$(id -u)" = 0 ] || sudo=sudo
 echo "setup: installing ${missing[*]}" >&2
+install() { $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "$@" >&2; }
+# QEMU's packages must have one version. If qemu-utils is a backport, apt would remove it to install
+# the release's emulator. The emulator then comes from the backports, and /etc/apt does not change.
+utils=$(dpkg-query -W -f '${Version}' qemu-utils 2>/dev/null || true)
+if [[ " ${missing[*]} " == *" qemu-system-x86 "* && $utils == *~bpo* ]]; then
+  backports=$(. /etc/os-release && echo "$VERSION_CODENAME-backports")
+  sources=$(mktemp --suffix .list)
+  trap 'rm -f "$sources"' EXIT
+  cat /etc/apt/sources.list >"$sources" 2>/dev/null || true
+  grep -qrs "^[^#]*$backports" /etc/apt/sources.list /etc/apt/sources.list.d ||
+    echo "deb http://deb.debian.org/debian $backports main" >>"$sources"
+  $sudo apt-get update -q -o "Dir::Etc::SourceList=$sources" >&2
+  install -o "Dir::Etc::SourceList=$sources" -t "$backports" qemu-system-x86
+fi
 $sudo apt-get update -q >&2
-$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}" >&2
+install "${missing[@]}"
 if [[ $goal == @(test|long) ]] && ! has_postgres; then
   echo "setup: the tests need PostgreSQL 15 or newer, and this system's package is older: apt.postgresql.org has newer ones" >&2
   exit 1

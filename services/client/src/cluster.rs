@@ -202,7 +202,9 @@ impl Cluster {
         let leader = topology
             .leader(partition)
             .filter(|leader| topology.nodes.iter().any(|n| n.node_id == *leader));
-        leader.is_some() && leader != endpoint.node_id
+        // Behind a forwarded port the leader is out of reach, and the connected node forwards calls.
+        let is_reachable = |leader| self.endpoint_of(&topology, leader).is_some();
+        leader != endpoint.node_id && leader.is_some_and(is_reachable)
     }
 
     fn endpoint_of(&self, topology: &Topology, node_id: i32) -> Option<Endpoint> {

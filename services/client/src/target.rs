@@ -4,6 +4,7 @@
 //! and application name come from the first URL; the others are further ways in.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -74,16 +75,29 @@ impl Target {
 
 impl Endpoint {
     /// The same log-in on another address, as a cluster's own table of nodes names it (`host:port`).
+    ///
+    /// `None` also if this endpoint is on loopback and the address is not. A node listens on one
+    /// address, so the client came through a forwarded port. The address belongs to another network.
     pub fn at(&self, node_id: i32, address: &str) -> Option<Self> {
         let (host, port) = address.rsplit_once(':')?;
-        let login = self
-            .login
-            .at(host.trim_matches(['[', ']']), port.parse().ok()?);
+        let host = host.trim_matches(['[', ']']);
+        let is_remote = |ip: IpAddr| !ip.is_loopback() && !ip.is_unspecified();
+        if self.is_loopback() && host.parse().is_ok_and(is_remote) {
+            return None;
+        }
+        let login = self.login.at(host, port.parse().ok()?);
         Some(Self {
             node_id: Some(node_id),
             partition: None,
             login,
         })
+    }
+
+    fn is_loopback(&self) -> bool {
+        let Some(Host::Tcp(host)) = self.login.config.get_hosts().first() else {
+            return false;
+        };
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     }
 }
 
@@ -158,6 +172,16 @@ mod tests {
         assert_eq!(other.login.config.get_user(), Some("ann"));
         assert_eq!(other.login.config.get_dbname(), Some("work"));
         assert!(seed.at(7, "no port").is_none());
+    }
+
+    #[test]
+    fn a_forwarded_port_leads_to_no_address_behind_it() {
+        let leads_there = |host| {
+            let seed = &endpoints(&format!("postgres://{host}:6440/dbos"))[0];
+            seed.at(2, "10.0.1.2:5440").is_some()
+        };
+        let hosts = ["127.0.0.1", "[::1]", "localhost", "10.0.1.1", "db1"];
+        assert_eq!(hosts.map(leads_there), [false, false, false, true, true]);
     }
 
     #[test]

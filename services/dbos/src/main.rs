@@ -3,6 +3,7 @@
 mod args;
 mod backup;
 mod bench;
+mod boot;
 mod cluster;
 mod dashboard;
 mod db;
@@ -41,6 +42,9 @@ use mimalloc as _;
 
 fn main() -> ExitCode {
     ::bench::raise_open_files();
+    if boot::is_process_one() {
+        boot::run();
+    }
     let ended = match Cli::try_parse() {
         Ok(cli) => exit::end_where_output_ends(|| run(cli.command)),
         Err(error) if error.use_stderr() => return help::usage_error(&error),

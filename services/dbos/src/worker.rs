@@ -90,9 +90,13 @@ pub enum Role {
     Background { takes_tasks: bool },
 }
 
+/// The default of `--cgroup`. It also reaches the workers of `dbos up`, which take no flags.
+pub const CGROUP_VARIABLE: &str = "DBOS_CGROUP";
+
 /// Runs until the first signal, and lets running tasks finish unless a second signal arrives.
 pub async fn run(args: WorkerArgs, role: Role) -> Result<()> {
-    let cgroup = match &args.cgroup {
+    let inherited = std::env::var_os(CGROUP_VARIABLE).filter(|path| !path.is_empty());
+    let cgroup = match &args.cgroup.clone().or(inherited.map(PathBuf::from)) {
         Some(path) => Some(Delegation::open(path)?),
         None => Delegation::detect(),
     };

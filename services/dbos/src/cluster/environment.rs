@@ -8,15 +8,20 @@ use kernel_db::node::NodeConfig;
 
 use crate::exit::{Failure, Result};
 
+pub const TICK_VARIABLE: &str = "DBOS_TICK_MS";
+
 /// `DBOS_FIRST_PORT`: where the search for free ports begins when `--port` is absent.
 pub fn first_port() -> Result<Option<u16>> {
     number("DBOS_FIRST_PORT", 1024..=65_000)
 }
 
-/// Applies `DBOS_LOG_PREFILL_BYTES` to the configuration of a new node.
+/// Applies `DBOS_LOG_PREFILL_BYTES` and `DBOS_TICK_MS` to the configuration of a new node.
 pub fn apply(mut config: NodeConfig) -> Result<NodeConfig> {
     if let Some(bytes) = number("DBOS_LOG_PREFILL_BYTES", 0..=1 << 30)? {
         config.log_prefill_bytes = bytes;
+    }
+    if let Some(tick_ms) = number(TICK_VARIABLE, 5..=10_000)? {
+        config.tick_ms = tick_ms;
     }
     Ok(config)
 }

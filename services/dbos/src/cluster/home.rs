@@ -512,17 +512,18 @@ fn create_dir(path: &Path) -> Result<()> {
         .map_err(|e| Failure::new(format!("cannot create {}: {e}", path.display())))
 }
 
+/// Syncs the file, so that a power failure leaves no description that refers to empty files.
 fn write(path: &Path, text: &str) -> Result<()> {
-    fs::write(path, text).map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))
+    fs::write(path, text)
+        .and_then(|()| fs::File::open(path)?.sync_all())
+        .map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))
 }
 
 /// Replaces a file atomically: after a crash it has either its old or its new content.
 pub fn replace_file(path: &Path, text: &str) -> Result<()> {
     let temporary = path.with_extension("toml.new");
     write(&temporary, text)?;
-    fs::File::open(&temporary)
-        .and_then(|file| file.sync_all())
-        .and_then(|()| fs::rename(&temporary, path))
+    fs::rename(&temporary, path)
         .map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))
 }
 

@@ -1,6 +1,7 @@
 //! The `dbos` commands, run as a user runs them. One binary, so that tests that wait overlap.
 
 mod backup;
+mod boot;
 mod cli;
 mod cluster;
 mod cookbook;
