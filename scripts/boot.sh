@@ -10,6 +10,7 @@
 # has no machine and acts as a hub. The network therefore outlives any guest.
 set -euo pipefail
 guests=(1 2 3)
+accelerator=${DBOS_BOOT_ACCELERATOR:-}
 READY_TIMEOUT_S=1200
 STOP_TIMEOUT_S=150
 
@@ -53,21 +54,31 @@ start_hub() {
   qemu hub -machine none "${links[@]}" 2>hub/log || fail "the hub does not start: $(cat hub/log)"
 }
 
+# Inside some virtual machines /dev/kvm opens, but is far slower than emulation. KVM is usable if
+# the kernel soon gets as far as to miss its root file system, which ends QEMU.
+choose_accelerator() {
+  if [ -w /dev/kvm ] && timeout 5 qemu-system-x86_64 -nodefaults -no-user-config -display none -machine q35 \
+    -accel kvm -cpu max -m 512M -no-reboot -kernel "$image/vmlinuz" -append panic=-1 &>/dev/null; then
+    echo kvm
+  else
+    echo "boot: KVM is not usable, so the guests are emulated and slow" >&2
+    echo tcg
+  fi
+}
+
 start_guest() {
-  local n=$1 accel=kvm parameters="console=ttyS0 quiet panic=-1 hostname=dbos-$1"
+  local n=$1 parameters="console=ttyS0 quiet panic=-1 hostname=dbos-$1"
   parameters+=" dbos.address=10.0.1.$n/24,10.0.2.15/24"
   if [ "$n" = 1 ]; then parameters+=" dbos.init"; else parameters+=" dbos.join=10.0.1.1"; fi
-  if ! [ -r /dev/kvm -a -w /dev/kvm ]; then
-    accel=tcg
-    # An emulated guest would miss the usual election timeout.
-    parameters+=" dbos.tick_ms=200"
-  fi
+  accelerator=${accelerator:-$(choose_accelerator)}
+  # An emulated guest would miss the usual election timeout.
+  [ "$accelerator" = kvm ] || parameters+=" dbos.tick_ms=200"
   rm -f "$n"/{host,monitor}.{in,out}
   mkfifo "$n"/{host,monitor}.in
   touch "$n"/{host,monitor}.out
   # A guest's hardware clock lags by the fraction of a second at which its QEMU started.
   sleep "0.$(date +%N | tr 0-9 9876543210)"
-  qemu "$n" -machine q35 -accel $accel -cpu max -m 2G -no-reboot \
+  qemu "$n" -machine q35 -accel "$accelerator" -cpu max -m 2G -no-reboot \
     -kernel "$image/vmlinuz" -initrd "$image/initramfs.gz" -append "$parameters" \
     -drive "file=$n/disk,format=raw,if=virtio" -device virtio-rng-pci \
     -netdev "socket,id=cluster,localaddr=127.0.0.1:$((port + 20 + n)),udp=127.0.0.1:$((port + 10 + n))" \
@@ -186,6 +197,7 @@ case $verb/$# in
     image=$(realpath -m "$3") port=${4:-}
     [[ -z $port ]] || [[ $port =~ ^[1-9][0-9]{3,4}$ && $port -ge 1024 && $port -le 65000 ]] ||
       fail "the port must be from 1024 to 65000"
+    [[ $accelerator == ?(kvm|tcg) ]] || fail "DBOS_BOOT_ACCELERATOR must be kvm or tcg"
     [ -f "$image/vmlinuz" ] && [ -f "$image/initramfs.gz" ] || fail "$image holds no image: run make image"
     command -v qemu-system-x86_64 >/dev/null || fail "qemu-system-x86_64 is not installed"
     [ -f "$folder/port" ] || create ;;
