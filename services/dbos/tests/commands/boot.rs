@@ -161,7 +161,7 @@ fn a_cgroup_limits_memory(guests: &Guests) {
 }
 
 fn a_guest_rejoins_with_its_disk(guests: &Guests) {
-    let insert = |n: u8| {
+    let insert = |n: u32| {
         let sql = format!("INSERT INTO t VALUES ({n}) ON CONFLICT DO NOTHING");
         guests.wait_for_sql(&sql, "");
     };
