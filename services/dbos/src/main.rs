@@ -3,6 +3,7 @@
 mod args;
 mod backup;
 mod bench;
+mod boot;
 mod cluster;
 mod dashboard;
 mod db;
@@ -42,6 +43,9 @@ use mimalloc as _;
 
 fn main() -> ExitCode {
     ::bench::raise_open_files();
+    if boot::is_process_one() {
+        boot::run();
+    }
     // An upgrade may replace the file later. Those who need the path report an error.
     let _ = program::path();
     let ended = match Cli::try_parse() {
