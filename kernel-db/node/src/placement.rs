@@ -1,8 +1,8 @@
 //! Which node holds which replica, as the newest [`Topology`] known here says; slots to partitions.
 //!
-//! Group 0 is the system group (catalogue, topology), on up to five nodes. Partition `p` is group `p + 1`. A slot's
-//! partition is `slot mod partitions`. Clones share what they know, but each event loop has its own
-//! number of partitions, which changes together with its catalogue.
+//! Group 0 is the system group (catalogue, topology), on up to five nodes. Partition `p` is group
+//! `p + 1`. A slot's partition is `slot mod partitions`. Clones share what they know, but each
+//! event loop has its own number of partitions, which changes with its catalogue.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};

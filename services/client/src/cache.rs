@@ -365,7 +365,7 @@ mod tests {
         let cache = Cache::new(1 << 20, Duration::from_secs(10));
         read(&cache, 1, 11);
         let evict = || cache.evict("q", &[PartitionKey::Int(1)]);
-        assert_eq!((evict(), evict()), (Some(11), None));
+        assert_eq!((evict(), evict()), (Some((THIRD, 11)), None));
         assert!(!hit(&cache, 1));
         assert_eq!(cache.stats().bytes, 0);
     }

@@ -1,8 +1,8 @@
 //! Moves slots by copying tables while clients write them. Nothing here knows SQL.
 //!
 //! The copy has storage ids that no table has yet, so nobody reads it. Each source partition has a
-//! cursor row. A step is one transaction: it locks the cursor, reads what follows it, writes that to
-//! the new owners, and advances the cursor. Steps therefore survive any crash, and any number of
+//! cursor row. A step is one transaction: it locks the cursor, reads what follows it, writes that
+//! to the new owners, and advances the cursor. Steps therefore survive any crash, and any number of
 //! gateways may run them.
 //!
 //! The switch is a schema change. It stops the writers with [`Explicit::freeze`], copies their last

@@ -1,6 +1,6 @@
 //! Slot moves beside writers. Each schema version has its own storage id for one table, and spreads
-//! that table over its own number of groups. A writer changes a row and, by the same amount, a tally
-//! that never moves. So the two sums differ if a move loses a write or revives a deleted row.
+//! that table over its own number of groups. A writer changes a row and, by the same amount, a
+//! tally that never moves. The two sums differ if a move loses a write or revives a deleted row.
 
 use std::rc::Rc;
 

@@ -140,7 +140,7 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// One step in each partition, and the pause that the pace asks for. Returns the least progress.
+    /// One step in each partition, and the pause for the pace. Returns the least progress.
     async fn round(&self) -> Result<Copied> {
         let topology = self.gateway.placement.topology();
         if !topology.has_replicas_of(self.layout.partitions + 1..=self.growth.partitions) {
