@@ -12,7 +12,8 @@ dbos=${DBOS:-target/release/dbos}
 export XDG_DATA_HOME
 XDG_DATA_HOME=$(mktemp -d -p "${TMPDIR:-/var/tmp}" dbos-repartition.XXXXXX)
 work=$XDG_DATA_HOME
-trap 'jobs -p | xargs -r kill; "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
+trap 'kill $(jobs -p) 2>/dev/null || true
+  "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
 
 rate() {
   "$dbos" bench sched --policy fifo --duration "$1" --json |

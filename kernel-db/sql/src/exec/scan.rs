@@ -68,7 +68,7 @@ fn point_key(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<(Pooled<u8>, Option<Slot>)>> {
     let mut key = keys::pooled(table.id, 0);
-    let mut slot = None;
+    let mut slot = table.is_audit().then_some(0);
     for part in parts {
         let slot = slot.is_none().then_some(&mut slot);
         if append(&mut key, part, slot, frame, ctx)? != Fit::Value {

@@ -136,6 +136,12 @@ async fn locks_request_ids_and_snapshots_are_safe_across_the_switch() {
     assert!(refused.stderr.contains("repartitioning"), "{refused:?}");
     let found = format!("SELECT count(*) > 0 FROM dbos_audit WHERE at = '{audited}'");
     assert_eq!(query(&client, &found).await, "t");
+    for n in 0..8 {
+        query(&client, &format!("CREATE ROLE r{n}")).await;
+    }
+    let missed = "SELECT count(*) FROM dbos_audit a WHERE
+        (SELECT event FROM dbos_audit b WHERE b.at = a.at AND b.id = a.id) IS NULL";
+    assert_eq!(query(&client, missed).await, "0");
     // This holder does not state the number of partitions.
     let lease = "SELECT lease_reads(1, 1000) FROM t WHERE k = 4";
     assert_eq!(query(&client, lease).await, "");
