@@ -62,6 +62,8 @@ async fn operate(network: &Network) {
     after_step();
     steps::catch_up_by_checkpoint(network, &history);
     after_step();
+    steps::repartition(network);
+    after_step();
     backups::move_to_other_machines(network, &history).await;
     after_step();
 

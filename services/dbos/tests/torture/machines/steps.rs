@@ -103,6 +103,16 @@ pub fn catch_up_by_checkpoint(network: &Network, history: &History) {
     eventually(|| network.try_sql(other, "DROP TABLE IF EXISTS bulk"));
 }
 
+/// One machine adds partitions, and the others see them.
+pub fn repartition(network: &Network) {
+    let moved = network.json(2, "cluster repartition 6 --pace 100");
+    assert_eq!(moved["changed"], true, "{moved}");
+    let used = "SELECT count(*) FROM dbos.partitions WHERE slots > 0 AND leader IS NOT NULL";
+    for machine in MACHINES {
+        wait_for_value(network, machine, used, "6");
+    }
+}
+
 /// After an outage, the machines return in any order.
 pub fn stop_and_start_all(network: &Network) {
     for machine in MACHINES {
