@@ -53,4 +53,6 @@ BEGIN
 END
 $$;
 
-SELECT sched.link_policies();
+-- An existing function stays. Workers update sched.pool twice a second, so a serializable
+-- installation that read the table would never commit.
+SELECT sched.link_policies() WHERE to_regproc('sched.call_policy') IS NULL;
