@@ -98,7 +98,10 @@ BEGIN
         PERFORM sched.require_role(in_role);
         INSERT INTO sched.job_reader (pool, job_id, role_name) VALUES (in_pool, in_job_id, in_role)
         ON CONFLICT DO NOTHING;
-        PERFORM sched.add_output_reader(in_job_id, in_pool, in_role);
+        INSERT INTO sched.output_size (job_id, pool) VALUES (in_job_id, in_pool)
+        ON CONFLICT DO NOTHING;
+        INSERT INTO sched.output_reader (job_id, pool, role_name)
+        VALUES (in_job_id, in_pool, in_role) ON CONFLICT DO NOTHING;
     ELSE
         DELETE FROM sched.job_reader r
         WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.role_name = in_role;

@@ -24,6 +24,10 @@ REVOKE EXECUTE ON FUNCTION sched.task_owner FROM PUBLIC;
 CREATE OR REPLACE FUNCTION sched.add_output_reader(in_job_id int8, in_pool int4, in_role text)
 RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+    PERFORM 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.owner = in_role;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'role "%" does not own job %', in_role, in_job_id USING ERRCODE = '42501';
+    END IF;
     INSERT INTO sched.output_size (job_id, pool) VALUES (in_job_id, in_pool) ON CONFLICT DO NOTHING;
     INSERT INTO sched.output_reader (job_id, pool, role_name) VALUES (in_job_id, in_pool, in_role)
     ON CONFLICT DO NOTHING;

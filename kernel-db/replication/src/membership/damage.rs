@@ -86,6 +86,13 @@ mod tests {
     }
 
     #[test]
+    fn a_rebuild_does_not_let_a_needed_node_leave() {
+        let mark = |topology: Topology, group| topology.mark_damaged(group, 1).unwrap();
+        let rebuilding = after_all_moves((1..=4).fold(cluster(3, 3), mark));
+        assert_eq!(rebuilding.remove(2).unwrap_err().sqlstate(), "55000");
+    }
+
+    #[test]
     fn the_mark_goes_with_its_node() {
         let marked = cluster(4, 3).mark_damaged(1, 1).unwrap();
         assert!(

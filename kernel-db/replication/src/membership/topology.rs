@@ -164,7 +164,12 @@ impl Topology {
             next.leaving.push(node);
         }
         // A cluster that is still growing to `replicas` nodes needs only the replicas that it has.
-        let needed = self.groups[1..].iter().map(Vec::len).max().unwrap_or(1);
+        // A damaged replica that has left its group still counts.
+        let copies = |(group, voters): (u32, &Vec<u64>)| {
+            let left = self.damaged.get(&group).filter(|n| !voters.contains(n));
+            (voters.len() + usize::from(left.is_some())).min(self.replicas)
+        };
+        let needed = (1..).zip(&self.groups[1..]).map(copies).max().unwrap_or(1);
         if next.staying().len() < needed {
             return Err(Error::new(
                 "55000",

@@ -71,6 +71,13 @@ pub(super) fn key_conditions(step: &Step) -> Vec<Expr> {
     conditions
 }
 
+fn admits_all(condition: &Expr) -> bool {
+    match condition {
+        Expr::Or(any) => any.iter().any(admits_all),
+        other => matches!(other, Expr::Const(Value::Bool(true))),
+    }
+}
+
 impl Binder<'_> {
     /// True if policies restrict `role`. Then `row_security = off` refuses the statement.
     pub(super) fn is_restricted(&self, role: u32, table: &Table) -> Result<bool> {
@@ -86,7 +93,7 @@ impl Binder<'_> {
         )))
     }
 
-    /// The condition on the rows that all of `commands` may reach; none if `role` is not restricted.
+    /// The condition on the rows that all of `commands` may reach; none if they reach all rows.
     pub(super) fn guard(
         &mut self,
         role: u32,
@@ -160,6 +167,8 @@ impl Binder<'_> {
         };
         let name = None;
         checks.insert(0, PolicyCheck { name, condition });
+        // Without checks, a statement can run in its compiled form and in the partitions.
+        checks.retain(|check| !admits_all(&check.condition));
         Ok(checks)
     }
 
@@ -241,7 +250,7 @@ impl Binder<'_> {
         if reads {
             *guard = self.guard(*reader, table, &[command, PolicyCommand::Select])?;
         }
-        if command == PolicyCommand::Update && guard.is_some() {
+        if command == PolicyCommand::Update && self.is_restricted(*reader, table)? {
             rules.policies = Some(Arc::new(RowPolicies {
                 updated: self.new_row_checks(*reader, table, command, reads)?,
                 ..RowPolicies::default()

@@ -195,6 +195,29 @@ DROP VIEW fives CASCADE;
 DROP TABLE grants CASCADE;
 SELECT policyname FROM pg_policies WHERE tablename = 'paper';
 
+-- A policy that admits all rows leaves the other checks in force.
+CREATE TABLE slot (k int PRIMARY KEY, free int);
+ALTER TABLE slot ENABLE ROW LEVEL SECURITY;
+CREATE POLICY every ON slot USING (true) WITH CHECK (free >= 0);
+CREATE POLICY nothing ON slot FOR SELECT USING (false);
+SET ROLE l_ann;
+INSERT INTO slot VALUES (1, 1);
+INSERT INTO slot VALUES (2, -1);
+UPDATE slot SET free = free - 1 WHERE k = 1;
+UPDATE slot SET free = free - 1 WHERE k = 1;
+UPDATE slot SET free = -1;
+INSERT INTO slot VALUES (1, 1) ON CONFLICT (k) DO UPDATE SET free = -1;
+INSERT INTO slot VALUES (1, -1) ON CONFLICT DO NOTHING;
+TABLE slot;
+SET ROLE l_own;
+CREATE POLICY odd ON slot AS RESTRICTIVE USING (k % 2 = 1);
+INSERT INTO slot VALUES (2, 2);
+SET ROLE l_ann;
+INSERT INTO slot VALUES (4, 1);
+SELECT * FROM slot WHERE k = 2;
+DELETE FROM slot WHERE k = 2;
+SET ROLE l_own;
+
 -- The kernel's own statements reach all rows.
 CREATE TYPE mood AS ENUM ('calm');
 CREATE TABLE moods (m mood);

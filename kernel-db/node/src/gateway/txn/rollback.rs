@@ -204,7 +204,7 @@ impl Gateway {
                 false => Err(Error::unsupported(
                     "a rollback to before the last change of the schema",
                 )
-                .hint("go back to a time after the last CREATE, ALTER, DROP, TRUNCATE or repartitioning")),
+                .hint("go back to a time after the last CREATE, ALTER, DROP, TRUNCATE or repartitioning; on a secure cluster, the login of a task is such a change")),
             }
         };
         let checked = tokio::task::spawn_blocking(check).await;

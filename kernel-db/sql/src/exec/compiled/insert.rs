@@ -4,6 +4,7 @@ use super::rewrite::Rewrite;
 use super::scalar::{self, Scalar, all_hold};
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
+use crate::exec::policies::{self, Checked};
 use crate::exec::write::{
     check_row, conflict_of, duplicate, generate, insert_row, lock_row, put_row, update_lock,
 };
@@ -71,6 +72,7 @@ impl Insert {
         let mut row = Pooled::new();
         scalar::extend(&mut row, &self.values, frame, ctx)?;
         generate(&plan.rules, &mut row, ctx)?;
+        policies::check(&plan.rules, Checked::Inserted, &row, ctx)?;
         check_row(&plan.rules, &row, frame, ctx)?;
         let mut rows = Rows::new("INSERT 0");
         if self.write(plan, &mut row, frame, ctx)? {

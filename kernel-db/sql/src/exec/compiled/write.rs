@@ -56,15 +56,20 @@ impl Compiler {
         Some(Delete { search })
     }
 
-    /// Begins a write. None if it has triggers, policies, or subqueries that must not see its own
-    /// rows.
+    /// Begins a write. None if it has triggers, subqueries that must not see its own rows, or
+    /// policies other than simple checks of an inserted row.
     pub(super) fn wanted<'r>(
         &mut self,
         rules: &'r RowRules,
         subqueries: bool,
     ) -> Option<Wanted<'r>> {
         rules.expressions().for_each(|expr| self.note(expr));
-        let is_plain = !subqueries && rules.triggers.is_empty() && rules.policies.is_none();
+        let has_simple_policies = rules.policies.as_ref().is_none_or(|own| {
+            own.updated.is_empty()
+                && own.conflicting.is_empty()
+                && (own.inserted.iter()).all(|check| !check.condition.has_subquery())
+        });
+        let is_plain = !subqueries && rules.triggers.is_empty() && has_simple_policies;
         is_plain.then(|| Wanted::new(rules))
     }
 
