@@ -16,8 +16,6 @@
 //!
 //! * `placement` knows the nodes and where every replica is; `arrivals` fetches checkpoints.
 //! * `admin` asks a running node to change the nodes.
-//!
-//! Left out until later: moving slots.
 
 pub mod admin;
 mod arrivals;
