@@ -174,3 +174,20 @@ async fn the_audit_table_records_changes_and_refusals_and_nobody_edits_it() {
         assert_eq!(state(&admin, sql).await, code, "{sql}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_index_build_has_the_tables_owner_as_its_session_user() {
+    let (cluster, admin) = started().await;
+    let setup = "GRANT CREATE ON SCHEMA public TO ann;
+        CREATE FUNCTION caller() RETURNS text LANGUAGE sql SECURITY DEFINER
+            AS 'SELECT session_user::text'";
+    admin.batch_execute(setup).await.unwrap();
+    let ann = connect_as(&cluster, 2, "ann").await;
+    let own = "CREATE TABLE own (k int PRIMARY KEY); INSERT INTO own VALUES (1);
+        CREATE FUNCTION report(k int) RETURNS int LANGUAGE plpgsql IMMUTABLE
+            AS $$ BEGIN RAISE EXCEPTION 'called by %', caller(); END $$";
+    ann.batch_execute(own).await.unwrap();
+    let built = ann.batch_execute("CREATE INDEX ON own (report(k))").await;
+    let error = built.unwrap_err();
+    assert_eq!(error.as_db_error().unwrap().message(), "called by ann");
+}

@@ -81,7 +81,12 @@ impl FnCtx<'_> {
         Ok(&self.catalog.role_by_oid(role).ok_or_else(dropped)?.name)
     }
 
+    /// In an index build that no connection runs, this is the table's owner. A SECURITY DEFINER
+    /// function would otherwise take its caller for the first superuser.
     pub fn session_user(&self) -> Result<&str> {
+        if let (None, Some(owner)) = (self.context(), self.catalog.scope().actor.definer) {
+            return self.name_of(&Actor::definer(owner), owner);
+        }
         let mut actor = self.context().map(Actor::of).unwrap_or_default();
         actor.role = None;
         self.name_of(&actor, self.catalog.session_role(&actor)?)
