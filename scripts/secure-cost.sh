@@ -17,8 +17,9 @@ trap '"$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
 "$dbos" cluster up --name secure --nodes "${NODES:-1}" --secure >/dev/null
 "$dbos" install --name plain >/dev/null
 "$dbos" install --name secure --access-rules >/dev/null
-# The benchmark deletes its tasks at the end, which a worker may not do.
+# Unlike a worker, the benchmark checks the migrations, creates functions and deletes its tasks.
 "$dbos" sql --name secure -c 'CREATE USER bench IN ROLE dbos_worker; GRANT DELETE ON task TO bench;
+  GRANT SELECT ON service_migration TO bench; GRANT CREATE ON SCHEMA public TO bench;
   CREATE POLICY bench ON task FOR DELETE TO bench USING (true)' >/dev/null
 url=$("$dbos" cluster cert issue bench --name secure --out "$work/bench" --json |
   sed -n 's/.*"url":"\([^"]*\)".*/\1/p')
