@@ -9,7 +9,8 @@ use testkit::Home;
 
 /// Emulated guests on a busy machine are slow.
 const PATIENCE: Duration = Duration::from_secs(900);
-const NODES: &str = "SELECT node_id, sql_address, alive FROM dbos.nodes ORDER BY node_id";
+/// An interrupted join uses up a node id, so the addresses identify the guests.
+const NODES: &str = "SELECT sql_address, alive FROM dbos.nodes ORDER BY sql_address";
 
 fn script(name: &str) -> Command {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
@@ -119,12 +120,7 @@ impl Guests {
 
     #[track_caller]
     fn wait_for_nodes(&self, alive: [bool; 3]) {
-        let row = |n: usize| {
-            format!(
-                "{n},10.0.1.{n}:5440,{}\n",
-                ["f", "t"][alive[n - 1] as usize]
-            )
-        };
+        let row = |n: usize| format!("10.0.1.{n}:5440,{}\n", ["f", "t"][alive[n - 1] as usize]);
         self.wait_for_sql(NODES, &(1..=3).map(row).collect::<String>());
     }
 }
