@@ -10,7 +10,8 @@ dbos=${DBOS:-target/release/dbos}
 export XDG_DATA_HOME
 XDG_DATA_HOME=$(mktemp -d -p "${TMPDIR:-/var/tmp}" dbos-backup.XXXXXX)
 work=$XDG_DATA_HOME
-trap 'touch "$work/stop"; wait; "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
+trap 'kill $(jobs -p) 2>/dev/null || true; wait
+  "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
 
 "$dbos" cluster up --nodes "${NODES:-1}" >/dev/null
 "$dbos" sql -c 'CREATE TABLE ballast (k int PRIMARY KEY, v text)' >/dev/null
@@ -19,24 +20,32 @@ for ((first = 0; first < ${ROWS:-1000000}; first += 20000)); do
                   FROM generate_series($first, $first + 19999) n" >/dev/null
 done
 
+# Unlike the cleanup of the benchmark, this leaves no deleted rows to the next run.
+remove_tasks() {
+  "$dbos" sql -c 'TRUNCATE task, worker' >/dev/null
+}
+
 rate() {
-  "$dbos" bench sched --policy fifo --duration "$1" --json |
+  "$dbos" bench sched --policy fifo --keep-rows --duration "$1" --json |
     sed -n 's/.*"throughput_per_s":\([0-9.]*\).*/\1/p'
 }
 
+# The backup that is under way at the end is not awaited.
 back_up() {
-  until [ -e "$work/stop" ]; do
+  trap 'kill $(jobs -p) 2>/dev/null; wait; exit 0' TERM
+  while true; do
     rm -rf "$work/backup"
-    "$dbos" backup create "$work/backup" >&2
+    "$dbos" backup create "$work/backup" >&2 &
+    wait $!
   done
 }
 
 rate_during_backups() {
-  rm -f "$work/stop"
+  remove_tasks
   back_up &
   local loop=$!
   rate "${DURATION:-10s}" >"$work/during"
-  touch "$work/stop"
+  kill "$loop"
   wait "$loop"
 }
 
@@ -44,6 +53,7 @@ rate_during_backups() {
 rate 2s >/dev/null
 for ((pair = 1; pair <= pairs; pair++)); do
   ((pair % 2)) || rate_during_backups
+  remove_tasks
   alone=$(rate "${DURATION:-10s}")
   ((pair % 2 == 0)) || rate_during_backups
   during=$(<"$work/during")

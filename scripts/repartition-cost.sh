@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # What a slot move costs: the FIFO benchmark with and without a repartitioning under way, in
-# alternating pairs. Prints the median and the range of the pairs' ratios. Each pair has a new
-# cluster, which grows from 4 to 8 partitions. The clusters are removed at the end.
+# alternating pairs. Prints the median and the range of the pairs' ratios. Each move is from 4 to 8
+# partitions, and is cancelled after the benchmark. The cluster is removed at the end.
 #
 # usage: repartition-cost.sh [PAIRS]
-# NODES (1), ROWS (2000000, of about 200 bytes), PACE (20) and DURATION (10s) in the environment set
+# NODES (1), ROWS (1000000, of about 200 bytes), PACE (20) and DURATION (10s) in the environment set
 # the size. The move must outlast the benchmark; the script fails if it does not.
 set -euo pipefail
 pairs=${1:-5}
@@ -16,17 +16,16 @@ trap 'kill $(jobs -p) 2>/dev/null || true
   "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
 
 rate() {
-  "$dbos" bench sched --policy fifo --duration "$1" --json |
+  "$dbos" bench sched --policy fifo --in-flight 64 --duration "$1" --json |
     sed -n 's/.*"throughput_per_s":\([0-9.]*\).*/\1/p'
 }
 
 new_cluster() {
-  "$dbos" cluster destroy --all --yes >/dev/null
   "$dbos" cluster up --nodes "${NODES:-1}" >/dev/null
   # This installs the scheduler. Its tables are copied first, so their changes must be copied too.
   rate 2s >/dev/null
   "$dbos" sql -c 'CREATE TABLE ballast (k int PRIMARY KEY, v text)' >/dev/null
-  for ((first = 0; first < ${ROWS:-2000000}; first += 20000)); do
+  for ((first = 0; first < ${ROWS:-1000000}; first += 20000)); do
     "$dbos" sql -c "INSERT INTO ballast SELECT n, repeat(md5(n::text), 6)
                     FROM generate_series($first, $first + 19999) n" >/dev/null
   done
@@ -51,8 +50,8 @@ rate_during_move() {
   wait "$command" || true
 }
 
+new_cluster
 for ((pair = 1; pair <= pairs; pair++)); do
-  new_cluster
   ((pair % 2)) || rate_during_move
   alone=$(rate "${DURATION:-10s}")
   ((pair % 2 == 0)) || rate_during_move
