@@ -34,6 +34,7 @@ async fn writers_are_refused_while_a_consumer_is_too_far_behind() {
     for sql in [
         "INSERT INTO t VALUES (10)",
         "INSERT INTO t VALUES (10), (11)",
+        "INSERT INTO t SELECT g, repeat('x', 50000) FROM generate_series(10, 200) g",
     ] {
         assert_eq!(state(&client, sql).await, "53400", "{sql}");
     }
