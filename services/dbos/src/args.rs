@@ -161,6 +161,8 @@ pub enum Command {
         #[command(flatten)]
         target: TargetArgs,
     },
+    /// Record who reads and writes what, and ask where data came from and where it went
+    Provenance(crate::provenance::ProvenanceArgs),
     /// Measure throughput and latency
     Bench(BenchArgs),
     /// Run a demo: jobs, files and queues on a temporary cluster, with crashes and a rollback
