@@ -3,6 +3,8 @@
 //! The rules are the SQL files of this crate. They need the kernel's events, so they do not load in
 //! PostgreSQL.
 
+pub mod statements;
+
 use dbos_client::{Client, Error, Result, ServerKind, Service};
 
 macro_rules! sql_file {
@@ -17,9 +19,19 @@ macro_rules! sql_file {
 /// The views and functions that answer questions.
 pub const SERVICE: Service = Service {
     name: "provenance",
-    tables: &[],
-    migrations: &[sql_file!("0001_schema.sql")],
-    procedures: &[],
+    tables: &[
+        "provenance.data_right",
+        "provenance.accesses",
+        "provenance.writers",
+        "provenance.score",
+    ],
+    migrations: &[sql_file!("0001_accesses.sql")],
+    procedures: &[
+        sql_file!("subjects.sql"),
+        sql_file!("lineage.sql"),
+        sql_file!("activity.sql"),
+        sql_file!("past.sql"),
+    ],
     replaceable: &[],
 };
 

@@ -1,0 +1,4 @@
+//! `dbos provenance` and the schema `provenance`.
+
+mod feed;
+mod questions;
