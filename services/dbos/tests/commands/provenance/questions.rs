@@ -83,7 +83,7 @@ fn leak_a_secret(shell: &Shell) -> String {
     shell.ok(r#"
         dbos run --job-name courier -- sh -ec 'dbos queue send drop "$(dbos fs cat /secret)"
             dbos fs cat /notes; dbos queue list'
-        dbos run --job-name thief --env USER=mallory -- sh -ec 'dbos fs put notes /early
+        dbos run --job-name thief -- sh -ec 'dbos fs put notes /early
             dbos queue receive drop --ack --raw --wait 30s > loot; dbos fs put loot /copy
             dbos sql -c "UPDATE account SET balance = 0 WHERE id = 1"
             dbos sql -c "DELETE FROM account WHERE id = 2"'
