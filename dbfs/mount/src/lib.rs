@@ -35,11 +35,13 @@ use state::State;
 const WRITE_BACK: Duration = Duration::from_secs(1);
 
 /// The client options that suit a mount: a cache under leases, and a deadline that outlasts a failover.
-pub fn client_options() -> dbos_client::Options {
+/// `id` is a [`dbfs::posix::fresh_number`], by which provenance names the mount.
+pub fn client_options(id: i64) -> dbos_client::Options {
     dbos_client::Options {
         application_name: "dbos fs mount".into(),
         cache_bytes: 32 << 20,
         deadline: Duration::from_secs(300),
+        mount: Some(id),
         ..Default::default()
     }
 }
@@ -53,15 +55,21 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// Returns when programs can use `directory`. `allow_other` lets other Unix users in.
-    pub async fn start(volume: Volume, directory: &Path, allow_other: bool) -> io::Result<Self> {
+    /// Returns when programs can use `directory`. `allow_other` lets other Unix users in. `id` is
+    /// the one in the [`client_options`] of the volume's client.
+    pub async fn start(
+        volume: Volume,
+        id: i64,
+        directory: &Path,
+        allow_other: bool,
+    ) -> io::Result<Self> {
         let path = mountpoint::prepare(directory)?;
         let config = config(&volume, allow_other);
         let description = format!("process {} at {}", std::process::id(), path.display());
         let session = match volume.is_read_only() {
             true => None,
             false => Some(
-                Session::join(volume.clone(), description)
+                Session::join_as(volume.clone(), id, description)
                     .await
                     .map_err(io::Error::other)?,
             ),

@@ -85,7 +85,7 @@ impl Transport {
         endpoint: &(impl fmt::Display + Sync),
         login: &Login,
     ) -> Result<Connected, Failure> {
-        let config = &login.config;
+        let config = &login.attributed();
         let address = match (config.get_hosts(), config.get_ports()) {
             ([Host::Tcp(host)], [port]) if self != Self::Tcp => Some((host.clone(), *port)),
             _ => None,
