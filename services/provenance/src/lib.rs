@@ -14,6 +14,9 @@ macro_rules! sql_file {
     };
 }
 
+pub mod alerts;
+pub mod undo;
+
 /// The views and functions that answer questions.
 pub const SERVICE: Service = Service {
     name: "provenance",
@@ -35,5 +38,6 @@ pub fn require_kernel(client: &Client) -> Result<()> {
 /// Brings the schema up to date. Returns false if it was.
 pub async fn install(client: &Client) -> Result<bool> {
     require_kernel(client)?;
-    SERVICE.migrate(client).await
+    let questions = SERVICE.migrate(client).await?;
+    Ok(alerts::SERVICE.migrate(client).await? || questions)
 }

@@ -22,7 +22,16 @@ const POLL: Duration = Duration::from_secs(1);
 /// Bounds the wait for a node that has stopped responding, beyond the statement's own timeout.
 const RUN_TIMEOUT: Duration = Duration::from_secs(40);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-const COLUMNS: [&str; 7] = ["name", "enabled", "threshold", "window_s", "fired", "fired_at", "error"];
+const COLUMNS: [&str; 8] = [
+    "name",
+    "enabled",
+    "threshold",
+    "window_s",
+    "fired",
+    "fired_at",
+    "failed_at",
+    "error",
+];
 
 #[derive(Subcommand)]
 pub enum AlertCommand {
@@ -67,12 +76,25 @@ pub enum AlertCommand {
     },
 }
 
-pub async fn run(command: AlertCommand, client: &Client, target: TargetArgs, as_json: bool) -> Result<()> {
+pub async fn run(
+    command: AlertCommand,
+    client: &Client,
+    target: TargetArgs,
+    as_json: bool,
+) -> Result<()> {
     let (result, text) = match command {
-        AlertCommand::Add { name, query, threshold, window, enabled } => {
+        AlertCommand::Add {
+            name,
+            query,
+            threshold,
+            window,
+            enabled,
+        } => {
             let seconds = window.map(|window| i32::try_from(window.as_secs()).unwrap_or(i32::MAX));
             let sql = "SELECT provenance.add_alert($1, $2, $3, $4, $5)";
-            let rows = client.call(0, sql, &[&name, &query, &threshold, &seconds, &enabled]).await;
+            let rows = client
+                .call(0, sql, &[&name, &query, &threshold, &seconds, &enabled])
+                .await;
             let created: bool = rows.and_then(|rows| first_field(&rows)).map_err(failure)?;
             let verb = if created { "created" } else { "changed" };
             let text = format!("{verb} alert {name}, which publishes to the topic alerts.{name}");
@@ -81,7 +103,10 @@ pub async fn run(command: AlertCommand, client: &Client, target: TargetArgs, as_
         AlertCommand::Remove { name } => {
             let sql = "SELECT provenance.remove_alert($1)";
             client.call(0, sql, &[&name]).await.map_err(failure)?;
-            (json!({"alert": name, "removed": true}), format!("removed alert {name}"))
+            (
+                json!({"alert": name, "removed": true}),
+                format!("removed alert {name}"),
+            )
         }
         AlertCommand::Run => {
             let (events, fired) = catch_up(client, &target).await?;
@@ -89,10 +114,26 @@ pub async fn run(command: AlertCommand, client: &Client, target: TargetArgs, as_
             (json!({"events": events, "fired": fired}), text)
         }
         AlertCommand::List => return list(client, as_json).await,
-        AlertCommand::Follow { alert, group, start, consumer, command } => {
+        AlertCommand::Follow {
+            alert,
+            group,
+            start,
+            consumer,
+            command,
+        } => {
             let pattern = format!("alerts.{}", alert.as_deref().unwrap_or(">"));
-            let args = SubscribeArgs { pattern, group, start, consumer, raw: false, command };
-            let common = Common { json: as_json, target };
+            let args = SubscribeArgs {
+                pattern,
+                group,
+                start,
+                consumer,
+                raw: false,
+                command,
+            };
+            let common = Common {
+                json: as_json,
+                target,
+            };
             return crate::mq::topic::run(TopicCommand::Subscribe(args), &common).await;
         }
     };
@@ -139,7 +180,9 @@ async fn catch_up(client: &Client, target: &TargetArgs) -> Result<(i64, i32)> {
 /// An implicit transaction would lock what the rules read. After an error, drop the connection.
 async fn evaluate(connection: &tokio_postgres::Client, is_paced: bool) -> Result<(i64, i32)> {
     let transaction = async {
-        connection.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
+        connection
+            .batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+            .await?;
         let sql = "SELECT events, fired FROM provenance.run_alerts($1)";
         let row = connection.query_one(sql, &[&is_paced]).await?;
         connection.batch_execute("COMMIT").await?;
@@ -159,7 +202,9 @@ pub async fn watch(target: &TargetArgs) -> Infallible {
         };
         let Err(Failure { message, .. }) = watch_on(&connection).await;
         if message != last_error {
-            tell(format!("cannot evaluate the alerts, and will try again: {message}"));
+            tell(format!(
+                "cannot evaluate the alerts, and will try again: {message}"
+            ));
             last_error = message;
         }
     }
@@ -175,12 +220,18 @@ async fn watch_on(connection: &tokio_postgres::Client) -> Result<Infallible> {
         }
         sleep(POLL).await;
     }
-    let is_due = timeout(CHECK_TIMEOUT, connection.prepare("SELECT provenance.alerts_due()")).await;
+    let is_due = timeout(
+        CHECK_TIMEOUT,
+        connection.prepare("SELECT provenance.alerts_due()"),
+    )
+    .await;
     let is_due = is_due.map_err(silent)?.map_err(failed)?;
     loop {
         let due = timeout(CHECK_TIMEOUT, connection.query_one(&is_due, &[])).await;
         if due.map_err(silent)?.map_err(failed)?.get(0) {
-            timeout(RUN_TIMEOUT, evaluate(connection, true)).await.map_err(silent)??;
+            timeout(RUN_TIMEOUT, evaluate(connection, true))
+                .await
+                .map_err(silent)??;
         }
         sleep(POLL).await;
     }

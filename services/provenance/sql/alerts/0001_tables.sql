@@ -14,8 +14,9 @@ CREATE TABLE IF NOT EXISTS provenance.alert (
     since      timestamptz NOT NULL DEFAULT now(),
     fired      int8 NOT NULL DEFAULT 0,
     fired_at   timestamptz,
-    -- Why the rule failed in the last evaluation.
+    -- The rule's last failure.
     error      text,
+    failed_at  timestamptz,
     PRIMARY KEY (home, name)
 );
 

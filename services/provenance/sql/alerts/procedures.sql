@@ -157,30 +157,27 @@ BEGIN
     IF NOT batch ?| ARRAY['ranges', 'audit_end'] THEN
         RETURN;
     END IF;
-    -- A rule that has failed runs alone until it succeeds. If the shared run fails, all do.
-    SELECT array_agg(name) INTO healthy FROM provenance.alert WHERE home = 0 AND enabled AND error IS NULL;
+    -- A rule that has failed runs alone for a minute. If the shared run fails, all do.
+    SELECT array_agg(name) INTO healthy FROM provenance.alert
+        WHERE home = 0 AND enabled AND (failed_at IS NULL OR failed_at < began - interval '1 minute');
     BEGIN
         shared := provenance.alert_evaluate(healthy, batch);
     EXCEPTION WHEN OTHERS OR feature_not_supported THEN
         healthy := NULL;
         shared := provenance.alert_evaluate(NULL, batch);
     END;
-    FOR rule IN SELECT name, error FROM provenance.alert WHERE home = 0 AND enabled ORDER BY name LOOP
+    FOR rule IN SELECT name FROM provenance.alert WHERE home = 0 AND enabled ORDER BY name LOOP
         BEGIN
             result := shared;
             IF (rule.name = ANY (healthy)) IS NOT TRUE THEN
                 result := provenance.alert_evaluate(ARRAY[rule.name], batch);
             END IF;
             fired := fired + provenance.alert_fire(rule.name, result -> 'counts');
-            -- A batch in which the rule counts nothing does not show that it works.
-            IF rule.error IS NOT NULL AND result ? 'counts' THEN
-                UPDATE provenance.alert SET error = NULL WHERE home = 0 AND name = rule.name;
-            END IF;
         EXCEPTION
             WHEN transaction_rollback THEN
                 RAISE;
             WHEN OTHERS OR feature_not_supported THEN
-                UPDATE provenance.alert SET error = left(SQLERRM, 1000) WHERE home = 0 AND name = rule.name;
+                UPDATE provenance.alert SET error = left(SQLERRM, 1000), failed_at = now() WHERE home = 0 AND name = rule.name;
         END;
     END LOOP;
     SELECT coalesce(sum(c.position - b.after), 0) INTO events
@@ -216,7 +213,7 @@ BEGIN
         SET query = coalesce(body, query), threshold = coalesce(in_threshold, threshold),
             window_s = coalesce(in_window_s, window_s), enabled = coalesce(in_enabled, enabled),
             since = CASE WHEN body <> query OR NOT enabled THEN now() ELSE since END,
-            error = CASE WHEN body IS NULL THEN error END
+            error = CASE WHEN body IS NULL THEN error END, failed_at = CASE WHEN body IS NULL THEN failed_at END
         WHERE home = 0 AND name = in_name;
     created := NOT FOUND;
     IF created AND body IS NULL THEN
