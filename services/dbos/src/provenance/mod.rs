@@ -1,8 +1,10 @@
 //! `dbos provenance`: what is captured, and questions about it.
 
+pub mod alert;
 mod capture;
 mod events;
 mod questions;
+mod undo;
 
 use clap::{Args, Subcommand};
 
@@ -51,6 +53,11 @@ enum ProvenanceCommand {
     ///
     /// The exit code is 0 with and without a path.
     Leak(questions::Leak),
+    /// Show what a user or a job has changed and what depended on it, and revert the changes
+    Undo(undo::UndoArgs),
+    /// Manage the rules that watch new events and publish to a topic
+    #[command(subcommand)]
+    Alert(alert::AlertCommand),
 }
 
 pub async fn run(args: ProvenanceArgs) -> Result<()> {
@@ -81,6 +88,8 @@ pub async fn run(args: ProvenanceArgs) -> Result<()> {
         ProvenanceCommand::Who(args) => questions::who(&target, args, json).await,
         ProvenanceCommand::Upstream(args) => questions::upstream(&target, args, json).await,
         ProvenanceCommand::Downstream(args) => questions::downstream(&target, args, json).await,
+        ProvenanceCommand::Undo(args) => undo::run(args, &target, json).await,
+        ProvenanceCommand::Alert(command) => alert::run(command, &client, target, json).await,
         ProvenanceCommand::Leak(args) => questions::leak(&target, args, json).await,
     }
 }

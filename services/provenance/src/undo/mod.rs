@@ -101,7 +101,7 @@ impl Undo {
         if let Some(complete) = complete.filter(|complete| *complete > undo.request.since) {
             let time = text_of(client, complete).await?;
             undo.base.refusals.push(format!(
-                "events before {time} have expired, so the period is not complete"
+                "events before {time} may have expired, so the period may not be complete"
             ));
         }
         if !undo.tables.is_empty() {
@@ -162,7 +162,9 @@ impl Undo {
             .query(CHANGES, &[since, &until, user, job, &oids])
             .await?;
         for mut table in std::mem::take(&mut self.tables) {
-            let own = events.iter().filter(|row| row.get::<_, u32>(0) == table.oid);
+            let own = events
+                .iter()
+                .filter(|row| row.get::<_, u32>(0) == table.oid);
             let index = self.tables.len();
             match change::reduce(index, &mut table, own, &self.request.columns) {
                 Ok(changes) if changes.is_empty() => {}
@@ -199,7 +201,9 @@ impl Undo {
 
     async fn revert_in_transaction(&self, client: &Client) -> Result<Report> {
         if !self.tables.is_empty() {
-            client.batch_execute(&statements::lock(&self.tables)).await?;
+            client
+                .batch_execute(&statements::lock(&self.tables))
+                .await?;
         }
         for table in &self.tables {
             let current = Table::load(client, table.oid).await?;

@@ -63,9 +63,14 @@ impl Batch<'_> {
     /// The batch as the relation `i`, with the row number `n`.
     fn input(&self) -> String {
         let find = self.found_by().map(|at| format!("f{at}"));
-        let names: Vec<String> = find.chain(self.written().map(|at| format!("s{at}"))).collect();
+        let names: Vec<String> = find
+            .chain(self.written().map(|at| format!("s{at}")))
+            .collect();
         let arrays = join((1..=names.len()).map(|n| format!("${n}::text[]")), ", ");
-        format!("unnest({arrays}) WITH ORDINALITY AS i({}, n)", names.join(", "))
+        format!(
+            "unnest({arrays}) WITH ORDINALITY AS i({}, n)",
+            names.join(", ")
+        )
     }
 
     /// True if the row `alias` is that of `i`. Other columns than the key are compared as text,
@@ -73,15 +78,42 @@ impl Batch<'_> {
     fn matches(&self, alias: &str) -> String {
         let columns = &self.table.columns;
         let (keys, others): (Vec<_>, Vec<_>) = self.found_by().partition(|at| columns[*at].is_key);
-        let equal = |at: usize| format!("{alias}.{} = i.f{at}::{}", self.name(at), columns[at].base_type);
+        let equal = |at: usize| {
+            format!(
+                "{alias}.{} = i.f{at}::{}",
+                self.name(at),
+                columns[at].base_type
+            )
+        };
         let mut conditions: Vec<String> = keys.into_iter().map(equal).collect();
         if !others.is_empty() {
-            let current = others.iter().map(|at| format!("{alias}.{}::text", self.name(*at)));
-            let given = others.iter().map(|at| format!("i.f{at}::{}::text", columns[*at].full_type));
+            let current = others
+                .iter()
+                .map(|at| format!("{alias}.{}::text", self.name(*at)));
+            let given = others
+                .iter()
+                .map(|at| format!("i.f{at}::{}::text", columns[*at].full_type));
             let (current, given) = (join(current, ", "), join(given, ", "));
             conditions.push(format!("ARRAY[{current}]::text = ARRAY[{given}]::text"));
         }
         conditions.join(" AND ")
+    }
+
+    /// As [`Batch::matches`] for the table `t` that a statement writes. Its join alone would scan it.
+    fn target(&self) -> String {
+        let (input, matches, columns) = (self.input(), self.matches("t"), &self.table.columns);
+        if !self.table.has_key() {
+            return matches;
+        }
+        let own = join(
+            self.found_by().map(|at| format!("t.{}", self.name(at))),
+            ", ",
+        );
+        let given = self
+            .found_by()
+            .map(|at| format!("i.f{at}::{}", columns[at].base_type));
+        let given = join(given, ", ");
+        format!("({own}) IN (SELECT {given} FROM {input}) AND {matches}")
     }
 
     /// The number of each row that is found, and how often.
@@ -91,13 +123,15 @@ impl Batch<'_> {
     }
 
     pub fn delete(&self) -> String {
-        let (input, table, matches) = (self.input(), &self.table.name, self.matches("t"));
+        let (input, table, matches) = (self.input(), &self.table.name, self.target());
         format!("DELETE FROM {table} t USING {input} WHERE {matches}")
     }
 
     pub fn update(&self) -> String {
-        let (input, table, matches) = (self.input(), &self.table.name, self.matches("t"));
-        let set = self.written().map(|at| format!("{} = {}", self.name(at), self.value(at)));
+        let (input, table, matches) = (self.input(), &self.table.name, self.target());
+        let set = self
+            .written()
+            .map(|at| format!("{} = {}", self.name(at), self.value(at)));
         let set = join(set, ", ");
         format!("UPDATE {table} t SET {set} FROM {input} WHERE {matches}")
     }
@@ -106,12 +140,14 @@ impl Batch<'_> {
         let (input, table) = (self.input(), &self.table.name);
         let names = join(self.written().map(|at| self.name(at)), ", ");
         let values = join(self.written().map(|at| self.value(at)), ", ");
-        format!("INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE SELECT {values} FROM {input}")
+        format!(
+            "INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE SELECT {values} FROM {input}"
+        )
     }
 
     /// As [`Batch::update`], but deletes all rows first, so that they can exchange unique values.
     pub fn replace(&self) -> String {
-        let (input, table, matches) = (self.input(), &self.table.name, self.matches("t"));
+        let (input, table, matches) = (self.input(), &self.table.name, self.target());
         let columns = &self.table.columns;
         let stored = || (0..columns.len()).filter(|at| !columns[*at].is_generated);
         let value = |at| match self.rows[0].1.contains_key(&at) {
@@ -140,9 +176,14 @@ impl Batch<'_> {
         let linked = pairs.map(|(own, other)| format!("c.{} = t.{}", quote(own), quote(other)));
         let (child, linked) = (&reference.table, join(linked, " AND "));
         let filter = match outside && child == table {
-            true => format!("WHERE NOT EXISTS (SELECT 1 FROM {input} WHERE {})", self.matches("c")),
+            true => format!(
+                "WHERE NOT EXISTS (SELECT 1 FROM {input} WHERE {})",
+                self.matches("c")
+            ),
             false => String::new(),
         };
-        format!("SELECT 1 FROM {input} JOIN {table} t ON {matches} JOIN {child} c ON {linked} {filter} LIMIT 1")
+        format!(
+            "SELECT 1 FROM {input} JOIN {table} t ON {matches} JOIN {child} c ON {linked} {filter} LIMIT 1"
+        )
     }
 }

@@ -1,4 +1,6 @@
 //! `dbos provenance` and the schema `provenance`.
 
+mod alerts;
 mod feed;
 mod questions;
+mod undo;
