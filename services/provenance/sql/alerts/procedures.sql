@@ -35,10 +35,11 @@ DECLARE
     rules  text;
     result jsonb;
 BEGIN
-    SELECT string_agg(format(E' UNION ALL SELECT %L, left(coalesce(r.subject::text, \'\'), 200),'
-                             ' floor(extract(epoch FROM r.at))::int8, sum(r.amount)::int8'
-                             E' FROM (\n%s\n) r WHERE r.at >= %L::timestamptz AND r.amount > 0 GROUP BY 2, 3',
-                             name, query, since), '')
+    SELECT string_agg(format($sql$
+            UNION ALL SELECT %L, left(coalesce(r.subject::text, ''), 200), floor(extract(epoch FROM r.at))::int8,
+                             sum(r.amount)::int8
+            FROM (%s
+            ) r WHERE r.at >= %L::timestamptz AND r.amount > 0 GROUP BY 2, 3 $sql$, name, query, since), '')
         INTO rules FROM provenance.alert WHERE home = 0 AND name = ANY (in_names);
     -- `events` leaves out what alerts cause themselves: their publication and their delivery.
     EXECUTE format($sql$
@@ -174,7 +175,7 @@ BEGIN
             END IF;
             fired := fired + provenance.alert_fire(rule.name, result -> 'counts');
         EXCEPTION
-            WHEN transaction_rollback THEN
+            WHEN serialization_failure OR deadlock_detected THEN
                 RAISE;
             WHEN OTHERS OR feature_not_supported THEN
                 UPDATE provenance.alert SET error = left(SQLERRM, 1000), failed_at = now() WHERE home = 0 AND name = rule.name;
