@@ -162,9 +162,8 @@ impl Undo {
             .query(CHANGES, &[since, &until, user, job, &oids])
             .await?;
         for mut table in std::mem::take(&mut self.tables) {
-            let own = events
-                .iter()
-                .filter(|row| row.get::<_, u32>(0) == table.oid);
+            let oid = table.oid;
+            let own = events.iter().filter(|row| row.get::<_, u32>(0) == oid);
             let index = self.tables.len();
             match change::reduce(index, &mut table, own, &self.request.columns) {
                 Ok(changes) if changes.is_empty() => {}
@@ -251,6 +250,6 @@ impl Undo {
 }
 
 async fn text_of(client: &Client, time: SystemTime) -> Result<String> {
-    let row = client.query_one("SELECT $1::timestamptz::text", &[&time]);
-    Ok(row.await?.get(0))
+    let sql = "SELECT $1::timestamptz::text";
+    Ok(client.query_one(sql, &[&time]).await?.get(0))
 }
