@@ -15,7 +15,7 @@ const EDGES_SHOWN = 200;
 const SCAN = { every: 10_000, pace: "scan", presentOnly: true };
 /** @type {[string, string][]} */
 const WINDOWS = [
-  ["", "Any time after a read"],
+  ["", "Default window"],
   ["5 seconds", "Within 5 s of a read"],
   ["1 minute", "Within 1 min of a read"],
   ["1 hour", "Within 1 h of a read"],
