@@ -183,15 +183,17 @@ CREATE TABLE IF NOT EXISTS provenance.data_right (
 );
 
 -- An administrator may replace this view. It compares the reads of the last hour with those of a
--- usual hour.
+-- usual hour. Read events may be repeated, so an actor counts once a second.
 DO $do$
 BEGIN
     IF to_regclass('provenance.score') IS NULL THEN
         CREATE VIEW provenance.score AS
-        SELECT object, count(DISTINCT transaction_id) FILTER (WHERE at > now() - interval '1 hour')::float8
-                       / (1 + count(DISTINCT transaction_id) FILTER (WHERE at <= now() - interval '1 hour')::float8
+        SELECT object, count(*) FILTER (WHERE at > now() - interval '1 hour')::float8
+                       / (1 + count(*) FILTER (WHERE at <= now() - interval '1 hour')::float8
                               / greatest(1, extract(epoch FROM now() - min(at))::float8 / 3600 - 1)) AS score
-        FROM provenance.accesses_between('-infinity', 'infinity') WHERE action = 'read' GROUP BY object;
+        FROM (SELECT DISTINCT object, actor, date_trunc('second', at) AS at
+              FROM provenance.accesses_between('-infinity', 'infinity') WHERE action = 'read') r
+        GROUP BY object;
         GRANT SELECT ON provenance.score TO PUBLIC;
     END IF;
 END

@@ -1,4 +1,6 @@
 -- Questions about changes, conversations, machines and pipelines.
+--
+-- Those that read the scheduler's tables are PL/pgSQL, so that they load in a database without them.
 
 -- The objects that the most transactions changed in a period.
 CREATE OR REPLACE FUNCTION provenance.most_changed(since timestamptz DEFAULT '-infinity', until timestamptz DEFAULT 'infinity',
@@ -40,7 +42,9 @@ $$;
 -- Whose tasks ran on which machine in a period. Events add the attempts that the scheduler has deleted.
 CREATE OR REPLACE FUNCTION provenance.placements(since timestamptz DEFAULT '-infinity', until timestamptz DEFAULT 'infinity')
 RETURNS TABLE (job text, task_index int8, attempt int4, user_name text, host text, started_at timestamptz,
-               finished_at timestamptz) LANGUAGE sql STABLE AS $$
+               finished_at timestamptz) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
     WITH run AS (
         SELECT a.pool, a.job_id, a.task_index, a.attempt, a.user_name, a.worker_id, a.started_at, a.finished_at
         FROM sched.attempt a
@@ -57,7 +61,8 @@ RETURNS TABLE (job text, task_index int8, attempt int4, user_name text, host tex
     SELECT DISTINCT 'job:' || r.pool || '/' || r.job_id, r.task_index, r.attempt, r.user_name,
            coalesce(w.host, 'worker ' || r.pool || '/' || r.worker_id), r.started_at, r.finished_at
     FROM run r LEFT JOIN sched.worker w ON w.pool = r.pool AND w.worker_id = r.worker_id
-    WHERE r.started_at < until AND coalesce(r.finished_at, 'infinity') >= since
+    WHERE r.started_at < until AND coalesce(r.finished_at, 'infinity') >= since;
+END
 $$;
 
 -- What a suspect `host:NAME` or `user:NAME` can have reached. A machine reaches the users whose tasks
@@ -95,13 +100,16 @@ $$;
 
 -- All jobs. Events add those that the scheduler has deleted.
 CREATE OR REPLACE FUNCTION provenance.pipelines()
-RETURNS TABLE (job text, name text, state text, finished_at timestamptz) LANGUAGE sql STABLE AS $$
+RETURNS TABLE (job text, name text, state text, finished_at timestamptz) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
     SELECT 'job:' || j.pool || '/' || j.job_id, j.name, j.state, j.finished_at FROM sched.job j
     UNION
     SELECT 'job:' || (e.key->>'pool') || '/' || (e.key->>'job_id'), e.old_row->>'name', e.old_row->>'state',
            (e.old_row->>'finished_at')::timestamptz
     FROM dbos_provenance_between('-infinity', 'infinity') e
-    WHERE e.database_name = current_database() AND e.table_name = 'sched.job' AND e.kind = 'delete'
+    WHERE e.database_name = current_database() AND e.table_name = 'sched.job' AND e.kind = 'delete';
+END
 $$;
 
 -- True if a job of this name succeeded on a day of the session's time zone.

@@ -343,6 +343,29 @@ fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(
 }
 
 #[test]
+fn lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader() {
+    let shell = &up();
+    shell.ok("seq 50000 > large; dbos fs put --parallel large /large; dbos provenance enable message
+         dbos run -- sh -ec 'dbos fs append large /large; dbos fs truncate /large 100; dbos fs put large /other'
+         dbos run -- sh -ec 'dbos fs get /large copy'");
+    sql(
+        shell,
+        "SET dbos.job = '0/2'; SELECT msg_send(7, 1, 'x');
+         SET dbos.job = ''; SET dbos.mount = '5'; SELECT * FROM msg_receive(7, 1, 0)",
+    );
+    await_read(shell, "job:0/2", "file:dbos:/large");
+    let chain = [
+        "file:dbos:/large read job:0/2",
+        "job:0/2 write message:mailbox:7/1",
+        "message:mailbox:7/1 read mount:5",
+    ];
+    assert_eq!(edges(shell, "downstream /large"), chain);
+    assert_eq!(edges(shell, "leak job:2 mount:5"), chain[1..]);
+    let again = shell.ok("dbos provenance upstream job:1");
+    assert_eq!(again, "the recorded events show nothing upstream\n");
+}
+
+#[test]
 fn a_role_learns_only_about_its_tables_and_bad_subjects_are_refused() {
     let shell = &up();
     sql(
