@@ -37,6 +37,7 @@ const COLUMNS: [&str; 8] = [
 pub enum AlertCommand {
     /// Create an alert, or change the settings that you give
     Add {
+        #[arg(id = "alert", value_name = "NAME")]
         name: String,
         /// A SELECT from `events` or `audit` that returns the columns at, subject and amount
         #[arg(long, value_name = "SQL")]
@@ -55,7 +56,10 @@ pub enum AlertCommand {
     List,
     /// Remove an alert. Its topic stays
     #[command(visible_alias = "rm")]
-    Remove { name: String },
+    Remove {
+        #[arg(id = "alert", value_name = "NAME")]
+        name: String,
+    },
     /// Evaluate the alerts over the waiting events. The workers of `dbos up` do this every second
     Run,
     /// Print alerts as they fire, or run a command for each

@@ -24,8 +24,7 @@ fn a_burst_fires_once_and_a_broken_rule_stops_no_other() {
         &home,
         "cluster up --nodes 1 --partitions 2 --durability memory",
     );
-    run(&home, "msg install");
-    run(&home, "provenance install");
+    run(&home, "install");
     sql(
         &home,
         "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 100);
@@ -84,7 +83,6 @@ fn the_workers_of_a_secure_cluster_publish_the_default_alerts() {
         &home,
         "up --secure --nodes 1 --partitions 2 --durability memory --no-dashboard",
     );
-    run(&home, "provenance install");
     run(&home, "provenance alert add mass-read --threshold 500");
     run(&home, "provenance alert add refused-logins --threshold 3");
     run(&home, "run -- true");
