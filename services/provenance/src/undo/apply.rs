@@ -47,7 +47,8 @@ impl Undo {
             batches[last].push(item);
         }
         let groups = groups.into_iter();
-        let flat = groups.flat_map(|((table, ..), (all, _))| all.into_iter().map(move |one| (table, one)));
+        let flat =
+            groups.flat_map(|((table, ..), (all, _))| all.into_iter().map(move |one| (table, one)));
         flat.collect()
     }
 
@@ -87,8 +88,13 @@ impl Undo {
         let others = indexes.iter().filter(|index| !after.contains_key(index));
         let keys = self.count(client, others, Change::identity).await?;
         let is_keyed = |index: usize| self.tables[self.changes[index].table].has_key();
-        let may_exist = |index: &&usize| !is_keyed(**index) || keys.contains_key(index) || after.contains_key(index);
-        let before = self.count(client, indexes.iter().filter(may_exist), Change::restored);
+        // A row that is as the actor left it needs no second comparison.
+        let may_be_back = |index: &&usize| {
+            !is_keyed(**index)
+                || keys.contains_key(*index)
+                || (after.contains_key(*index) && self.changes[**index].keeps_values())
+        };
+        let before = self.count(client, indexes.iter().filter(may_be_back), Change::restored);
         let before = before.await?;
         let values = |index: usize| (self.changes[index].table, &self.changes[index].after);
         let mut twins = HashMap::new();
@@ -158,7 +164,9 @@ impl Undo {
                     Action::Update => (change.identity(table)?, change.restored(table)?),
                     Action::Insert => (Image::new(), change.before.clone()?),
                 };
-                set.retain(|at, value| !table.columns[*at].is_generated && find.get(at) != Some(&*value));
+                set.retain(|at, value| {
+                    !table.columns[*at].is_generated && find.get(at) != Some(&*value)
+                });
                 Some((*index, (find, set)))
             };
             let own = actions.iter().rev().filter(|(_, own)| *own == action);
@@ -193,17 +201,23 @@ impl Undo {
         }
         // Rows that exchange unique values block each other in every order.
         let left = |steps: &[Step]| -> Vec<(usize, Action)> {
-            let items = steps.iter().flat_map(|step| step.items.iter().map(|item| (item.0, step.action)));
+            let items = steps
+                .iter()
+                .flat_map(|step| step.items.iter().map(|item| (item.0, step.action)));
             items.collect()
         };
-        let joined = self.attempt_all(client, self.steps(&left(&steps)), true).await?;
+        let joined = self
+            .attempt_all(client, self.steps(&left(&steps)), true)
+            .await?;
         let joined = self.attempt_all(client, joined, false).await?;
         let skips = self.request.on_conflict == OnConflict::Skip && blocked <= BLOCKED_MAX;
         for step in joined {
             if !skips || step.action != Action::Delete {
                 let table = &self.tables[step.table].name;
                 let why = step.blocked;
-                return Err(Error::Refused(format!("rows of {table} cannot be reverted: {why}")));
+                return Err(Error::Refused(format!(
+                    "rows of {table} cannot be reverted: {why}"
+                )));
             }
             for (index, _) in &step.items {
                 states[*index] = State {
@@ -216,7 +230,12 @@ impl Undo {
     }
 
     /// Returns the steps that are blocked.
-    async fn attempt_all(&self, client: &Client, steps: Vec<Step>, replaces: bool) -> Result<Vec<Step>> {
+    async fn attempt_all(
+        &self,
+        client: &Client,
+        steps: Vec<Step>,
+        replaces: bool,
+    ) -> Result<Vec<Step>> {
         let mut left = Vec::new();
         for step in steps {
             if let Some(blocked) = self.attempt(client, &step, replaces).await? {
@@ -227,7 +246,12 @@ impl Undo {
     }
 
     /// Runs a step, or returns what blocks it.
-    async fn attempt(&self, client: &Client, step: &Step, replaces: bool) -> Result<Option<String>> {
+    async fn attempt(
+        &self,
+        client: &Client,
+        step: &Step,
+        replaces: bool,
+    ) -> Result<Option<String>> {
         let batch = self.batch(step.table, &step.items);
         let (sql, deletes) = match step.action {
             Action::Delete => (batch.delete(), true),
@@ -243,7 +267,9 @@ impl Undo {
                 let sql = batch.referenced(reference, step.action == Action::Delete);
                 if !batch.run(client, &sql).await?.is_empty() {
                     let child = &reference.table;
-                    return Ok(Some(format!("a cascade would change other rows of {child}")));
+                    return Ok(Some(format!(
+                        "a cascade would change other rows of {child}"
+                    )));
                 }
             }
         }
@@ -253,12 +279,19 @@ impl Undo {
             return Ok(None);
         };
         let orders = [SqlState::UNIQUE_VIOLATION, SqlState::FOREIGN_KEY_VIOLATION];
-        let Some(cause) = error.as_db_error().filter(|cause| orders.contains(cause.code())) else {
+        let Some(cause) = error
+            .as_db_error()
+            .filter(|cause| orders.contains(cause.code()))
+        else {
             return Err(error.into());
         };
-        client.batch_execute("ROLLBACK TO step; RELEASE step").await?;
+        client
+            .batch_execute("ROLLBACK TO step; RELEASE step")
+            .await?;
         let detail = cause.detail().map(|detail| format!("; {detail}"));
-        Ok(Some(cause.message().to_owned() + &detail.unwrap_or_default()))
+        Ok(Some(
+            cause.message().to_owned() + &detail.unwrap_or_default(),
+        ))
     }
 }
 
@@ -269,6 +302,8 @@ impl Step {
             blocked: self.blocked.clone(),
             ..self
         };
-        [self, second].into_iter().filter(|step| !step.items.is_empty())
+        [self, second]
+            .into_iter()
+            .filter(|step| !step.items.is_empty())
     }
 }

@@ -149,6 +149,13 @@ impl Change {
         self.before.as_ref().map(|before| only(before, is_kept))
     }
 
+    /// True if the later values include all that an update would restore.
+    pub fn keeps_values(&self) -> bool {
+        let before = self.before.as_ref();
+        let restored = before.map(|before| only(before, |at| self.touched.contains(&at)));
+        agree(restored.as_ref(), self.after.as_ref())
+    }
+
     /// What finds the current row: its key, or else all its later values.
     pub fn identity(&self, table: &Table) -> Option<Image> {
         let either = self.after.as_ref().or(self.before.as_ref());
