@@ -44,13 +44,13 @@ fn every_client_of_a_task_names_its_job() {
          dbos sql -c \"INSERT INTO note VALUES ('no task')\"",
         python()
     ));
-    let notes = "SELECT key->>'by', coalesce(nullif(job, ''), '-') FROM dbos.provenance_events \
+    let notes = "SELECT key->>'by', coalesce(nullif(job, ''), 'none') FROM dbos.provenance_events \
                  WHERE table_name = 'public.note' ORDER BY 1";
     let expected = [
         "command,0/1",
         "inner -c lock_timeout=7s -c dbos.job=0/2,0/2",
         "no env,0/3",
-        "no task,-",
+        "no task,none",
         "psql 7s,0/1",
         "psycopg,0/1",
     ];
