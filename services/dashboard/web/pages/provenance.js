@@ -55,7 +55,7 @@ function tablesPanel() {
     })}
     <p class="note">
       To draw a lineage, open it from a job or a file, or enter a node above:
-      ${forms.map((form) => html`${code(form)} `)}
+      ${forms.map((form, index) => html`${index > 0 ? ", " : ""}${code(form)}`)}.
     </p>`;
 }
 

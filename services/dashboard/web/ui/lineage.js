@@ -8,7 +8,7 @@ const WIDTH = 170;
 const HEIGHT = 42;
 const COLUMN_GAP = 48;
 const ROW_GAP = 12;
-const LABEL_CHARACTERS = 21;
+const LABEL_CHARACTERS = 19;
 /** The colour of each kind of node. Any other kind is grey. */
 const TONES = new Map(
   Object.entries({ file: "good", row: "good", message: "warn", job: "busy", workflow: "busy" }),
