@@ -55,7 +55,9 @@ fn every_client_of_a_task_names_its_job() {
         "psycopg,0/1",
     ];
     assert_eq!(system.sql(notes), expected);
+    // A submission also places its task if a worker has room at that moment.
     let services = "SELECT DISTINCT table_name, kind FROM dbos.provenance_events WHERE job = '0/1' \
+                    AND table_name <> 'sched.running' \
                     AND (kind = 'insert' OR kind = 'read' AND table_name LIKE '%file') ORDER BY 1, 2";
     let expected = [
         "mq.message,insert",
