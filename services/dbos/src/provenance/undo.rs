@@ -18,10 +18,26 @@ use crate::{db, escape};
 const SUBMITTED: &str = "SELECT submitted_at FROM sched.job WHERE pool = $1 AND job_id = $2";
 /// The parts of a report that are printed as tables: field, heading and columns.
 const SECTIONS: [(&str, &str, &str); 4] = [
-    ("tables", "Changed rows:", "table inserted updated deleted conflicts already_reverted"),
-    ("rows", "The first of them, with conflicts first:", "table key before after conflict"),
-    ("dependents", "What depended on them, and is not reverted:", "actor did table events transactions"),
-    ("not_reverted", "Changes of jobs, files and queues, which are not reverted:", "table changes"),
+    (
+        "tables",
+        "Changed rows:",
+        "table inserted updated deleted conflicts already_reverted",
+    ),
+    (
+        "rows",
+        "The first of them, with conflicts first:",
+        "table key before after conflict",
+    ),
+    (
+        "dependents",
+        "What depended on them, and is not reverted:",
+        "actor did table events transactions",
+    ),
+    (
+        "not_reverted",
+        "Changes of jobs, files and queues, which are not reverted:",
+        "table changes",
+    ),
 ];
 
 #[derive(Args)]
@@ -109,7 +125,9 @@ async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
     let mut since = args.since;
     if let (None, Some((pool, id))) = (since, args.job) {
         let row = client.query_opt(SUBMITTED, &[&pool, &id]).await;
-        since = row.map_err(|error| db::failure(&error))?.map(|row| row.get(0));
+        since = row
+            .map_err(|error| db::failure(&error))?
+            .map(|row| row.get(0));
     }
     let unknown = || Failure::not_found("no such job").hint("if it has expired, pass --since");
     Ok(Request {
@@ -140,7 +158,10 @@ fn print(report: &Value) -> Result<()> {
             table::print(list(report, field), &columns, false)?;
         }
     }
-    list(report, "refusals").iter().chain(list(report, "notes")).for_each(print_note);
+    list(report, "refusals")
+        .iter()
+        .chain(list(report, "notes"))
+        .for_each(print_note);
     Ok(())
 }
 
@@ -171,10 +192,11 @@ fn conclude(report: &Report, shown: &Value, as_json: bool) -> Result<()> {
 fn failure(error: Error) -> Failure {
     match error {
         Error::Refused(why) => Failure::new(format!("nothing was changed: {why}")),
-        Error::Commit(error) if error.code().is_none() => {
-            Failure::with_code(UNKNOWN, format!("outcome unknown: {}", db::describe(&error)))
-                .hint("run the command again: it leaves reverted rows as they are")
-        }
+        Error::Commit(error) if error.code().is_none() => Failure::with_code(
+            UNKNOWN,
+            format!("outcome unknown: {}", db::describe(&error)),
+        )
+        .hint("run the command again: it leaves reverted rows as they are"),
         Error::Commit(error) | Error::Database(error) => db::failure(&error),
     }
 }

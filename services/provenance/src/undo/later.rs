@@ -22,13 +22,16 @@ struct Readers {
 
 /// The user, job, workflow and mount in the four columns from `first`.
 fn actor(row: &Row, first: usize) -> String {
-    let parts = ["user", "job", "workflow", "mount"].into_iter().zip(first..);
+    let parts = ["user", "job", "workflow", "mount"]
+        .into_iter()
+        .zip(first..);
     let parts = parts.filter_map(|(kind, column)| Some(format!("{kind} {}", text(row, column)?)));
     parts.collect::<Vec<_>>().join(", ")
 }
 
 fn text(row: &Row, column: usize) -> Option<&str> {
-    row.get::<_, Option<&str>>(column).filter(|text| !text.is_empty())
+    row.get::<_, Option<&str>>(column)
+        .filter(|text| !text.is_empty())
 }
 
 impl Undo {
@@ -45,15 +48,26 @@ impl Undo {
         };
         let oids: Vec<u32> = self.tables.iter().map(|table| table.oid).collect();
         let rows = self.changes.iter();
-        let rows: Vec<String> = rows.map(|change| format!("{} {}", oids[change.table], change.key)).collect();
+        let rows: Vec<String> = rows
+            .map(|change| format!("{} {}", oids[change.table], change.key))
+            .collect();
         let indexes: HashMap<&String, usize> = rows.iter().zip(0..).collect();
         let mut readers = Readers::default();
-        for event in client.query(LATER, &[&since, &oids, &rows, &with_reads]).await? {
+        for event in client
+            .query(LATER, &[&since, &oids, &rows, &with_reads])
+            .await?
+        {
             let (oid, kind): (u32, &str) = (event.get(0), event.get(1));
             let order: Order = (event.get(3), event.get(4), event.get(5));
             let reached: Vec<usize> = match text(&event, 2).filter(|_| kind != "truncate") {
-                Some(key) => indexes.get(&format!("{oid} {key}")).copied().into_iter().collect(),
-                None => (0..rows.len()).filter(|index| oids[self.changes[*index].table] == oid).collect(),
+                Some(key) => indexes
+                    .get(&format!("{oid} {key}"))
+                    .copied()
+                    .into_iter()
+                    .collect(),
+                None => (0..rows.len())
+                    .filter(|index| oids[self.changes[*index].table] == oid)
+                    .collect(),
             };
             for index in reached {
                 let change = &self.changes[index];
@@ -61,7 +75,10 @@ impl Undo {
                 if kind == "read" && order.0 >= change.events[0].0 && !self.is_actor(&event) {
                     report.depends(actor(&event, 7), "read", table, event.get(6), 1);
                     readers.add(&event);
-                } else if kind != "read" && order > change.events[0] && change.events.binary_search(&order).is_err() {
+                } else if kind != "read"
+                    && order > change.events[0]
+                    && change.events.binary_search(&order).is_err()
+                {
                     report.depends(actor(&event, 7), "overwrote", table, event.get(6), 1);
                     writers[index] = Some(actor(&event, 7));
                 }
@@ -74,7 +91,9 @@ impl Undo {
     }
 
     fn is_actor(&self, event: &Row) -> bool {
-        let is = |wanted: &Option<String>, column| wanted.is_none() || wanted.as_deref() == text(event, column);
+        let is = |wanted: &Option<String>, column| {
+            wanted.is_none() || wanted.as_deref() == text(event, column)
+        };
         is(&self.request.user, 7) && is(&self.request.job, 8)
     }
 }
@@ -91,18 +110,35 @@ impl Readers {
         }
     }
 
-    async fn report_writes(&self, client: &Client, since: SystemTime, report: &mut Report) -> Result<()> {
+    async fn report_writes(
+        &self,
+        client: &Client,
+        since: SystemTime,
+        report: &mut Report,
+    ) -> Result<()> {
         let transactions: Vec<&i64> = self.transactions.iter().collect();
         let jobs: Vec<&String> = self.jobs.keys().collect();
         let workflows: Vec<&String> = self.workflows.keys().collect();
-        for row in client.query(DERIVED, &[&since, &transactions, &jobs, &workflows]).await? {
+        for row in client
+            .query(DERIVED, &[&since, &transactions, &jobs, &workflows])
+            .await?
+        {
             let (transaction, at): (i64, SystemTime) = (row.get(4), row.get(6));
             let follows = |names: &HashMap<String, SystemTime>, column| {
                 let first = text(&row, column).and_then(|name| names.get(name));
                 first.is_some_and(|first| *first <= at)
             };
-            if self.transactions.contains(&transaction) || follows(&self.jobs, 1) || follows(&self.workflows, 2) {
-                report.depends(actor(&row, 0), "then wrote", row.get(5), transaction, row.get(7));
+            if self.transactions.contains(&transaction)
+                || follows(&self.jobs, 1)
+                || follows(&self.workflows, 2)
+            {
+                report.depends(
+                    actor(&row, 0),
+                    "then wrote",
+                    row.get(5),
+                    transaction,
+                    row.get(7),
+                );
             }
         }
         Ok(())

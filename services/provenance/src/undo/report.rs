@@ -33,11 +33,22 @@ pub struct Report {
 
 impl Report {
     pub(super) fn refuse(&mut self, table: &str, why: &str) {
-        self.refusals.push(format!("{table} cannot be restored: {why}"));
+        self.refusals
+            .push(format!("{table} cannot be restored: {why}"));
     }
 
-    pub(super) fn depends(&mut self, actor: String, kind: &'static str, table: &str, transaction: i64, events: i64) {
-        let uses = self.dependents.entry((actor, kind, table.into())).or_default();
+    pub(super) fn depends(
+        &mut self,
+        actor: String,
+        kind: &'static str,
+        table: &str,
+        transaction: i64,
+        events: i64,
+    ) {
+        let uses = self
+            .dependents
+            .entry((actor, kind, table.into()))
+            .or_default();
         uses.0 += events;
         uses.1.insert(transaction);
     }
@@ -52,7 +63,10 @@ impl Report {
     pub(super) fn count(&mut self, undo: &Undo, states: &[State]) {
         let all = || undo.changes.iter().zip(states);
         self.reverts = states.iter().filter(|state| state.action.is_some()).count();
-        self.conflicts = states.iter().filter(|state| state.conflict.is_some()).count();
+        self.conflicts = states
+            .iter()
+            .filter(|state| state.conflict.is_some())
+            .count();
         self.tables.clear();
         for (index, table) in undo.tables.iter().enumerate() {
             let own = || all().filter(|(change, _)| change.table == index);
@@ -76,8 +90,13 @@ impl Report {
             let table = &undo.tables[change.table];
             let differing = |image: &Option<Image>, other: &Option<Image>| {
                 let values = image.as_ref()?.iter();
-                let values = values.filter(|(at, value)| other.as_ref().is_none_or(|other| other.get(at) != Some(value)));
-                let named = values.map(|(at, value)| (table.columns[*at].name.clone(), value.clone()));
+                let values = values.filter(|(at, value)| {
+                    other
+                        .as_ref()
+                        .is_none_or(|other| other.get(at) != Some(value))
+                });
+                let named =
+                    values.map(|(at, value)| (table.columns[*at].name.clone(), value.clone()));
                 Some(named.collect::<BTreeMap<_, _>>())
             };
             self.rows.push(json!({
@@ -91,13 +110,16 @@ impl Report {
     }
 
     pub fn to_json(&self) -> Value {
-        let dependents = self.dependents.iter().map(|((actor, kind, table), (events, transactions))| {
-            let some: Vec<&i64> = transactions.iter().take(SAMPLES_MAX).collect();
-            json!({
-                "actor": actor, "did": kind, "table": table, "events": events,
-                "transactions": transactions.len(), "transaction_ids": some,
-            })
-        });
+        let dependents =
+            self.dependents
+                .iter()
+                .map(|((actor, kind, table), (events, transactions))| {
+                    let some: Vec<&i64> = transactions.iter().take(SAMPLES_MAX).collect();
+                    json!({
+                        "actor": actor, "did": kind, "table": table, "events": events,
+                        "transactions": transactions.len(), "transaction_ids": some,
+                    })
+                });
         let services = self.services.iter();
         let services = services.map(|(table, changes)| json!({"table": table, "changes": changes}));
         json!({

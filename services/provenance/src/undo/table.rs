@@ -105,7 +105,10 @@ impl Table {
             let told = renamed.iter().find(|(old, _)| old == name);
             let new = told.and_then(|(_, new)| new.as_deref());
             let new = new.filter(|new| !values.contains_key(*new));
-            match new.and_then(|new| self.position(new)).or(self.position(name)) {
+            match new
+                .and_then(|new| self.position(new))
+                .or(self.position(name))
+            {
                 Some(position) => drop(image.insert(position, value.clone())),
                 None => {
                     unknown = unknown.or(told.is_none().then_some(name));
@@ -134,7 +137,8 @@ impl Table {
     pub fn omitted_from<'a>(&'a self, image: &'a Image) -> Option<&'a str> {
         let last = image.keys().next_back();
         let mut missing = self.missing(image);
-        let found = missing.find(|(at, column)| Some(at) < last || self.omitted.contains(&column.name));
+        let found =
+            missing.find(|(at, column)| Some(at) < last || self.omitted.contains(&column.name));
         found.map(|(_, column)| column.name.as_str())
     }
 
