@@ -35,13 +35,11 @@ use state::State;
 const WRITE_BACK: Duration = Duration::from_secs(1);
 
 /// The client options that suit a mount: a cache under leases, and a deadline that outlasts a failover.
-/// `id` is a [`dbfs::posix::fresh_number`], by which provenance names the mount.
-pub fn client_options(id: i64) -> dbos_client::Options {
+pub fn client_options() -> dbos_client::Options {
     dbos_client::Options {
         application_name: "dbos fs mount".into(),
         cache_bytes: 32 << 20,
         deadline: Duration::from_secs(300),
-        mount: Some(id),
         ..Default::default()
     }
 }
@@ -56,7 +54,7 @@ pub struct Mount {
 
 impl Mount {
     /// Returns when programs can use `directory`. `allow_other` lets other Unix users in. `id` is
-    /// the one in the [`client_options`] of the volume's client.
+    /// the one that the volume's client got from [`dbos_client::Target::for_mount`].
     pub async fn start(
         volume: Volume,
         id: i64,

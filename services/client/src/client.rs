@@ -55,8 +55,6 @@ pub struct Options {
     /// How long a row may be kept without asking again, at most 10 s. Writers of the row wait so long for a client that died,
     /// and for nothing but an answer of one that lives.
     pub cache_lease: Duration,
-    /// The value of `dbos.mount` on all connections, by which provenance names the client.
-    pub mount: Option<i64>,
 }
 
 impl Default for Options {
@@ -70,7 +68,6 @@ impl Default for Options {
             application_name: "dbos-client".to_owned(),
             cache_bytes: 0,
             cache_lease: Duration::from_secs(1),
-            mount: None,
         }
     }
 }
@@ -114,12 +111,7 @@ impl Client {
 
     /// Connects, and learns whether the target is a kernel cluster and who leads there.
     pub async fn connect_with(target: &Target, options: Options) -> Result<Self> {
-        let mut seeds = target.endpoints(&options.application_name, options.connect_timeout);
-        if let Some(mount) = options.mount {
-            seeds
-                .iter_mut()
-                .for_each(|seed| seed.login.act_for_mount(mount));
-        }
+        let seeds = target.endpoints(&options.application_name, options.connect_timeout);
         let cluster = Cluster::discover(seeds).await?;
         let topology = cluster.topology();
         let is_kernel = cluster.kind() == ServerKind::KernelDb;

@@ -17,7 +17,7 @@ use crate::cluster::daemon::in_new_session;
 use crate::escape;
 use crate::exit::{Failure, Result, written};
 use crate::interrupts::Interrupts;
-use crate::service::{client_with, failure};
+use crate::service::{failure, mount_client};
 
 pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) -> Result<()> {
     if args.background {
@@ -32,7 +32,7 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         .with_ansi(false)
         .try_init();
     let id = dbfs::posix::fresh_number();
-    let client = client_with(target, dbfs_mount::client_options(id)).await?;
+    let client = mount_client(target, id).await?;
     let actor = Actor::new(&client, user).await?;
     let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
     if let Some(time) = &args.as_of {
