@@ -18,6 +18,7 @@ mod messages;
 mod output;
 mod package;
 mod repartition;
+mod replay;
 mod secure;
 mod services;
 mod sharing;
