@@ -11,7 +11,6 @@ pub mod load;
 pub mod messages;
 pub mod peers;
 mod processors;
-pub mod provenance;
 pub mod queues;
 mod removal;
 mod report;

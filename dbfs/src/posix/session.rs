@@ -37,11 +37,6 @@ pub struct Handle {
 impl Session {
     /// `description` tells a reader of `fs.mount` who the client is.
     pub async fn join(volume: Volume, description: String) -> Result<Self> {
-        Self::join_as(volume, fresh_number(), description).await
-    }
-
-    /// As [`Session::join`], under the id `mount`, which must be a [`fresh_number`].
-    pub async fn join_as(volume: Volume, mount: i64, description: String) -> Result<Self> {
         let state = Arc::new(State {
             volume,
             description,
@@ -49,7 +44,7 @@ impl Session {
             confirmed: AtomicI64::new(0),
             open: Mutex::default(),
         });
-        let epoch = state.join(mount).await?;
+        let epoch = state.join().await?;
         let tasks = [
             tokio::spawn(state.clone().beat(epoch)),
             tokio::spawn(state.clone().collect()),
@@ -111,7 +106,8 @@ impl State {
     }
 
     /// Registers under a fresh id, and returns the epoch.
-    async fn join(&self, mount: i64) -> Result<i64> {
+    async fn join(&self) -> Result<i64> {
+        let mount = fresh_number();
         let rows = self
             .volume
             .call("join_mount", &[&mount, &self.description])
@@ -142,7 +138,7 @@ impl State {
             Some(next) => Ok(next),
             None => {
                 tracing::warn!("the mount was silent for too long and has lost its locks");
-                self.join(fresh_number()).await
+                self.join().await
             }
         }
     }

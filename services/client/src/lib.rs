@@ -20,7 +20,6 @@
 //! Left out: transaction blocks, COPY, notifications.
 
 mod answer;
-pub mod attribution;
 mod cache;
 mod client;
 mod cluster;

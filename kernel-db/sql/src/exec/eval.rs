@@ -439,9 +439,6 @@ fn enter(
         ));
     }
     let compiled = compiled?;
-    if ctx.depth == 0 {
-        ctx.procedure = def.meta.oid;
-    }
     ctx.depth += 1;
     let is_definer = def.options.security_definer;
     let outer_definer = is_definer.then(|| ctx.definer.replace(Arc::clone(def)));
@@ -457,8 +454,5 @@ fn enter(
         ctx.definer = outer;
     }
     ctx.depth -= 1;
-    if ctx.depth == 0 {
-        ctx.procedure = 0;
-    }
     returned
 }

@@ -8,7 +8,6 @@ pub mod advisory;
 mod analyze;
 pub(super) mod arena;
 mod backfill;
-pub(super) mod capture;
 pub(super) mod compiled;
 mod cost;
 mod counters;
@@ -125,9 +124,6 @@ pub struct ExecCtx<'a> {
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
     statement: Option<Box<statement::StatementState>>,
-    /// The `Meta::oid` of the outermost function being called, or 0.
-    procedure: u32,
-    captured: Option<Box<capture::Pending>>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -163,8 +159,6 @@ impl<'a> ExecCtx<'a> {
             answers: advisory::Answers::default(),
             working: Vec::new(),
             statement: None,
-            procedure: 0,
-            captured: None,
         }
     }
 
@@ -346,8 +340,7 @@ fn with_events<'c, T>(
 /// Ends an implicit transaction: runs its deferred checks, and writes its notifications.
 #[inline]
 pub fn before_commit(ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let checked = foreign_keys::check_deferred(ctx);
-    capture::finish(checked, ctx)?;
+    foreign_keys::check_deferred(ctx)?;
     notify::append(ctx)
 }
 

@@ -153,10 +153,7 @@ function entry(user, names) {
   const type = source.rows?.[0]?.type;
   if (type === "directory") return directory(user, `/${names.join("/")}`, home);
   return [
-    panel("Attributes", source, attributes, {
-      empty: empty("There is no such file."),
-      tools: link("Lineage", "provenance", { node: `file:${user}:/${names.join("/")}` }),
-    }),
+    panel("Attributes", source, attributes, { empty: empty("There is no such file.") }),
     type
       ? panel("Preview", query("files/preview", key), preview, {
           empty: empty("This file is empty."),

@@ -1,6 +1,6 @@
 //! `dbos fs`: files and directories by hand.
 
-pub mod access;
+mod access;
 pub mod args;
 mod get;
 mod mount;

@@ -17,7 +17,6 @@ mod members;
 mod messages;
 mod output;
 mod package;
-mod provenance;
 mod repartition;
 mod secure;
 mod services;

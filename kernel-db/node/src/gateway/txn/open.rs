@@ -107,7 +107,7 @@ impl OpenTxn {
         Self {
             txn,
             env,
-            state: TxnState::begin(),
+            state: TxnState::default(),
             access: SchemaAccess {
                 history_s,
                 ..SchemaAccess::default()

@@ -6,7 +6,6 @@
 
 mod alter;
 mod alter_column;
-mod capture;
 mod columns;
 mod constraints;
 mod create;
