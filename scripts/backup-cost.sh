@@ -5,13 +5,8 @@
 # usage: backup-cost.sh [PAIRS]
 # NODES (1), ROWS (1000000, of about 200 bytes) and DURATION (10s) in the environment set the size.
 set -euo pipefail
-pairs=${1:-5}
-dbos=${DBOS:-target/release/dbos}
-export XDG_DATA_HOME
-XDG_DATA_HOME=$(mktemp -d -p "${TMPDIR:-/var/tmp}" dbos-backup.XXXXXX)
-work=$XDG_DATA_HOME
-trap 'kill $(jobs -p) 2>/dev/null || true; wait
-  "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
+source "$(dirname "$0")/pairs.sh"
+use_own_clusters backup
 
 "$dbos" cluster up --nodes "${NODES:-1}" >/dev/null
 "$dbos" sql -c 'CREATE TABLE ballast (k int PRIMARY KEY, v text)' >/dev/null
@@ -26,8 +21,12 @@ remove_tasks() {
 }
 
 rate() {
-  "$dbos" bench sched --policy fifo --keep-rows --duration "$1" --json |
-    sed -n 's/.*"throughput_per_s":\([0-9.]*\).*/\1/p'
+  fifo_rate --keep-rows --duration "$1"
+}
+
+rate_alone() {
+  remove_tasks
+  rate "${DURATION:-10s}"
 }
 
 # The backup that is under way at the end is not awaited.
@@ -44,22 +43,11 @@ rate_during_backups() {
   remove_tasks
   back_up &
   local loop=$!
-  rate "${DURATION:-10s}" >"$work/during"
+  rate "${DURATION:-10s}"
   kill "$loop"
   wait "$loop"
 }
 
 # The first run installs the scheduler and warms the caches.
 rate 2s >/dev/null
-for ((pair = 1; pair <= pairs; pair++)); do
-  ((pair % 2)) || rate_during_backups
-  remove_tasks
-  alone=$(rate "${DURATION:-10s}")
-  ((pair % 2 == 0)) || rate_during_backups
-  during=$(<"$work/during")
-  printf 'pair %d: %.0f/s alone, %.0f/s during backups\n' "$pair" "$alone" "$during"
-  awk -v alone="$alone" -v during="$during" 'BEGIN { print during / alone }' >>"$work/ratios"
-done
-sort -g "$work/ratios" | awk '{ v[NR] = $1 } END {
-  median = (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2
-  printf "during backups: %.2f of the rate alone (%.2f to %.2f)\n", median, v[1], v[NR] }'
+compare "${1:-5}" alone rate_alone 'during backups' rate_during_backups

@@ -7,17 +7,11 @@
 # NODES (1), ROWS (1000000, of about 200 bytes), PACE (20) and DURATION (10s) in the environment set
 # the size. The move must outlast the benchmark; the script fails if it does not.
 set -euo pipefail
-pairs=${1:-5}
-dbos=${DBOS:-target/release/dbos}
-export XDG_DATA_HOME
-XDG_DATA_HOME=$(mktemp -d -p "${TMPDIR:-/var/tmp}" dbos-repartition.XXXXXX)
-work=$XDG_DATA_HOME
-trap 'kill $(jobs -p) 2>/dev/null || true
-  "$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
+source "$(dirname "$0")/pairs.sh"
+use_own_clusters repartition
 
 rate() {
-  "$dbos" bench sched --policy fifo --in-flight 64 --duration "$1" --json |
-    sed -n 's/.*"throughput_per_s":\([0-9.]*\).*/\1/p'
+  fifo_rate --in-flight 64 --duration "${1:-${DURATION:-10s}}"
 }
 
 new_cluster() {
@@ -40,7 +34,7 @@ rate_during_move() {
   "$dbos" cluster repartition 8 --pace "${PACE:-20}" >/dev/null 2>&1 &
   local command=$!
   until [[ $(status) =~ \"copied\":[1-9]|\"partitions\":8 ]]; do sleep 0.2; done
-  rate "${DURATION:-10s}" >"$work/during"
+  rate
   if [[ $(status) != *'"goal":8'* ]]; then
     echo "the move ended before the benchmark: raise ROWS" >&2
     exit 1
@@ -51,14 +45,4 @@ rate_during_move() {
 }
 
 new_cluster
-for ((pair = 1; pair <= pairs; pair++)); do
-  ((pair % 2)) || rate_during_move
-  alone=$(rate "${DURATION:-10s}")
-  ((pair % 2 == 0)) || rate_during_move
-  during=$(<"$work/during")
-  printf 'pair %d: %.0f/s alone, %.0f/s during a move\n' "$pair" "$alone" "$during"
-  awk -v alone="$alone" -v during="$during" 'BEGIN { print during / alone }' >>"$work/ratios"
-done
-sort -g "$work/ratios" | awk '{ v[NR] = $1 } END {
-  median = (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2
-  printf "during a move: %.2f of the rate alone (%.2f to %.2f)\n", median, v[1], v[NR] }'
+compare "${1:-5}" alone rate 'during a move' rate_during_move

@@ -6,12 +6,8 @@
 # usage: secure-cost.sh [PAIRS]
 # NODES (1) and DURATION (10s) in the environment set the size.
 set -euo pipefail
-pairs=${1:-5}
-dbos=${DBOS:-target/release/dbos}
-export XDG_DATA_HOME
-XDG_DATA_HOME=$(mktemp -d -p "${TMPDIR:-/var/tmp}" dbos-secure.XXXXXX)
-work=$XDG_DATA_HOME
-trap '"$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
+source "$(dirname "$0")/pairs.sh"
+use_own_clusters secure
 
 "$dbos" cluster up --name plain --nodes "${NODES:-1}" >/dev/null
 "$dbos" cluster up --name secure --nodes "${NODES:-1}" --secure >/dev/null
@@ -24,21 +20,15 @@ trap '"$dbos" cluster destroy --all --yes >/dev/null; rm -rf "$work"' EXIT
 url=$("$dbos" cluster cert issue bench --name secure --out "$work/bench" --json |
   sed -n 's/.*"url":"\([^"]*\)".*/\1/p')
 
-rate() {
-  "$dbos" bench sched --policy fifo --transport tcp --json --duration "$@" |
-    sed -n 's/.*"throughput_per_s":\([0-9.]*\).*/\1/p'
+plain() {
+  fifo_rate --transport tcp --name plain --duration "${1:-${DURATION:-10s}}"
+}
+
+secure() {
+  fifo_rate --transport tcp --target "$url" --duration "${1:-${DURATION:-10s}}"
 }
 
 # These runs warm the caches.
-rate 2s --name plain >/dev/null
-rate 2s --target "$url" >/dev/null
-for ((pair = 1; pair <= pairs; pair++)); do
-  ((pair % 2)) || secure=$(rate "${DURATION:-10s}" --target "$url")
-  plain=$(rate "${DURATION:-10s}" --name plain)
-  ((pair % 2 == 0)) || secure=$(rate "${DURATION:-10s}" --target "$url")
-  printf 'pair %d: %.0f/s plain, %.0f/s secure\n' "$pair" "$plain" "$secure"
-  awk -v plain="$plain" -v secure="$secure" 'BEGIN { print secure / plain }' >>"$work/ratios"
-done
-sort -g "$work/ratios" | awk '{ v[NR] = $1 } END {
-  median = (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2
-  printf "secure: %.2f of the plain rate (%.2f to %.2f)\n", median, v[1], v[NR] }'
+plain 2s >/dev/null
+secure 2s >/dev/null
+compare "${1:-5}" 'without security' plain secure secure

@@ -11,6 +11,7 @@ pub mod load;
 pub mod messages;
 pub mod peers;
 mod processors;
+pub mod provenance;
 pub mod queues;
 mod removal;
 mod report;

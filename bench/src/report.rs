@@ -31,6 +31,9 @@ pub struct Report {
     /// Finished workflows, or messages, that were stored before the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored: Option<u32>,
+    /// The level of capture that was set for the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub provenance: Option<String>,
     pub connections: u32,
     pub in_flight: u32,
     pub rate: Option<f64>,
@@ -197,6 +200,9 @@ impl Report {
                 percent(processors.busy),
                 percent(processors.stolen)
             )?;
+        }
+        if let Some(level) = &self.provenance {
+            write!(f, "\n  provenance: {level}")?;
         }
         if let Some(cache) = &self.cache {
             write!(f, "\n  {cache}")?;

@@ -83,6 +83,7 @@ pub(crate) fn report(
         outstanding,
         receivers,
         stored,
+        provenance: None,
         connections,
         in_flight: load.in_flight,
         rate: load.rate,

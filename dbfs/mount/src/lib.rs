@@ -53,15 +53,21 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// Returns when programs can use `directory`. `allow_other` lets other Unix users in.
-    pub async fn start(volume: Volume, directory: &Path, allow_other: bool) -> io::Result<Self> {
+    /// Returns when programs can use `directory`. `allow_other` lets other Unix users in. `id` is
+    /// the one that the volume's client got from [`dbos_client::Target::for_mount`].
+    pub async fn start(
+        volume: Volume,
+        id: i64,
+        directory: &Path,
+        allow_other: bool,
+    ) -> io::Result<Self> {
         let path = mountpoint::prepare(directory)?;
         let config = config(&volume, allow_other);
         let description = format!("process {} at {}", std::process::id(), path.display());
         let session = match volume.is_read_only() {
             true => None,
             false => Some(
-                Session::join(volume.clone(), description)
+                Session::join_as(volume.clone(), id, description)
                     .await
                     .map_err(io::Error::other)?,
             ),

@@ -37,6 +37,11 @@ pub struct Handle {
 impl Session {
     /// `description` tells a reader of `fs.mount` who the client is.
     pub async fn join(volume: Volume, description: String) -> Result<Self> {
+        Self::join_as(volume, fresh_number(), description).await
+    }
+
+    /// As [`Session::join`], under the id `mount`, which must be a [`fresh_number`].
+    pub async fn join_as(volume: Volume, mount: i64, description: String) -> Result<Self> {
         let state = Arc::new(State {
             volume,
             description,
@@ -44,7 +49,7 @@ impl Session {
             confirmed: AtomicI64::new(0),
             open: Mutex::default(),
         });
-        let epoch = state.join().await?;
+        let epoch = state.join(mount).await?;
         let tasks = [
             tokio::spawn(state.clone().beat(epoch)),
             tokio::spawn(state.clone().collect()),
@@ -106,8 +111,7 @@ impl State {
     }
 
     /// Registers under a fresh id, and returns the epoch.
-    async fn join(&self) -> Result<i64> {
-        let mount = fresh_number();
+    async fn join(&self, mount: i64) -> Result<i64> {
         let rows = self
             .volume
             .call("join_mount", &[&mount, &self.description])
@@ -138,7 +142,7 @@ impl State {
             Some(next) => Ok(next),
             None => {
                 tracing::warn!("the mount was silent for too long and has lost its locks");
-                self.join().await
+                self.join(fresh_number()).await
             }
         }
     }

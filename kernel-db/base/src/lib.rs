@@ -4,6 +4,7 @@
 //! * [`transaction`]: the store that a transaction sees, and its environment.
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
+//! * [`journal`]: each partition's log of provenance events.
 //! * [`locks`]: row lock modes.
 //! * [`notifications`]: the log of committed notifications.
 //! * [`pushdown`]: scans that run inside the partitions.
@@ -15,6 +16,7 @@
 pub mod clock;
 pub mod context;
 pub mod error;
+pub mod journal;
 pub mod lease_holder;
 pub mod locks;
 pub mod notifications;

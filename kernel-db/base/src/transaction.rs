@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::journal::{self, Entry, PageBuilder};
 use crate::locks::{LockMode, WaitPolicy};
 use crate::scratch::ScratchFile;
 use crate::sequence::{Position, SequenceRow, Series};
@@ -206,6 +207,18 @@ pub trait Store {
     /// A temporary file for rows that a statement collects. None: they stay in memory.
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         Ok(None)
+    }
+    /// Adds events of writes to the journal of the slot's partition, as a write of this transaction.
+    /// `id` is the transaction's id and a number that ascends within it.
+    fn journal_writes(&mut self, entry: Entry<'_>, id: (u64, u64), slot: Slot) -> Result<()> {
+        let mut page = PageBuilder::default();
+        page.push(entry);
+        self.put_new_at(journal::inbox_key(id.0, id.1), page.encode(), Some(slot))
+    }
+    /// Adds events of reads to a journal, whatever becomes of the transaction. False if this store
+    /// has no journal.
+    fn journal_reads(&mut self, _entry: Entry<'_>) -> bool {
+        false
     }
     /// A mark in the transaction's writes, to return to with `rollback_to`.
     fn savepoint(&mut self) -> usize {

@@ -28,6 +28,16 @@ pub enum Durability {
     Memory,
 }
 
+/// What happens when the provenance events that a consumer needs exceed their bound.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum WhenFull {
+    /// Writes to captured tables fail with 53400.
+    Refuse,
+    /// The oldest events are removed, and an event records the gap.
+    Gap,
+}
+
 impl NodeConfig {
     /// The largest value of `cores`.
     pub const CORES_MAX: u32 = 128;
@@ -216,6 +226,14 @@ settings! {
     /// Days for which rows stay in the audit table. 0: for ever. The node with the shortest time
     /// decides.
     audit_retention_days: u16 = 90;
+    /// Seconds for which provenance events stay in a partition, unless a consumer needs them longer.
+    provenance_retention_s: u64 = 86_400;
+    /// Bytes of provenance events that a partition keeps. Above it, the oldest ones are removed.
+    provenance_bytes_max: u64 = 256 << 20;
+    /// What happens above that bound if a consumer has not acknowledged the oldest events. `refuse`:
+    /// writes to captured tables fail with SQLSTATE 53400. `gap`: the events are removed, and an
+    /// event records the gap.
+    provenance_when_full: WhenFull = WhenFull::Refuse;
     /// Client connections per node. Further connections fail with SQLSTATE 53300.
     connections_max: u32 = 1_000;
     /// Client sessions that a partition tracks so that a retried request runs at most once. The

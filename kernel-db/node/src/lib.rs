@@ -52,7 +52,7 @@ mod timer;
 mod upkeep;
 mod versions;
 
-pub use config::{Durability, NodeAddress, NodeConfig};
+pub use config::{Durability, NodeAddress, NodeConfig, WhenFull};
 pub use huge_pages::do_without_huge_pages;
 pub use restart::{Preflight, Stopped, check};
 pub use run::{run, run_on, run_restartable, terminated};

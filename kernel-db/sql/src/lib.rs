@@ -25,6 +25,7 @@ pub mod numeric;
 pub mod plan;
 pub mod plpgsql;
 pub mod prepare;
+pub mod provenance;
 pub mod record;
 pub mod schema;
 pub mod settings;

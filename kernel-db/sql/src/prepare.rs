@@ -382,6 +382,7 @@ impl Prepared {
             .hint("send the SELECT on its own, or BEGIN READ ONLY"));
         }
         if let Some(ddl) = &self.ddl {
+            exec::capture::store_writes(ctx)?;
             let tag = ddl.run(ctx, params)?;
             return Ok(Outcome {
                 count: Done::of_ddl(&tag).count,
@@ -428,6 +429,7 @@ impl Prepared {
         params: &[Value],
     ) -> Result<T> {
         if let Some(ddl) = &self.ddl {
+            exec::capture::store_writes(ctx)?;
             return ddl.run(ctx, params).map(|tag| Done::of_ddl(&tag).into());
         }
         let done = self.run_either(rows_max, ctx, params)?;
@@ -491,7 +493,7 @@ fn with_notices(ctx: &mut ExecCtx<'_>, outcome: Result<Outcome>) -> Result<Outco
 #[inline]
 fn take_notices<T>(ctx: &mut ExecCtx<'_>, result: Result<T>) -> Result<(T, Vec<Notice>)> {
     let mut notices = std::mem::take(&mut ctx.notices);
-    match result {
+    match exec::capture::finish(result, ctx) {
         Ok(result) => {
             if let Some(context) = ctx.env.context.as_mut().filter(|c| !c.changes.is_empty()) {
                 let changes = Arc::make_mut(context).changes.drain(..);

@@ -23,6 +23,7 @@ mod notify;
 mod numbers;
 mod past;
 mod pipeline;
+mod provenance;
 mod pushdown;
 mod read_only;
 mod rebuild;

@@ -20,6 +20,7 @@
 //! Left out: transaction blocks, COPY, notifications.
 
 mod answer;
+pub mod attribution;
 mod cache;
 mod client;
 mod cluster;

@@ -48,6 +48,12 @@ impl Target {
         })
     }
 
+    /// Sets `dbos.mount` on all connections, so that provenance events name the mount.
+    pub fn for_mount(mut self, id: i64) -> Self {
+        (self.seeds.iter_mut()).for_each(|seed| seed.act_for_mount(id));
+        self
+    }
+
     pub(crate) fn endpoints(
         &self,
         application_name: &str,

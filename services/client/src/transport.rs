@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 use tokio_postgres::config::Host;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Config, NoTls};
 
 use crate::connection::{lock, not_connected};
@@ -94,7 +95,7 @@ impl Transport {
             address.filter(|_| config.get_hostaddrs().is_empty() && !login.requires_tls());
         let known = (address.as_ref()).and_then(|address| lock(&OFFERS).get(address).cloned());
         if let Some(offer) = known
-            && let Ok(connected) = offer.connect(self, config).await
+            && let Ok(connected) = offer.log_in(self, login).await
         {
             return Ok(connected);
         }
@@ -108,7 +109,7 @@ impl Transport {
         let direct = Connected::new(client, connection, transport);
         let mut cause = "the server offers none at this address".to_owned();
         if let Some((offer, address)) = offer.zip(address).filter(|(o, a)| o.is_for(&a.0, a.1)) {
-            match offer.connect(self, config).await {
+            match offer.log_in(self, login).await {
                 Ok(connected) => {
                     lock(&OFFERS).insert(address, offer);
                     return Ok(connected);
@@ -184,6 +185,18 @@ impl Offer {
         let own = self.address.ip();
         let is_same = host == "localhost" || host.parse::<IpAddr>() == Ok(own);
         is_same && own.is_loopback() && port == self.address.port()
+    }
+
+    /// As [`Login::connect`], leaves the attribution out for a node that does not know it.
+    async fn log_in(&self, wanted: Transport, login: &Login) -> std::io::Result<Connected> {
+        let is_unknown_setting = |error: &std::io::Error| {
+            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+            cause.and_then(tokio_postgres::Error::code) == Some(&SqlState::UNDEFINED_OBJECT)
+        };
+        match self.connect(wanted, &login.attributed()).await {
+            Err(error) if is_unknown_setting(&error) => self.connect(wanted, &login.config).await,
+            connected => connected,
+        }
     }
 
     async fn connect(&self, wanted: Transport, config: &Config) -> std::io::Result<Connected> {

@@ -40,6 +40,8 @@ const PAGES = [
   ["topic", { name: "news" }, [text, "reader"]],
   ["workflows", {}, [text, "paid"]],
   ["workflow", { ...workflows, id: text }, [text, "charge", "ValueError"]],
+  ["provenance", {}, ["sched.job", "payload, headers"]],
+  ["provenance", { node: `file:dbos:/${text}/${text}` }, [text, "user"]],
   ["sql", {}, [text, "Who used the processors"]],
 ];
 

@@ -8,6 +8,7 @@ import { consolePage } from "./pages/console.js";
 import { filesPage } from "./pages/files.js";
 import { jobPage } from "./pages/job.js";
 import { jobsPage } from "./pages/jobs.js";
+import { provenancePage } from "./pages/provenance.js";
 import { queuePage, queuesPage, topicPage } from "./pages/queues.js";
 import { schedulePage, servicePage, servicesPage } from "./pages/services.js";
 import { workerPage, workersPage } from "./pages/workers.js";
@@ -43,6 +44,7 @@ const PAGES = new Map(
     workflows: workflowsPage,
     workflow: workflowPage,
     sql: consolePage,
+    provenance: provenancePage,
   }),
 );
 
@@ -57,6 +59,7 @@ const SECTIONS = [
   ["queues", "Queues and topics", "M3 5h14v10H3zM3 5l7 6 7-6"],
   ["workflows", "Workflows", "M3 3h5v5H3zM12 12h5v5h-5zM5.500 8v6.500H12"],
   ["sql", "SQL console", "M4 6l4 4-4 4M10 15h6"],
+  ["provenance", "Provenance", "M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4"],
 ];
 
 /**
@@ -89,7 +92,7 @@ function navigation(page) {
   const entry = (/** @type {string[]} */ [section, label, icon], /** @type {number} */ index) =>
     html`<a
       href=${sectionAddress(section)}
-      title="Shortcut: g ${index + 1}"
+      title="Shortcut: g ${(index + 1) % 10}"
       aria-current=${section === page.section ? "page" : nothing}
     >
       <svg viewBox="0 0 20 20" aria-hidden="true"><path d=${icon} /></svg>${label}
@@ -146,7 +149,7 @@ addEventListener("keydown", (event) => {
   const isTyping =
     event.target instanceof Element && event.target.matches("input, textarea, select");
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-  const section = previousKey === "g" ? SECTIONS[Number(event.key) - 1] : undefined;
+  const section = previousKey === "g" ? SECTIONS["1234567890".indexOf(event.key)] : undefined;
   if (section) location.hash = sectionAddress(section[0]);
   previousKey = event.key;
 });

@@ -161,6 +161,8 @@ pub enum Command {
         #[command(flatten)]
         target: TargetArgs,
     },
+    /// Record who reads and writes what, and ask where data came from and where it went
+    Provenance(crate::provenance::ProvenanceArgs),
     /// Measure throughput and latency
     Bench(BenchArgs),
     /// Run a demo: jobs, files and queues on a temporary cluster, with crashes and a rollback
@@ -390,6 +392,10 @@ pub struct BenchArgs {
     /// For sched on a database: keep the tasks in the tables until the next sched benchmark
     #[arg(long)]
     pub keep_rows: bool,
+    /// For sched, ipc and fs on a cluster: capture the benchmark's tables at this level during the
+    /// run [default: as they are]
+    #[arg(long, value_name = "LEVEL", value_parser = bench::provenance::LEVELS)]
+    pub provenance: Option<String>,
     /// For ipc, fs, workflow and queue, the access pattern; --help lists them
     ///
     /// For ipc: ping-pong (default), batch, fan-out, all-to-all, send-receive.

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bench::peers::NotInstalled;
+use bench::provenance::Capture;
 use bench::{Kind, Options, Target, files, messages, queues, sched, workflow};
 use dbos_client::Class;
 
@@ -55,8 +56,22 @@ pub async fn run(args: BenchArgs) -> Result<()> {
             progress.set_message(line);
         }
     };
+    let capture = match args.provenance {
+        Some(_) => Some(Capture::of(&target, &options.kind).await),
+        None => None,
+    };
+    let capture = capture.transpose().map_err(|error| failed(&args, &error))?;
+    // An interrupt waits for this change, which could otherwise commit after its reversal.
+    let set = match capture.as_ref().zip(args.provenance.as_ref()) {
+        Some((capture, level)) => capture.set(level).await,
+        None => Ok(()),
+    };
+    let measure = async {
+        set?;
+        bench::run(&target, &options, &show).await
+    };
     let result = tokio::select! {
-        result = bench::run(&target, &options, &show) => result.map_err(|error| failed(&args, &error)),
+        result = measure => result.map_err(|error| failed(&args, &error)),
         _ = interrupts.recv() => {
             progress.set_message("removing the benchmark's files");
             // A second signal does not wait for that.
@@ -69,8 +84,22 @@ pub async fn run(args: BenchArgs) -> Result<()> {
             }
         }
     };
+    let restored = match &capture {
+        Some(capture) => capture.restore().await,
+        None => Ok(()),
+    };
     progress.finish_and_clear();
-    let report = result?;
+    let restored = restored.map_err(|error| failed(&args, &error));
+    // If both failed, the user needs both errors.
+    let printed = result.and_then(|report| print(report, &args));
+    if let (Err(_), Err(failure)) = (&printed, &restored) {
+        failure.print();
+    }
+    printed.and(restored)
+}
+
+fn print(mut report: bench::Report, args: &BenchArgs) -> Result<()> {
+    report.provenance.clone_from(&args.provenance);
     match args.json {
         true => println!("{}", serde_json::to_string(&report).map_err(Failure::new)?),
         false => println!("{}", escape::lines(&report.to_string())),
@@ -254,6 +283,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
     let database = peer.is_none();
     let has_effect = |flag: &str| match flag {
         "policy" | "workers" | "keep-rows" => args.kind == BenchKind::Sched && database,
+        "provenance" => (args.kind == BenchKind::Sched || ipc || fs) && database,
         "shape" => ipc || fs || workflow || queue,
         "stored" => workflow || (queue && !idle),
         "rows" => args.kind == BenchKind::Analytics,
@@ -272,6 +302,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         ("policy", args.policy.is_some()),
         ("workers", args.workers.is_some()),
         ("keep-rows", args.keep_rows),
+        ("provenance", args.provenance.is_some()),
         ("shape", args.shape.is_some()),
         ("rows", args.rows.is_some()),
         ("size", args.size.is_some()),

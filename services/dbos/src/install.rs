@@ -1,4 +1,6 @@
-//! Brings the three services of a database up to date, for `dbos up` and `dbos install`.
+//! Brings the three services and provenance up to date, for `dbos up` and `dbos install`.
+
+mod capture;
 
 use clap::Args;
 use dbfs::{FileSystem, NewUser};
@@ -20,7 +22,8 @@ pub struct InstallArgs {
     /// them. They cannot be removed
     #[arg(long)]
     access_rules: bool,
-    /// Print one line of JSON: services, each with name, installed and access_rules
+    /// Print one line of JSON: services, each with name, installed and access_rules; and
+    /// provenance, with installed and capture_started, or null on PostgreSQL
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -28,7 +31,7 @@ pub struct InstallArgs {
 }
 
 /// What [`migrate_services`] did for one service.
-pub struct Outcome {
+struct Outcome {
     service: &'static str,
     /// True if a migration ran, or a procedure or a rule had to be created.
     installed: bool,
@@ -36,7 +39,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    pub fn to_json(&self) -> Value {
+    fn to_json(&self) -> Value {
         json!({
             "name": self.service,
             "installed": self.installed,
@@ -45,37 +48,58 @@ impl Outcome {
     }
 }
 
-/// One line about all services.
-pub fn summary(outcomes: &[Outcome]) -> String {
-    let describe = |outcome: &Outcome| match outcome.installed {
-        true => format!("{} (installed now)", outcome.service),
-        false => outcome.service.to_owned(),
-    };
-    let services: Vec<String> = outcomes.iter().map(describe).collect();
-    let rules = match outcomes.iter().all(|outcome| outcome.has_access_rules) {
-        true => ", with access rules",
-        false => "",
-    };
-    format!("services: {}{rules}", services.join(", "))
+/// What [`migrate_services`] did.
+pub struct Installation {
+    services: Vec<Outcome>,
+    provenance: Option<capture::Provenance>,
+}
+
+impl Installation {
+    /// Adds its fields to a JSON object.
+    pub fn add_to(&self, report: &mut Value) {
+        report["services"] = self.services.iter().map(Outcome::to_json).collect();
+        report["provenance"] = json!(self.provenance.map(|done| {
+            json!({"installed": done.installed, "capture_started": done.capture_started})
+        }));
+    }
+
+    /// One line about all services, and one more if capture has just been turned on.
+    pub fn summary(&self) -> String {
+        let describe = |outcome: &Outcome| match outcome.installed {
+            true => format!("{} (installed now)", outcome.service),
+            false => outcome.service.to_owned(),
+        };
+        let services: Vec<String> = self.services.iter().map(describe).collect();
+        let rules = match self.services.iter().all(|outcome| outcome.has_access_rules) {
+            true => ", with access rules",
+            false => "",
+        };
+        let capture = match self.provenance.is_some_and(|done| done.capture_started) {
+            true => "\nprovenance: capture is now on for jobs, files and queues",
+            false => "",
+        };
+        format!("services: {}{rules}{capture}", services.join(", "))
+    }
 }
 
 pub async fn run(args: InstallArgs) -> Result<()> {
     let client = service::client(&args.target).await?;
     let is_secure = ClusterSpec::of_target(&args.target)?.is_some_and(|spec| spec.secure);
     let progress = spinner("installing the services");
-    let outcomes = migrate_services(&client, args.access_rules || is_secure).await?;
+    let installation = migrate_services(&client, args.access_rules || is_secure).await?;
     progress.finish_and_clear();
-    let services: Value = outcomes.iter().map(Outcome::to_json).collect();
+    let mut report = json!({});
+    installation.add_to(&mut report);
     match args.json {
-        true => println!("{}", json!({"services": services})),
-        false => println!("{}", summary(&outcomes)),
+        true => println!("{report}"),
+        false => println!("{}", installation.summary()),
     }
     Ok(())
 }
 
 /// Applies the pending migrations, and creates the file system's default user. A service that has
 /// access rules keeps them, whatever `with_rules` says.
-pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Vec<Outcome>> {
+pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Installation> {
     let mut outcomes = Vec::new();
     for part in [Part::Scheduler, Part::Files, Part::Messages] {
         outcomes.push(part.migrate(client, with_rules).await.map_err(failure)?);
@@ -83,7 +107,10 @@ pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Vec<O
     let files = FileSystem::new(client.clone());
     let user = NewUser::named(FILE_SYSTEM_USER);
     files.create_user(user).await.map_err(failure)?;
-    Ok(outcomes)
+    Ok(Installation {
+        services: outcomes,
+        provenance: capture::install(client).await.map_err(failure)?,
+    })
 }
 
 #[derive(Clone, Copy)]

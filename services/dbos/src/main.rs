@@ -21,6 +21,7 @@ mod msg;
 mod node;
 mod output;
 mod program;
+mod provenance;
 mod service;
 mod sql;
 mod task;
@@ -97,6 +98,7 @@ fn run(command: Command) -> Result<()> {
         Command::Queue { command, common } => block_on(mq::queue::run(*command, &common)),
         Command::Topic { command, common } => block_on(mq::topic::run(*command, &common)),
         Command::Msg { command, target } => block_on(msg::run(command, &target)),
+        Command::Provenance(args) => block_on(provenance::run(args)),
         Command::Bench(args) => block_on(bench::run(args)),
         Command::Demo { json, keep } => block_on(demo::run(json, keep)),
     }

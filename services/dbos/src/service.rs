@@ -30,9 +30,26 @@ pub async fn client_with(target: &TargetArgs, options: Options) -> Result<Client
     connect(&db::urls(target)?, target, options).await
 }
 
+/// A client whose provenance events name the mount `id`.
+pub async fn mount_client(target: &TargetArgs, id: i64) -> Result<Client> {
+    let servers = servers(&db::urls(target)?)?.for_mount(id);
+    connect_to(&servers, target, dbfs_mount::client_options()).await
+}
+
+fn servers(urls: &[String]) -> Result<dbos_client::Target> {
+    urls.join(",").parse().map_err(failure)
+}
+
 async fn connect(urls: &[String], target: &TargetArgs, options: Options) -> Result<Client> {
-    let urls = urls.join(",").parse().map_err(failure)?;
-    let connected = Client::connect_with(&urls, options).await;
+    connect_to(&servers(urls)?, target, options).await
+}
+
+async fn connect_to(
+    servers: &dbos_client::Target,
+    target: &TargetArgs,
+    options: Options,
+) -> Result<Client> {
+    let connected = Client::connect_with(servers, options).await;
     connected.map_err(|error| match error.class() {
         Class::Environment => db::unanswered(failure(error), target),
         _ => failure(error),

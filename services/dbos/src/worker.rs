@@ -20,6 +20,7 @@ use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
 use crate::jobs::{task_login::TaskLogins, units};
 use crate::machine;
+use crate::provenance::alert;
 use crate::service::{client_at, failure};
 use crate::workflow::recovery;
 
@@ -146,6 +147,7 @@ pub async fn run_as(urls: Vec<String>, args: WorkerArgs, role: Role) -> Result<(
     let (tasks, jobs) = tokio::select! {
         ended = both => ended,
         () = signals => return Err(Failure::interrupted()),
+        never = alert::watch(&worker.args.target), if role != Role::Foreground => match never {},
     };
     let (jobs, tasks) = (jobs?, tasks?);
     if *mode.borrow() == Mode::Abort {

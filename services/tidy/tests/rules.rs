@@ -215,7 +215,7 @@ fn word(line: &str, name: &str) -> bool {
 fn services_depend_on_the_client_and_never_on_the_kernel() {
     let metadata = metadata();
     let graph = dependency_graph(&metadata);
-    for service in ["scheduler", "dbfs", "ipc", "workflows"] {
+    for service in ["scheduler", "dbfs", "ipc", "workflows", "provenance"] {
         let reach = reachable(&graph, service);
         assert!(
             reach.contains("dbos-client"),

@@ -26,7 +26,10 @@ database = configure(
 
 
 def record(order_id: int, effect: str) -> str:
-    database.sql_session().execute(
+    session = database.sql_session()
+    # Provenance then names the workflow in the events of this transaction.
+    session.execute(text("SELECT set_config('dbos.workflow', :id, true)"), {"id": DBOS.workflow_id})
+    session.execute(
         text("INSERT INTO order_effect (order_id, effect) VALUES (:order_id, :effect)"),
         {"order_id": order_id, "effect": effect},
     )

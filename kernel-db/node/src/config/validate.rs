@@ -169,6 +169,10 @@ impl NodeConfig {
             8 << 20,
             1 << 40,
         )?;
+        let retention_s = self.provenance_retention_s;
+        within("provenance_retention_s", retention_s, 1, 10 * 365 * 86_400)?;
+        let bytes = self.provenance_bytes_max;
+        within("provenance_bytes_max", bytes, 64 << 10, 1 << 40)?;
         within(
             "history_window_s",
             self.history_window_s,

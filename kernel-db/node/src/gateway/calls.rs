@@ -156,6 +156,9 @@ impl Gateway {
             }
             maintain::Work::Schema(bytes) => decode::<SchemaWork>(&bytes).map(|w| Arc::new(w) as _),
             maintain::Work::RestoreRows(bytes) => Ok(Arc::new(Load(bytes))),
+            maintain::Work::Journal(bytes) => {
+                kernel_base::journal::Command::from_bytes(bytes).map(|own| Arc::new(own) as _)
+            }
             maintain::Work::TopologyRead(_) => Ok(Arc::new(ReadTopology)),
             maintain::Work::TopologyWrite(bytes) => {
                 Topology::from_bytes(&bytes).map(|next| Arc::new(WriteTopology(next)) as _)

@@ -18,9 +18,11 @@ use tokio::time::Instant;
 
 use super::Gateway;
 use super::cluster_store::ClusterStore;
+use super::journal::ReadQueue;
 use super::leader::gone;
 use crate::monitor::History;
 use kernel_base::error::{Error, Result};
+use kernel_base::journal::{Action, Entry};
 use kernel_base::transaction::{Store, TOO_LONG};
 use kernel_sql::Value;
 use kernel_sql::introspect::{BLOCKERS, LOCKS, Signal, SystemTables};
@@ -33,6 +35,7 @@ pub(super) struct ClusterView {
     jobs: UnboundedSender<Job>,
     event_loop: ThreadId,
     history: Arc<History>,
+    pub reads: Arc<ReadQueue>,
     /// The relations that the statement names, gathered in one round before it runs.
     gathered: HashMap<String, Vec<Vec<Value>>>,
 }
@@ -45,6 +48,7 @@ impl ClusterView {
             jobs,
             event_loop: thread::current().id(),
             history,
+            reads: Arc::default(),
             gathered: HashMap::new(),
         };
         (Arc::new(view), receiver)
@@ -104,6 +108,14 @@ impl SystemTables for ClusterView {
         let store = self.ask(async |gateway| gateway.unbounded_snapshot().await)?;
         Ok(Some(Box::new(store)))
     }
+
+    fn journal_reads(&self, entry: Entry<'_>) {
+        self.reads.add(entry);
+    }
+
+    fn change_journal(&self, partition: u32, action: Action) -> Result<()> {
+        self.ask(async move |gateway| gateway.change_journal(partition + 1, action).await)
+    }
 }
 
 impl Gateway {
@@ -118,6 +130,7 @@ impl Gateway {
             jobs: self.view.jobs.clone(),
             event_loop: self.view.event_loop,
             history: Arc::clone(&self.view.history),
+            reads: Arc::clone(&self.view.reads),
             gathered,
         })
     }

@@ -16,6 +16,7 @@ mod contexts;
 mod counting;
 mod databases;
 mod direct;
+mod journal;
 mod leader;
 mod listeners;
 mod logins;
@@ -175,6 +176,8 @@ impl Gateway {
         tokio::task::spawn_local(Rc::clone(&gateway).keep_moving());
         tokio::task::spawn_local(Rc::clone(&gateway).sweep_temporary_schemas());
         tokio::task::spawn_local(Rc::clone(&gateway).write_audit());
+        tokio::task::spawn_local(Rc::clone(&gateway).journal_reads());
+        tokio::task::spawn_local(Rc::clone(&gateway).trim_journals());
         if gateway.core.index() == crate::loops::FIRST {
             tokio::task::spawn_local(Rc::clone(&gateway).finish_upgrade());
         }

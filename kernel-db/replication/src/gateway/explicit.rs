@@ -238,6 +238,7 @@ impl Explicit {
         let mut unlocked: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
         for (key, written) in self.work.direct_writes()? {
             if !self.work.owned.contains(&key)
+                && !kernel_base::journal::is_journal_key(&key)
                 && !self.work.known.holds_exclusively(written.group, &key)
             {
                 unlocked.entry(written.group).or_default().push(key);

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::journal::is_journal_key;
 use kernel_base::transaction::RowLock;
 use prost::Message as _;
 
@@ -47,7 +48,8 @@ const BUSY_PAUSE: Duration = Duration::from_millis(5);
 impl Work {
     /// True if the write of `key` travels in a chunk, and not in its partition's prepare.
     pub(super) fn is_staged(&self, key: &[u8]) -> bool {
-        self.buffer.is_large() && user_table_of(key).is_some_and(|table| self.known.owns(table))
+        let is_owned = || user_table_of(key).is_some_and(|table| self.known.owns(table));
+        self.buffer.is_large() && (is_journal_key(key) || is_owned())
     }
 
     /// The writes that are not staged. It does not read the runs of the owned tables.
@@ -57,7 +59,8 @@ impl Work {
             let start = std::mem::take(&mut from);
             for version in self.buffer.writes_from(&start) {
                 let (key, written) = version?;
-                match user_table_of(&key).filter(|_| self.is_staged(&key)) {
+                let table = key.first_chunk().copied().map(u32::from_be_bytes);
+                match table.filter(|_| self.is_staged(&key)) {
                     None => writes.push((key, written)),
                     Some(table) => {
                         from = table_range(table).to.to_vec();

@@ -8,6 +8,7 @@
 mod commit;
 mod counters;
 mod export;
+mod injected;
 mod lease;
 mod local;
 mod promises;
@@ -28,6 +29,7 @@ use super::capture::Capture;
 use super::changes::Changes;
 use super::fence;
 use super::in_doubt::InDoubt;
+use super::journal::Journal;
 use super::leases::Leases;
 use super::locks::Locks;
 use super::pipelines::{Pipelines, out_of_turn};
@@ -127,9 +129,11 @@ impl<S: StateStore> Executor<S> {
         let floor_ts = meta.last_ts.max(promised);
         let no_margin = config.planted.is(Mutation::LeaseWithoutMargin);
         let lease_ticks = config.election_ticks + if no_margin { 2 } else { 0 };
+        let mut tip = Tip::new(store.clone(), limits);
+        tip.journal = Journal::load(&**store)?;
         Ok(Self {
             term,
-            tip: Tip::new(store.clone(), limits),
+            tip,
             clock: HybridClock::above(floor_ts),
             sessions: Sessions::load(store, config.sessions_max, config.reply_bytes_max)?,
             batch: Batch::default(),
@@ -206,7 +210,8 @@ impl<S: StateStore> Executor<S> {
 
     /// The open batch has reached its bound: it must be closed before anything else is executed.
     pub fn is_full(&self, config: &ReplicaConfig) -> bool {
-        self.close_first || self.tip.batch_bytes() + self.batch.bytes >= config.batch_bytes_max
+        let bytes = self.tip.batch_bytes() + self.batch.bytes + self.tip.journal.due_bytes();
+        self.close_first || bytes >= config.batch_bytes_max
     }
 
     /// True if the open batch needs an entry.
@@ -215,11 +220,11 @@ impl<S: StateStore> Executor<S> {
             && self.tip.ranges.is_empty()
             && self.batch.sessions.is_empty()
             && self.batch.held.is_empty();
-        (self.is_dirty() && !deferred) || self.batch.wanted
+        (self.is_dirty() && !deferred) || self.batch.wanted || self.tip.journal.is_due()
     }
 
     fn is_dirty(&self) -> bool {
-        !self.tip.batch_is_empty() || !self.batch.sessions.is_empty()
+        !self.tip.batch_is_empty() || !self.batch.sessions.is_empty() || self.tip.journal.is_due()
     }
 
     /// Accepts a request: executes it, or queues it behind a full batch, or refuses it.
@@ -433,6 +438,7 @@ impl<S: StateStore> Executor<S> {
         self.ceiling_proposed = self.ceiling_proposed.max(ceiling);
         self.floor_told = floor;
         let mut ops = self.tip.close_batch(index);
+        self.tip.journal.seal(ts, &mut ops);
         self.capture.extend(index, &mut ops, &self.tip.stamped);
         let sections = self.tip.take_sections(&mut ops);
         let named = std::mem::take(&mut self.tip.named);
@@ -453,23 +459,6 @@ impl<S: StateStore> Executor<S> {
             held: batch.held,
         });
         data
-    }
-
-    /// The batch of `index` counts as applied (`Mutation::RowsLeftEarly`).
-    pub fn forget_early(&mut self, index: u64) {
-        self.tip.applied(index);
-    }
-
-    /// What the newest batch holds leaves now (`Mutation::ReplyBeforeCommit`).
-    pub fn reply_early(&mut self, out: &mut Vec<Output>) {
-        let Some(batch) = self.in_flight.back_mut() else {
-            return;
-        };
-        let ts = batch.ts;
-        for Held { id, result, .. } in std::mem::take(&mut batch.held) {
-            self.requests -= 1;
-            out.push(Output::Reply { id, result, ts });
-        }
     }
 
     /// Everything of this term up to `commit` is committed: replies leave in order.
@@ -526,18 +515,6 @@ impl<S: StateStore> Executor<S> {
         if floor > self.floor_told && self.in_flight.is_empty() {
             self.batch.wanted = true;
         }
-    }
-
-    /// For `Mutation::OverlayKept`.
-    #[cfg(feature = "injected-bugs")]
-    pub fn take_tip(&mut self) -> Tip<S> {
-        let empty = Tip::new(self.tip.store.clone(), self.tip.limits.clone());
-        std::mem::replace(&mut self.tip, empty)
-    }
-
-    #[cfg(feature = "injected-bugs")]
-    pub fn put_tip(&mut self, tip: Tip<S>) {
-        self.tip = tip;
     }
 
     /// I6: leadership is lost. What was proposed may or may not come true; what was not never will.

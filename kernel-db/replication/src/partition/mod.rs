@@ -16,6 +16,7 @@ mod encode;
 mod executor;
 mod fence;
 mod in_doubt;
+mod journal;
 mod leases;
 mod lines;
 mod locks;
@@ -31,6 +32,7 @@ pub mod waits;
 mod watches;
 
 pub use fence::Fence;
+pub use journal::AppliedRows;
 pub use kernel_base::transaction::{
     Budget, LEASE_US_MAX, Lease, LeaseAsk, RowLock, SLOTS, Scan, Slot, Store, TOO_LONG,
     Transaction, TxnEnv, WAITS, Wait,

@@ -4,6 +4,7 @@
 //! lists the live columns only; plans and rows in memory use positions. Its number is PostgreSQL's
 //! `attnum`, which stays the same when other columns are dropped; other objects refer to numbers.
 
+mod capture;
 mod constraint;
 mod index;
 mod layout;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Meta, serial};
 use crate::DataType;
+pub use capture::{Capture, CaptureLevel};
 pub use constraint::{CheckDef, Deferral, ForeignKey, ReferentialAction};
 pub use index::{Index, IndexColumn, IndexMethod, IndexState};
 pub use policy::{Policy, PolicyCommand, RowSecurity};
@@ -147,6 +149,9 @@ pub struct Table {
     pub triggers: Vec<Trigger>,
     #[serde(skip_serializing_if = "RowSecurity::is_unused")]
     pub row_security: RowSecurity,
+    /// None for a table that records no provenance events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub capture: Option<Box<Capture>>,
     /// Object ids of the tables that have a foreign key to this one.
     pub referenced_by: Vec<u32>,
     /// The next id of an index or a foreign key.

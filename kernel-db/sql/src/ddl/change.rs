@@ -193,6 +193,7 @@ impl Change<'_> {
         ctx.state = std::mem::take(self.state);
         let schema = ctx.state.schema.take();
         let result = work(&mut ctx);
+        let result = crate::exec::capture::finish(result, &mut ctx);
         ctx.state.schema = schema;
         *self.state = ctx.state;
         self.notices.append(&mut ctx.notices);

@@ -26,6 +26,7 @@ pub fn next_counter(id: u32, ctx: &mut ExecCtx<'_>) -> Result<u64> {
 /// Undoes writes, but not `nextval` and `setval`.
 pub fn rollback_to(savepoint: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
     ctx.store.rollback_to(savepoint);
+    super::capture::discard_writes(ctx);
     match ctx.store.counts_apart() {
         true => Ok(()),
         false => sequences::restore(ctx),

@@ -439,6 +439,9 @@ fn enter(
         ));
     }
     let compiled = compiled?;
+    if ctx.depth == 0 {
+        ctx.procedure = def.meta.oid;
+    }
     ctx.depth += 1;
     let is_definer = def.options.security_definer;
     let outer_definer = is_definer.then(|| ctx.definer.replace(Arc::clone(def)));
@@ -454,5 +457,8 @@ fn enter(
         ctx.definer = outer;
     }
     ctx.depth -= 1;
+    if ctx.depth == 0 {
+        ctx.procedure = 0;
+    }
     returned
 }

@@ -200,6 +200,7 @@ impl Writer<'_> {
                 }
                 put_row(rules, &row, &key, ctx)?;
                 foreign_keys::note(rules, None, Some(&row), ctx);
+                super::capture::write(table, None, Some(&row), ctx)?;
                 triggers::after_row(rules, None, Some(&row), ctx)?;
                 (row, early.filter(|e| e.in_the_way.is_none()))
             }

@@ -8,6 +8,7 @@ pub mod advisory;
 mod analyze;
 pub(super) mod arena;
 mod backfill;
+pub(super) mod capture;
 pub(super) mod compiled;
 mod cost;
 mod counters;
@@ -124,6 +125,9 @@ pub struct ExecCtx<'a> {
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
     statement: Option<Box<statement::StatementState>>,
+    /// The `Meta::oid` of the outermost function being called, or 0.
+    procedure: u32,
+    captured: Option<Box<capture::Pending>>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -159,6 +163,8 @@ impl<'a> ExecCtx<'a> {
             answers: advisory::Answers::default(),
             working: Vec::new(),
             statement: None,
+            procedure: 0,
+            captured: None,
         }
     }
 
@@ -340,7 +346,8 @@ fn with_events<'c, T>(
 /// Ends an implicit transaction: runs its deferred checks, and writes its notifications.
 #[inline]
 pub fn before_commit(ctx: &mut ExecCtx<'_>) -> Result<()> {
-    foreign_keys::check_deferred(ctx)?;
+    let checked = foreign_keys::check_deferred(ctx);
+    capture::finish(checked, ctx)?;
     notify::append(ctx)
 }
 

@@ -40,6 +40,9 @@ pub(super) fn rows(
         },
         Source::System { table } => {
             ctx.check_system_relation(table)?;
+            if let Some(rows) = crate::provenance::rows(table, ctx)? {
+                return streamed(rows, ctx, f);
+            }
             let rows = crate::introspect::rows(ctx, table)?;
             listed(&rows, ctx, f)
         }
@@ -220,6 +223,20 @@ pub(super) fn distinct(mut values: Vec<Value>) -> Vec<Value> {
     values.sort_by(compare);
     values.dedup_by(|a, b| compare(a, b).is_eq());
     values
+}
+
+fn streamed(
+    rows: crate::functions::set::Rows,
+    ctx: &mut ExecCtx<'_>,
+    f: &mut Consumer<'_>,
+) -> Result<ControlFlow<()>> {
+    for own in rows {
+        ctx.step()?;
+        if give(&own?, ctx, f)?.is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+    }
+    Ok(ControlFlow::Continue(()))
 }
 
 fn listed(

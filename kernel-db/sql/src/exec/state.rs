@@ -17,9 +17,18 @@ pub struct TxnState {
     pub(super) copying: Option<Box<super::triggers::Copying>>,
     pub outbox: super::notify::Outbox,
     pub advisory: super::advisory::Held,
+    pub(super) captured: super::capture::Numbers,
 }
 
 impl TxnState {
+    /// The state of a transaction whose statements run one by one.
+    pub fn begin() -> Self {
+        Self {
+            captured: super::capture::Numbers::with_id(),
+            ..Self::default()
+        }
+    }
+
     /// The transaction's private catalogue if it has one, else `committed`.
     #[inline]
     pub fn catalog<'a>(&'a self, committed: &'a Arc<Catalog>) -> &'a Arc<Catalog> {

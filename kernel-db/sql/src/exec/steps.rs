@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::hashed::{Cached, Hashed, Probe};
 use super::source::{self, Consumer};
 use super::truth::truth;
-use super::{ExecCtx, Frame};
+use super::{ExecCtx, Frame, capture};
 use crate::Value;
 use crate::explain::Operator;
 use crate::plan::{Each, Source, Step};
@@ -56,6 +56,14 @@ pub fn extend(
         }
     }
     Ok(ControlFlow::Continue(()))
+}
+
+#[inline]
+fn note_read(step: &Step, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    match step.captured_table() {
+        Some(table) => capture::read(table, &row[step.offset..], step.offset > 0, ctx),
+        None => Ok(()),
+    }
 }
 
 struct Walk<'w> {
@@ -152,6 +160,7 @@ impl Walk<'_> {
             return Ok(ControlFlow::Continue(()));
         }
         *matched = true;
+        note_read(step, row, ctx)?;
         self.after(i, step, row, ctx, sink)
     }
 
@@ -273,6 +282,7 @@ impl Walk<'_> {
             row.clear();
             row.resize(step.offset, Value::Null);
             row.extend_from_slice(own);
+            note_read(step, row, ctx)?;
             self.after(i, step, row, ctx, sink)
         })
     }

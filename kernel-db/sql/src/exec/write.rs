@@ -18,7 +18,7 @@ use super::policies::{self, Checked};
 use super::spool::Spool;
 use super::truth::truth;
 use super::violations::{self, UniqueKey};
-use super::{Done, ExecCtx, Frame, cost, foreign_keys, keys, steps, triggers};
+use super::{Done, ExecCtx, Frame, capture, cost, foreign_keys, keys, steps, triggers};
 use crate::Value;
 use crate::catalog::{ColumnDef, Table};
 use crate::codec;
@@ -224,6 +224,7 @@ pub(super) fn remove_row(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>)
     ctx.step()?;
     triggers::check_untouched(rules, row, "deleted", ctx)?;
     foreign_keys::note(rules, Some(row), None, ctx);
+    capture::write(table, Some(row), None, ctx)?;
     let slot = keys::slot_of(table, row);
     ctx.delete(&keys::pooled_row_key(table, row), slot)?;
     for index in table.all_indexes() {
@@ -281,6 +282,7 @@ pub(super) fn replace_row(
         return Err(UniqueKey::primary(table, new).already_exists());
     }
     foreign_keys::note(rules, Some(old), Some(new), ctx);
+    capture::write(table, Some(old), Some(new), ctx)?;
     for index in table.all_indexes() {
         let changed = || index.columns.iter().any(|c| old[c.column] != new[c.column]);
         if moved || rules.computed(index).is_some() || changed() {

@@ -33,6 +33,7 @@ const SUBJECTS: &[&[(&str, Resolver)]] = &[
     super::split::SETS,
     super::unnest::SETS,
     crate::introspect::sets::SETS,
+    crate::provenance::SETS,
 ];
 
 /// The resolver of the set-returning function with this name.

@@ -7,8 +7,9 @@ use super::{reg, sizes};
 use crate::DataType::{self, Bool, Bytea, Int4, Int8, Name, Oid, Regclass, Text, Void};
 use crate::catalog::{BOOTSTRAP_ROLE, denied};
 use crate::exec::{ExecCtx, Notice, advisory, notify};
-use crate::{Value, array};
+use crate::{Value, array, provenance};
 use kernel_base::error::{Error, Result};
+use kernel_base::journal::{Action, Entry};
 use kernel_base::transaction::{Store, TOO_LONG};
 
 /// One row per connection: pid, the database's `Meta::oid`, `Context::role_id`, user, application name, client address,
@@ -46,6 +47,12 @@ pub trait SystemTables: Send + Sync {
     /// The committed rows of all partitions, read without locks. None means that the transaction's
     /// own store is the only one.
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>>;
+
+    /// Queues the provenance events of reads. It never blocks.
+    fn journal_reads(&self, entry: Entry<'_>);
+
+    /// Changes a partition's journal, outside of the transaction.
+    fn change_journal(&self, partition: u32, action: Action) -> Result<()>;
 }
 
 /// One partition outside of any node, as in tests.
@@ -70,10 +77,16 @@ impl SystemTables for SinglePartition {
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>> {
         Ok(None)
     }
+
+    fn journal_reads(&self, _: Entry<'_>) {}
+
+    fn change_journal(&self, _: u32, _: Action) -> Result<()> {
+        Err(Error::unsupported("provenance events without a node"))
+    }
 }
 
 /// A partition's leader has no view of the nodes, so it returns the statement to the gateway.
-pub(super) fn cluster<'a>(ctx: &ExecCtx<'a>) -> Result<&'a dyn SystemTables> {
+pub(crate) fn cluster<'a>(ctx: &ExecCtx<'a>) -> Result<&'a dyn SystemTables> {
     let elsewhere = || Error::retry(TOO_LONG, "the nodes' state cannot be read in a partition");
     ctx.system.ok_or_else(elsewhere)
 }
@@ -126,6 +139,8 @@ lookups! {
     RestartNode "dbos_restart_node" (Int4) -> Void,
     CheckRestart "dbos_check_restart" (Int4) -> Void,
     LastNodeId "dbos_last_node_id" () -> Int4,
+    Acknowledge "dbos_provenance_ack" (Text, Int4, Int8) -> Void,
+    DropConsumer "dbos_provenance_drop_consumer" (Text) -> Void,
     NextVal "nextval" (Regclass) -> Int8,
     CurrVal "currval" (Regclass) -> Int8,
     LastVal "lastval" () -> Int8,
@@ -204,6 +219,8 @@ impl Lookup {
                 return Err(denied("must be superuser to read all notifications"));
             }
             Self::Notifications => return notify::read(args, ctx),
+            Self::Acknowledge => return provenance::acknowledge(args, ctx),
+            Self::DropConsumer => return provenance::drop_consumer(args, ctx),
             Self::Blockers => return blockers(ctx, &args[0]),
             Self::DatabaseSize | Self::DatabaseSizeByOid => {
                 let found = match args[0].as_str() {

@@ -21,6 +21,7 @@ mod sequences;
 pub(crate) mod sets;
 mod sizes;
 
+pub(crate) use cluster::cluster;
 pub use cluster::{
     ACTIVITY, BLOCKERS, LAST_NODE, LOCKS, Lookup, Signal, SinglePartition, SystemTables,
     backends_in, send_signal,

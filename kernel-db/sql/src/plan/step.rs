@@ -7,7 +7,7 @@ use super::expr::Expr;
 use super::query::Query;
 use super::rows_call::RowsCall;
 use crate::DataType;
-use crate::catalog::Table;
+use crate::catalog::{CaptureLevel, Table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinKind {
@@ -152,6 +152,15 @@ impl Step {
     pub fn guard(&self) -> Option<&Expr> {
         match &self.source {
             Source::Table { guard, .. } => guard.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// The step's table, if that records its reads.
+    #[inline]
+    pub fn captured_table(&self) -> Option<&Arc<Table>> {
+        match &self.source {
+            Source::Table { table, .. } if table.captures(CaptureLevel::Reads) => Some(table),
             _ => None,
         }
     }

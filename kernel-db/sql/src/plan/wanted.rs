@@ -44,7 +44,8 @@ impl Query {
             match &mut step.source {
                 Source::Query(query) => query.note_wanted(),
                 Source::Table { table, wanted, .. } => {
-                    let is_read = |i: usize| read.contains(&(offset + i));
+                    let is_read =
+                        |i: usize| read.contains(&(offset + i)) || table.captures_read_of(i);
                     let types = table.types().into_iter().enumerate();
                     *wanted = types.map(|(i, t)| is_read(i).then_some(t)).collect();
                 }

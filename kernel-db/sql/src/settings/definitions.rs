@@ -80,12 +80,15 @@ pub static DEFINITIONS: &[Definition] = &[
     free("client_min_messages", "notice", "enum", min_messages),
     reported(free("DateStyle", "ISO, MDY", "string", date_style_setting)),
     free(AS_OF, "", "string", as_of::check),
+    free("dbos.job", "", "string", any),
+    free("dbos.mount", "", "string", any),
     free("dbos.pipeline_flush", "each", "enum", |v| {
         only(v, &["each", "last"])
     }),
     free("dbos.pipeline_order", "connection", "enum", |v| {
         only(v, &["connection", "partition"])
     }),
+    free("dbos.workflow", "", "string", any),
     free("default_statistics_target", "100", "integer", integer),
     free("default_table_access_method", "heap", "string", |v| {
         only(v, &["heap"])

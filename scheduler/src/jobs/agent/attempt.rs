@@ -3,17 +3,18 @@
 use std::future::pending;
 use std::time::Duration;
 
+use dbos_client::first_field;
 use serde::Serialize;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{OnceCell, mpsc, oneshot, watch};
 
-use super::health::Probe;
+use super::health::{Check, Probe};
 use super::login::Logins;
 use super::order::{AttemptId, Order};
 use super::output::Log;
 use super::owner::Owner;
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
-use crate::runner::{Cause, Deadline, Ended, Output, Runners};
+use crate::runner::{Cause, Deadline, Ended, Output, Runners, Start};
 use crate::worker::may_pass;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -26,11 +27,21 @@ pub struct Context {
     pub replica_defaults: ReplicaDefaults,
     pub task_url: TaskUrl,
     pub logins: Logins,
+    pub has_provenance: OnceCell<bool>,
     pub lease: watch::Receiver<Deadline>,
     pub events: mpsc::UnboundedSender<Event>,
 }
 
 impl Context {
+    /// True if the server knows `dbos.job`. A node that does not would refuse a task's psql.
+    async fn has_provenance(&self) -> std::io::Result<bool> {
+        let sql = "SELECT current_setting('dbos.job', true) IS NOT NULL";
+        let read = || self.jobs.client().read_all(sql, &[]);
+        let ask = || async { first_field::<bool>(&self.while_leased(read).await?) };
+        let known = self.has_provenance.get_or_try_init(ask).await;
+        known.copied().map_err(std::io::Error::other)
+    }
+
     /// Repeats a call whose error may pass, for as long as the worker's lease lasts.
     pub async fn while_leased<T, F>(&self, call: impl Fn() -> F) -> dbos_client::Result<T>
     where
@@ -85,6 +96,26 @@ pub async fn run(
     let _ = context.events.send(Event::end(order.id, ended));
 }
 
+/// The task's owner, its process and its health check.
+async fn prepare(
+    context: &Context,
+    order: &mut Order,
+    gpus: Option<Vec<String>>,
+    log: &mut Log<'_>,
+) -> std::io::Result<(Option<Owner>, Start, Option<Check>)> {
+    let launch = order.launch()?;
+    let owner = match launch.owned {
+        false => None,
+        true => Some(Owner::of(context, order.id.job_id, log).await?),
+    };
+    let defaults = &context.replica_defaults;
+    let (mut start, check) = order.prepare(launch, gpus.as_deref(), defaults, owner.as_ref())?;
+    if context.has_provenance().await? {
+        order.attribute(&mut start, context.jobs.pool())?;
+    }
+    Ok((owner, start, check))
+}
+
 async fn execute(
     context: &Context,
     order: &mut Order,
@@ -92,18 +123,12 @@ async fn execute(
     stop: oneshot::Receiver<()>,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
-    let launch = order.launch()?;
-    let owner = match launch.owned {
-        false => None,
-        true => match Owner::of(context, order.id.job_id, log).await {
-            Err(_) if context.lease.borrow().left().is_zero() => {
-                return Ok(Ended::because(Cause::WorkerLost));
-            }
-            owner => Some(owner?),
-        },
+    let (owner, start, check) = match prepare(context, order, gpus, log).await {
+        Err(_) if context.lease.borrow().left().is_zero() => {
+            return Ok(Ended::because(Cause::WorkerLost));
+        }
+        prepared => prepared?,
     };
-    let defaults = &context.replica_defaults;
-    let (start, check) = order.prepare(launch, gpus.as_deref(), defaults, owner.as_ref())?;
     for (stream, file) in [("stdout", &start.stdout), ("stderr", &start.stderr)] {
         if let Some(file) = file {
             log.notice(&format!("{stream} goes to {}", file.display()));

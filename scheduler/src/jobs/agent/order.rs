@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dbos_client::{Result, Row, field};
+use dbos_client::{Result, Row, attribution, field};
 use serde::{Deserialize, Serialize};
 
 use super::ReplicaDefaults;
@@ -138,6 +138,21 @@ impl Order {
             account,
         };
         Ok((start, launch.health))
+    }
+
+    /// Adds the job to the task's `PGOPTIONS`, so that its database connections name the job.
+    pub fn attribute(&self, start: &mut Start, pool: i32) -> serde_json::Result<()> {
+        let name = attribution::VARIABLE;
+        let options = match (start.variables.remove(name), &start.environment) {
+            (Some(given), _) => Some(given),
+            (None, Some(stored)) => {
+                serde_json::from_str::<BTreeMap<String, String>>(stored)?.remove(name)
+            }
+            (None, None) => std::env::var(name).ok(),
+        };
+        let options = attribution::with_job(&options.unwrap_or_default(), pool, self.id.job_id);
+        start.variables.insert(name.into(), options);
+        Ok(())
     }
 
     /// Removes the variables that the task inherits from its submitter, or else from the worker.

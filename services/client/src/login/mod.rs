@@ -14,6 +14,7 @@ use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{CancelToken, Client, Config, Connection, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use crate::attribution;
 use crate::error::{Error, LOGIN_REFUSED, Result};
 use crate::stagger::first_success;
 use failure::{TLS_FAILED, refused};
@@ -34,12 +35,14 @@ pub struct Login {
     /// All parameters but those of TLS.
     pub config: Config,
     tls: Tls,
+    /// The startup options that name a job, a workflow or a mount. Each connection gets them.
+    attribution: String,
 }
 
 impl Login {
     /// Parses a URL or a list of `key=value` pairs. `PGPASSWORD`, `PGSSLMODE`, `PGSSLROOTCERT`,
-    /// `PGSSLCERT` and `PGSSLKEY` supply the parameters that it lacks. An error never quotes the
-    /// text.
+    /// `PGSSLCERT` and `PGSSLKEY` supply the parameters that it lacks. Of `PGOPTIONS` it takes only
+    /// the [`attribution`]. An error never quotes the text.
     pub fn parse(text: &str) -> Result<Self> {
         Self::parse_with(text, |name| std::env::var(name).ok())
     }
@@ -81,7 +84,14 @@ impl Login {
             certificate,
             key,
         };
-        Ok(Self { config, tls })
+        let inherited = variable(attribution::VARIABLE).unwrap_or_default();
+        let given = [&inherited, config.get_options().unwrap_or_default()];
+        let attribution = given.map(attribution::of).join(" ").trim_start().to_owned();
+        Ok(Self {
+            config,
+            tls,
+            attribution,
+        })
     }
 
     /// True if it has a password or a certificate.
@@ -129,8 +139,26 @@ impl Login {
         if let Some(timeout) = old.get_connect_timeout() {
             config.connect_timeout(*timeout);
         }
-        let tls = self.tls.clone();
-        Self { config, tls }
+        let (tls, attribution) = (self.tls.clone(), self.attribution.clone());
+        Self {
+            config,
+            tls,
+            attribution,
+        }
+    }
+
+    pub(crate) fn act_for_mount(&mut self, mount: i64) {
+        self.attribution += &format!(" -c dbos.mount={mount}");
+    }
+
+    /// The parameters with the attribution among their options.
+    pub(crate) fn attributed(&self) -> Config {
+        let mut config = self.config.clone();
+        if !self.attribution.is_empty() {
+            let own = self.config.get_options().unwrap_or_default();
+            config.options(format!("{} {own}", self.attribution));
+        }
+        config
     }
 
     /// Connects and logs in.
@@ -139,6 +167,16 @@ impl Login {
     /// The class is `Request` if another attempt would fail too: the login was refused (28000 or
     /// 28P01), or TLS could not be set up as demanded (08001).
     pub async fn connect(&self) -> Result<(Client, Driver)> {
+        match self.connect_as(&self.attributed()).await {
+            // A node without provenance refuses the attribution's settings.
+            Err(error) if !self.attribution.is_empty() && error.sqlstate() == Some("42704") => {
+                self.connect_as(&self.config).await
+            }
+            connected => connected,
+        }
+    }
+
+    async fn connect_as(&self, config: &Config) -> Result<(Client, Driver)> {
         let hosts = self.config.get_hosts();
         let is_unix = !hosts.is_empty() && hosts.iter().all(|host| matches!(host, Host::Unix(_)));
         let (first, second) = match self.tls.mode {
@@ -149,14 +187,14 @@ impl Login {
             _ => (SslMode::Require, None),
         };
         // In boxes, because the state of a handshake would make every caller's future large.
-        let error = match Box::pin(self.attempt(first)).await {
+        let error = match Box::pin(self.attempt(config, first)).await {
             Ok(connected) => return Ok(connected),
             Err(error) => error,
         };
         let Some(second) = second.filter(|_| self.may_change_encryption(&error)) else {
             return Err(error);
         };
-        match Box::pin(self.attempt(second)).await {
+        match Box::pin(self.attempt(config, second)).await {
             // The first error is the informative one if the server rejects the second choice.
             Err(later) if later.sqlstate().is_none_or(|code| code == TLS_FAILED) => Err(error),
             Err(later) if second == SslMode::Disable && later.sqlstate() == Some(LOGIN_REFUSED) => {
@@ -177,12 +215,12 @@ impl Login {
         }
     }
 
-    async fn attempt(&self, mode: SslMode) -> Result<(Client, Driver)> {
+    async fn attempt(&self, config: &Config, mode: SslMode) -> Result<(Client, Driver)> {
         let connector = match mode {
             SslMode::Disable => Tls::default().connector(),
             _ => self.tls.connector(),
         };
-        let mut config = self.config.clone();
+        let mut config = config.clone();
         let connected = config.ssl_mode(mode).connect(connector.map_err(refused)?);
         connected.await.map_err(|error| failure::of_attempt(&error))
     }
@@ -226,7 +264,7 @@ mod tests {
             "postgres://a:own@h/d?sslmode=verify-full&sslcert=%2Fa%20b&application_name=x",
             "host=h password=own sslmode = verify-full sslcert='/a b' application_name=x",
         ] {
-            let Login { config, tls } = Login::parse_with(text, variable).unwrap();
+            let Login { config, tls, .. } = Login::parse_with(text, variable).unwrap();
             assert_eq!(config.get_password(), Some(&b"own"[..]));
             assert_eq!(config.get_application_name(), Some("x"));
             assert_eq!(tls.mode, Mode::VerifyFull);
@@ -236,6 +274,16 @@ mod tests {
         let login = Login::parse_with("postgres://h", variable).unwrap();
         assert_eq!(login.config.get_password(), Some(&b"PGPASSWORD"[..]));
         assert!(login.at("i", 1).requires_tls());
+    }
+
+    #[test]
+    fn every_node_gets_the_attribution_and_no_other_inherited_option() {
+        let options = "-c search_path=x -c dbos.job=0/7";
+        let variable = |name: &str| (name == "PGOPTIONS").then(|| options.to_owned());
+        let login = Login::parse_with("host=h options=--dbos.workflow=w", variable).unwrap();
+        let config = login.at("i", 1).attributed();
+        let expected = "-c dbos.job=0/7 --dbos.workflow=w ";
+        assert_eq!(config.get_options(), Some(expected));
     }
 
     #[test]

@@ -153,7 +153,10 @@ function entry(user, names) {
   const type = source.rows?.[0]?.type;
   if (type === "directory") return directory(user, `/${names.join("/")}`, home);
   return [
-    panel("Attributes", source, attributes, { empty: empty("There is no such file.") }),
+    panel("Attributes", source, attributes, {
+      empty: empty("There is no such file."),
+      tools: link("Lineage", "provenance", { node: `file:${user}:/${names.join("/")}` }),
+    }),
     type
       ? panel("Preview", query("files/preview", key), preview, {
           empty: empty("This file is empty."),

@@ -163,7 +163,7 @@ export function jobPage() {
     title: task === null ? name : `Task ${task}`,
     section: "jobs",
     trail,
-    actions: job && button(job),
+    actions: job && [link("Lineage", "provenance", { node: `job:${pool()}/${id}` }), button(job)],
     body,
   };
 }

@@ -75,6 +75,7 @@ impl Daemon {
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log);
+        dbos_client::attribution::leave_job(&mut command);
         in_new_session(&mut command);
         let child = command
             .spawn()

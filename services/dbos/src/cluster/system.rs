@@ -13,7 +13,7 @@ use super::up::Started;
 use super::{background, commands, dashboard, foreground, process, security, up};
 use crate::escape;
 use crate::exit::{Failure, Result};
-use crate::install::{self, Outcome};
+use crate::install::{self, Installation};
 use crate::interrupts::Interrupts;
 use crate::output::spinner;
 use crate::service;
@@ -58,7 +58,7 @@ async fn start(args: &UpArgs, with_dashboard: bool) -> Result<()> {
 /// Installs the services, and starts the background processes that are not running.
 pub async fn start_services(
     spec: &ClusterSpec,
-) -> Result<(Vec<Outcome>, Vec<background::Running>)> {
+) -> Result<(Installation, Vec<background::Running>)> {
     up::wait_serving(spec).await?;
     let progress = spinner("installing the services");
     let client = service::client(&spec.target()).await?;
@@ -98,14 +98,14 @@ fn url(spec: &ClusterSpec) -> String {
 
 fn print_text(
     nodes: &Started,
-    services: &[Outcome],
+    services: &Installation,
     workers: &[background::Running],
     dashboard: Option<String>,
 ) {
     let spec = &nodes.spec;
     let flag = spec.name_flag();
     commands::print_started(nodes);
-    println!("{}", install::summary(services));
+    println!("{}", services.summary());
     for worker in workers {
         let state = if worker.started {
             "running"
@@ -133,14 +133,14 @@ fn print_text(
 
 fn print_json(
     nodes: &Started,
-    services: &[Outcome],
+    services: &Installation,
     workers: &[background::Running],
     dashboard: Option<String>,
 ) {
     let spec = &nodes.spec;
     let mut report = commands::started_json(nodes);
     report["url"] = url(spec).into();
-    report["services"] = services.iter().map(Outcome::to_json).collect();
+    services.add_to(&mut report);
     if let Some(first) = workers.first() {
         report["worker"] = background::as_json(spec, Some(first.pid));
         report["worker"]["started"] = first.started.into();

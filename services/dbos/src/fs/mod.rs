@@ -1,6 +1,6 @@
 //! `dbos fs`: files and directories by hand.
 
-mod access;
+pub mod access;
 pub mod args;
 mod get;
 mod mount;

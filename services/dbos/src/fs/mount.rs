@@ -17,7 +17,7 @@ use crate::cluster::daemon::in_new_session;
 use crate::escape;
 use crate::exit::{Failure, Result, written};
 use crate::interrupts::Interrupts;
-use crate::service::{client_with, failure};
+use crate::service::{failure, mount_client};
 
 pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) -> Result<()> {
     if args.background {
@@ -31,14 +31,15 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         .with_env_filter("dbfs=warn,dbfs_mount=warn")
         .with_ansi(false)
         .try_init();
-    let client = client_with(target, dbfs_mount::client_options()).await?;
+    let id = dbfs::posix::fresh_number();
+    let client = mount_client(target, id).await?;
     let actor = Actor::new(&client, user).await?;
     let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
     if let Some(time) = &args.as_of {
         volume = volume.as_of(time).await.map_err(failure)?;
     }
     let mut interrupts = Interrupts::listen()?;
-    let mount = Mount::start(volume, &args.directory, args.allow_other).await;
+    let mount = Mount::start(volume, id, &args.directory, args.allow_other).await;
     let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;
     // The process must not keep its starter's directory busy.
     let _ = std::env::set_current_dir("/");

@@ -23,7 +23,7 @@ pub struct TraceArgs {
     #[arg(long, value_name = "FILE.swf", conflicts_with_all = [
         "workers", "keep_rows", "shape", "size", "cache", "outstanding", "pairs", "receivers",
         "multi_partition", "accounts", "hot", "stored", "connections", "in_flight", "rate",
-        "duration"])]
+        "duration", "provenance"])]
     pub trace: Option<PathBuf>,
     /// With --trace: give the scheduler the true run times in place of the users' estimates
     #[arg(long, requires = "trace")]

@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use dbos_client::first_field;
+use dbos_client::{attribution, first_field};
 use scheduler::jobs::Jobs;
 use serde_json::{Map, Value, json};
 
@@ -152,6 +152,10 @@ fn environment() -> Map<String, Value> {
             // A job with its submitter's executor id would take over that replica's workflows.
             (Some(workflows::EXECUTOR_ID), _) if is_replica => {}
             (Some(name), _) if WORKER_VARIABLES.iter().any(|own| name.starts_with(own)) => {}
+            (Some(name @ attribution::VARIABLE), Some(value)) => {
+                let others = attribution::without_job(value);
+                variables.extend(others.map(|others| (name.into(), others.into())));
+            }
             (Some(name), Some(value)) => drop(variables.insert(name.into(), value.into())),
             _ => tell(format!(
                 "warning: the variable {} is not UTF-8, so the job does not get it",

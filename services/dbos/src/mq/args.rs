@@ -432,7 +432,7 @@ fn header(text: &str) -> Result<(String, String), String> {
 }
 
 /// A time without an offset is local.
-fn past_moment(text: &str) -> Result<SystemTime, String> {
+pub fn past_moment(text: &str) -> Result<SystemTime, String> {
     if let Ok(ago) = humantime::parse_duration(text.trim_start_matches('-')) {
         return Ok(SystemTime::now()
             .checked_sub(ago)

@@ -17,6 +17,7 @@ mod members;
 mod messages;
 mod output;
 mod package;
+mod provenance;
 mod repartition;
 mod secure;
 mod services;

@@ -1,4 +1,4 @@
-//! Earlier moments: `mount --as-of` and `restore`.
+//! Earlier moments: `mount --as-of`, `restore` and provenance.
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -73,4 +73,17 @@ fn restore_brings_back_a_file_or_a_tree() {
     assert!(refusal.contains("teatime"), "{refusal}");
     assert_eq!(read(mount.join("outside")), "later");
     system.check();
+}
+
+#[test]
+fn provenance_names_the_mount_that_wrote() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    system.sql("ALTER TABLE localized_file SET (dbos.provenance = 'writes')");
+    let mount = system.mount();
+    fs::write(mount.join("file"), "text").unwrap();
+    let writers = system.sql("SELECT DISTINCT mount FROM dbos.provenance_events");
+    assert_eq!(writers.len(), 1);
+    assert_eq!(writers, system.sql("SELECT mount_id FROM fs.mount"));
 }

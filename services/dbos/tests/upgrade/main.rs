@@ -157,6 +157,8 @@ fn a_cluster_of_release_46ffae7_opens_whole_and_its_services_answer() {
     let renewed = "SELECT prosrc LIKE '%>= 64%' FROM pg_proc WHERE proname = 'sched_least_loaded'";
     assert_eq!(value(&home, renewed), true);
     assert_eq!(home.dbos(&["run", "--", "echo", "job"]), "job\n");
+    let captured = "SELECT count(*) > 0 FROM dbos.provenance_events WHERE table_name = 'sched.job'";
+    assert_eq!(value(&home, captured), true);
     let wait = "SELECT task_id FROM task WHERE p_key = 0 AND command = 'exit 3'";
     let wait = format!("SELECT sched_wait(0, {}, 25)", value(&home, wait));
     assert_eq!(value(&home, &wait), 3);

@@ -107,7 +107,7 @@ impl OpenTxn {
         Self {
             txn,
             env,
-            state: TxnState::default(),
+            state: TxnState::begin(),
             access: SchemaAccess {
                 history_s,
                 ..SchemaAccess::default()

@@ -21,6 +21,7 @@ use crate::txn::messages::{
     Prepare, Requester, Resolve, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
 };
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::journal;
 use kernel_base::schema_version::version_of;
 use kernel_storage::StateStore;
 
@@ -308,6 +309,10 @@ impl<S: StateStore> Executor<S> {
             let max = config.write_set_bytes_max;
             return Err(crate::partition::tip::view::write_set_too_large(max));
         }
+        let is_event = |write: &Write| journal::is_journal_key(&write.key);
+        if self.tip.journal.is_full() && part.writes.iter().any(is_event) {
+            return Err(journal::full());
+        }
         let new = |write: &&Write| self.locks.mode_of(txn, &write.key).is_none();
         let new = part.writes.iter().filter(new).count();
         self.check_room(config, txn, part.reads.len() + new)?;
@@ -377,6 +382,7 @@ impl<S: StateStore> Executor<S> {
         given_up.extend(self.waits.cancelled());
         self.refuse_all(given_up, cancelled, out);
         self.deferred = 0;
+        self.tip.journal.tick();
         self.end_parks(now, out);
         self.end_leases(now)?;
         let committed_ts = match config.planted.is(Mutation::ToldBeforeCommit) {

@@ -26,6 +26,7 @@ use crate::txn::messages::{
     Staged, TxnId, Write,
 };
 use kernel_base::error::{Error, Result};
+use kernel_base::journal;
 use kernel_storage::{StateStore, Versioned};
 
 /// Rows looked at, and bytes read or written, in one step: the core is held for milliseconds. One row may be larger.
@@ -145,6 +146,11 @@ impl<S: StateStore> Executor<S> {
         let prepared = self.doubt.prepared(txn);
         if !prepared.is_some_and(|p| p.record.staged && p.settled_to.is_none()) {
             return Err(crate::txn::stays::lost());
+        }
+        let has_events =
+            |chunk: Chunk| chunk.writes.iter().any(|w| journal::is_journal_key(&w.key));
+        if self.tip.journal.is_full() && Chunk::decode(append.chunk.clone()).is_ok_and(has_events) {
+            return Err(journal::full());
         }
         let row = (chunk_key(txn, append.number), Some(append.chunk.clone()));
         let step = self.put_all(std::iter::once(row))?;

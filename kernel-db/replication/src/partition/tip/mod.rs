@@ -32,6 +32,7 @@ use self::table::{
     Base, Cut, Dropped, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Writer, index_of,
 };
 use self::view::TxnView;
+use crate::partition::journal::Journal;
 use crate::partition::locks::Locks;
 use crate::partition::named::Named;
 use crate::txn::messages::Span;
@@ -100,6 +101,11 @@ pub(crate) enum Undo {
         table: u32,
         cut: Cut,
     },
+    /// What the journal's writes had before a record.
+    Journal {
+        size: usize,
+        events: u64,
+    },
 }
 
 #[derive(Debug)]
@@ -149,6 +155,7 @@ pub struct Tip<S> {
     pub(crate) named: HashMap<Bytes, Named>,
     pub(crate) inflight: VecDeque<InFlight>,
     pub(crate) eviction: Option<Eviction>,
+    pub(crate) journal: Journal,
     /// Dropped rows that nothing refers to any more. Freeing them takes as long as making them did: it is done in steps.
     waste: Vec<btree_map::IntoIter<RowKey, Slot>>,
 }
@@ -179,6 +186,7 @@ impl<S: StateStore> Tip<S> {
             named: HashMap::new(),
             inflight: VecDeque::new(),
             eviction: None,
+            journal: Journal::default(),
             waste: Vec::new(),
         }
     }
@@ -187,6 +195,7 @@ impl<S: StateStore> Tip<S> {
     pub fn begin(&mut self) -> TxnView<'_, S> {
         self.mark += 1;
         self.txn_bytes = 0;
+        self.journal.received.clear();
         TxnView::new(self, None)
     }
 
@@ -201,6 +210,7 @@ impl<S: StateStore> Tip<S> {
     /// changed otherwise: they were locked since an earlier batch.
     pub(crate) fn stamp(&mut self, keys: impl Iterator<Item = Bytes>, ts: u64) {
         self.stamped.extend(keys.map(|key| (key, ts)));
+        self.journal.stamp_received(ts);
     }
 
     /// Bytes written by the open batch's transactions.
@@ -395,6 +405,11 @@ impl<S: StateStore> Tip<S> {
                         table.paste(cut);
                     }
                 }
+                Some(Undo::Journal { size, events }) => {
+                    let undone = self.journal.writes.size() - size;
+                    self.txn_bytes = self.txn_bytes.saturating_sub(undone);
+                    self.journal.writes.truncate(size, events);
+                }
                 None => break,
             }
         }
@@ -414,6 +429,7 @@ impl<S: StateStore> Tip<S> {
                     let to = Bytes::copy_from_slice(&table_end(*table));
                     Some(Span::range(from, to))
                 }
+                Undo::Journal { .. } => None,
             });
             self.written.extend(spans);
         }

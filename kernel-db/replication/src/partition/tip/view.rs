@@ -10,6 +10,7 @@ use super::{Record, Tip, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Result};
+use kernel_base::journal::{self, Entry};
 use kernel_base::shared;
 use kernel_base::transaction::TOO_LONG;
 use kernel_base::transaction::{Scan, Slot as PartitionSlot, Store};
@@ -182,20 +183,48 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     /// Takes every write back; the same as dropping the view.
     pub fn rollback(self) {}
 
+    #[inline]
+    fn check_room(&self, bytes: usize) -> Result<()> {
+        let max = self.tip.limits.write_set_bytes_max;
+        if self.unbounded || self.tip.txn_bytes + bytes <= max {
+            return Ok(());
+        }
+        Err(match self.can_move {
+            true => Error::retry(TOO_LONG, "the writes do not fit into one log entry"),
+            false => write_set_too_large(max),
+        })
+    }
+
+    /// A command takes effect at once. Records from the inbox are undone with the transaction.
+    #[cold]
+    fn write_journal(&mut self, key: &[u8], value: Bytes) -> Result<bool> {
+        match journal::is_command_key(key) {
+            true => self.tip.journal.run(value)?,
+            false => {
+                self.mark_journal(value.len());
+                self.tip.journal.receive(value)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Comes before `bytes` are added to the journal's writes.
+    fn mark_journal(&mut self, bytes: usize) {
+        let writes = &self.tip.journal.writes;
+        let (size, events) = (writes.size(), writes.events());
+        self.tip.undo.push(Undo::Journal { size, events });
+        self.tip.txn_bytes += bytes;
+    }
+
     /// False if `presence` cancels the write.
     fn write(&mut self, key: &[u8], value: Option<Bytes>, presence: Presence) -> Result<bool> {
+        if journal::is_journal_key(key) {
+            return self.write_journal(key, value.unwrap_or_default());
+        }
         self.check_write(key, value.is_none())?;
         self.recent = None;
-        let (new, max) = (
-            value.as_ref().map_or(0, Bytes::len),
-            self.tip.limits.write_set_bytes_max,
-        );
-        if !self.unbounded && self.tip.txn_bytes + key.len() + new > max {
-            return Err(match self.can_move {
-                true => Error::retry(TOO_LONG, "the writes do not fit into one log entry"),
-                false => write_set_too_large(max),
-            });
-        }
+        let new = value.as_ref().map_or(0, Bytes::len);
+        self.check_room(key.len() + new)?;
         let (writer, deletes) = (self.tip.writer(), value.is_none());
         match self
             .tip
@@ -451,6 +480,23 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             WaitPolicy::SkipLocked => Ok(false),
             WaitPolicy::NoWait => Err(lock_not_available()),
         }
+    }
+
+    fn journal_writes(&mut self, entry: Entry<'_>, _: (u64, u64), _: PartitionSlot) -> Result<()> {
+        if self.tip.journal.is_full() {
+            return Err(journal::full());
+        }
+        self.check_room(entry.body.len())?;
+        self.mark_journal(entry.body.len());
+        self.tip.journal.writes.push(entry);
+        Ok(())
+    }
+
+    fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
+        if self.blocked.is_none() {
+            self.tip.journal.add_reads(entry);
+        }
+        true
     }
 
     fn savepoint(&mut self) -> usize {

@@ -11,7 +11,7 @@ const TABLE_LOCK_PREFIX: &[u8] = b"\0\0\0\0\0\0lock";
 /// The table that `key` belongs to, if it is a user's.
 pub fn user_table_of(key: &[u8]) -> Option<u32> {
     let table = key.first_chunk().copied().map(u32::from_be_bytes);
-    table.filter(|table| *table >= FIRST_USER_TABLE)
+    table.filter(|table| *table >= FIRST_USER_TABLE && *table != kernel_base::journal::JOURNAL_ID)
 }
 
 /// The key that stands for a whole table. A transaction that locks or writes rows of the table

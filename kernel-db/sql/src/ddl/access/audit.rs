@@ -11,7 +11,7 @@ fn changes_access(old: Option<&Object>, new: Option<&Object>) -> bool {
     match (old, new) {
         (Some(Object::Role(_)), _) | (_, Some(Object::Role(_))) => true,
         (Some(Object::Table(old)), Some(Object::Table(new)))
-            if old.row_security != new.row_security =>
+            if old.row_security != new.row_security || old.capture != new.capture =>
         {
             true
         }

@@ -6,6 +6,7 @@ use super::super::Change;
 use super::super::grammar::syntax::{
     Action, Alter, Alteration, ColumnAction, ConstraintKind, ConstraintSpec, RelationKind,
 };
+use super::capture::{reset_capture, set_capture};
 use super::storage::{reset_options, set_options};
 use super::{Target, system_table, wrong_kind};
 use crate::catalog::{Relation, Sequence, Table};
@@ -195,12 +196,27 @@ impl Change<'_> {
                 return Err(error.hint("use an ALTER TABLE of its own"));
             }
             Action::SetOptions(_) | Action::ResetOptions(_) | Action::Nothing => {
-                self.revise(target.oid, |t| {
-                    change_options(&mut t.options, action, false)
-                })??;
+                self.change_table_options(target, action)?;
             }
         }
         Ok(&[])
+    }
+
+    fn change_table_options(&mut self, target: Target, action: &Action) -> Result<()> {
+        let old = self.definition(target.oid)?;
+        let mut new = Table::clone(&old);
+        change_options(&mut new.options, action, false)?;
+        match action {
+            Action::SetOptions(added) => set_capture(&mut new, added)?,
+            Action::ResetOptions(removed) => reset_capture(&mut new, removed),
+            _ => {}
+        }
+        if new.capture != old.capture {
+            // A transaction that has written under the old setting must end first.
+            self.lock_table(&old)?;
+        }
+        self.catalog.put(new);
+        Ok(())
     }
 }
 

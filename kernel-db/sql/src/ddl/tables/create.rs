@@ -4,6 +4,7 @@ use super::super::Change;
 use super::super::grammar::syntax::{
     ConstraintKind, ConstraintSpec, CreateTable, Element, KeySpec,
 };
+use super::capture::set_capture;
 use super::columns::{add_row_id, push_column};
 use super::storage::set_options;
 use super::{Target, is_temporary};
@@ -44,6 +45,7 @@ impl Change<'_> {
                 .create_from_elements(table, &create.elements)
                 .map(|()| None)?,
         };
+        self.revise(id, |table| set_capture(table, &create.options))??;
         self.complete(Target {
             oid: id,
             is_new: true,

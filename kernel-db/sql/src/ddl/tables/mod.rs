@@ -6,6 +6,7 @@
 
 mod alter;
 mod alter_column;
+mod capture;
 mod columns;
 mod constraints;
 mod create;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::super::Change;
 use super::Target;
+use super::capture::is_capture_option;
 use crate::bind;
 use crate::catalog::{Index, IndexState, Table};
 use crate::exec::{ExecCtx, rebuild};
@@ -108,7 +109,7 @@ pub(super) fn take_index_id(table: &mut Table) -> Result<u16> {
     Ok(id)
 }
 
-fn option_name(option: &str) -> &str {
+pub(super) fn option_name(option: &str) -> &str {
     option.split_once('=').map_or(option, |(name, _)| name)
 }
 
@@ -136,7 +137,8 @@ pub(super) fn set_options(
         "vacuum_",
     ];
     reset_options(options, added);
-    for option in added.iter().filter(|option| *option != "oids=false") {
+    let is_stored = |own: &&String| *own != "oids=false" && (of_index || !is_capture_option(own));
+    for option in added.iter().filter(is_stored) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let message = match name {
             "fillfactor" if value.parse().is_ok_and(|n: u8| (10..=100).contains(&n)) => None,

@@ -40,6 +40,9 @@ impl Change<'_> {
         }
         for table in &tables {
             self.check_no_pending(table, "TRUNCATE")?;
+            if table.capture.is_some() {
+                self.with_executor(|ctx| crate::exec::capture::truncate(table, ctx))?;
+            }
             self.empty_table(table);
             if truncate.restart_identity {
                 for sequence in self.owned_sequences(table.meta.oid) {

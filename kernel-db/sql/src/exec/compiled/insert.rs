@@ -8,7 +8,7 @@ use crate::exec::policies::{self, Checked};
 use crate::exec::write::{
     check_row, conflict_of, duplicate, generate, insert_row, lock_row, put_row, update_lock,
 };
-use crate::exec::{ExecCtx, Frame, foreign_keys, keys};
+use crate::exec::{ExecCtx, Frame, capture, foreign_keys, keys};
 use crate::plan::{self, ConflictAction, ConflictTarget, InsertSource};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
@@ -120,6 +120,7 @@ impl Insert {
             put_row(rules, row, &key, ctx)?;
         }
         foreign_keys::note(rules, None, Some(row), ctx);
+        capture::write(&rules.table, None, Some(row), ctx)?;
         Ok(true)
     }
 }

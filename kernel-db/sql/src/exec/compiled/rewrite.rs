@@ -10,7 +10,7 @@ use super::{Compiler, take};
 use crate::catalog::Index;
 use crate::exec::arena::Pooled;
 use crate::exec::write::{check_row, check_type, generate, row_value, stored_row};
-use crate::exec::{ExecCtx, Frame, cost, entries, foreign_keys, keys};
+use crate::exec::{ExecCtx, Frame, capture, cost, entries, foreign_keys, keys};
 use crate::plan::{Assignment, Expr, RowRules};
 use crate::{DataType, Value, codec};
 use kernel_base::error::{Error, Result};
@@ -22,12 +22,13 @@ pub(super) struct Wanted<'r> {
 }
 
 impl<'r> Wanted<'r> {
-    /// The primary key. Foreign keys need whole rows.
+    /// The primary key. Foreign keys and provenance events need whole rows.
     pub fn new(rules: &'r RowRules) -> Self {
         let types = vec![None; rules.types.len()];
         let mut wanted = Self { rules, types };
         (rules.table.primary_key.iter()).for_each(|column| wanted.column(*column));
-        if !rules.parents.is_empty() || !rules.children.is_empty() {
+        if !rules.parents.is_empty() || !rules.children.is_empty() || rules.table.capture.is_some()
+        {
             wanted.all();
         }
         wanted
@@ -83,7 +84,7 @@ pub(super) struct Rewrite {
     checks: Vec<Scalar>,
     /// For each of `Table::all_indexes`, whether its entry may change.
     indexes: Vec<bool>,
-    /// An index or a foreign key compares the old row with the new one.
+    /// An index, a foreign key or a provenance event needs the old row.
     keeps_old: bool,
 }
 
@@ -127,7 +128,7 @@ impl Compiler {
             values: self.scalars(values),
             changed,
             checks: self.scalars(checks),
-            keeps_old: has_links || indexes.contains(&true),
+            keeps_old: has_links || table.capture.is_some() || indexes.contains(&true),
             indexes,
         })
     }
@@ -157,6 +158,7 @@ impl Rewrite {
         }
         if let Some(old) = &old {
             foreign_keys::note(rules, Some(old), Some(row), ctx);
+            capture::write(table, Some(old), Some(row), ctx)?;
             for (index, _) in (table.all_indexes().zip(&self.indexes)).filter(|(_, may)| **may) {
                 entries::replace(rules, index, (old, row), ctx)?;
             }

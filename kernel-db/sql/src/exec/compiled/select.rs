@@ -1,12 +1,13 @@
 //! Compiled queries over at most one source, without grouping or sorting.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use super::scalar::{Scalar, all_hold};
 use super::{Compiler, Rows};
 use crate::catalog::Table;
 use crate::exec::arena::Pooled;
-use crate::exec::{ExecCtx, Frame, limit, row_bytes, scan, source};
+use crate::exec::{ExecCtx, Frame, capture, limit, row_bytes, scan, source};
 use crate::plan::{Access, JoinKind, Query, QueryBody, Source, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
@@ -17,6 +18,8 @@ pub(super) struct Select {
     conditions: Vec<Scalar>,
     project: Vec<Scalar>,
     locks_rows: bool,
+    /// The source, if it records its reads.
+    captured: Option<Arc<Table>>,
 }
 
 impl Compiler {
@@ -53,6 +56,7 @@ impl Compiler {
             conditions,
             project: self.scalars(project.get(..query.columns.len())?),
             locks_rows: !query.locks.is_empty(),
+            captured: steps.first().and_then(Step::captured_table).cloned(),
         })
     }
 
@@ -103,6 +107,9 @@ impl Select {
         let mut emit = |ctx: &mut ExecCtx<'_>, row: &[Value]| {
             let frame = frame.with_row(row);
             if all_hold(&self.conditions, &frame, ctx)? {
+                if let Some(table) = &self.captured {
+                    capture::read(table, row, false, ctx)?;
+                }
                 let before = rows.values.len();
                 rows.push(&self.project, &frame, ctx)?;
                 rows.count += 1;

@@ -10,7 +10,7 @@ use super::select::direct;
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
 use crate::exec::write::{WRITE_LOCK, lock_row, remove_row, update_lock};
-use crate::exec::{ExecCtx, Frame, scan};
+use crate::exec::{ExecCtx, Frame, capture, scan};
 use crate::plan::{self, Expr, RowRules, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::{Error, Result};
@@ -120,6 +120,7 @@ impl Search {
         }
         for row in values.chunks_exact(self.wanted.len()) {
             lock_row(table, row, lock, ctx)?;
+            capture::read(table, row, false, ctx)?;
         }
         Ok(Found { stored, values })
     }

@@ -21,8 +21,11 @@ pub fn range(access: &Access) -> Option<&RangeAccess> {
 }
 
 /// The way to all rows of a table, if it does not depend on other steps. A fragment cannot apply
-/// a guard, so a guarded table has none.
+/// a guard or record reads, so a table that needs either has none.
 pub fn whole_access(step: &Step) -> Option<&Access> {
+    if step.captured_table().is_some() {
+        return None;
+    }
     let Source::Table {
         access,
         guard: None,

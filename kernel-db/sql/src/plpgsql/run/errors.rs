@@ -70,6 +70,7 @@ impl Run<'_> {
     }
 
     fn guarded(&mut self, ctx: &mut ExecCtx<'_>, block: &BlockCode) -> Result<Flow> {
+        crate::exec::capture::store_writes(ctx)?;
         let (savepoint, state) = (ctx.store.savepoint(), ctx.state.clone());
         let context = ctx.env.context.clone();
         let error = match self.statements(ctx, &block.body) {

@@ -17,6 +17,7 @@ type Case = (&'static str, Value, Value);
 
 #[rustfmt::skip]
 fn present_cases() -> Vec<Case> {
+    let hostile_file = format!("file:dbos:/{HOSTILE}/{HOSTILE}");
     vec![
         ("cluster/nodes", json!([]), json!({"node_id": 1, "alive": true, "leaders": 4})),
         ("cluster/replicas", json!([]), json!({"partition_id": 3, "leader": 1, "role": "leader"})),
@@ -29,6 +30,9 @@ fn present_cases() -> Vec<Case> {
         ("console/databases", json!([]), json!({"name": "shop", "is_default": false})),
         ("console/tables", json!([HOSTILE]), json!({"table_name": HOSTILE})),
         ("console/columns", json!(["public", HOSTILE]), json!({"column_name": HOSTILE, "type": "text"})),
+        ("provenance/tables", json!(["0"]), json!({"table_name": "mq.message", "omitted": "payload, headers"})),
+        ("provenance/upstream", json!([hostile_file, null]), json!({"depth": 1, "target": hostile_file})),
+        ("provenance/downstream", json!(["user:dbos", "1 minute"]), json!({"target": hostile_file})),
         ("workflows/schemas", json!([]), json!({"name": "dbos"})),
     ]
 }

@@ -8,10 +8,10 @@ use std::process::{Child, Command};
 
 use testkit::{Ended, Home};
 
-struct Shell(Home);
+pub struct Shell(pub Home);
 
 /// Killed when it is dropped.
-struct Process(Child);
+pub struct Process(Child);
 
 impl Shell {
     fn new(nodes: u16) -> Self {
@@ -33,7 +33,7 @@ impl Shell {
         command
     }
 
-    fn run(&self, script: &str) -> Ended {
+    pub fn run(&self, script: &str) -> Ended {
         let output = self.command(script).output().unwrap();
         Ended {
             code: output.status.code(),
@@ -43,30 +43,30 @@ impl Shell {
     }
 
     #[track_caller]
-    fn ok(&self, script: &str) -> String {
+    pub fn ok(&self, script: &str) -> String {
         let ended = self.run(script);
         assert_eq!(ended.code, Some(0), "{script}: {ended:?}");
         ended.stdout
     }
 
     #[track_caller]
-    fn fails(&self, script: &str, code: i32, message: &str) {
+    pub fn fails(&self, script: &str, code: i32, message: &str) {
         let ended = self.run(script);
         assert_eq!(ended.code, Some(code), "{script}: {ended:?}");
         assert!(ended.stderr.contains(message), "{script}: {ended:?}");
     }
 
     #[track_caller]
-    fn json(&self, script: &str) -> serde_json::Value {
+    pub fn json(&self, script: &str) -> serde_json::Value {
         self.ok(&format!("{script} --json")).parse().unwrap()
     }
 
     /// The process is the command itself, and not a shell.
-    fn start(&self, command: &str) -> Process {
+    pub fn start(&self, command: &str) -> Process {
         Process(self.command(&format!("exec {command}")).spawn().unwrap())
     }
 
-    fn read(&self, name: &str) -> String {
+    pub fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.0.path().join(name)).unwrap_or_default()
     }
 }

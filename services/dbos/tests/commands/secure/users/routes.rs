@@ -62,7 +62,7 @@ impl Data {
         match panel {
             "activity/hot_keys" => json!([null]),
             "activity/latencies" => json!(["dbos", "sched.submit"]),
-            "activity/procedures" | "jobs/summary" => json!(["0"]),
+            "activity/procedures" | "jobs/summary" | "provenance/tables" => json!(["0"]),
             "activity/tables" => json!([null, "0"]),
             "cluster/events" => json!([null, null, null, "0"]),
             "cluster/sessions" => json!(["1", "0"]),
@@ -80,6 +80,9 @@ impl Data {
             "jobs/log" => json!(["0", job, NEWEST]),
             "jobs/queue" => json!(["0", "0"]),
             "jobs/task_log" => json!(["0", job, NEWEST, "0"]),
+            "provenance/upstream" | "provenance/downstream" => {
+                json!([format!("file:{name}:/note"), null])
+            }
             "queues/dead_letters" | "queues/messages" => json!([name, "0"]),
             "queues/publications" => json!([name, NEWEST]),
             "queues/subscriptions" | "queues/topics" => json!([name, "0"]),

@@ -1,0 +1,140 @@
+//! The journal's control row, and the commands that change a journal outside of any transaction.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use prost::{Message, Oneof};
+
+use super::{COMMAND, damaged, key};
+use crate::error::{Error, Result};
+use crate::transaction::{Store, Transaction, TxnEnv};
+
+const CONSUMERS_MAX: usize = 64;
+const NAME_BYTES_MAX: usize = 128;
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Control {
+    /// The `position` and `bytes` of the last page that was removed.
+    #[prost(uint64, tag = "1")]
+    pub trimmed_position: u64,
+    #[prost(uint64, tag = "2")]
+    pub trimmed_bytes: u64,
+    /// Writes to captured tables are refused.
+    #[prost(bool, tag = "3")]
+    pub is_full: bool,
+    /// The last position that each consumer has acknowledged.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    pub consumers: BTreeMap<String, u64>,
+}
+
+impl Control {
+    pub fn from_bytes(bytes: Bytes) -> Result<Self> {
+        Self::decode(bytes).map_err(|_| damaged())
+    }
+
+    pub fn to_bytes(&self) -> Bytes {
+        self.encode_to_vec().into()
+    }
+
+    /// The last position that no consumer needs.
+    pub fn acknowledged(&self) -> u64 {
+        self.consumers.values().copied().min().unwrap_or(u64::MAX)
+    }
+
+    /// Registers a new consumer. A position never goes back. `head` is the last position.
+    pub fn acknowledge(&mut self, ack: Acknowledge, head: u64) -> Result<()> {
+        if ack.consumer.is_empty() || ack.consumer.len() > NAME_BYTES_MAX {
+            let message = format!("a consumer's name must have 1 to {NAME_BYTES_MAX} bytes");
+            return Err(Error::new("22023", message));
+        } else if ack.position > head {
+            let message = format!("position {} is after the last one, {head}", ack.position);
+            return Err(Error::new("22023", message));
+        } else if self.consumers.len() >= CONSUMERS_MAX
+            && !self.consumers.contains_key(&ack.consumer)
+        {
+            let message = format!("provenance events can have at most {CONSUMERS_MAX} consumers");
+            return Err(Error::new("54000", message).hint("drop a consumer that is not used"));
+        }
+        let position = self.consumers.entry(ack.consumer).or_default();
+        *position = ack.position.max(self.trimmed_position).max(*position);
+        Ok(())
+    }
+
+    /// Returns how many events the slowest consumer has lost.
+    pub fn trim(&mut self, trim: &Trim) -> u64 {
+        let lost = trim.position.saturating_sub(self.acknowledged());
+        self.trimmed_position = self.trimmed_position.max(trim.position);
+        self.trimmed_bytes = self.trimmed_bytes.max(trim.bytes);
+        self.is_full = trim.is_full;
+        for position in self.consumers.values_mut() {
+            *position = trim.position.max(*position);
+        }
+        lost
+    }
+}
+
+/// A transaction that may be repeated. Only [`Action::AddReads`] then has its effect twice.
+#[derive(Clone, PartialEq, Message)]
+pub struct Command {
+    #[prost(oneof = "Action", tags = "1, 2, 3, 4")]
+    pub action: Option<Action>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub enum Action {
+    /// An encoded page of the events of reads that ran at a gateway.
+    #[prost(bytes = "bytes", tag = "1")]
+    AddReads(Bytes),
+    #[prost(message, tag = "2")]
+    Acknowledge(Acknowledge),
+    #[prost(string, tag = "3")]
+    DropConsumer(String),
+    #[prost(message, tag = "4")]
+    Trim(Trim),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Acknowledge {
+    #[prost(string, tag = "1")]
+    pub consumer: String,
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
+}
+
+/// Removes the pages up to the one that ends here.
+#[derive(Clone, PartialEq, Message)]
+pub struct Trim {
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    #[prost(bool, tag = "3")]
+    pub is_full: bool,
+}
+
+impl Command {
+    pub fn new(action: Action) -> Self {
+        Self {
+            action: Some(action),
+        }
+    }
+
+    pub fn from_bytes(bytes: Bytes) -> Result<Self> {
+        Self::decode(bytes).map_err(|e| Error::internal(format!("a journal's command: {e}")))
+    }
+
+    pub fn to_bytes(&self) -> Bytes {
+        self.encode_to_vec().into()
+    }
+}
+
+impl Transaction for Command {
+    fn run(&self, store: &mut dyn Store, _: &mut TxnEnv) -> Result<Bytes> {
+        store.put(key(COMMAND, &[]), self.to_bytes())?;
+        Ok(Bytes::new())
+    }
+
+    fn label(&self) -> &str {
+        "maintain provenance"
+    }
+}

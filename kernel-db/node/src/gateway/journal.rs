@@ -1,0 +1,159 @@
+//! Background work on the journals: the events of reads that ran at this gateway, and retention.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use super::Gateway;
+use super::leader::{Upkeep, gone};
+use crate::clock::wall_us;
+use crate::config::WhenFull;
+use crate::protocol::maintain;
+use kernel_base::error::Result;
+use kernel_base::journal::{Action, Command, Entry, Limits, PageBuilder, Reader};
+use kernel_replication::partition::AppliedRows;
+
+const PAGE_BYTES: usize = 512 << 10;
+const QUEUED_PAGES_MAX: usize = 64;
+/// Lets the events of several reads share a log entry.
+const GATHER_PAUSE: Duration = Duration::from_millis(20);
+const TRIM_INTERVAL: Duration = Duration::from_secs(1);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Events of reads on their way to a partition. The queue outlasts a time without a leader, but not
+/// the process.
+#[derive(Debug, Default)]
+pub(super) struct ReadQueue {
+    queued: Mutex<Queued>,
+    added: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Queued {
+    pages: VecDeque<PageBuilder>,
+    /// Events that found the queue full since the last page left.
+    lost: u64,
+}
+
+impl ReadQueue {
+    fn lock(&self) -> MutexGuard<'_, Queued> {
+        self.queued.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn add(&self, entry: Entry<'_>) {
+        let ts = wall_us().cast_unsigned();
+        let mut queued = self.lock();
+        if queued.pages.back().is_none_or(|p| p.size() >= PAGE_BYTES) {
+            if queued.pages.len() >= QUEUED_PAGES_MAX {
+                queued.lost += u64::from(entry.events);
+                return;
+            }
+            queued.pages.push_back(PageBuilder::default());
+        }
+        if let Some(page) = queued.pages.back_mut() {
+            page.push(Entry { ts, ..entry });
+        }
+        self.added.notify_one();
+    }
+
+    fn take(&self) -> Option<PageBuilder> {
+        let mut queued = self.lock();
+        let mut page = queued.pages.pop_front()?;
+        if queued.lost > 0 {
+            page.push_gap(std::mem::take(&mut queued.lost));
+        }
+        Some(page)
+    }
+}
+
+impl Gateway {
+    pub(super) async fn change_journal(&self, group: u32, action: Action) -> Result<()> {
+        let command = Command::new(action);
+        let work = Upkeep {
+            wire: maintain::Work::Journal(command.to_bytes()),
+            txn: Arc::new(command),
+        };
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        self.upkeep(group, &work, deadline).await.map(drop)
+    }
+
+    pub(super) async fn journal_reads(self: Rc<Self>) {
+        let queue = &self.view.reads;
+        loop {
+            queue.added.notified().await;
+            sleep(GATHER_PAUSE).await;
+            while let Some(page) = queue.take() {
+                let action = Action::AddReads(page.encode());
+                while let Err(error) = self
+                    .change_journal(self.any_group(None), action.clone())
+                    .await
+                {
+                    tracing::debug!("cannot record the events of reads yet: {error}");
+                    sleep(TRIM_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Applies the limits to the journals of the partitions that this event loop leads.
+    pub(super) async fn trim_journals(self: Rc<Self>) {
+        loop {
+            sleep(TRIM_INTERVAL).await;
+            for group in self.placement.partition_groups() {
+                if self.core.leads(group)
+                    && let Err(error) = self.trim_journal(group).await
+                {
+                    tracing::debug!(group, "cannot remove old provenance events: {error}");
+                }
+            }
+        }
+    }
+
+    async fn trim_journal(&self, group: u32) -> Result<()> {
+        let Some(state) = self.core.store(group) else {
+            return Ok(());
+        };
+        let limits = Limits {
+            retention_us: self.config.provenance_retention_s * 1_000_000,
+            bytes_max: self.config.provenance_bytes_max,
+            allows_gaps: self.config.provenance_when_full == WhenFull::Gap,
+        };
+        let plan = move || {
+            let mut reader = Reader {
+                store: &mut AppliedRows(&*state),
+                partition: group - 1,
+            };
+            reader.plan_trim(limits, wall_us().cast_unsigned())
+        };
+        let planned = tokio::task::spawn_blocking(plan).await;
+        match planned.map_err(|_| gone())?? {
+            Some(trim) => self.change_journal(group, Action::Trim(trim)).await,
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kernel_base::journal::Page;
+
+    #[test]
+    fn a_full_queue_reports_what_it_drops() {
+        let (queue, body) = (ReadQueue::default(), vec![1; PAGE_BYTES]);
+        for _ in 0..QUEUED_PAGES_MAX + 2 {
+            queue.add(Entry {
+                ts: 0,
+                events: 3,
+                shapes: &[],
+                body: &body,
+            });
+        }
+        let page = Page::decode(queue.take().unwrap().encode()).unwrap();
+        assert_eq!(page.records[1].lost(), Some(6));
+    }
+}

@@ -1,0 +1,82 @@
+//! Which provenance events a table records.
+
+use std::sync::OnceLock;
+
+use serde::{Deserialize, Serialize};
+
+use super::Table;
+use crate::provenance::Shape;
+
+/// Each level includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum CaptureLevel {
+    Writes,
+    WriteData,
+    Reads,
+    ReadData,
+}
+
+impl CaptureLevel {
+    pub const ALL: [Self; 4] = [Self::Writes, Self::WriteData, Self::Reads, Self::ReadData];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Writes => "writes",
+            Self::WriteData => "write_data",
+            Self::Reads => "reads",
+            Self::ReadData => "read_data",
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Capture {
+    pub level: CaptureLevel,
+    /// The numbers of the columns that events leave out.
+    pub omitted: Vec<u16>,
+    #[serde(skip)]
+    shape: OnceLock<Shape>,
+}
+
+impl Capture {
+    pub fn new(level: CaptureLevel, omitted: Vec<u16>) -> Self {
+        Self {
+            level,
+            omitted,
+            shape: OnceLock::new(),
+        }
+    }
+
+    /// `table` is the one that holds this value.
+    pub(crate) fn shape(&self, table: &Table) -> &Shape {
+        self.shape.get_or_init(|| Shape::of(table, &self.omitted))
+    }
+}
+
+/// A table is cloned in order to change it, so the clone computes its shape again.
+impl Clone for Capture {
+    fn clone(&self) -> Self {
+        Self::new(self.level, self.omitted.clone())
+    }
+}
+
+impl PartialEq for Capture {
+    fn eq(&self, other: &Self) -> bool {
+        (self.level, &self.omitted) == (other.level, &other.omitted)
+    }
+}
+
+impl Eq for Capture {}
+
+impl Table {
+    #[inline]
+    pub fn captures(&self, level: CaptureLevel) -> bool {
+        self.capture.as_ref().is_some_and(|own| own.level >= level)
+    }
+
+    /// True if the event of a read needs the column at `position`.
+    pub fn captures_read_of(&self, position: usize) -> bool {
+        self.captures(CaptureLevel::ReadData)
+            || self.captures(CaptureLevel::Reads) && self.primary_key.contains(&position)
+    }
+}

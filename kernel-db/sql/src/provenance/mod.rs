@@ -1,0 +1,15 @@
+//! Provenance events: their format in the journal, and the relations and functions that read them.
+//!
+//! `exec/capture.rs` records them, and `kernel_base::journal` stores them.
+
+mod events;
+mod record;
+mod relations;
+mod shape;
+
+pub(crate) use record::{EventKind, Origin, put_event};
+pub(crate) use relations::{SETS, acknowledge, drop_consumer, rows};
+pub(crate) use shape::Shape;
+
+/// The settings that name what a connection acts for.
+pub const ACTS_FOR: [&str; 3] = ["dbos.job", "dbos.workflow", "dbos.mount"];

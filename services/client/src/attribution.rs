@@ -1,0 +1,94 @@
+//! The settings that tell provenance for which job, workflow or mount a connection acts.
+//!
+//! They travel in the startup parameter `options`, which libpq takes from `PGOPTIONS`. Its words are
+//! separated by white space, and a backslash escapes the next character.
+
+use std::process::Command;
+
+/// The environment variable from which libpq and [`Login`](crate::Login) take the settings.
+pub const VARIABLE: &str = "PGOPTIONS";
+
+const JOB: &str = "dbos.job";
+const SETTINGS: [&str; 3] = [JOB, "dbos.workflow", "dbos.mount"];
+
+/// `options` with this job in place of any other.
+pub fn with_job(options: &str, pool: i32, job_id: i64) -> String {
+    let others = without_job(options).map(|others| others + " ");
+    format!("{}-c {JOB}={pool}/{job_id}", others.unwrap_or_default())
+}
+
+/// `options` without its job, or `None` if nothing else is left.
+pub fn without_job(options: &str) -> Option<String> {
+    Some(select(options, |name| name != JOB)).filter(|rest| !rest.is_empty())
+}
+
+/// Keeps a process that outlives this task from acting in the name of its job.
+pub fn leave_job(command: &mut Command) {
+    if let Ok(options) = std::env::var(VARIABLE) {
+        match without_job(&options) {
+            Some(others) => command.env(VARIABLE, others),
+            None => command.env_remove(VARIABLE),
+        };
+    }
+}
+
+/// The part of `options` that sets the job, the workflow or the mount.
+pub(crate) fn of(options: &str) -> String {
+    select(options, |name| SETTINGS.contains(&name))
+}
+
+/// The arguments whose setting's name passes `keep`.
+fn select(options: &str, keep: impl Fn(&str) -> bool) -> String {
+    let (mut words, mut kept) = (words(options).into_iter(), Vec::new());
+    while let Some(word) = words.next() {
+        let value = if word == "-c" { words.next() } else { None };
+        let joined = word.strip_prefix("--").or(word.strip_prefix("-c"));
+        let name = value.or(joined).and_then(|pair| pair.split_once('='));
+        if keep(&name.map_or(String::new(), |(name, _)| name.to_ascii_lowercase())) {
+            kept.push(word);
+            kept.extend(value);
+        }
+    }
+    kept.join(" ")
+}
+
+/// The words with their escapes. A final backslash is dropped, as a server drops it.
+fn words(options: &str) -> Vec<&str> {
+    let (mut words, mut start, mut end) = (Vec::new(), 0, options.len());
+    let mut characters = options.char_indices();
+    while let Some((offset, character)) = characters.next() {
+        if character == '\\' && characters.next().is_none() {
+            end = offset;
+        } else if character.is_ascii_whitespace() {
+            words.push(&options[start..offset]);
+            start = offset + 1;
+        }
+    }
+    words.push(&options[start..end]);
+    words.retain(|word| !word.is_empty());
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_replaces_the_earlier_one_and_keeps_the_other_options() {
+        for (options, others) in [
+            ("", ""),
+            ("-c dbos.job=0/1", ""),
+            ("--DBOS.job=0/1  -cdbos.job=a\\ b -c a=1", "-c a=1 "),
+            ("-c a=x\\ -cdbos.job=1 -e", "-c a=x\\ -cdbos.job=1 -e "),
+            ("-c dbos.jobs=1\\", "-c dbos.jobs=1 "),
+        ] {
+            assert_eq!(with_job(options, 2, 7), format!("{others}-c dbos.job=2/7"));
+        }
+    }
+
+    #[test]
+    fn only_the_three_settings_are_passed_on() {
+        let options = "-c search_path=x --dbos.workflow=é\\ b -c dbos.session=1 -c dbos.job=0/1 -c";
+        assert_eq!(of(options), "--dbos.workflow=é\\ b -c dbos.job=0/1");
+    }
+}

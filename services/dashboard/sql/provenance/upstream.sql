@@ -1,0 +1,5 @@
+-- Where the data of node $1 came from: the nearest edges of its lineage.
+SELECT depth, source, target, kind, at
+FROM provenance.upstream($1, $2::text::interval)
+ORDER BY depth, at, source, target
+LIMIT 201

@@ -1,0 +1,175 @@
+//! `dbos provenance undo`.
+
+use serde_json::Value;
+use testkit::{Ended, Home};
+
+/// A cluster without authentication, where every user is a superuser.
+struct Database(Home);
+
+impl Database {
+    fn new(schema: &str, captured: &str) -> Self {
+        let database = Self(Home::new());
+        let up = "cluster up --nodes 1 --partitions 2 --durability memory";
+        database.0.dbos(&up.split(' ').collect::<Vec<_>>());
+        database.sql("dbos", schema);
+        for table in captured.split(' ') {
+            let enable = format!("ALTER TABLE {table} SET (dbos.provenance = 'reads')");
+            database.sql("dbos", &enable);
+        }
+        database
+    }
+
+    /// `user` may be followed by a slash and a job's id.
+    #[track_caller]
+    fn sql(&self, user: &str, sql: &str) -> String {
+        let (user, job) = user.split_once('/').unwrap_or((user, ""));
+        let mut url = format!("postgres://{user}@127.0.0.1:{}/dbos", self.0.port());
+        if !job.is_empty() {
+            url += &format!("?options=-c%20dbos.job%3D0/{job}");
+        }
+        self.0.dbos(&["sql", "--csv", "--target", &url, "-c", sql])
+    }
+
+    fn dump(&self, tables: &str) -> String {
+        let rows = |table| format!("SELECT t::text FROM {table} t ORDER BY 1;");
+        self.sql("mallory", &tables.split(' ').map(rows).collect::<String>())
+    }
+
+    fn run(&self, flags: &str) -> Ended {
+        let line = format!("provenance undo --since 1h {flags}");
+        self.0.output(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    #[track_caller]
+    fn undo(&self, flags: &str) -> Value {
+        let ended = self.run(&format!("{flags} --json"));
+        assert_eq!(ended.code, Some(0), "{flags}: {ended:#?}");
+        ended.stdout.parse().unwrap()
+    }
+
+    #[track_caller]
+    fn refuses(&self, flags: &str, cause: &str) {
+        let ended = self.run(flags);
+        assert_ne!(ended.code, Some(0), "{flags}: {ended:#?}");
+        assert!(ended.stderr.contains(cause), "{flags}: {ended:#?}");
+    }
+}
+
+#[test]
+fn undo_restores_all_types_constraints_and_many_rows_once() {
+    let tables = r#""Odd_""t" parent child node seat log line total big"#;
+    let db = Database::new(include_str!("undo_schema.sql"), tables);
+    let before = db.dump(tables);
+    db.sql("mallory", include_str!("undo_damage.sql"));
+    db.sql("mallory", "UPDATE parent SET name = 'twice' WHERE id = 2");
+    let damaged = db.dump(tables);
+    db.refuses("--user mallory", "pass --yes");
+    let planned = db.undo("--user mallory --dry-run");
+    assert_eq!(planned["conflicts"], 0, "{planned}");
+    assert!(db.dump(tables) == damaged);
+    let done = db.undo("--user mallory --yes");
+    assert_eq!(done["reverts"], planned["reverts"]);
+    let after = db.dump(tables);
+    let differing = after.lines().zip(before.lines()).find(|(a, b)| a != b);
+    assert_eq!((differing, after.len()), (None, before.len()));
+    let again = db.undo("--user mallory --yes");
+    assert_eq!(
+        (&again["reverts"], &again["conflicts"]),
+        (&0.into(), &0.into())
+    );
+}
+
+#[test]
+fn undo_shows_dependents_and_stops_at_conflicts_and_cascades() {
+    let db = Database::new(
+        "CREATE TABLE a (id int PRIMARY KEY, v int, note text);
+         CREATE TABLE b (id int PRIMARY KEY, a int REFERENCES a ON DELETE CASCADE);
+         INSERT INTO a SELECT n, 0, '' FROM generate_series(1, 3) n",
+        "a b",
+    );
+    let rows = || {
+        db.sql(
+            "app/7",
+            "SELECT string_agg(id || ':' || v || note, ' ' ORDER BY id) AS a FROM a",
+        )
+    };
+    db.sql(
+        "app/7",
+        "UPDATE a SET v = 9; INSERT INTO a VALUES (4, 9, '')",
+    );
+    db.sql("app/8", "SELECT v FROM a WHERE id = 4");
+    db.sql("app/8", "INSERT INTO b VALUES (1, 4)");
+    db.sql("bob", "UPDATE a SET note = 'bob' WHERE id = 1");
+    db.sql("dbos", "ALTER TABLE a RESET (dbos.provenance)");
+    db.sql("bob", "UPDATE a SET v = 5 WHERE id = 2");
+    testkit::wait_until("the reader is shown with what it wrote", || {
+        let report = db.undo("--job 7 --dry-run --on-conflict skip");
+        let has = |actor: &str, did: &str, table: &str| {
+            let mut all = report["dependents"].as_array().unwrap().iter();
+            all.any(|one| one["actor"] == actor && one["did"] == did && one["table"] == table)
+        };
+        assert!(has("user bob", "overwrote", "public.a"), "{report}");
+        has("user app, job 0/8", "then wrote", "public.b")
+    });
+    db.refuses("--job 7 --yes", "2 of the rows have changed again");
+    db.refuses(
+        "--job 7 --yes --on-conflict overwrite",
+        "other rows of public.b",
+    );
+    assert_eq!(rows(), "a\n1:9bob 2:5 3:9 4:9\n");
+    assert_eq!(db.undo("--job 7 --yes --on-conflict skip")["conflicts"], 3);
+    assert_eq!(rows(), "a\n1:9bob 2:5 3:0 4:9\n");
+    db.sql("bob", "DELETE FROM b");
+    db.undo("--job 0/7 --yes --on-conflict overwrite");
+    assert_eq!(rows(), "a\n1:0bob 2:0 3:0\n");
+}
+
+#[test]
+fn undo_follows_schema_changes_and_refuses_what_it_cannot_restore() {
+    let tables = "changed keys omitted truncated gone";
+    let create = |table| {
+        format!(
+            "CREATE TABLE {table} (id int PRIMARY KEY, v text, w int); INSERT INTO {table} VALUES (1, 'v', 2);"
+        )
+    };
+    let db = Database::new(&tables.split(' ').map(create).collect::<String>(), tables);
+    db.0.dbos(&["msg", "install"]);
+    db.sql(
+        "dbos",
+        "ALTER TABLE keys SET (dbos.provenance = 'writes'); ALTER TABLE omitted SET (dbos.provenance_omit = 'w');
+         ALTER TABLE message SET (dbos.provenance = 'write_data')",
+    );
+    db.sql(
+        "mallory",
+        "DELETE FROM changed; DELETE FROM keys; UPDATE omitted SET w = 3; DELETE FROM gone",
+    );
+    db.sql("mallory", "TRUNCATE truncated");
+    db.sql("mallory", "SELECT msg_send(1, 2, 'hello')");
+    db.sql(
+        "dbos",
+        "DROP TABLE gone; ALTER TABLE changed RENAME v TO name; ALTER TABLE changed DROP w;
+         ALTER TABLE changed ADD added int DEFAULT 7; ALTER TABLE changed RENAME TO moved",
+    );
+    for cause in [
+        "level writes",
+        "column w is omitted",
+        "TRUNCATE",
+        "dropped",
+        "--column v=name",
+    ] {
+        db.refuses("--user mallory --yes", cause);
+    }
+    db.refuses("--user mallory --yes --table nothing", "does not exist");
+    let flags = "--user mallory --column v=name --column w=";
+    assert_eq!(
+        db.undo(&format!("{flags} --table moved --dry-run"))["reverts"],
+        1
+    );
+    let done = db.undo(&format!("{flags} --partial --yes"));
+    assert_eq!(done["not_reverted"][0]["table"], "public.message");
+    assert_eq!(
+        db.sql("dbos", "SELECT * FROM moved"),
+        "id,name,added\n1,v,7\n"
+    );
+    assert_eq!(db.sql("dbos", "SELECT count(*) FROM message"), "count\n1\n");
+}

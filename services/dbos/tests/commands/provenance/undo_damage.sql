@@ -1,0 +1,18 @@
+DELETE FROM "Odd_""t" WHERE k <> 'updated';
+UPDATE "Odd_""t" SET "a b" = 1, f = 1e300, r = 1e-10, j = '[ ]', jb = NULL, l = '{}', c = 'x', m = 'fine', i = '1 year';
+DELETE FROM parent WHERE id = 1;
+INSERT INTO parent VALUES (4, 'one');
+UPDATE child SET parent = 4;
+UPDATE parent SET name = 'once' WHERE id = 2;
+UPDATE parent SET id = 30 WHERE id = 3;
+DELETE FROM node WHERE id = 2;
+INSERT INTO node VALUES (4, 4), (5, 4), (6, 5);
+UPDATE seat SET number = 0 WHERE id = 1;
+UPDATE seat SET number = 1 WHERE id = 2;
+UPDATE seat SET number = 2 WHERE id = 1;
+DELETE FROM log WHERE n = 1;
+UPDATE log SET what = '{}' WHERE n = 2;
+INSERT INTO log VALUES (4, NULL), (4, NULL);
+DELETE FROM line;
+DELETE FROM big WHERE id > 500;
+UPDATE big SET v = 0;

@@ -1,0 +1,177 @@
+-- Where data came from and where it went: closures over the accesses.
+
+-- A breadth-first search of a graph whose edges have times. Element n of each array describes edge n.
+--
+-- The search starts with the edges that are `seeds`. An edge follows one that has arrived at its source
+-- no later than it leaves, and at most `patience` before. It does not follow one with the same
+-- `guard`, unless it has a `patience`. No edge follows a `dead_end`.
+-- Each edge is returned once, and each level sorts at most all.
+CREATE OR REPLACE FUNCTION provenance.walk(sources text[], targets text[], leaves int8[], arrives int8[], patience int8[],
+                                           guards int8[], dead_ends bool[], seeds bool[], max_depth int4)
+RETURNS TABLE (edge int8, depth int4) LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    frontier int8[] := ARRAY(SELECT s.n FROM unnest(seeds) WITH ORDINALITY s (is_seed, n) WHERE s.is_seed);
+    visited  int8[] := '{}';
+BEGIN
+    IF (max_depth BETWEEN 1 AND 1000) IS NOT TRUE THEN
+        RAISE EXCEPTION 'the depth must be from 1 to 1000' USING ERRCODE = '22023';
+    END IF;
+    FOR level IN 1 .. max_depth LOOP
+        RETURN QUERY SELECT f, level FROM unnest(frontier) f;
+        EXIT WHEN cardinality(frontier) = 0 OR level = max_depth;
+        visited := visited || frontier;
+        frontier := ARRAY(
+            WITH arrival AS MATERIALIZED (
+                SELECT e.node, e.at, e.guard
+                FROM unnest(targets, arrives, guards, dead_ends) WITH ORDINALITY e (node, at, guard, is_dead_end, n)
+                WHERE NOT e.is_dead_end AND e.n IN (SELECT unnest(frontier))
+            ), step AS (
+                SELECT a.node, a.at, NULL::int8 AS n, NULL::int8 AS wait, a.guard FROM arrival a
+                UNION ALL
+                SELECT e.node, e.at, e.n, e.wait, e.guard
+                FROM unnest(sources, leaves, patience, guards) WITH ORDINALITY e (node, at, wait, guard, n)
+                WHERE e.node IN (SELECT a.node FROM arrival a) AND e.n NOT IN (SELECT unnest(visited))
+            ), compared AS (
+                SELECT s.n, s.at, s.wait, s.guard, max(s.at) FILTER (WHERE s.n IS NULL) OVER so_far AS arrived_at,
+                       min(s.guard) FILTER (WHERE s.n IS NULL) OVER so_far AS low,
+                       max(s.guard) FILTER (WHERE s.n IS NULL) OVER so_far AS high
+                FROM step s
+                WINDOW so_far AS (PARTITION BY s.node ORDER BY s.at, s.n NULLS FIRST ROWS UNBOUNDED PRECEDING)
+            )
+            SELECT c.n FROM compared c
+            WHERE c.n IS NOT NULL AND c.at - c.arrived_at <= coalesce(c.wait, c.at - c.arrived_at)
+              AND (c.wait IS NOT NULL OR (c.guard = c.low AND c.guard = c.high) IS NOT TRUE));
+    END LOOP;
+END
+$$;
+
+-- The accesses that a search from a subject reaches, as edges in the direction of the data.
+--
+-- A write depends on its actor's reads of the last `within`. If that is NULL, it depends on all earlier
+-- reads of a job, and on those of the last `usual` of another actor. The search backwards is the same
+-- with the edges and the time reversed.
+CREATE OR REPLACE FUNCTION provenance.trace(subject text, forwards bool, within interval, usual interval, since timestamptz,
+                                            max_depth int4, goal text DEFAULT NULL)
+RETURNS TABLE (depth int4, source text, target text, at timestamptz, kind text, identity text, container text,
+               is_goal bool) LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    starts text[] := provenance.aliases(subject, since);
+    goals  text[] := CASE WHEN goal IS NULL THEN '{}' ELSE provenance.aliases(goal, since) END;
+    g      record;
+BEGIN
+    IF within < interval '0' OR within > interval '1000 years' THEN
+        RAISE EXCEPTION 'the window must be from 0 to 1000 years, not %', within USING ERRCODE = '22023';
+    END IF;
+    WITH access AS (
+        SELECT DISTINCT a.at, a.transaction_id, a.actor, a.action, a.object, a.identity, a.container, a.user_name,
+               a.workflow, a.mount
+        FROM provenance.accesses_between(since, 'infinity') a WHERE a.action IN ('read', 'write', 'delete')
+        LIMIT 1000001
+    ), edge AS (
+        SELECT a.*, (a.action = 'read') = forwards AS leaves_object, ARRAY[a.object, a.identity, a.container] AS objects,
+               provenance.agents(a.actor, a.user_name, a.workflow, a.mount, a.transaction_id) AS agents
+        FROM access a
+    )
+    SELECT count(*) AS edges, array_agg(e.at) AS times, array_agg(e.actor) AS actors, array_agg(e.action) AS actions,
+           array_agg(e.object) AS objects, array_agg(e.identity) AS identities, array_agg(e.container) AS containers,
+           -- Backwards, a deletion explains only its own object.
+           array_agg(CASE WHEN NOT e.leaves_object THEN e.actor WHEN e.action <> 'delete' THEN e.identity END) AS sources,
+           array_agg(CASE WHEN e.leaves_object THEN e.actor ELSE e.identity END) AS targets,
+           array_agg((extract(epoch FROM e.at) * CASE WHEN forwards THEN 1000000 ELSE -1000000 END)::int8) AS clocks,
+           array_agg(CASE WHEN NOT e.leaves_object THEN (1000000 * extract(epoch FROM coalesce(
+               within, CASE WHEN starts_with(e.actor, 'job:') THEN interval '1000 years' ELSE usual END)))::int8 END) AS patience,
+           -- An UPDATE reads the row as it was before its own write.
+           array_agg(e.transaction_id) AS guards,
+           array_agg(forwards AND e.action = 'delete') AS dead_ends,
+           array_agg(starts && CASE WHEN e.leaves_object THEN e.objects ELSE e.agents END) AS seeds,
+           array_agg(goals && CASE WHEN e.leaves_object THEN e.agents ELSE e.objects END) AS goals
+        INTO g FROM edge e;
+    IF g.edges > 1000000 THEN
+        RAISE EXCEPTION 'the period has more than 1000000 accesses' USING ERRCODE = '54000',
+            HINT = 'start it later, with the argument since or with --since';
+    END IF;
+    RETURN QUERY
+        SELECT w.depth, CASE WHEN e.action = 'read' THEN e.object ELSE e.actor END,
+               CASE WHEN e.action = 'read' THEN e.actor ELSE e.object END, e.at, e.action, e.identity, e.container, e.is_goal
+        FROM unnest(g.times, g.actors, g.actions, g.objects, g.identities, g.containers, g.goals)
+                 WITH ORDINALITY e (at, actor, action, object, identity, container, is_goal, n)
+             JOIN provenance.walk(g.sources, g.targets, g.clocks, g.clocks, g.patience, g.guards, g.dead_ends, g.seeds,
+                                  max_depth) w ON w.edge = e.n;
+END
+$$;
+
+-- What may hold data of a node. `at` is the first time at which the data could take an edge.
+CREATE OR REPLACE FUNCTION provenance.downstream(node text, within interval DEFAULT NULL, since timestamptz DEFAULT '-infinity',
+                                                 max_depth int4 DEFAULT 64)
+RETURNS TABLE (depth int4, source text, target text, at timestamptz, kind text) LANGUAGE sql STABLE AS $$
+    SELECT min(t.depth), t.source, t.target, min(t.at), t.kind
+    FROM provenance.trace(node, true, within, interval '5 seconds', since, max_depth) t
+    GROUP BY t.source, t.target, t.kind ORDER BY 1, 4, 2, 3
+$$;
+
+-- Where the data of a node may have come from. `at` is the last time at which it could take an edge.
+CREATE OR REPLACE FUNCTION provenance.upstream(node text, within interval DEFAULT NULL, since timestamptz DEFAULT '-infinity',
+                                               max_depth int4 DEFAULT 64)
+RETURNS TABLE (depth int4, source text, target text, at timestamptz, kind text) LANGUAGE sql STABLE AS $$
+    SELECT min(t.depth), t.source, t.target, max(t.at), t.kind
+    FROM provenance.trace(node, false, within, interval '5 seconds', since, max_depth) t
+    GROUP BY t.source, t.target, t.kind ORDER BY 1, 4, 2, 3
+$$;
+
+-- The edges of provenance.leak, from the last to the first.
+CREATE OR REPLACE FUNCTION provenance.path_back(origin text, destination text, within interval, since timestamptz,
+                                                max_depth int4)
+RETURNS TABLE (depth int4, source text, target text, at timestamptz, kind text) LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    r        record;
+    held     text;  -- the identity of the last edge's object
+    is_found bool := false;
+    deepest  int4;
+BEGIN
+    PERFORM provenance.node(destination);
+    -- The first goal comes first. The levels before it follow backwards, each with its latest edge first.
+    FOR r IN WITH reached AS MATERIALIZED (
+                 SELECT * FROM provenance.trace(origin, true, within, interval '1 minute', since, max_depth, destination) t
+                 WHERE t.kind <> 'delete'
+             ), goal AS MATERIALIZED (
+                 SELECT * FROM reached t WHERE t.is_goal ORDER BY t.depth, t.at LIMIT 1
+             )
+             SELECT * FROM goal
+             UNION ALL
+             SELECT * FROM reached t WHERE t.depth < coalesce((SELECT g.depth FROM goal g), max_depth + 1)
+             ORDER BY 1 DESC, 4 DESC LOOP
+        deepest := coalesce(deepest, r.depth);
+        IF is_found THEN
+            CONTINUE WHEN r.depth <> depth - 1 OR r.at > at OR r.target <> source OR (kind = 'read' AND r.identity <> held);
+        ELSE
+            EXIT WHEN NOT r.is_goal;
+        END IF;
+        is_found := true;
+        SELECT r.depth, r.source, r.target, r.at, r.kind, r.identity INTO depth, source, target, at, kind, held;
+        RETURN NEXT;
+    END LOOP;
+    IF NOT is_found AND deepest = max_depth THEN
+        RAISE EXCEPTION 'there is no path of up to % edges, but there may be a longer one', max_depth USING ERRCODE = '54000',
+            HINT = 'raise the limit, with the argument max_depth or with --depth';
+    END IF;
+END
+$$;
+
+-- A shortest path on which data of one node could have reached another, or no row.
+CREATE OR REPLACE FUNCTION provenance.leak(origin text, destination text, within interval DEFAULT NULL,
+                                           since timestamptz DEFAULT '-infinity', max_depth int4 DEFAULT 64)
+RETURNS TABLE (depth int4, source text, target text, at timestamptz, kind text) LANGUAGE sql STABLE AS $$
+    SELECT * FROM provenance.path_back(origin, destination, within, since, max_depth) ORDER BY 1
+$$;
+
+-- The files, messages and rows from which a node may stem, and whether provenance.data_right lets a
+-- holder use each.
+CREATE OR REPLACE FUNCTION provenance.check_rights(node text, holder text, within interval DEFAULT NULL,
+                                                   since timestamptz DEFAULT '-infinity', max_depth int4 DEFAULT 64)
+RETURNS TABLE (ancestor text, depth int4, is_allowed bool) LANGUAGE sql STABLE AS $$
+    WITH granted AS MATERIALIZED (SELECT r.object FROM provenance.data_right r WHERE r.holder = $2)
+    SELECT t.source, min(t.depth),
+           bool_and(t.source IN (SELECT object FROM granted) OR coalesce(t.container IN (SELECT object FROM granted), false))
+    FROM provenance.trace(node, false, within, interval '5 seconds', since, max_depth) t
+    WHERE t.kind = 'read' GROUP BY t.source ORDER BY 2, 1
+$$;

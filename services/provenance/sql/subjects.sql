@@ -1,0 +1,138 @@
+-- How the subject of a question is named, and which accesses belong to it.
+
+-- The quoted name of a table with its schema, as events have it.
+CREATE OR REPLACE FUNCTION provenance.table_name(name text) RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    qualified text := (SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname)
+                       FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass(name)::oid);
+BEGIN
+    -- The events of a dropped table are found by its full name.
+    IF qualified IS NULL AND cardinality(parse_ident(name)) <> 2 THEN
+        RAISE EXCEPTION 'no such table: %', name USING ERRCODE = 'P0002',
+            HINT = 'name a table that was dropped or renamed with its schema';
+    END IF;
+    RETURN coalesce(qualified, name);
+END
+$$;
+
+-- The columns of a table. `is_plain`: events hold its values as JSON numbers or booleans.
+CREATE OR REPLACE FUNCTION provenance.columns(table_name text)
+RETURNS TABLE (name text, is_plain bool, key_position int8) LANGUAGE sql STABLE AS $$
+    SELECT a.attname::text, format_type(a.atttypid, NULL) IN ('smallint', 'integer', 'bigint', 'numeric', 'real',
+                                                              'double precision', 'boolean'), k.n
+    FROM pg_attribute a LEFT JOIN (
+        SELECT u.attnum, u.n FROM pg_constraint c, unnest(c.conkey) WITH ORDINALITY u (attnum, n)
+        WHERE c.conrelid = to_regclass(table_name)::oid AND c.contype = 'p') k ON k.attnum = a.attnum
+    WHERE a.attrelid = to_regclass(table_name)::oid AND a.attnum > 0 AND NOT a.attisdropped
+$$;
+
+-- A key as events have it, from a JSON object or from the key's values separated by commas.
+CREATE OR REPLACE FUNCTION provenance.row_key(table_name text, key text) RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    names text[] := ARRAY(SELECT c.name FROM provenance.columns(table_name) c
+                          WHERE c.key_position IS NOT NULL ORDER BY c.key_position);
+    parts text[] := CASE WHEN cardinality(names) = 1 THEN ARRAY[key] ELSE string_to_array(key, ',') END;
+    typed jsonb;
+BEGIN
+    IF starts_with(key, '{') THEN
+        RETURN key::jsonb::text;
+    ELSIF cardinality(names) = 0 THEN
+        RAISE EXCEPTION 'table % does not exist or has no primary key', table_name USING ERRCODE = '22023',
+            HINT = 'give the key as the JSON object that `dbos provenance events` shows';
+    ELSIF cardinality(parts) <> cardinality(names) THEN
+        RAISE EXCEPTION 'the key of % is (%), but "%" has % values', table_name, array_to_string(names, ', '), key,
+            cardinality(parts) USING ERRCODE = '22023', HINT = 'separate the values with commas, or give a JSON object';
+    END IF;
+    SELECT jsonb_object_agg(c.name, CASE WHEN c.is_plain THEN parts[c.key_position::int4]::jsonb
+                                         ELSE to_jsonb(parts[c.key_position::int4]) END) INTO typed
+        FROM provenance.columns(table_name) c WHERE c.key_position IS NOT NULL;
+    RETURN typed::text;
+EXCEPTION WHEN invalid_text_representation THEN
+    RAISE EXCEPTION '"%" is not a key of %, whose key is (%)', key, table_name, array_to_string(names, ', ')
+        USING ERRCODE = '22023', HINT = 'separate the values with commas, or give a JSON object';
+END
+$$;
+
+-- The full name of a subject, as answers show it.
+CREATE OR REPLACE FUNCTION provenance.node(subject text) RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    rest  text := substring(subject, strpos(subject, ':') + 1);
+    parts text[] := regexp_match(subject, '^row:((?:"[^"]*"|[^":])+):(.+)$');
+BEGIN
+    IF subject ~ '^job:[0-9]+$' THEN
+        RETURN 'job:0/' || rest;
+    ELSIF subject ~ '^table:.' THEN
+        RETURN 'table:' || provenance.table_name(rest);
+    ELSIF parts IS NOT NULL THEN
+        RETURN 'row:' || provenance.table_name(parts[1]) || ':'
+               || CASE WHEN parts[2] = '*' THEN '*' ELSE provenance.row_key(provenance.table_name(parts[1]), parts[2]) END;
+    ELSIF subject ~ '^(file:.+:[/~]|message:.+/[0-9]+$|(job|queue|workflow|mount|user):.|(transaction|inode):-?[0-9]+$)' THEN
+        RETURN subject;
+    END IF;
+    RAISE EXCEPTION '"%" names no file, job, message or row', subject USING ERRCODE = '22023',
+        HINT = 'write file:USER:/PATH, job:ID, message:QUEUE/ID, row:TABLE:KEY, table:NAME, queue:NAME, workflow:ID, '
+               || 'mount:ID, user:NAME or transaction:ID';
+END
+$$;
+
+-- The values by which an access belongs to a subject. A path stands for every file that has had it.
+CREATE OR REPLACE FUNCTION provenance.aliases(subject text, since timestamptz) RETURNS text[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    full_name text := provenance.node(subject);
+BEGIN
+    IF since IS NULL THEN
+        RAISE EXCEPTION 'the start of the period is NULL' USING ERRCODE = '22004', HINT = 'use ''-infinity'' for all events';
+    ELSIF starts_with(full_name, 'file:') THEN
+        RETURN ARRAY(SELECT DISTINCT 'inode:' || f.inode FROM provenance.file_names(since) f WHERE f.node = full_name);
+    ELSIF starts_with(full_name, 'message:sub:') THEN
+        RETURN ARRAY['offset:' || split_part(full_name, '/', -1)];
+    ELSIF starts_with(full_name, 'row:') THEN
+        -- TRUNCATE deletes every row.
+        RETURN ARRAY[full_name, substring(full_name FROM '^row:(?:"[^"]*"|[^":])+:') || '*'];
+    END IF;
+    RETURN ARRAY[full_name];
+END
+$$;
+
+-- The nodes for which an access was made.
+CREATE OR REPLACE FUNCTION provenance.agents(actor text, user_name text, workflow text, mount text, transaction_id int8)
+RETURNS text[] LANGUAGE sql IMMUTABLE AS $$
+    SELECT ARRAY[actor, 'user:' || user_name, 'workflow:' || workflow, 'mount:' || mount, 'transaction:' || transaction_id]
+$$;
+
+-- Who has used an object, or what an actor has used.
+CREATE OR REPLACE FUNCTION provenance.who(node text, since timestamptz DEFAULT '-infinity')
+RETURNS TABLE (actor text, user_name text, action text, object text, transactions int8, first_at timestamptz,
+               last_at timestamptz) LANGUAGE sql STABLE AS $$
+    WITH subject AS MATERIALIZED (SELECT provenance.aliases(node, since) AS names)
+    SELECT a.actor, a.user_name, a.action, a.object, count(DISTINCT a.transaction_id), min(a.at), max(a.at)
+    FROM subject s, provenance.accesses_between(since, 'infinity') a
+    WHERE s.names && (ARRAY[a.object, a.identity, a.container]
+                      || provenance.agents(a.actor, a.user_name, a.workflow, a.mount, a.transaction_id))
+    GROUP BY a.actor, a.user_name, a.action, a.object ORDER BY min(a.at), a.actor, a.action, a.object
+$$;
+
+-- Raises P0002 with the cause if no access since a time belongs to a subject.
+CREATE OR REPLACE FUNCTION provenance.require_known(subject text, since timestamptz) RETURNS bool
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    full_name text := provenance.node(subject);
+    needed    text := CASE WHEN full_name ~ '^file:' THEN 'public.directory'
+                           WHEN full_name ~ '^(message|queue):mailbox:' THEN 'public.message'
+                           WHEN full_name ~ '^(message|queue):topic:' THEN 'mq.publication'
+                           WHEN full_name ~ '^(message|queue):' THEN 'mq.message'
+                           WHEN full_name ~ '^table:' THEN substring(full_name, 7)
+                           ELSE substring(full_name FROM '^row:((?:"[^"]*"|[^":])+):') END;
+BEGIN
+    IF EXISTS (SELECT 1 FROM provenance.who(full_name, since)) THEN
+        RETURN true;
+    ELSIF needed IS NOT NULL AND to_regclass(needed) IS NULL THEN
+        RAISE EXCEPTION 'no such table: %', needed USING ERRCODE = 'P0002';
+    ELSIF needed IS NOT NULL AND NOT EXISTS (SELECT 1 FROM dbos.provenance_tables t WHERE t.table_name = needed) THEN
+        RAISE EXCEPTION 'nothing is known of %, because table % is not captured', full_name, needed USING ERRCODE = 'P0002',
+            HINT = format('`dbos provenance enable %s` records what happens from then on', needed);
+    END IF;
+    RAISE EXCEPTION 'no event names %', full_name USING ERRCODE = 'P0002',
+        HINT = 'check the name; its events may also be older than the period, or of a table that you may not read';
+END
+$$;

@@ -1,0 +1,255 @@
+//! Reverts what a user or a job has written.
+//!
+//! [`Undo::load`] reads the actor's events and reduces them to one change per row. Those events
+//! cannot change any more. [`Undo::preview`] and [`Undo::revert`] each compare the changes with the
+//! current rows and the later events, and `revert` does so under its locks.
+
+mod apply;
+mod change;
+mod later;
+mod report;
+mod statements;
+mod table;
+
+use std::time::SystemTime;
+
+use tokio_postgres::Client;
+
+use change::{Change, State};
+pub use report::Report;
+use table::Table;
+
+/// The events that one undo reverts at most.
+pub const CHANGES_MAX: i64 = 100_000;
+
+const SUMMARY: &str = include_str!("../../sql/undo/summary.sql");
+const CHANGES: &str = include_str!("../../sql/undo/changes.sql");
+const COMPLETE_SINCE: &str = include_str!("../../sql/undo/complete_since.sql");
+/// Values are compared as text, and a policy must not hide a row from the comparison.
+const SETTINGS: &str = "SET TimeZone = 'UTC'; SET IntervalStyle = 'postgres'; \
+    SET row_security = off; SET default_transaction_isolation = 'read committed'";
+
+/// Why an undo has changed nothing.
+#[derive(Debug)]
+pub enum Error {
+    /// The request cannot be met, for this reason.
+    Refused(String),
+    Database(tokio_postgres::Error),
+    /// The commit failed. Without a response from the server, its outcome is unknown.
+    Commit(tokio_postgres::Error),
+}
+
+impl From<tokio_postgres::Error> for Error {
+    fn from(error: tokio_postgres::Error) -> Self {
+        Self::Database(error)
+    }
+}
+
+type Result<T> = std::result::Result<T, Error>;
+
+/// What to do with a row that has changed again since the actor changed it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum OnConflict {
+    Stop,
+    Skip,
+    Overwrite,
+}
+
+/// Whose changes to revert, and how.
+pub struct Request {
+    pub user: Option<String>,
+    /// As `POOL/ID`.
+    pub job: Option<String>,
+    pub since: SystemTime,
+    pub until: Option<SystemTime>,
+    /// Empty for all tables.
+    pub tables: Vec<String>,
+    /// Captured column names, each with its current name, or with none if it was dropped.
+    pub columns: Vec<(String, Option<String>)>,
+    pub on_conflict: OnConflict,
+    /// Revert the other tables if some cannot be restored or events are missing.
+    pub partial: bool,
+}
+
+/// An actor's changes.
+pub struct Undo {
+    request: Request,
+    tables: Vec<Table>,
+    changes: Vec<Change>,
+    /// What is known before any row is compared.
+    base: Report,
+}
+
+impl Undo {
+    /// Reads the actor's changes. It changes settings of the connection.
+    pub async fn load(client: &Client, request: Request) -> Result<Self> {
+        client.batch_execute(SETTINGS).await?;
+        let now: SystemTime = client.query_one("SELECT now()", &[]).await?.get(0);
+        let until = request.until.map_or(now, |until| until.min(now));
+        if request.since >= until {
+            let message = "the period is empty: --since must be before --until and in the past";
+            return Err(Error::Refused(message.into()));
+        }
+        let mut undo = Self {
+            request,
+            tables: Vec::new(),
+            changes: Vec::new(),
+            base: Report::default(),
+        };
+        undo.find_tables(client, until).await?;
+        let complete: Option<SystemTime> = client.query_one(COMPLETE_SINCE, &[]).await?.get(0);
+        if let Some(complete) = complete.filter(|complete| *complete > undo.request.since) {
+            let time = text_of(client, complete).await?;
+            undo.base.refusals.push(format!(
+                "events before {time} may have expired, so the period may not be complete"
+            ));
+        }
+        if !undo.tables.is_empty() {
+            undo.read_changes(client, until).await?;
+        }
+        Ok(undo)
+    }
+
+    async fn find_tables(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+        let Request {
+            since, user, job, ..
+        } = &self.request;
+        let mut wanted: Vec<u32> = Vec::new();
+        for name in &self.request.tables {
+            let sql = "SELECT $1::text::regclass::oid";
+            wanted.push(client.query_one(sql, &[name]).await?.get(0));
+        }
+        let mut total = 0;
+        for row in client.query(SUMMARY, &[since, &until, user, job]).await? {
+            if row.get(0) {
+                let time = text_of(client, row.get(5)).await?;
+                let refusal = format!("capture has a gap at {time}, so the period is not complete");
+                self.base.refusals.push(refusal);
+                continue;
+            }
+            let (oid, name, count): (u32, String, i64) = (row.get(1), row.get(2), row.get(3));
+            if !wanted.is_empty() && !wanted.contains(&oid) {
+                continue;
+            }
+            match Table::load(client, oid).await? {
+                None => self.base.refuse(&name, "it has been dropped"),
+                Some(table) if table.is_service => self.base.services.push((table.name, count)),
+                Some(table) if row.get(4) => {
+                    let why = "it was truncated, and TRUNCATE records no rows";
+                    self.base.refuse(&table.name, why);
+                }
+                Some(table) => {
+                    total += count;
+                    self.tables.push(table);
+                }
+            }
+        }
+        match total > CHANGES_MAX {
+            true => Err(Error::Refused(format!(
+                "there are {total} changes, and one undo reverts at most {CHANGES_MAX}; \
+                 divide them with --table, or with --since and --until, the newest first"
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    async fn read_changes(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+        let Request {
+            since, user, job, ..
+        } = &self.request;
+        let oids: Vec<u32> = self.tables.iter().map(|table| table.oid).collect();
+        let events = client
+            .query(CHANGES, &[since, &until, user, job, &oids])
+            .await?;
+        for mut table in std::mem::take(&mut self.tables) {
+            let oid = table.oid;
+            let own = events.iter().filter(|row| row.get::<_, u32>(0) == oid);
+            let index = self.tables.len();
+            match change::reduce(index, &mut table, own, &self.request.columns) {
+                Ok(changes) if changes.is_empty() => {}
+                Ok(changes) => {
+                    self.base.notes.extend(table.notes(&changes));
+                    self.changes.extend(changes);
+                    self.tables.push(table);
+                }
+                Err(why) => self.base.refuse(&table.name, &why),
+            }
+        }
+        Ok(())
+    }
+
+    /// What [`Undo::revert`] would do now, and who has depended on the changes.
+    pub async fn preview(&self, client: &Client) -> Result<Report> {
+        let (_, report) = self.compare(client, true).await?;
+        Ok(report)
+    }
+
+    /// Reverts the changes in one transaction, unless the report has an obstacle.
+    pub async fn revert(&self, client: &Client) -> Result<Report> {
+        client.batch_execute("BEGIN").await?;
+        let report = self.revert_in_transaction(client).await;
+        if report.as_ref().is_ok_and(|report| report.committed) {
+            let committed = client.batch_execute("COMMIT").await;
+            committed.map_err(Error::Commit)?;
+        } else {
+            // A lost connection rolls back too.
+            let _ = client.batch_execute("ROLLBACK").await;
+        }
+        report
+    }
+
+    async fn revert_in_transaction(&self, client: &Client) -> Result<Report> {
+        if !self.tables.is_empty() {
+            client
+                .batch_execute(&statements::lock(&self.tables))
+                .await?;
+        }
+        for table in &self.tables {
+            let current = Table::load(client, table.oid).await?;
+            if !current.is_some_and(|current| current.has_definition_of(table)) {
+                let name = &table.name;
+                return Err(Error::Refused(format!(
+                    "the definition of {name} has just changed; run the command again"
+                )));
+            }
+        }
+        let (mut states, mut report) = self.compare(client, false).await?;
+        if report.obstacle.is_none() {
+            self.apply(client, &mut states, &mut report).await?;
+            report.count(self, &states);
+            report.committed = true;
+        }
+        Ok(report)
+    }
+
+    async fn compare(&self, client: &Client, with_reads: bool) -> Result<(Vec<State>, Report)> {
+        let mut report = self.base.clone();
+        let writers = self.follow(client, with_reads, &mut report).await?;
+        let all: Vec<usize> = (0..self.changes.len()).collect();
+        let found = self.probe(client, &all).await?;
+        let mut states = Vec::new();
+        for ((change, found), writer) in self.changes.iter().zip(found).zip(writers) {
+            let table = &self.tables[change.table];
+            states.push(change.state(table, found, writer, self.request.on_conflict));
+        }
+        report.count(self, &states);
+        let stops = self.request.on_conflict == OnConflict::Stop;
+        if !report.refusals.is_empty() && !self.request.partial {
+            report.obstacle = Some(format!(
+                "{}; --partial reverts the rest",
+                report.refusals.join("; ")
+            ));
+        } else if report.conflicts > 0 && stops {
+            report.obstacle = Some(format!(
+                "{} of the rows have changed again since; pass --on-conflict skip or overwrite",
+                report.conflicts
+            ));
+        }
+        Ok((states, report))
+    }
+}
+
+async fn text_of(client: &Client, time: SystemTime) -> Result<String> {
+    let sql = "SELECT $1::timestamptz::text";
+    Ok(client.query_one(sql, &[&time]).await?.get(0))
+}
