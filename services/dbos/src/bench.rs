@@ -42,13 +42,7 @@ pub async fn run(args: BenchArgs) -> Result<()> {
     let mut interrupts = Interrupts::listen()?;
     let progress = spinner("starting");
     let target = target(&args)?;
-    let options = Options {
-        kind,
-        connections: args.connections.unwrap_or(CONNECTIONS),
-        in_flight: args.in_flight.or(args.pairs),
-        rate: args.rate,
-        duration: args.duration,
-    };
+    let options = options(&args, kind);
     let show = |line: String| {
         if line.starts_with("errors") {
             progress.suspend(|| tell(line));
@@ -111,6 +105,16 @@ fn print(mut report: bench::Report, args: &BenchArgs) -> Result<()> {
         ));
     }
     Ok(())
+}
+
+fn options(args: &BenchArgs, kind: Kind) -> Options {
+    Options {
+        kind,
+        connections: args.connections.unwrap_or(CONNECTIONS),
+        in_flight: args.in_flight.or(args.pairs),
+        rate: args.rate,
+        duration: args.duration,
+    }
 }
 
 fn failed(args: &BenchArgs, error: &anyhow::Error) -> Failure {

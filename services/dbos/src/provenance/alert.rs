@@ -37,6 +37,7 @@ const COLUMNS: [&str; 8] = [
 pub enum AlertCommand {
     /// Create an alert, or change the settings that you give
     Add {
+        /// The alert's name
         #[arg(id = "alert", value_name = "NAME")]
         name: String,
         /// A SELECT from `events` or `audit` that returns the columns at, subject and amount
@@ -57,6 +58,7 @@ pub enum AlertCommand {
     /// Remove an alert. Its topic stays
     #[command(visible_alias = "rm")]
     Remove {
+        /// The alert's name
         #[arg(id = "alert", value_name = "NAME")]
         name: String,
     },
