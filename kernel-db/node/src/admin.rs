@@ -81,6 +81,18 @@ impl Administration<'_> {
         self.ask(work).await.map(drop)
     }
 
+    /// As `roll_back`, for the tables with these names. Without a name, all tables go back.
+    pub async fn roll_back_tables(&self, time: &str, tables: &[String]) -> Result<()> {
+        if tables.is_empty() {
+            return self.roll_back(time).await;
+        }
+        let work = admin::Work::RollBackTables(crate::protocol::RollBackTables {
+            time: time.to_owned(),
+            tables: tables.to_vec(),
+        });
+        self.ask(work).await.map(drop)
+    }
+
     /// How far the rollback is that the node runs, or ran last; 42704 if there is none.
     pub async fn rollback_progress(&self) -> Result<RollbackProgress> {
         let told = self.ask(admin::Work::RollbackProgress(true)).await?;

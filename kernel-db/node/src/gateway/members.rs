@@ -395,9 +395,9 @@ impl Gateway {
                     gateway.restart_here(only_check).await?;
                     String::new()
                 }
-                Some(admin::Work::RollBack(time)) => {
-                    gateway.begin_rollback(&time)?;
-                    String::new()
+                Some(admin::Work::RollBack(time)) => gateway.begin_rollback(&time, Vec::new())?,
+                Some(admin::Work::RollBackTables(chosen)) => {
+                    gateway.begin_rollback(&chosen.time, chosen.tables)?
                 }
                 Some(admin::Work::RollbackProgress(_)) => gateway.rollback_progress()?,
                 None => return Err(Error::unsupported("this administration")),

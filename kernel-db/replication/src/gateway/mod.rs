@@ -51,7 +51,7 @@ pub use implicit::{Finished, Implicit, Respond, SchemaCheck};
 pub use overtime::Overtime;
 pub use owned::Owned;
 pub use recovery::Chore;
-pub use rollback::{Rollback, RollbackEvent};
+pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
 pub use slot_copy::{Copied, SlotCopy};
 pub use snapshot::{Far, Page, PageRequest, Source, rest};
 

@@ -243,6 +243,12 @@ pub struct Stage {
     /// `Staged::next` of the step before; empty: from the beginning.
     #[prost(bytes = "bytes", tag = "4")]
     pub after: Bytes,
+    /// Only the keys of these tables, ascending; empty: the whole range.
+    #[prost(uint32, repeated, tag = "5")]
+    pub tables: Vec<u32>,
+    /// Those of `tables` in which the step must find nothing to do, ascending: else 2BP01.
+    #[prost(uint32, repeated, tag = "6")]
+    pub unchanged: Vec<u32>,
 }
 
 /// Tells a participant the decision. Answer: `Done`, when it is durable there; `More`, when it is to be told again because of

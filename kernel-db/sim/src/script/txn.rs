@@ -86,7 +86,7 @@ pub fn work(words: &[&str], known: Known) -> Result<Work> {
             txn,
             to_ts: known.snapshot_ts,
             inserted: words.next()? == "new",
-            after: Bytes::new(),
+            ..Stage::default()
         }),
         "forget" => Work::Forget(Forget {
             txn,

@@ -49,7 +49,7 @@ pub fn exported(catalog: &Catalog, next_id: u32) -> Catalog {
 }
 
 fn forget_history(table: &mut Table) {
-    table.since = None;
+    (table.since, table.rolled_back) = (None, false);
     table.emptied.clear();
     // The CREATE INDEX of an index that is not ready has not returned yet.
     table.indexes.retain(|i| i.state == IndexState::Ready);

@@ -20,7 +20,7 @@ impl Table {
     pub fn is_rebuilt_after(&self, version: u64) -> bool {
         let is_later = |since: Option<u64>| since.is_some_and(|since| since > version);
         match is_later(self.since) {
-            true => self.id != self.meta.oid,
+            true => self.id != self.meta.oid || self.rolled_back,
             false => self.indexes.iter().any(|index| is_later(index.since)),
         }
     }

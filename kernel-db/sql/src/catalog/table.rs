@@ -163,6 +163,9 @@ pub struct Table {
     pub on_commit: OnCommit,
     /// Schema version that made it, or emptied it last. None in catalogues of before this was kept.
     pub since: Option<u64>,
+    /// A rollback has given it an earlier storage id or earlier columns.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rolled_back: bool,
     /// What was in it before, oldest first.
     pub emptied: Vec<Emptied>,
     /// Rows come from the node (schema `dbos`) or the catalogue, not from the store.

@@ -105,7 +105,7 @@ fn with_temporary_schema(scope: &NameScope, env: &TxnEnv) -> Arc<NameScope> {
     })
 }
 
-fn kept_until_us(wall_us: i64, history_s: u64) -> Option<i64> {
+pub(crate) fn kept_until_us(wall_us: i64, history_s: u64) -> Option<i64> {
     let window_us = i64::try_from(history_s.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
     let until_us = wall_us.saturating_add(window_us);
     (history_s > 0).then_some(until_us.saturating_add(COMMIT_DELAY_US))

@@ -24,6 +24,7 @@ use sqlparser::parser::Parser;
 use super::catalog::{IndexState, Table};
 pub(crate) use access::role_uses;
 pub use backfill_end::end_backfill;
+pub(crate) use change::kept_until_us;
 pub use change::{Change, DdlPlan};
 use kernel_base::error::{Error, Result};
 pub use namespace::{COMMIT_ACTIONS, DISCARD_TEMP};

@@ -3,6 +3,7 @@
 mod access;
 mod fetch;
 mod repartition;
+mod rollback;
 mod rows;
 mod summary;
 mod uncommitted;
@@ -13,7 +14,8 @@ pub use crate::exec::keys::counter_key;
 pub use access::{Lock, Mode, RESTART, SchemaAccess};
 pub use fetch::Refresh;
 pub use repartition::{COPY_IDS, Copies, copy_of};
-pub use rows::{CommitRows, Garbage, catalog_lock_key};
+pub use rollback::{ChangedObject, Neighbours, RollbackRows, WayBack, stored_catalog};
+pub use rows::{CommitRows, Garbage, catalog_lock_key, catalog_lock_range};
 pub use uncommitted::Uncommitted;
 pub(crate) use work::restored_key;
 pub use work::{GARBAGE_MAX, SchemaWork, decode, encode, stored_version};

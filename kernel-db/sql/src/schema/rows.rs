@@ -16,6 +16,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 
+use super::rollback::is_lasting;
 use super::{PENDING, Uncommitted};
 use crate::catalog::{CLOCKS_APART_US, Catalog, Emptied, FIRST_TABLE_ID, Key, Object, Table};
 use crate::transaction::meta_key;
@@ -41,8 +42,13 @@ pub fn catalog_lock_key(key: Key) -> Bytes {
     meta_key(&[&b"name/"[..], &key.0.to_be_bytes()].concat())
 }
 
+/// The bounds of all keys of [`catalog_lock_key`].
+pub fn catalog_lock_range() -> (Bytes, Bytes) {
+    (meta_key(b"name/"), meta_key(b"name0"))
+}
+
 /// Rows or index entries that no table refers to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Garbage {
     /// When they may be removed, in microseconds since the epoch. 0 means at once.
     pub due_us: u64,
@@ -58,6 +64,12 @@ impl Garbage {
             table,
             index,
         }
+    }
+
+    /// When the garbage of a commit at `wall_us` is due: after every rollback that may want it back.
+    pub fn due_after(wall_us: i64, history_s: u64) -> u64 {
+        let kept_until_us = crate::ddl::kept_until_us(wall_us, history_s);
+        kept_until_us.map_or(0, |us| us.saturating_add(CLOCKS_APART_US).unsigned_abs())
     }
 
     /// Truncated rows are due when no node's clock allows a read of them.
@@ -100,11 +112,13 @@ pub struct CommitRows {
 
 impl Uncommitted {
     /// `version_row` is the system group's, which the caller has locked. `committed` may be any
-    /// catalogue that was fetched after the transaction took its last lock.
+    /// catalogue that was fetched after the transaction took its last lock. What a rollback may want
+    /// back is due at `due_us`, and other garbage at once.
     pub fn commit_rows(
         &self,
         committed: &Catalog,
         version_row: Option<&[u8]>,
+        due_us: u64,
     ) -> Result<CommitRows> {
         let version = version_of(version_row) + 1;
         let dropped = self.dropped.iter();
@@ -134,6 +148,9 @@ impl Uncommitted {
                 writes.push((row_key(kind, version, oid), Some(Bytes::new())));
             }
         }
+        if due_us > 0 {
+            self.postpone(&mut garbage, committed, due_us);
+        }
         writes.extend(garbage.iter().map(|g| (g.key(), Some(Bytes::new()))));
         let keys: Vec<u64> = keys.into_iter().map(|key| key.0).collect();
         Ok(CommitRows {
@@ -143,6 +160,26 @@ impl Uncommitted {
             garbage,
             summary: self.summary(committed),
         })
+    }
+
+    /// Keeps the keys of committed tables and sequences until `due_us`.
+    fn postpone(&self, garbage: &mut Vec<Garbage>, committed: &Catalog, due_us: u64) {
+        let (mut kept, mut listed) = (BTreeSet::new(), BTreeSet::new());
+        let objects = self.changed.iter().filter_map(|oid| committed.object(*oid));
+        for object in objects.filter(|object| is_lasting(committed, object)) {
+            kept.extend(object.as_sequence().map(|sequence| sequence.id));
+            if let Some(table) = object.as_table() {
+                kept.insert(table.id);
+                listed.extend(table.emptied.iter().map(|emptied| emptied.id));
+            }
+        }
+        // An earlier TRUNCATE has written their garbage rows.
+        garbage.retain(|garbage| !listed.contains(&garbage.table));
+        for garbage in garbage.iter_mut().filter(|g| kept.contains(&g.table)) {
+            garbage.due_us = garbage.due_us.max(due_us);
+        }
+        garbage.sort_unstable();
+        garbage.dedup();
     }
 }
 

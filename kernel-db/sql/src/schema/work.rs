@@ -32,6 +32,10 @@ pub enum SchemaWork {
     DueGarbage,
     /// System group: the response is true if some garbage is not purged yet.
     HasGarbage,
+    /// System group: the response is a `Vec<Garbage>` of the next rows after this one, due or not.
+    ListGarbage(Option<Garbage>),
+    /// System group: makes some of the garbage due at once. No rollback can take that back.
+    ExpireGarbage,
     /// Partition: removes what is due at once, and evicts the rest from the row cache.
     Retire(Vec<Garbage>),
     /// Partition: removes all of it.
@@ -64,6 +68,8 @@ impl Transaction for SchemaWork {
             Self::ReserveIds(count) => return encode(&reserve_ids(store, *count)?),
             Self::DueGarbage => return encode(&due_garbage(store, env.wall_us)?),
             Self::HasGarbage => return encode(&has_garbage(store)?),
+            Self::ListGarbage(after) => return encode(&list_garbage(store, *after)?),
+            Self::ExpireGarbage => expire_garbage(store)?,
             Self::UnlessRestored(work) => {
                 if store.get(&restored_key(), None)?.is_some() {
                     return Err(Error::new("55000", "a backup was restored meanwhile"));
@@ -74,9 +80,11 @@ impl Transaction for SchemaWork {
             Self::Retire(all) => {
                 for garbage in all {
                     let (from, to) = keys::range_of(garbage.table, garbage.index);
-                    match garbage.due_us {
-                        0 => purge(store, garbage)?,
-                        _ => store.leave_range(&from, &to)?,
+                    match (garbage.due_us, garbage.index) {
+                        (0, _) => purge(store, garbage)?,
+                        (_, None) => store.leave_range(&from, &to)?,
+                        // The cache evicts by table, and this one is still in use.
+                        (_, Some(_)) => {}
                     }
                 }
             }
@@ -89,7 +97,7 @@ impl Transaction for SchemaWork {
     fn read_only(&self) -> bool {
         matches!(
             self,
-            Self::Fetch { .. } | Self::DueGarbage | Self::HasGarbage
+            Self::Fetch { .. } | Self::DueGarbage | Self::HasGarbage | Self::ListGarbage(_)
         )
     }
 
@@ -171,6 +179,31 @@ fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {
     let rows = rows_between(store, &from, &to, GARBAGE_MAX)?;
     let due = rows.iter().filter_map(|(key, _)| Garbage::of_key(key));
     Ok(due.collect())
+}
+
+fn list_garbage(store: &mut dyn Store, after: Option<Garbage>) -> Result<Vec<Garbage>> {
+    let from = match after {
+        Some(after) => [&after.key()[..], &[0]].concat().into(),
+        None => row_key(GARBAGE, 0, 0),
+    };
+    garbage_from(store, &from)
+}
+
+fn garbage_from(store: &mut dyn Store, from: &[u8]) -> Result<Vec<Garbage>> {
+    let rows = rows_between(store, from, &row_key(GARBAGE, u64::MAX, 0), GARBAGE_MAX)?;
+    let garbage = rows.iter().filter_map(|(key, _)| Garbage::of_key(key));
+    Ok(garbage.collect())
+}
+
+fn expire_garbage(store: &mut dyn Store) -> Result<()> {
+    for garbage in garbage_from(store, &row_key(GARBAGE, 1, 0))? {
+        store.delete(&garbage.key())?;
+        store.put(
+            Garbage::now(garbage.table, garbage.index).key(),
+            Bytes::new(),
+        )?;
+    }
+    Ok(())
 }
 
 /// A partition has this row once it has loaded rows of a backup.

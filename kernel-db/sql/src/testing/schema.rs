@@ -65,7 +65,9 @@ impl Database {
 
     fn commit_schema(&mut self, schema: &Uncommitted) -> Result<()> {
         let (key, committed) = (schema_version_key(), Arc::clone(&self.catalog));
-        let rows = schema.commit_rows(&committed, self.system.get(&key, None)?.as_deref())?;
+        let due_us = Garbage::due_after(self.wall_us, self.history_s);
+        let rows =
+            schema.commit_rows(&committed, self.system.get(&key, None)?.as_deref(), due_us)?;
         for (key, value) in rows.writes {
             match value {
                 Some(value) => self.system.put(key, value)?,

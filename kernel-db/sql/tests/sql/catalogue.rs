@@ -141,7 +141,7 @@ fn truncate(db: &mut Database) {
 }
 
 #[test]
-fn what_truncate_took_stays_until_it_is_out_of_the_history() {
+fn what_truncate_and_drop_took_stays_until_it_is_out_of_the_history() {
     let mut db =
         Database::with("CREATE TABLE t (a int PRIMARY KEY, b int); CREATE INDEX i ON t (b)");
     let none = db.rows.rows.len();
@@ -161,11 +161,14 @@ fn what_truncate_took_stays_until_it_is_out_of_the_history() {
     db.run(insert).unwrap();
     assert_eq!(db.rows.rows.len(), none + 8);
     db.run("DROP TABLE t").unwrap();
+    assert_eq!(db.rows.rows.len(), none + 8);
+    db.wall_us += 400_000_000;
+    db.collect_garbage().unwrap();
     assert_eq!(db.rows.rows.len(), none);
 }
 
 #[test]
-fn a_table_that_is_emptied_all_the_time_keeps_the_newest_rows() {
+fn a_table_that_is_emptied_all_the_time_lists_only_the_newest_rows() {
     let mut db = Database::with("CREATE TABLE t (a int PRIMARY KEY)");
     let none = db.rows.rows.len();
     for _ in 0..20 {
@@ -173,7 +176,11 @@ fn a_table_that_is_emptied_all_the_time_keeps_the_newest_rows() {
         truncate(&mut db);
     }
     assert_eq!(db.catalog.emptied().count(), 16);
-    assert_eq!(db.rows.rows.len(), none + 16);
+    // A rollback may want any of them.
+    assert_eq!(db.rows.rows.len(), none + 20);
+    db.wall_us += 400_000_000;
+    db.collect_garbage().unwrap();
+    assert_eq!(db.rows.rows.len(), none);
 }
 
 #[test]

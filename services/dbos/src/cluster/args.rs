@@ -153,16 +153,21 @@ pub enum ClusterCommand {
     /// It needs a superuser, and free disk space for a second copy of the rows. The cluster
     /// continues if the command is interrupted; run it again to wait for the end.
     Repartition(super::repartition::RepartitionArgs),
-    /// Roll back all tables of the cluster to an earlier time, in one transaction
+    /// Roll back the tables and the schema of the cluster to an earlier time, in one transaction
     Rollback {
         /// A time ('2026-01-31 12:00:00+00'), an interval before now ('-90s'), or a commit
         /// timestamp in microseconds
         #[arg(long, allow_hyphen_values = true)]
         to: String,
+        /// Roll back only this table, which may have been dropped since; repeatable. The default
+        /// schema is public, and the default database is dbos
+        #[arg(long = "table", value_name = "[[DATABASE.]SCHEMA.]TABLE")]
+        tables: Vec<String>,
         /// Do not ask for confirmation; required when standard input is not a terminal
         #[arg(long)]
         yes: bool,
-        /// Print one line of JSON: to, before (the timestamp that undoes the rollback) and tables
+        /// Print one line of JSON: to, before (the timestamp that undoes the rollback), tables and
+        /// objects
         #[arg(long)]
         json: bool,
         #[command(flatten)]

@@ -46,10 +46,11 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Repartition(args) => super::repartition::run(&args).await,
         ClusterCommand::Rollback {
             to,
+            tables,
             yes,
             json,
             name,
-        } => rollback::run(&ClusterSpec::existing(&name.name)?, &to, yes, json).await,
+        } => rollback::run(&ClusterSpec::existing(&name.name)?, &to, &tables, yes, json).await,
         ClusterCommand::Down(args) => system::down(args).await,
         ClusterCommand::Worker { name, data, node } => {
             background::run(&ClusterSpec::existing(&name.name)?, &data, node).await

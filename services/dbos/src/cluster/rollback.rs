@@ -16,15 +16,21 @@ use crate::output::{ColumnType, Rows, confirmed, spinner};
 
 const LOOK: Duration = Duration::from_millis(100);
 
-pub async fn run(spec: &ClusterSpec, to: &str, yes: bool, json: bool) -> Result<()> {
+pub async fn run(
+    spec: &ClusterSpec,
+    to: &str,
+    tables: &[String],
+    yes: bool,
+    json: bool,
+) -> Result<()> {
     let node = any_running(spec)?;
-    if !yes && !wanted(spec, to)? {
+    if !yes && !wanted(spec, to, tables)? {
         println!("nothing was changed");
         return Ok(());
     }
     // Another one by then, if that one has died.
     let node = with(spec, node, async |a| {
-        let begun = a.roll_back(to).await.map(|()| a.node as u16);
+        let begun = a.roll_back_tables(to, tables).await.map(|()| a.node as u16);
         begun.map_err(|error| match error.sqlstate() {
             "22007" => error
                 .hint("--to is a time, an interval back from now such as -90s, or a commit stamp"),
@@ -45,19 +51,36 @@ pub async fn run(spec: &ClusterSpec, to: &str, yes: bool, json: bool) -> Result<
             None => failed,
         });
     }
-    print(spec, &progress, json)
+    print(spec, &progress, tables, json)
 }
 
-fn wanted(spec: &ClusterSpec, to: &str) -> Result<bool> {
+fn wanted(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<bool> {
+    let what = described(tables);
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage(
-            "rollback changes all tables of the cluster: pass --yes to confirm",
-        ));
+        return Err(Failure::usage(format!(
+            "rollback changes {what} of the cluster: pass --yes to confirm"
+        )));
     }
     confirmed(&format!(
-        "roll back all tables of cluster {} to {to}? All clients are blocked until it finishes.",
+        "roll back {what} of cluster {} to {to}? All clients are blocked until it finishes.",
         spec.name
     ))
+}
+
+fn described(tables: &[String]) -> String {
+    match tables {
+        [] => "all tables".to_owned(),
+        _ => format!("the chosen tables ({})", tables.join(", ")),
+    }
+}
+
+/// The option that names `table`, as a shell reads it.
+fn table_option(table: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
+    match table.chars().all(is_plain) {
+        true => format!(" --table {table}"),
+        false => format!(" --table='{}'", table.replace('\'', r"'\''")),
+    }
 }
 
 /// Until it has ended, in whichever way.
@@ -98,13 +121,18 @@ async fn ask(spec: &ClusterSpec, node: u16) -> Result<RollbackProgress> {
     })
 }
 
-fn print(spec: &ClusterSpec, progress: &RollbackProgress, json: bool) -> Result<()> {
+fn print(
+    spec: &ClusterSpec,
+    progress: &RollbackProgress,
+    chosen: &[String],
+    json: bool,
+) -> Result<()> {
     let before = progress.before.unwrap_or_default();
     if json {
         let tables = serde_json::to_value(&progress.tables).unwrap_or_default();
         println!(
             "{}",
-            json!({"to": progress.to, "before": before, "tables": tables})
+            json!({"to": progress.to, "before": before, "tables": tables, "objects": progress.objects})
         );
         return Ok(());
     }
@@ -119,9 +147,16 @@ fn print(spec: &ClusterSpec, progress: &RollbackProgress, json: bool) -> Result<
     let columns = ["table", "restored", "removed"].map(|name| (name, ColumnType::Text));
     let rows = Rows::new(&columns, progress.tables.iter().map(row).collect());
     rows.print(false)?;
-    println!("all tables are as they were at {}", progress.to);
+    if !progress.objects.is_empty() {
+        let columns = ["kind", "name", "change"].map(|name| (name, ColumnType::Text));
+        let objects = progress.objects.iter().cloned();
+        let rows = objects.map(|o| vec![cell(o.kind), cell(o.name), cell(o.change)]);
+        Rows::new(&columns, rows.collect()).print(false)?;
+    }
+    println!("{} are as they were at {}", described(chosen), progress.to);
+    let options: String = chosen.iter().map(|table| table_option(table)).collect();
     println!(
-        "to undo this: dbos cluster rollback --name {} --yes --to {before}",
+        "to undo this: dbos cluster rollback --name {} --yes --to {before}{options}",
         spec.name
     );
     Ok(())

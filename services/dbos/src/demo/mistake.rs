@@ -22,7 +22,7 @@ pub async fn make_and_undo(spec: &ClusterSpec, sql: &Client) -> Result<Option<i6
     let flag = spec.name_flag();
     println!("\nOne command restores every table to that moment.");
     println!("    dbos cluster rollback{flag} --yes --to {stamp}");
-    cluster::roll_back(spec, &stamp.to_string(), true, false).await?;
+    cluster::roll_back(spec, &stamp.to_string(), &[], true, false).await?;
     let after = checksum(sql).await?;
     let is_restored = deleted == 0 && after == before;
     match is_restored {

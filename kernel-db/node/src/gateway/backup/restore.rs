@@ -89,6 +89,8 @@ impl Gateway {
         let response = self.schema_work(SYSTEM, SchemaWork::HasGarbage, deadline);
         match decode(&response.await?)? {
             true => {
+                // No rollback crosses a restore, so the garbage need not wait for the history window.
+                (self.schema_work(SYSTEM, SchemaWork::ExpireGarbage, deadline)).await?;
                 let message = "the rows of dropped or truncated tables are not removed yet";
                 Err(Error::retry("55P03", message))
             }

@@ -236,7 +236,7 @@ impl Mover<'_> {
         };
         let mut change = Uncommitted::with_layout(&catalog, layout)?;
         change.switch_to(&copies)?;
-        let mut rows = change.commit_rows(&catalog, version_row.as_deref())?;
+        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
         // A version row that lists no changes makes every partition refuse all older plans.
         rows.version_row = Bytes::copy_from_slice(&rows.version.to_be_bytes());
         for group in self.layout.partitions + 1..=partitions {

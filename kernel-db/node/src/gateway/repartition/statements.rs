@@ -185,7 +185,7 @@ impl Gateway {
         layout.growth = Some(growth);
         let catalog = self.catalog();
         let change = Uncommitted::with_layout(&catalog, layout)?;
-        let mut rows = change.commit_rows(&catalog, version_row.as_deref())?;
+        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
         rows.summary = Some(format!(
             "repartitioning to {partitions} partitions at pace {}",
             growth.pace
@@ -204,7 +204,7 @@ impl Gateway {
         Record::delete(&mut txn);
         let mut change = Uncommitted::with_layout(&catalog, layout)?;
         change.discard(&record.unwrap_or_default().copies());
-        let mut rows = change.commit_rows(&catalog, version_row.as_deref())?;
+        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
         rows.summary = Some("cancelled the repartitioning".to_string());
         self.commit_layout(txn, rows).await
     }

@@ -49,6 +49,24 @@ impl Gateway {
         }
     }
 
+    /// When the keys that a commit drops now may be purged.
+    pub(in super::super) fn garbage_due_us(&self) -> u64 {
+        Garbage::due_after(crate::clock::wall_us(), self.config.history_window_s)
+    }
+
+    /// All garbage that is not purged yet.
+    pub(in super::super) async fn list_garbage(&self, deadline: Instant) -> Result<Vec<Garbage>> {
+        let mut all: Vec<Garbage> = Vec::new();
+        loop {
+            let work = SchemaWork::ListGarbage(all.last().copied());
+            let page: Vec<Garbage> = decode(&self.schema_work(SYSTEM, work, deadline).await?)?;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.extend(page);
+        }
+    }
+
     /// Removes what a commit has dropped. What fails here is left to `collect_garbage`.
     pub(super) async fn retire(self: Rc<Self>, garbage: Vec<Garbage>, after_restore: bool) {
         for part in garbage.chunks(GARBAGE_MAX) {

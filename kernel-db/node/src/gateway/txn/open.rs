@@ -414,7 +414,8 @@ impl Gateway {
         let version = version_of(version_row.as_deref());
         self.catch_up(version, bounds.end().into()).await?;
         open.follow_layout(self.placement.partitions())?;
-        let mut rows = schema.commit_rows(&self.catalog(), version_row.as_deref())?;
+        let due_us = self.garbage_due_us();
+        let mut rows = schema.commit_rows(&self.catalog(), version_row.as_deref(), due_us)?;
         let writes = std::mem::take(&mut rows.writes);
         open.txn.write_schema(&rows.version_row, writes);
         let ended = open.txn.commit_locked(record).await?;

@@ -3,10 +3,10 @@
 //! `kernel_replication::gateway` runs it, and the system group decides. Readers and writers of
 //! tables wait from the prepare to the end.
 //!
-//! Not touched: the catalogue, sequences (a value is never given twice), sessions, members. What a DROP removed has no history, and what
-//! a TRUNCATE took is no longer the table's, so the schema must be today's.
+//! `kernel_sql::schema::WayBack` says which tables go back, and what becomes of the catalogue. Not
+//! touched: the counters of sequences, roles, the audit table, provenance events, sessions, members.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,11 +23,15 @@ use super::body::schema_guard;
 use crate::clock::wall_us;
 use crate::monitor::EventKind;
 use crate::placement::SYSTEM;
+use crate::protocol::PROTOCOL;
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::{self, RollbackEvent};
+use kernel_replication::gateway::{self, RollbackEvent, RollbackSchema, RollbackScope};
 use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
-use kernel_sql::catalog::FIRST_TABLE_ID;
+use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID};
 use kernel_sql::prepare::moment;
+use kernel_sql::schema::{
+    ChangedObject, RollbackRows, WayBack, catalog_lock_range, stored_catalog,
+};
 
 /// For a partition without a leader to get one.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
@@ -43,6 +47,9 @@ pub struct Progress {
     /// The last moment before it happened: going back there undoes it.
     pub before: Option<u64>,
     pub tables: Vec<Restored>,
+    /// The objects whose definitions have changed.
+    #[serde(default)]
+    pub objects: Vec<ChangedObject>,
     pub failure: Option<Failure>,
 }
 
@@ -96,8 +103,13 @@ pub(in super::super) type Rollback = Rc<RefCell<Progress>>;
 type Counts = BTreeMap<u32, (u64, u64)>;
 
 impl Gateway {
-    /// Begins to go back to `time`, as AS OF SYSTEM TIME takes it. 55006 while this node is at it already.
-    pub(in super::super) fn begin_rollback(&self, time: &str) -> Result<()> {
+    /// Begins to go back to `time`, as AS OF SYSTEM TIME takes it: with the `chosen` tables, or with all
+    /// if there are none. The response is empty. 55006 while this node is at it already.
+    pub(in super::super) fn begin_rollback(
+        &self,
+        time: &str,
+        chosen: Vec<String>,
+    ) -> Result<String> {
         let busy = |progress: &Progress| !matches!(progress.stage, Stages::Done | Stages::Failed);
         let mut running = self.rollback.borrow_mut();
         if running.as_ref().is_some_and(|p| busy(&p.borrow())) {
@@ -111,7 +123,7 @@ impl Gateway {
         *running = Some(Rc::clone(&progress));
         let gateway = self.own();
         tokio::task::spawn_local(async move {
-            let result = gateway.roll_back(to, &progress).await;
+            let result = gateway.roll_back(to, &chosen, &progress).await;
             let mut progress = progress.borrow_mut();
             progress.stage = Stages::Done;
             if let Err(error) = result {
@@ -125,7 +137,7 @@ impl Gateway {
                 });
             }
         });
-        Ok(())
+        Ok(String::new())
     }
 
     /// JSON of a `Progress`; 42704 if this node never began a rollback.
@@ -137,21 +149,29 @@ impl Gateway {
         serde_json::to_string(&*progress.borrow()).map_err(|e| Error::internal(e.to_string()))
     }
 
-    async fn roll_back(self: &Rc<Self>, to: u64, progress: &Rollback) -> Result<()> {
-        let deadline = Instant::now() + LEADER_WITHIN;
-        self.refresh_catalog(deadline).await?;
-        // It would also roll back the copies of the tables.
-        self.check_not_growing()?;
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
-        let version = self.catalog().version;
-        self.check_way_back(&groups, to, version, deadline).await?;
+    async fn roll_back(
+        self: &Rc<Self>,
+        to: u64,
+        chosen: &[String],
+        progress: &Rollback,
+    ) -> Result<()> {
+        let then = self.catalog_at(to).await?;
+        // What can be refused is refused before anybody waits.
+        self.plan_rollback(&then, chosen).await?;
         let plan = gateway::Rollback {
             range: tables(),
             to_ts: to,
             coordinator: SYSTEM,
-            guards: vec![schema_guard(version)],
+            guards: Vec::new(),
         };
-        let totals = RefCell::new(Counts::new());
+        let (planned, totals) = (OnceCell::new(), RefCell::new(Counts::new()));
+        let mut committed = None;
+        let scope = async {
+            let (way, rows) = self.plan_rollback(&then, chosen).await?;
+            let scope = scope_of(planned.get_or_init(|| way), rows.as_ref());
+            committed = rows.map(|rows| rows.rows);
+            Ok(scope)
+        };
         let observe = |event: RollbackEvent<'_>| {
             let mut progress = progress.borrow_mut();
             match event {
@@ -164,7 +184,10 @@ impl Gateway {
                 RollbackEvent::Decided { commit_ts } => {
                     progress.stage = Stages::Settling;
                     progress.before = Some(commit_ts - 1);
-                    progress.tables = self.named(&totals.borrow());
+                    if let Some(way) = planned.get() {
+                        progress.tables = named(way.target(), &totals.borrow());
+                        progress.objects = way.changed_objects();
+                    }
                     self.record_event(
                         EventKind::Rollback,
                         self.config.node_id,
@@ -173,57 +196,97 @@ impl Gateway {
                 }
             }
         };
-        self.txns.roll_back(&plan, &observe).await.map(drop)
+        let (from, until) = catalog_lock_range();
+        let names = Span::range(from, until);
+        let ended = self.txns.roll_back_scoped(&plan, &names, scope, &observe);
+        ended.await.map_err(|error| match planned.get() {
+            Some(way) if error.sqlstate() == "2BP01" => way.neighbours.changed(),
+            _ => error,
+        })?;
+        if let Some(rows) = committed {
+            self.publish(rows).await;
+        }
+        Ok(())
     }
 
-    /// Before anybody waits: the time is in the window, and the schema was today's.
-    async fn check_way_back(
-        &self,
-        groups: &[u32],
-        to: u64,
-        version: u64,
-        deadline: Instant,
-    ) -> Result<()> {
-        self.check_past(to, wall_us(), deadline).await?;
-        let sources = self.promised(groups, to, deadline).await?;
+    /// Reads the catalogue of an earlier time from the system group's history.
+    async fn catalog_at(&self, ts: u64) -> Result<Arc<Catalog>> {
+        let deadline = Instant::now() + LEADER_WITHIN;
+        self.check_past(ts, wall_us(), deadline).await?;
+        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        // The time may be ahead of some partition's clock. No commit gets such a stamp after this.
+        self.promised(&groups, ts, deadline).await?;
         let mut store = ClusterStore::new(
-            to,
+            ts,
             self.placement.clone(),
-            sources,
+            self.promised(&[SYSTEM], ts, deadline).await?,
             self.fetches.clone(),
             Arc::default(),
-            self.config.read_rows_max,
+            u64::MAX,
         );
-        let groups = groups.to_vec();
-        let check = move || {
-            store.read_newest();
-            let now = store.schemas(&groups)?;
-            store.read_at(to);
-            match store.schemas(&groups)? == now && now.1 <= version {
-                true => Ok(()),
-                false => Err(Error::unsupported(
-                    "a rollback to before the last change of the schema",
-                )
-                .hint("go back to a time after the last CREATE, ALTER, DROP, TRUNCATE or repartitioning; on a secure cluster, the login of a task is such a change")),
-            }
-        };
-        let checked = tokio::task::spawn_blocking(check).await;
-        checked.unwrap_or_else(|_| Err(gone()))
+        let mut env = self.env(None);
+        let read = move || stored_catalog(&mut store.only(SYSTEM), &mut env).map(Arc::new);
+        let read = tokio::task::spawn_blocking(read).await;
+        read.unwrap_or_else(|_| Err(gone()))
     }
 
-    fn named(&self, counts: &Counts) -> Vec<Restored> {
-        let catalog = self.catalog();
-        let name = |id: u32| match catalog.table_by_id(id) {
-            Some(table) => table.name.clone(),
-            None => format!("table {id}"),
+    /// The way from the newest catalogue to `then`, and its rows if the schema changes.
+    async fn plan_rollback(
+        &self,
+        then: &Arc<Catalog>,
+        chosen: &[String],
+    ) -> Result<(WayBack, Option<RollbackRows>)> {
+        let deadline = Instant::now() + LEADER_WITHIN;
+        self.refresh_catalog(deadline).await?;
+        // It would also roll back the copies of the tables.
+        self.check_not_growing()?;
+        let (now, then, chosen) = (self.catalog(), Arc::clone(then), chosen.to_vec());
+        let is_plain = chosen.is_empty() && now.version == then.version;
+        if !is_plain && self.core.loops().versions.get().active < PROTOCOL {
+            // A node of the earlier release would roll back all keys.
+            let what = "a rollback of chosen tables or across a schema change during an upgrade";
+            return Err(Error::unsupported(what).hint("upgrade all nodes first"));
+        }
+        let garbage = self.list_garbage(deadline).await?;
+        let due_us = self.garbage_due_us();
+        let plan = move || {
+            let way = WayBack::plan(&now, &then, &chosen)?;
+            let rows = || way.commit_rows(&garbage, wall_us(), due_us);
+            let rows = way.changes_schema().then(rows).transpose()?;
+            Ok((way, rows))
         };
-        let restored = |(id, (restored, removed)): (&u32, &(u64, u64))| Restored {
-            table: name(*id),
-            restored: *restored,
-            removed: *removed,
-        };
-        counts.iter().map(restored).collect()
+        let planned = tokio::task::spawn_blocking(plan).await;
+        planned.unwrap_or_else(|_| Err(gone()))
     }
+}
+
+fn scope_of(way: &WayBack, rows: Option<&RollbackRows>) -> RollbackScope {
+    RollbackScope {
+        tables: way.storage_ids(),
+        only_grown: way.neighbours.parents.keys().copied().collect(),
+        unchanged: way.neighbours.children.keys().copied().collect(),
+        // The target has the version of the catalogue that it was made from.
+        guards: vec![schema_guard(way.target().version)],
+        schema: rows.map(|planned| RollbackSchema {
+            version_row: planned.rows.version_row.clone(),
+            writes: planned.rows.writes.clone(),
+            required: planned.reclaimed.clone(),
+            deadline_ts: planned.deadline_us,
+        }),
+    }
+}
+
+fn named(catalog: &Catalog, counts: &Counts) -> Vec<Restored> {
+    let name = |id: u32| match catalog.table_by_id(id) {
+        Some(table) => table.name.clone(),
+        None => format!("table {id}"),
+    };
+    let restored = |(id, (restored, removed)): (&u32, &(u64, u64))| Restored {
+        table: name(*id),
+        restored: *restored,
+        removed: *removed,
+    };
+    counts.iter().map(restored).collect()
 }
 
 /// Adds the rows of one step. Index entries do not count.

@@ -80,6 +80,26 @@ fn next_rows(read: usize, bytes: usize) -> usize {
     (left / mean.max(1)).clamp(1, READ_ROWS)
 }
 
+fn table_of(key: &[u8]) -> u32 {
+    key.first_chunk().copied().map_or(0, u32::from_be_bytes)
+}
+
+fn is_among(tables: &[u32], key: &[u8]) -> bool {
+    tables.binary_search(&table_of(key)).is_ok()
+}
+
+/// The keys from `from` on in the next of `tables`, or in all of `range` if no table is named.
+fn next_part(tables: &[u32], from: &Bytes, range: &Span) -> Option<Span> {
+    let mut part = Span::range(from.clone(), range.to.clone());
+    if !tables.is_empty() {
+        let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
+        let table = *tables.get(tables.partition_point(|table| *table < table_of(from)))?;
+        part.from = part.from.max(start(table));
+        part.to = part.to.min(start(table.saturating_add(1)));
+    }
+    (part.from < part.to).then_some(part)
+}
+
 impl<S: StateStore> Executor<S> {
     /// The gateway of a staged part goes on: the next leader is to know that, too.
     pub(super) fn keep(&mut self, txn: TxnId, now: Now) -> Result<()> {
@@ -125,6 +145,13 @@ impl<S: StateStore> Executor<S> {
             false => self.overwritten_since(stage, prepared_ts, &range)?,
             true => self.new_since(stage, prepared_ts, &range)?,
         };
+        if found
+            .writes
+            .iter()
+            .any(|w| is_among(&stage.unchanged, &w.0))
+        {
+            return Err(Error::new("2BP01", "a table that must stay has changed"));
+        }
         let answer = Answer::Staged(Staged {
             next: found.next.clone(),
             counts: found.counts(),
@@ -176,7 +203,8 @@ impl<S: StateStore> Executor<S> {
                 let wanted = version.row.ts <= stage.to_ts && version.end <= prepared_ts;
                 place = Some((version.end, version.key.clone()));
                 found.look_at(&version.key, &version.row);
-                if wanted && range.contains(&version.key) {
+                let is_chosen = stage.tables.is_empty() || is_among(&stage.tables, &version.key);
+                if wanted && is_chosen && range.contains(&version.key) {
                     found.writes.push((version.key, Some(version.row.value)));
                 }
                 if found.is_full() {
@@ -198,11 +226,11 @@ impl<S: StateStore> Executor<S> {
             true => range.from.clone(),
             false => stage.after.clone(),
         };
-        loop {
+        while let Some(part) = next_part(&stage.tables, &from, range) {
             let read_rows = next_rows(found.looked_at, found.bytes);
             let mut rows = Vec::new();
             let store = &self.tip.store;
-            store.scan(&from, &range.to, false, read_rows, &mut rows)?;
+            store.scan(&part.from, &part.to, false, read_rows, &mut rows)?;
             let over = rows.len() < read_rows;
             for (key, row) in rows {
                 from = [&key[..], &[0]].concat().into();
@@ -218,9 +246,16 @@ impl<S: StateStore> Executor<S> {
                 }
             }
             if over {
-                return Ok(found);
+                from = part.to;
+                // An empty table costs a seek too.
+                found.looked_at += 1;
+                if found.is_full() && from < range.to {
+                    found.next = Some(from);
+                    break;
+                }
             }
         }
+        Ok(found)
     }
 
     /// Writes, or drops, the next of the staged writes; with the last of them the record goes.
