@@ -30,6 +30,7 @@ mod rebuild;
 mod retries;
 mod roles;
 mod rollback;
+mod rollback_schema;
 mod routes;
 mod schema;
 mod secure;

@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, PATIENCE, eventually, query, stamp, state};
 
-async fn begin(cluster: &Cluster, node: u64, to: &str) -> kernel_db::Result<()> {
+pub async fn begin(cluster: &Cluster, node: u64, to: &str) -> kernel_db::Result<()> {
     let config = config(cluster, node);
     administration(cluster, &config).roll_back(to).await
 }
@@ -34,7 +34,7 @@ async fn progress(cluster: &Cluster, node: u64) -> RollbackProgress {
 }
 
 /// The first progress that satisfies `wanted`.
-async fn until(
+pub async fn until(
     cluster: &Cluster,
     node: u64,
     wanted: impl Fn(&RollbackProgress) -> bool,
@@ -50,12 +50,25 @@ async fn until(
     }
 }
 
-fn has_ended(progress: &RollbackProgress) -> bool {
+pub fn has_ended(progress: &RollbackProgress) -> bool {
     matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed)
 }
 
 pub async fn roll_back(cluster: &Cluster, node: u64, to: &str) -> RollbackProgress {
     begin(cluster, node, to).await.unwrap();
+    until(cluster, node, has_ended).await
+}
+
+pub async fn roll_back_tables(
+    cluster: &Cluster,
+    node: u64,
+    to: &str,
+    tables: &[&str],
+) -> RollbackProgress {
+    let config = config(cluster, node);
+    let tables: Vec<String> = tables.iter().map(ToString::to_string).collect();
+    let asked = administration(cluster, &config);
+    asked.roll_back_tables(to, &tables).await.unwrap();
     until(cluster, node, has_ended).await
 }
 
@@ -88,7 +101,7 @@ async fn picture(client: &Client, at: &str) -> [String; 4] {
 async fn undone_and_undone_again(
     cluster: &Cluster,
     client: &Client,
-    (before, before_unique): (&str, &str),
+    before: &str,
     (first_seen, second_seen): (&[String; 4], &[String; 4]),
 ) {
     // The rollback is undone, and that is undone too.
@@ -109,7 +122,6 @@ async fn undone_and_undone_again(
     assert_eq!(refused(cluster, "-400s").await, "72000");
     assert_eq!(refused(cluster, "9000000000000000").await, "22023");
     assert_eq!(refused(cluster, "never").await, "22007");
-    assert_eq!(refused(cluster, before_unique).await, "0A000");
     assert_eq!(picture(client, "").await, *first_seen);
 }
 
@@ -120,7 +132,6 @@ async fn all_tables_go_back_and_that_can_be_undone() {
     cluster.ready(&client).await;
     query(&client, "CREATE TABLE t (k int8 PRIMARY KEY, v int8)").await;
     query(&client, "CREATE INDEX ON t (v)").await;
-    let before_unique = stamp(&client).await;
     query(
         &client,
         "CREATE TABLE u (id int8 PRIMARY KEY, name text UNIQUE)",
@@ -171,13 +182,7 @@ async fn all_tables_go_back_and_that_can_be_undone() {
     );
     assert_ne!(query(&client, "SELECT nextval('s')").await, drawn);
 
-    undone_and_undone_again(
-        &cluster,
-        &client,
-        (&before, &before_unique),
-        (&first_seen, &second_seen),
-    )
-    .await;
+    undone_and_undone_again(&cluster, &client, &before, (&first_seen, &second_seen)).await;
 }
 
 /// Moves money until it is told to stop; errors are met by going on.

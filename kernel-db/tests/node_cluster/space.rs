@@ -15,6 +15,9 @@ const TABLE_BYTES: u64 = 20 << 20;
 /// The log's two queues each allocate their files in steps of 2 MiB.
 const LOG_BYTES: u64 = 4 << 20;
 
+/// The history window of the test, and the margin for a rollback that is under way.
+const DROPPED_KEPT: Duration = Duration::from_secs(3 + 65);
+
 /// The size of the files under `path`. A file that is deleted meanwhile counts as empty.
 fn disk_bytes(path: &Path) -> u64 {
     match std::fs::read_dir(path) {
@@ -73,9 +76,11 @@ async fn deleted_rows_and_dropped_tables_return_their_space_on_every_node() {
 
     // No write follows, and one node restarts within the history window.
     query(&client, "DROP TABLE dropped").await;
+    let purged_at = Instant::now() + DROPPED_KEPT;
     query(&client, "DELETE FROM deleted").await;
     cluster.kill(3);
     cluster.spawn(3);
+    tokio::time::sleep_until(purged_at.into()).await;
     until_one_table_remains(&cluster, &client, "SELECT 1").await;
 
     // A trickle of writes follows, like the heartbeat of a mount.

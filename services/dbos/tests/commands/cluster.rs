@@ -169,6 +169,25 @@ fn tables_go_back_by_one_command_and_forth_by_another() {
     assert!(wrong.contains("such as -90s"), "{wrong}");
     let old = back("-400s", &["--yes"]).unwrap_err();
     assert!(old.contains("72000"), "{old}");
+
+    run(r#"CREATE TABLE "Other" (k int4)"#);
+    run("DROP TABLE note");
+    let told = back(stamp, &["--yes", "--json", "--table", "note"]).unwrap();
+    let told: Value = serde_json::from_str(&told).unwrap();
+    assert_eq!(
+        told["objects"],
+        serde_json::json!([{"kind": "table", "name": "public.note", "change": "restored"}])
+    );
+    assert_eq!(count(), 10);
+    let told = back(
+        stamp,
+        &["--yes", "--table", "note", "--table", r#""Other""#],
+    )
+    .unwrap();
+    assert!(told.contains("dropped"), "{told}");
+    assert!(told.contains(r#"--table note --table='"Other"'"#), "{told}");
+    let unknown = back(stamp, &["--yes", "--table", "nothing"]).unwrap_err();
+    assert!(unknown.contains("42P01"), "{unknown}");
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn visible(catalog: &Catalog, oid: u32) -> Option<&Object> {
 
 /// The name as `--table` takes it. It includes the database unless that is the default one.
 fn full_name(catalog: &Catalog, object: &Object) -> String {
-    let name = crate::functions::format::identifier(object.name());
+    let name = crate::functions::quoted_identifier(object.name());
     let parent = catalog.object(object.meta().parent);
     match parent.filter(|parent| parent.oid() != DEFAULT_DATABASE) {
         Some(parent) => format!("{}.{name}", full_name(catalog, parent)),
