@@ -156,12 +156,6 @@ impl ClusterStore {
         self.kept.clear();
     }
 
-    /// From now on reads what was current at `ts`.
-    pub fn read_at(&mut self, ts: u64) {
-        self.ts = ts;
-        self.kept.clear();
-    }
-
     /// Reads of these tables are refused: 0A000.
     pub fn refuse(&mut self, tables: BTreeSet<u32>) {
         self.without = tables;
