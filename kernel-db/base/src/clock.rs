@@ -3,6 +3,7 @@
 //! Only a leader or a gateway runs a statement, and replicas receive its writes. A clock that moves
 //! therefore cannot make replicas differ.
 
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -31,6 +32,16 @@ pub struct Clock {
     requested_us: u64,
     /// How long all runs of the statement have slept together.
     slept_us: Option<Arc<AtomicU64>>,
+    readings: Option<Box<Readings>>,
+}
+
+/// A recorded call with more readings cannot be replayed.
+const READINGS_MAX: usize = 32 << 10;
+
+#[derive(Clone, Debug)]
+enum Readings {
+    Recorded(Vec<i64>),
+    Replayed(VecDeque<i64>),
 }
 
 impl Clock {
@@ -65,6 +76,38 @@ impl Clock {
             Some(timer) if !self.is_past => timer.wall_us().max(start_us),
             _ => start_us.saturating_add_unsigned(self.requested_us),
         }
+    }
+
+    /// A clock without a timer that gives these readings first.
+    pub fn replaying(readings: impl Iterator<Item = i64>) -> Self {
+        Self {
+            readings: Some(Box::new(Readings::Replayed(readings.collect()))),
+            ..Self::default()
+        }
+    }
+
+    /// Keeps the results of [`Clock::read_us`] from now on.
+    pub fn record(&mut self) {
+        self.readings = Some(Box::new(Readings::Recorded(Vec::new())));
+    }
+
+    /// Ends the recording. None if there were too many readings.
+    pub fn take_readings(&mut self) -> Option<Vec<i64>> {
+        match *self.readings.take()? {
+            Readings::Recorded(all) if all.len() <= READINGS_MAX => Some(all),
+            _ => None,
+        }
+    }
+
+    /// [`Clock::now_us`] for a statement that may be recorded or replayed.
+    pub fn read_us(&mut self, start_us: i64) -> i64 {
+        let now_us = self.now_us(start_us);
+        match self.readings.as_deref_mut() {
+            Some(Readings::Recorded(all)) if all.len() <= READINGS_MAX => all.push(now_us),
+            Some(Readings::Replayed(all)) => return all.pop_front().unwrap_or(now_us),
+            _ => {}
+        }
+        now_us
     }
 
     /// Sleeps. On an event loop it uses up the budget instead, which moves the statement to a

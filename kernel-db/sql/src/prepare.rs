@@ -432,7 +432,19 @@ impl Prepared {
             exec::capture::store_writes(ctx)?;
             return ddl.run(ctx, params).map(|tag| Done::of_ddl(&tag).into());
         }
+        if ctx.trace.is_some() {
+            return self.run_traced(rows_max, ctx, params).map(T::from);
+        }
         let done = self.run_either(rows_max, ctx, params)?;
+        self.check_target(ctx).map(|()| done)
+    }
+
+    #[cold]
+    fn run_traced(&self, rows_max: usize, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
+        let done = self.run_either(rows_max, ctx, params)?;
+        if let Some(trace) = &mut ctx.trace {
+            trace.set_rows(&done);
+        }
         self.check_target(ctx).map(|()| done)
     }
 

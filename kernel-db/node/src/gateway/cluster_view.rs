@@ -105,8 +105,13 @@ impl SystemTables for ClusterView {
     }
 
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>> {
-        let store = self.ask(async |gateway| gateway.unbounded_snapshot().await)?;
+        let store = self.ask(async |gateway| gateway.unbounded_snapshot(None).await)?;
         Ok(Some(Box::new(store)))
+    }
+
+    fn snapshot_at(&self, ts: u64) -> Result<Box<dyn Store + Send>> {
+        let store = self.ask(async move |gateway| gateway.unbounded_snapshot(Some(ts)).await)?;
+        Ok(Box::new(store))
     }
 
     fn journal_reads(&self, entry: Entry<'_>) {
@@ -142,10 +147,16 @@ impl Gateway {
     }
 
     /// A snapshot without a row limit. Its reader's own budget notices a cancel.
-    async fn unbounded_snapshot(&self) -> Result<ClusterStore> {
+    async fn unbounded_snapshot(&self, past: Option<u64>) -> Result<ClusterStore> {
         let groups: Vec<u32> = self.placement.partition_groups().collect();
         let deadline = Instant::now() + Duration::from_millis(self.config.leader_wait_ms);
-        let ts = self.txns.fresh_ts(&groups, deadline.into_std()).await?;
+        let ts = match past {
+            Some(ts) => self
+                .check_past(ts, crate::clock::wall_us(), deadline)
+                .await
+                .map(|()| ts),
+            None => self.txns.fresh_ts(&groups, deadline.into_std()).await,
+        }?;
         let sources = self.promised(&groups, ts, deadline).await?;
         let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
         let cancel = Arc::default();

@@ -78,6 +78,9 @@ pub struct FunctionDef {
     /// Compiled on first use at this schema version; a body that does not compile says so at each call.
     #[serde(skip)]
     compiled: OnceLock<(Result<Arc<dyn Procedure>>, Dependencies)>,
+    /// Of what `compiled` depends on. It is computed for the first recorded call.
+    #[serde(skip)]
+    pub(crate) fingerprint: OnceLock<u64>,
 }
 
 /// A compiled body.
@@ -138,6 +141,7 @@ impl Clone for FunctionDef {
             trigger: self.trigger.clone(),
             scope: None,
             compiled: OnceLock::new(),
+            fingerprint: OnceLock::new(),
         }
     }
 }
@@ -165,6 +169,7 @@ impl FunctionDef {
             trigger: None,
             scope: None,
             compiled: OnceLock::new(),
+            fingerprint: OnceLock::new(),
         }
     }
 
@@ -218,6 +223,14 @@ impl FunctionDef {
         };
         dependencies.note();
         compiled.as_ref().map_err(Error::clone)
+    }
+
+    /// What compiling it has looked up.
+    pub(crate) fn depends_on(&self) -> impl Iterator<Item = Key> {
+        self.compiled
+            .get()
+            .into_iter()
+            .flat_map(|(_, read)| read.keys())
     }
 
     /// The copy to call in `catalog`, if this one was compiled against definitions that differ there.

@@ -95,6 +95,8 @@ pub struct Catalog {
     pub next_id: u32,
     /// Some partition may still hold their keys.
     pub dropped: Vec<Dropped>,
+    /// Functions are compiled so that a replay can show their statements.
+    pub(crate) traces: bool,
     objects: RedBlackTreeMapSync<u32, Object>,
     names: Names,
     /// The oids that were put or removed since [`Catalog::take_changed`].

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::functions::Volatility;
 
-/// Only `security_definer`, `variadic` and `is_trigger` change how a function is called. The rest is kept for `pg_proc` and
+/// Only `security_definer`, `variadic`, `is_trigger` and `is_recorded` change how a function is called. The rest is kept for `pg_proc` and
 /// `pg_get_functiondef`. A function stored without options has the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -23,6 +23,9 @@ pub struct FunctionOptions {
     pub variadic: bool,
     /// RETURNS trigger. Its `Returns` is that of a void function.
     pub is_trigger: bool,
+    /// Its outermost calls are recorded for replay.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_recorded: bool,
 }
 
 /// The PARALLEL option.

@@ -54,6 +54,7 @@ impl Change<'_> {
                         .hint(format!("Use DROP FUNCTION {} first.", def.name)),
                 );
             }
+            def.options.is_recorded = existing.options.is_recorded;
             let depends = std::mem::take(&mut def.meta.depends);
             (def.id, def.meta) = (
                 existing.id,

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{ExecCtx, keys};
 use crate::Value;
 use crate::catalog::{Capture, CaptureLevel, Object, Table};
-use crate::provenance::{ACTS_FOR, EventKind, Origin, put_event};
+use crate::provenance::{ACTS_FOR, CALL, EventKind, Origin, put_event};
 use kernel_base::error::{Class, Result};
 use kernel_base::journal::Entry;
 use kernel_base::transaction::Slot;
@@ -31,6 +31,7 @@ pub struct Numbers {
     /// 0 until the first event.
     transaction: u64,
     records: u64,
+    pub(super) calls: u64,
 }
 
 impl Numbers {
@@ -38,7 +39,7 @@ impl Numbers {
     pub fn with_id() -> Self {
         Self {
             transaction: new_id(),
-            records: 0,
+            ..Self::default()
         }
     }
 }
@@ -58,6 +59,8 @@ pub(super) struct Pending {
     /// At most one for each partition.
     writes: Vec<Draft>,
     reads: Option<Draft>,
+    /// The records of calls that have failed or have not written, and their size.
+    calls: (Vec<Draft>, usize),
     /// Hashes of the events in `reads` that a join may repeat.
     joined: HashSet<u64>,
 }
@@ -135,6 +138,7 @@ impl Pending {
                 transaction: known.unwrap_or_else(new_id),
                 writes: Vec::new(),
                 reads: None,
+                calls: Default::default(),
                 joined: HashSet::new(),
             })
         });
@@ -201,11 +205,13 @@ impl Pending {
 
     fn send_reads(&mut self, ctx: &mut ExecCtx<'_>) {
         self.joined.clear();
-        if let Some(draft) = self.reads.take()
-            && !ctx.store.journal_reads(draft.entry())
-            && let Some(system) = ctx.system
-        {
-            system.journal_reads(draft.entry());
+        let (calls, _) = std::mem::take(&mut self.calls);
+        for draft in self.reads.take().into_iter().chain(calls) {
+            if !ctx.store.journal_reads(draft.entry())
+                && let Some(system) = ctx.system
+            {
+                system.journal_reads(draft.entry());
+            }
         }
     }
 }
@@ -247,6 +253,39 @@ fn write_captured(
         for (kind, row) in [(EventKind::Delete, old), (EventKind::Insert, new)] {
             row.map_or(Ok(()), |row| pending.add_write(table, kind, &[row], ctx))?;
         }
+        Ok(())
+    })
+}
+
+/// Adds the record of a call, which `put` encodes. With the slot of a row that the call has written,
+/// it commits with that row. Otherwise it is treated as the events of reads are.
+pub(super) fn call(
+    function: u32,
+    slot: Option<Slot>,
+    put: impl FnOnce(&mut Vec<u8>),
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    ctx.state.captured.calls += 1;
+    Pending::with(ctx, |pending, ctx| {
+        let partition = u32::from(slot.unwrap_or(0)) % ctx.env.partitions;
+        let outer = std::mem::replace(&mut ctx.procedure, function);
+        let mut draft = Draft::new(partition, pending.transaction, ctx);
+        ctx.procedure = outer;
+        draft.events = 1;
+        draft.body.push(CALL);
+        put(&mut draft.body);
+        if slot.is_some() {
+            pending.store_writes(ctx)?;
+            return store(&draft, pending.transaction, ctx);
+        }
+        if pending.calls.1 > RECORD_BYTES {
+            if ctx.is_overlay {
+                ctx.env.budget.leave_event_loop()?;
+            }
+            pending.send_reads(ctx);
+        }
+        pending.calls.1 += draft.body.len();
+        pending.calls.0.push(draft);
         Ok(())
     })
 }
@@ -306,7 +345,7 @@ pub(crate) fn finish<T>(result: Result<T>, ctx: &mut ExecCtx<'_>) -> Result<T> {
     Pending::with(ctx, |pending, ctx| {
         pending.writes.clear();
         match is_repeated {
-            true => (pending.reads, pending.joined) = (None, HashSet::new()),
+            true => (pending.reads, pending.joined, pending.calls) = Default::default(),
             false => pending.send_reads(ctx),
         }
     });

@@ -438,7 +438,20 @@ fn enter(
             ),
         ));
     }
-    let compiled = compiled?;
+    if def.options.is_recorded && ctx.depth == 0 {
+        return super::replay::record(def, compiled?, args, ctx);
+    }
+    invoke(def, compiled?, args, ctx)
+}
+
+/// Runs a function's body with its role and settings.
+#[inline]
+pub(super) fn invoke(
+    def: &Arc<FunctionDef>,
+    compiled: &Arc<dyn Procedure>,
+    args: Vec<Value>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Returned> {
     if ctx.depth == 0 {
         ctx.procedure = def.meta.oid;
     }

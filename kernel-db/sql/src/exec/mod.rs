@@ -29,6 +29,7 @@ pub mod pushdown;
 mod query;
 pub(super) mod rebuild;
 mod recursive;
+pub(crate) mod replay;
 pub(super) mod reply;
 mod routine;
 mod row_locks;
@@ -128,6 +129,8 @@ pub struct ExecCtx<'a> {
     /// The `Meta::oid` of the outermost function being called, or 0.
     procedure: u32,
     captured: Option<Box<capture::Pending>>,
+    /// Present while a call is replayed.
+    pub(super) trace: Option<Box<replay::Trace>>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -165,6 +168,7 @@ impl<'a> ExecCtx<'a> {
             statement: None,
             procedure: 0,
             captured: None,
+            trace: None,
         }
     }
 

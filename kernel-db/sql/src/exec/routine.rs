@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::ExecCtx;
 use super::arena::Pooled;
+use super::replay::{Site, traced};
 use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
 use crate::functions::Volatility;
@@ -16,6 +17,8 @@ use kernel_base::error::{Error, Result};
 #[derive(Debug)]
 struct SqlFunction {
     statements: Vec<Prepared>,
+    /// Empty unless the catalogue has `traces`.
+    sites: Vec<Site>,
     /// For a body with DDL: its statements, to be planned again when DDL has invalidated them.
     source: Option<(Vec<(Syntax, String)>, ParamScope)>,
     /// Types of the result's columns; empty for void.
@@ -64,6 +67,11 @@ pub fn compile_sql_function(
         .iter()
         .all(|s| matches!(s.routing(), Routing::Nothing));
     Ok(Arc::new(SqlFunction {
+        sites: parsed
+            .iter()
+            .filter(|_| catalog.traces)
+            .map(|(_, text)| site(def, text))
+            .collect(),
         partition_param: common_param(&statements),
         touches_no_table,
         writes: statements.iter().any(Prepared::writes),
@@ -78,6 +86,17 @@ pub fn compile_sql_function(
         source: (statements.iter().any(Prepared::is_dynamic)).then_some((parsed, scope)),
         statements,
     }))
+}
+
+fn site(def: &FunctionDef, text: &str) -> Site {
+    let names = def.inputs().map(|arg| arg.name.clone()).zip(0..);
+    Site {
+        function: def.name.clone(),
+        line: None,
+        text: text.trim().to_string(),
+        variables: names.filter(|(name, _)| !name.is_empty()).collect(),
+        is_compound: false,
+    }
 }
 
 /// What a SELECT of one expression without tables computes, if that needs nothing but its parameters.
@@ -189,13 +208,19 @@ impl Procedure for SqlFunction {
     fn call(&self, ctx: &mut ExecCtx<'_>, args: Vec<Value>) -> Result<Returned> {
         let (args, mut rows) = (Pooled::from(args), Vec::new());
         for (n, statement) in self.statements.iter().enumerate() {
-            let done = match &self.source {
+            let run = |ctx: &mut ExecCtx<'_>| match &self.source {
                 Some((parsed, scope)) if !statement.dependencies.hold_in(ctx.catalog()) => {
                     let catalog = ctx.catalog().scoped(statement.catalog().scope());
                     let (syntax, text) = &parsed[n];
                     prepare_syntax(&catalog, syntax, text, scope)?.run_quiet(ctx, &args)
                 }
                 _ => statement.run_quiet(ctx, &args),
+            };
+            let done = match self.sites.get(n) {
+                Some(site) => traced(site, (&mut args.to_vec(), Vec::as_slice), ctx, |_, ctx| {
+                    run(ctx)
+                }),
+                None => run(ctx),
             };
             rows = done?.rows;
         }

@@ -34,6 +34,7 @@ const SUBJECTS: &[&[(&str, Resolver)]] = &[
     super::unnest::SETS,
     crate::introspect::sets::SETS,
     crate::provenance::SETS,
+    crate::exec::replay::SETS,
 ];
 
 /// The resolver of the set-returning function with this name.

@@ -48,6 +48,11 @@ pub trait SystemTables: Send + Sync {
     /// own store is the only one.
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>>;
 
+    /// As `snapshot`, at a commit stamp. 72000 if that is outside of the history window.
+    fn snapshot_at(&self, _ts: u64) -> Result<Box<dyn Store + Send>> {
+        Err(Error::unsupported("reading the past without a node"))
+    }
+
     /// Queues the provenance events of reads. It never blocks.
     fn journal_reads(&self, entry: Entry<'_>);
 

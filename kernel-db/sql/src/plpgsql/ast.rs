@@ -69,6 +69,8 @@ pub enum Condition {
 #[derive(Clone, Debug)]
 pub struct Statement {
     pub kind: StatementKind,
+    /// Its bytes in the body.
+    pub span: std::ops::Range<usize>,
 }
 
 /// Where result rows go.

@@ -110,6 +110,8 @@ pub enum Code {
     Diagnostics(Vec<(Place, Item)>),
     /// A statement that does not fit the schema.
     Fail(Error),
+    /// A statement that a replay shows.
+    Traced(Box<(crate::exec::replay::Site, Code)>),
 }
 
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::record::{Event, EventKind, Origin};
+use super::record::{CALL, Event, EventKind, Origin};
 use super::shape::{Decoder, qualified};
 use crate::Value;
 use crate::catalog::{Catalog, Meta, Privileges, Table};
@@ -206,6 +206,21 @@ impl Events {
         let [job, workflow, mount] = origin.acts_for.map(text);
         let actor = [text(origin.user), procedure, job, workflow, mount];
         let (database, id) = (text(origin.database), origin.transaction.cast_signed());
+        if rest.first() == Some(&CALL) {
+            if self.database.is_none() {
+                let mut row = Vec::from(self.place(positions.start));
+                row.extend([
+                    Value::Timestamptz(at),
+                    Value::Int8(id),
+                    text("call"),
+                    database,
+                ]);
+                row.resize(COLUMNS - 1 - actor.len(), Value::Null);
+                row.extend(actor.into_iter().chain([Value::Null]));
+                self.rows.push_back(row);
+            }
+            return Ok(());
+        }
         for position in positions {
             let event = Event::take(&mut rest).ok_or_else(damaged)?;
             let decoder = self.decoders.get(&event.shape).ok_or_else(damaged)?;

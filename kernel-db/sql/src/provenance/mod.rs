@@ -7,9 +7,9 @@ mod record;
 mod relations;
 mod shape;
 
-pub(crate) use record::{EventKind, Origin, put_event};
-pub(crate) use relations::{SETS, acknowledge, drop_consumer, rows};
-pub(crate) use shape::Shape;
+pub(crate) use record::{CALL, Event, EventKind, Origin, put_event};
+pub(crate) use relations::{SETS, acknowledge, drop_consumer, rows, snapshot};
+pub(crate) use shape::{Decoder, Shape, qualified};
 
 /// The settings that name what a connection acts for.
 pub const ACTS_FOR: [&str; 3] = ["dbos.job", "dbos.workflow", "dbos.mount"];

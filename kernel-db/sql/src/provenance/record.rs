@@ -4,6 +4,8 @@
 //! the events. An event is a byte for its kind and [`WITH_DATA`], its shape's id (u64 LE), and its
 //! images. An **image** is a length (u32 LE) and a row in the stored format. An event without data
 //! has one image, of its key. An update with data has two.
+//!
+//! The record of a call has [`CALL`] and the call (`exec/replay/call.rs`) in place of events.
 
 use bytes::{Buf, Bytes};
 
@@ -15,6 +17,7 @@ use kernel_base::error::Result;
 
 const EVENTS: u8 = 1;
 const WITH_DATA: u8 = 0x80;
+pub(crate) const CALL: u8 = 0x7f;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EventKind {
@@ -46,6 +49,7 @@ impl EventKind {
 }
 
 /// An empty text stands for NULL.
+#[derive(Default)]
 pub(crate) struct Origin<'a> {
     pub transaction: u64,
     pub database: &'a str,
@@ -67,7 +71,7 @@ impl<'a> Origin<'a> {
     }
 
     /// Also returns the encoded events.
-    pub(super) fn take(body: &'a Bytes) -> Option<(Self, Bytes)> {
+    pub fn take(body: &'a Bytes) -> Option<(Self, Bytes)> {
         let (id, mut rest) = body.strip_prefix(&[EVENTS])?.split_first_chunk()?;
         let mut text = || take_text(&mut rest);
         let origin = Self {
@@ -107,7 +111,7 @@ pub(crate) fn put_event(
     Ok(())
 }
 
-pub(super) struct Event {
+pub(crate) struct Event {
     pub kind: EventKind,
     pub shape: u64,
     /// The image of an event without data.

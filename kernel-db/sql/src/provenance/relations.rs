@@ -37,7 +37,7 @@ pub(crate) fn rows(table: &Table, ctx: &ExecCtx<'_>) -> Result<Option<Rows>> {
     Ok(Some(Box::new(listed.into_iter().map(Ok))))
 }
 
-fn snapshot(ctx: &ExecCtx<'_>) -> Result<Box<dyn Store + Send>> {
+pub(crate) fn snapshot(ctx: &ExecCtx<'_>) -> Result<Box<dyn Store + Send>> {
     ctx.require_present("read provenance events")?;
     let snapshot = cluster(ctx)?.snapshot()?;
     snapshot.ok_or_else(|| Error::unsupported("provenance events without a node"))

@@ -32,7 +32,7 @@ pub(crate) struct Shape {
     pub(super) positions: Vec<usize>,
 }
 
-pub(super) fn qualified(schema: &str, name: &str) -> String {
+pub(crate) fn qualified(schema: &str, name: &str) -> String {
     format!("{}.{}", quoted_identifier(schema), quoted_identifier(name))
 }
 
@@ -109,10 +109,11 @@ fn write_exactly(out: &mut String, value: &Value) -> Result<()> {
 }
 
 /// Turns the stored images of one shape into JSON.
-pub(super) struct Decoder {
+pub(crate) struct Decoder {
     /// The table's `Meta::oid`.
     pub oid: u32,
     pub name: Value,
+    names: Vec<String>,
     types: Vec<DataType>,
     key_types: Vec<DataType>,
     row: Members,
@@ -137,6 +138,7 @@ impl Decoder {
         Ok(Self {
             oid: own.oid,
             name: Value::text(own.name.as_str()),
+            names: own.columns.iter().map(|(name, _)| name.clone()).collect(),
             types: own.columns.iter().map(|(_, of)| *of).collect(),
             key_types: key.iter().map(|(_, of)| *of).collect(),
             row: Members::new(own.columns.iter().map(|(name, _)| name).zip(0..visible)),
@@ -149,6 +151,16 @@ impl Decoder {
     pub fn row(&self, image: &Bytes) -> Result<(Value, Value)> {
         let values = codec::row::decode(image, &self.types)?;
         Ok((self.key_of_row.object(&values)?, self.row.object(&values)?))
+    }
+
+    /// The value of each column of `table` in an image with data, if it has that column and type.
+    pub fn values_for(&self, table: &Table, image: &Bytes) -> Result<Vec<Option<Value>>> {
+        let values = codec::row::decode(image, &self.types)?;
+        let value = |column: &crate::catalog::ColumnDef| {
+            let at = self.names.iter().position(|name| *name == column.name)?;
+            (self.types[at] == column.data_type).then(|| values[at].clone())
+        };
+        Ok(table.columns.iter().map(value).collect())
     }
 
     /// The key of an image without data.

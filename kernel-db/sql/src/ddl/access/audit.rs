@@ -15,6 +15,11 @@ fn changes_access(old: Option<&Object>, new: Option<&Object>) -> bool {
         {
             true
         }
+        (Some(Object::Function(old)), Some(Object::Function(new)))
+            if old.options.is_recorded != new.options.is_recorded =>
+        {
+            true
+        }
         (Some(old), Some(new)) => {
             let (old, new) = (old.meta(), new.meta());
             old.owner != new.owner || old.acl != new.acl

@@ -10,6 +10,7 @@ use crate::catalog::{
 };
 use crate::ddl::Change;
 use crate::ddl::access::RoleSpec;
+use crate::exec::replay::RECORD;
 use crate::settings;
 use kernel_base::error::{Error, Result};
 
@@ -95,6 +96,19 @@ impl Change<'_> {
             (Action::Rename(name), _) => self.rename_object(object.oid(), name),
             (Action::SetSchema(schema), _) => self.move_object(object.oid(), schema),
             (Action::RenameColumn(old, new), _) => self.rename_view_column(object.oid(), old, new),
+            (Action::Set(name, value), Object::Function(def))
+                if name.eq_ignore_ascii_case(RECORD) =>
+            {
+                let text = self.setting_value(name, value)?.unwrap_or_default();
+                let value = crate::text::boolean(&text, crate::DataType::Bool)
+                    .map_err(|_| Error::new("22023", format!("{RECORD} must be on or off")))?;
+                self.set_recorded(def, value == crate::Value::Bool(true))
+            }
+            (Action::Reset(Some(name)), Object::Function(def))
+                if name.eq_ignore_ascii_case(RECORD) =>
+            {
+                self.set_recorded(def, false)
+            }
             (Action::Set(name, value), _) => {
                 if object.as_function().is_some() {
                     refuse_identity(name)?;
@@ -111,6 +125,18 @@ impl Change<'_> {
                 Ok(())
             }
         }
+    }
+
+    /// The flag is no SET clause, so it is not in dumps, and no caller can override it.
+    fn set_recorded(&mut self, old: &FunctionDef, is_recorded: bool) -> Result<()> {
+        if is_recorded && old.options.is_trigger {
+            return Err(Error::unsupported("recording a trigger function")
+                .hint("record the function whose statement fires the trigger"));
+        }
+        let mut def = old.clone();
+        def.options.is_recorded = is_recorded;
+        self.catalog.put(def);
+        Ok(())
     }
 
     fn setting_value(&self, name: &str, value: &SettingValue) -> Result<Option<String>> {
@@ -136,6 +162,12 @@ impl Change<'_> {
             }
         };
         settings::refuse_as_of(&name, "for a function")?;
+        if name == RECORD {
+            return Err(
+                Error::unsupported(format!("SET {RECORD} in CREATE FUNCTION"))
+                    .hint(format!("use ALTER FUNCTION ... SET {RECORD} = on")),
+            );
+        }
         refuse_identity(&name)?;
         Ok(settings::clause(&name, &value.unwrap_or_default()))
     }

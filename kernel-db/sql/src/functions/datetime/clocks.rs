@@ -51,11 +51,11 @@ fn statement_timestamp(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 fn clock_timestamp(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    Ok(Value::Timestamptz(context.clock.now_us(context.wall_us)))
+    Ok(Value::Timestamptz(context.clock.read_us(context.wall_us)))
 }
 
 fn timeofday(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    let (now, zone) = (context.clock.now_us(context.wall_us), style::zone());
+    let (now, zone) = (context.clock.read_us(context.wall_us), style::zone());
     Ok(template::format_timestamp(now, Some(&zone), "Dy Mon DD HH24:MI:SS.US YYYY TZ")?.into())
 }
 
@@ -71,7 +71,7 @@ fn pg_sleep(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 fn pg_sleep_for(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
-    let now = context.clock.now_us(context.wall_us);
+    let now = context.clock.read_us(context.wall_us);
     let end = arithmetic::add_in_zone(now, span(args, 0)?, style::zone)?;
     sleep(end.saturating_sub(now), context)
 }
@@ -79,7 +79,7 @@ fn pg_sleep_for(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
 fn pg_sleep_until(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     // A run that repeats an earlier one is credited with its sleeps, so one call may not suffice.
     loop {
-        let missing_us = micros(args, 0)?.saturating_sub(context.clock.now_us(context.wall_us));
+        let missing_us = micros(args, 0)?.saturating_sub(context.clock.read_us(context.wall_us));
         let void = sleep(missing_us, context)?;
         if missing_us <= 0 {
             return Ok(void);

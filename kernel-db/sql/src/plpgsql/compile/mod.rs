@@ -13,10 +13,12 @@ mod trigger;
 use std::sync::Arc;
 
 use super::ast::{Block, Statement, StatementKind};
-use super::code::{Code, Program, ResultShape, Target};
+use super::code::{Code, Destination, Program, ResultShape, Target};
 use super::scope::Scopes;
 use crate::catalog::{ArgMode, Catalog, Dependencies, Flag, FunctionDef};
+use crate::exec::replay::Site;
 use crate::plan::Routing;
+use crate::prepare::Name;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 pub use late::{LateBody, LateCompiler, LateProgram};
@@ -242,7 +244,41 @@ impl<'a> Compiler<'a> {
                 self.handling = mark.2;
                 Ok(Some(Code::Fail(error)))
             }
+            Ok(Some(code)) if self.catalog.traces && !matches!(code, Code::Block(_)) => {
+                let site = self.site(statement, &code);
+                Ok(Some(Code::Traced(Box::new((site, code)))))
+            }
             other => other,
+        }
+    }
+
+    fn site(&self, statement: &Statement, code: &Code) -> Site {
+        let is_compound = match code {
+            Code::Execute(code) => matches!(code.destination, Destination::Loop { .. }),
+            Code::If { .. } | Code::Case { .. } | Code::Loop { .. } | Code::Foreach(_) => true,
+            _ => matches!(code, Code::ForRange(_) | Code::ForQuery { .. }),
+        };
+        let (body, names) = (&self.def.body, self.scopes.params().names);
+        let text = body.get(statement.span.clone()).unwrap_or_default();
+        let lines = text.lines().take(if is_compound { 1 } else { usize::MAX });
+        // A variable is also known under the label of its block.
+        let is_plain = |name: &str| match name.split_once('.') {
+            Some((record, _)) => matches!(names.get(record), Some(Name::Row(_))),
+            None => true,
+        };
+        let variables = names.iter().filter_map(|(name, meaning)| match meaning {
+            Name::Slot(slot) if is_plain(name) && !name.contains('\0') => {
+                Some((name.clone(), *slot))
+            }
+            _ => None,
+        });
+        let before = body.get(..statement.span.start).unwrap_or_default();
+        Site {
+            function: self.def.name.clone(),
+            line: Some(1 + before.matches('\n').count()),
+            text: lines.map(str::trim).collect::<Vec<_>>().join(" "),
+            variables: variables.collect(),
+            is_compound,
         }
     }
 

@@ -17,10 +17,16 @@ const SCHEMA: [&str; 10] = [
 
 impl Parser<'_> {
     pub(super) fn statement(&mut self) -> Result<Statement> {
+        let start = self.peek().start;
+        let kind = self.statement_kind()?;
+        let span = start..self.tokens[self.next.saturating_sub(1)].end;
+        Ok(Statement { kind, span })
+    }
+
+    fn statement_kind(&mut self) -> Result<StatementKind> {
         let label = self.label()?;
         if self.is_assignment() {
-            let kind = self.assignment()?;
-            return Ok(Statement { kind });
+            return self.assignment();
         }
         let Kind::Word(word) = self.peek().kind.clone() else {
             return Err(self.unexpected());
@@ -63,7 +69,7 @@ impl Parser<'_> {
             }
             _ => self.sql_statement()?,
         };
-        Ok(Statement { kind })
+        Ok(kind)
     }
 
     fn inner_block(&mut self, label: Option<String>) -> Result<Block> {

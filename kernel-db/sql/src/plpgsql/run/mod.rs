@@ -16,6 +16,7 @@ use crate::cast::{self, CastContext};
 use crate::catalog::{Procedure, Returned};
 use crate::exec::arena::Pooled;
 use crate::exec::compiled::{Rows, take};
+use crate::exec::replay::{Site, traced};
 use crate::exec::{ExecCtx, row_bytes};
 use crate::prepare::{Kind, Prepared, PreparedExpr};
 use crate::{Value, text};
@@ -135,7 +136,20 @@ impl Run<'_> {
 
     fn statement(&mut self, ctx: &mut ExecCtx<'_>, code: &Code) -> Result<Flow> {
         ctx.step()?;
+        self.perform(ctx, code)
+    }
+
+    /// It takes no step of its own, because plans adapt to the steps that were used.
+    fn traced(&mut self, ctx: &mut ExecCtx<'_>, (site, code): &(Site, Code)) -> Result<Flow> {
+        traced(site, (self, |run| &run.frame[..]), ctx, |run, ctx| {
+            run.perform(ctx, code)
+        })
+    }
+
+    #[inline(always)]
+    fn perform(&mut self, ctx: &mut ExecCtx<'_>, code: &Code) -> Result<Flow> {
         match code {
+            Code::Traced(inner) => return self.traced(ctx, inner),
             Code::Block(block) => return self.block(ctx, block),
             Code::Assign(place, value) => {
                 let value = self.value(ctx, value)?;
