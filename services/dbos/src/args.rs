@@ -61,6 +61,11 @@ pub enum Command {
         #[command(subcommand)]
         command: crate::backup::BackupCommand,
     },
+    /// Record calls of stored functions, and run them again without changing anything
+    ///
+    /// With a transaction id, it shows each statement of that transaction's calls on the state that
+    /// they saw. With --from, it runs a period's calls in a sandbox, and lists what --with changes.
+    Replay(crate::replay::ReplayArgs),
     /// Run one node in the foreground until SIGTERM or Ctrl-C
     Node {
         /// The node's configuration file; `dbos config --default` prints an example

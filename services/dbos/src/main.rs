@@ -22,6 +22,7 @@ mod node;
 mod output;
 mod program;
 mod provenance;
+mod replay;
 mod service;
 mod sql;
 mod task;
@@ -80,6 +81,7 @@ fn run(command: Command) -> Result<()> {
         Command::Man { directory } => help::man_pages(&directory),
         Command::Cluster { command } => block_on(cluster::run(command)),
         Command::Backup { command } => block_on(backup::run(command)),
+        Command::Replay(args) => block_on(replay::run(args)),
         Command::Sql(args) => block_on(sql::run(args)),
         Command::Top(args) => block_on(top::run(args)),
         Command::Task { command, target } => block_on(task::run(command, &target)),

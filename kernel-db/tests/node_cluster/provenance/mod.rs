@@ -3,6 +3,7 @@
 mod durability;
 mod limits;
 mod reads;
+mod replay;
 mod writes;
 
 use kernel_db::node::{Durability, NodeConfig};

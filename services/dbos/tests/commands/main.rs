@@ -19,6 +19,7 @@ mod output;
 mod package;
 mod provenance;
 mod repartition;
+mod replay;
 mod secure;
 mod services;
 mod sharing;

@@ -91,7 +91,7 @@ impl<'p> LateCompiler<'p> {
     pub fn new(program: &'p LateProgram) -> (Self, LateBody) {
         let kind = StatementKind::Block(program.block.clone());
         let body = LateBody {
-            statements: vec![(Statement { kind }, Mutex::default())],
+            statements: vec![(Statement { kind, span: 0..0 }, Mutex::default())],
             levels: program.scopes.levels.clone(),
             enclosing: Vec::new(),
             handling: 0,

@@ -1,0 +1,1 @@
+SELECT procedure_name, argument_types FROM dbos_recorded_functions() ORDER BY 1, 2
