@@ -21,6 +21,8 @@ pub enum AuditEvent {
     AccessChanged,
     /// A backup has taken its snapshot.
     Backup,
+    /// A directory holds a backup of this cluster. `dbos forget` needs it, so it does not expire.
+    BackupDirectory,
     /// The node could not record some events.
     Gap,
 }
@@ -33,6 +35,7 @@ impl AuditEvent {
             Self::Denied => "denied",
             Self::AccessChanged => "access_changed",
             Self::Backup => "backup",
+            Self::BackupDirectory => "backup_directory",
             Self::Gap => "gap",
         }
     }
@@ -99,7 +102,8 @@ pub fn expire(before_us: i64, rows_max: u32) -> String {
     let (table, before) = ("pg_catalog.dbos_audit", time(before_us));
     format!(
         "DELETE FROM {table} WHERE (at, id) IN \
-         (SELECT at, id FROM {table} WHERE at < {before} ORDER BY at LIMIT {rows_max})"
+         (SELECT at, id FROM {table} WHERE at < {before} AND event <> 'backup_directory' \
+         ORDER BY at LIMIT {rows_max})"
     )
 }
 

@@ -17,6 +17,7 @@ mod ddl;
 pub mod exec;
 mod explain;
 pub mod functions;
+pub mod governance;
 pub mod interval;
 pub mod introspect;
 pub mod json;

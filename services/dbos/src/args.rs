@@ -56,6 +56,13 @@ pub enum Command {
         #[command(subcommand)]
         command: ClusterCommand,
     },
+    /// Mark personal columns, and manage purposes and opt-outs
+    Governance(crate::governance::GovernanceArgs),
+    /// Erase a person's values from all rows, events, recordings and files, on every node
+    ///
+    /// It needs a superuser, and cannot be undone. AS OF, rollback and replay no longer reach earlier
+    /// times. The exit code is 0 when the erasure is complete. Otherwise run it again.
+    Forget(crate::forget::ForgetArgs),
     /// Back up a running cluster, check a backup, or restore one into a new cluster
     Backup {
         #[command(subcommand)]

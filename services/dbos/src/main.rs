@@ -10,7 +10,9 @@ mod db;
 mod demo;
 mod escape;
 mod exit;
+mod forget;
 mod fs;
+mod governance;
 mod help;
 mod install;
 mod interrupts;
@@ -80,6 +82,8 @@ fn run(command: Command) -> Result<()> {
         Command::Completions { shell } => help::completions(shell),
         Command::Man { directory } => help::man_pages(&directory),
         Command::Cluster { command } => block_on(cluster::run(command)),
+        Command::Governance(args) => block_on(governance::run(args)),
+        Command::Forget(args) => block_on(forget::run(args)),
         Command::Backup { command } => block_on(backup::run(command)),
         Command::Replay(args) => block_on(replay::run(args)),
         Command::Sql(args) => block_on(sql::run(args)),

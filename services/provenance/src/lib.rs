@@ -17,6 +17,7 @@ macro_rules! sql_file {
 }
 
 pub mod alerts;
+pub mod governance;
 pub mod undo;
 
 /// The views and functions that answer questions.

@@ -25,6 +25,9 @@ pub struct Control {
     /// The last position that each consumer has acknowledged.
     #[prost(btree_map = "string, uint64", tag = "4")]
     pub consumers: BTreeMap<String, u64>,
+    /// The number of [`Rewrite`] commands so far.
+    #[prost(uint64, tag = "6")]
+    pub rewrites: u64,
 }
 
 impl Control {
@@ -76,7 +79,7 @@ impl Control {
 /// A transaction that may be repeated. Only [`Action::AddReads`] then has its effect twice.
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
-    #[prost(oneof = "Action", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Action", tags = "1, 2, 3, 4, 5")]
     pub action: Option<Action>,
 }
 
@@ -91,6 +94,28 @@ pub enum Action {
     DropConsumer(String),
     #[prost(message, tag = "4")]
     Trim(Trim),
+    #[prost(message, tag = "5")]
+    Rewrite(Rewrite),
+}
+
+/// Replaces pages by others with the same positions.
+#[derive(Clone, PartialEq, Message)]
+pub struct Rewrite {
+    /// [`Control::rewrites`] when the pages were read. The leader refuses the command if that has
+    /// changed, because it could bring back what another one has erased.
+    #[prost(uint64, tag = "1")]
+    pub earlier_rewrites: u64,
+    /// In the order of their keys.
+    #[prost(message, repeated, tag = "2")]
+    pub pages: Vec<RewrittenPage>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct RewrittenPage {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: Bytes,
 }
 
 #[derive(Clone, PartialEq, Message)]

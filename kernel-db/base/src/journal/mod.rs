@@ -14,7 +14,7 @@ mod reader;
 use bytes::Bytes;
 
 use crate::error::Error;
-pub use command::{Acknowledge, Action, Command, Control, Trim};
+pub use command::{Acknowledge, Action, Command, Control, Rewrite, RewrittenPage, Trim};
 pub use page::{Entry, Page, PageBuilder, Record};
 pub use reader::{Limits, Reader};
 

@@ -122,7 +122,7 @@ impl Gateway {
         }
     }
 
-    async fn run_as_auditor(&self, sql: &str) -> Result<()> {
+    pub(super) async fn run_as_auditor(&self, sql: &str) -> Result<()> {
         let prepared = prepare(&self.catalog().acting_as(Actor::auditor()), sql, &[])?;
         let deadline = Instant::now() + STATEMENT_TIMEOUT;
         self.run_internal(prepared, None, deadline).await

@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{
-    Action, Command, Control, Entry, Mark, Page, PageBuilder, Reader, control_key, page_range,
+    Action, Command, Control, Entry, Mark, Page, PageBuilder, Reader, Rewrite, RewrittenPage,
+    control_key, page_range,
 };
 use kernel_base::transaction::{Scan, Slot, Store};
 use kernel_storage::{Op, StateStore};
@@ -25,6 +26,8 @@ pub(crate) struct Journal {
     pub received: Vec<usize>,
     /// Events that the next page reports as a gap.
     lost: u64,
+    /// Earlier pages that the next entry replaces.
+    rewritten: Vec<RewrittenPage>,
     head: Mark,
     control: Control,
     /// The control row as the last entry left it.
@@ -75,7 +78,11 @@ impl Journal {
 
     /// The bytes that count towards the open batch's bound, beside those of its transactions.
     pub fn due_bytes(&self) -> usize {
-        if self.is_due { self.reads.size() } else { 0 }
+        let rewritten = self.rewritten.iter().map(|page| page.value.len());
+        match self.is_due {
+            true => self.reads.size() + rewritten.sum::<usize>(),
+            false => 0,
+        }
     }
 
     pub fn tick(&mut self) {
@@ -116,9 +123,20 @@ impl Journal {
             Some(Action::Acknowledge(ack)) => self.control.acknowledge(ack, self.head.position)?,
             Some(Action::DropConsumer(name)) => drop(self.control.consumers.remove(&name)),
             Some(Action::Trim(trim)) => self.lost += self.control.trim(&trim),
+            Some(Action::Rewrite(rewrite)) => self.rewrite(rewrite)?,
             None => return Err(Error::internal("a journal's command has no action")),
         }
         self.is_due |= self.control != self.sealed;
+        Ok(())
+    }
+
+    fn rewrite(&mut self, rewrite: Rewrite) -> Result<()> {
+        if rewrite.earlier_rewrites != self.control.rewrites {
+            let message = "another erasure has changed the provenance events";
+            return Err(Error::new("40001", message).hint("run the statement again"));
+        }
+        self.control.rewrites += 1;
+        self.rewritten.extend(rewrite.pages);
         Ok(())
     }
 
@@ -134,6 +152,17 @@ impl Journal {
                 value: self.control.to_bytes(),
                 fresh: false,
             });
+            // A page that was removed meanwhile must not return.
+            let (_, retained) = page_range(0, self.control.trimmed_position);
+            for RewrittenPage { key, value } in self.rewritten.drain(..) {
+                if key >= retained {
+                    ops.push(Op::Put {
+                        key,
+                        value,
+                        fresh: false,
+                    });
+                }
+            }
             self.sealed = self.control.clone();
         }
         if self.lost > 0 {
@@ -159,5 +188,49 @@ impl Journal {
         page.clear();
         let (key, fresh) = (self.head.key(), true);
         ops.push(Op::Put { key, value, fresh });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kernel_base::journal::Trim;
+
+    #[test]
+    fn a_rewrite_neither_overwrites_another_nor_revives_a_removed_page() {
+        let key = |position| {
+            Mark {
+                position,
+                ..Mark::default()
+            }
+            .key()
+        };
+        let pages = [3, 4].map(|position| RewrittenPage {
+            key: key(position),
+            value: Bytes::new(),
+        });
+        let rewrite = Rewrite {
+            earlier_rewrites: 0,
+            pages: pages.into(),
+        };
+        let mut journal = Journal::default();
+        let mut run = |action| journal.run(Command::new(action).to_bytes());
+        run(Action::Rewrite(rewrite.clone())).unwrap();
+        assert_eq!(
+            run(Action::Rewrite(rewrite)).unwrap_err().sqlstate(),
+            "40001"
+        );
+        run(Action::Trim(Trim {
+            position: 3,
+            ..Trim::default()
+        }))
+        .unwrap();
+        let mut ops = Vec::new();
+        journal.seal(1, &mut ops);
+        let written = ops.into_iter().filter_map(|op| match op {
+            Op::Put { key, .. } => Some(key),
+            _ => None,
+        });
+        assert!(written.eq([control_key(), key(4)]));
     }
 }

@@ -23,12 +23,15 @@ pub enum Step {
     BeginRestore,
     /// Takes the backup's id and records.
     RestoreRows,
-    /// Takes the backup's id and its catalogue, and makes the restored rows visible.
+    /// Takes the backup's id, its catalogue, and the later erasures as JSON. It repeats those, and
+    /// makes the restored rows visible.
     FinishRestore,
+    /// Takes a backup's stamp and its directory, and records them for `dbos forget`.
+    Register,
 }
 
 impl Step {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Snapshot,
         Self::Hold,
         Self::UnchangedRows,
@@ -37,6 +40,7 @@ impl Step {
         Self::BeginRestore,
         Self::RestoreRows,
         Self::FinishRestore,
+        Self::Register,
     ];
 
     pub fn of_text(text: &str) -> Option<Self> {
@@ -52,7 +56,8 @@ impl Step {
             Self::Check => "BACKUP CHECK $1",
             Self::BeginRestore => "RESTORE BEGIN $1, $2",
             Self::RestoreRows => "RESTORE ROWS $1, $2",
-            Self::FinishRestore => "RESTORE FINISH $1, $2",
+            Self::FinishRestore => "RESTORE FINISH $1, $2, $3",
+            Self::Register => "BACKUP REGISTER $1, $2",
         }
     }
 
@@ -63,7 +68,9 @@ impl Step {
             Self::UnchangedRows | Self::ReplacedRows => &[Int8, Int8, Bytea],
             Self::Check => &[Bytea],
             Self::BeginRestore => &[Text, Int8],
-            Self::RestoreRows | Self::FinishRestore => &[Text, Bytea],
+            Self::RestoreRows => &[Text, Bytea],
+            Self::FinishRestore => &[Text, Bytea, Text],
+            Self::Register => &[Int8, Text],
         }
     }
 
@@ -78,7 +85,9 @@ impl Step {
             ],
             Self::UnchangedRows | Self::ReplacedRows => &[("records", Bytea), ("resume", Bytea)],
             Self::BeginRestore => &[("finished", Bool)],
-            Self::Hold | Self::Check | Self::RestoreRows | Self::FinishRestore => &[("done", Bool)],
+            Self::Hold | Self::Check | Self::RestoreRows | Self::FinishRestore | Self::Register => {
+                &[("done", Bool)]
+            }
         }
     }
 

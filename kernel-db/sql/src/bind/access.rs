@@ -19,6 +19,8 @@ pub(super) struct Authority {
     pub is_stored: bool,
     /// Nothing is checked, because the result is only examined.
     pub is_unchecked: bool,
+    /// The query that withholds a table's personal values is being bound.
+    pub is_withholding: bool,
     /// The policies that are being bound, by table and name.
     pub policies: Vec<(u32, String)>,
 }
@@ -111,14 +113,14 @@ impl Binder<'_> {
     /// foreign keys. The detail of a constraint's error shows such a row.
     fn may_read_affected(&self, table: &Arc<Table>) -> bool {
         let role = self.catalog.current_role();
-        if self.catalog.is_superuser_role(role) {
+        if self.catalog.is_superuser_role(role) && self.catalog.scope().purpose.is_none() {
             return true;
         }
         let (mut tables, mut next) = (vec![table], 0);
         while let Some(&own) = tables.get(next) {
             next += 1;
             let may_select = self.catalog.allows(role, own.secured(), Privileges::SELECT);
-            if !may_select || self.catalog.is_restricted(role, own) {
+            if !may_select || self.catalog.is_restricted(role, own) || self.withholds(own) {
                 return false;
             }
             for oid in &own.referenced_by {

@@ -202,7 +202,9 @@ impl Binder<'_> {
             Flag::SESSION.note();
             // The later statements of a procedure must be planned under the new path or role.
             let may_change_scope = literal.is_none_or(|name| {
-                name.eq_ignore_ascii_case("search_path") || crate::settings::is_identity(name)
+                name.eq_ignore_ascii_case("search_path")
+                    || name.eq_ignore_ascii_case(crate::governance::PURPOSE)
+                    || crate::settings::is_identity(name)
             });
             if call.name == "set_config" && may_change_scope && !self.growable {
                 Flag::DYNAMIC.note();

@@ -9,7 +9,7 @@ use super::recursive::CteOf;
 use super::scope::ScopeTable;
 use super::{Binder, ident, name_span, object_name};
 use crate::DataType;
-use crate::catalog::{PolicyCommand, Relation, Table};
+use crate::catalog::{BOOTSTRAP_ROLE, PolicyCommand, Relation, Table};
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
 
@@ -222,20 +222,17 @@ impl Binder<'_> {
             return self.cte(position, alias);
         }
         let table = match self.catalog.readable_relation(schema.as_deref(), &plain) {
+            Some(Relation::Table(table)) if self.withholds(table) => {
+                return self.expanded(plain, alias, |binder| binder.permitted_rows(table));
+            }
             Some(Relation::Table(table)) => Arc::clone(table),
             Some(Relation::View(view)) => {
                 self.require_select(view.secured())?;
-                let mut factor = self.derived_by(false, None, |binder| binder.view_query(view))?;
-                factor.alias = plain;
-                factor.rename(alias)?;
-                return Ok(factor);
+                return self.expanded(plain, alias, |binder| binder.view_query(view));
             }
             Some(Relation::Sequence(sequence)) => {
                 self.require_select(sequence.secured())?;
-                let mut factor = self.derived_by(false, None, |b| b.sequence_query(sequence))?;
-                factor.alias = plain;
-                factor.rename(alias)?;
-                return Ok(factor);
+                return self.expanded(plain, alias, |b| b.sequence_query(sequence));
             }
             _ => return Err(self.no_table(name, schema.as_deref(), &plain)),
         };
@@ -249,8 +246,12 @@ impl Binder<'_> {
             Source::System { table }
         } else {
             let shown = alias.map_or_else(|| plain.clone(), |a| ident(&a.name));
-            self.require_select(table.secured())?;
-            let reader = self.reader();
+            let reader = match self.looks_up_opt_outs(&table) {
+                true => BOOTSTRAP_ROLE,
+                false => self
+                    .require_select(table.secured())
+                    .map(|()| self.reader())?,
+            };
             Source::Table {
                 reader,
                 guard: self.guard(reader, &table, &[PolicyCommand::Select])?,
@@ -268,6 +269,19 @@ impl Binder<'_> {
             visible,
             is_scalar: false,
         };
+        factor.rename(alias)?;
+        Ok(factor)
+    }
+
+    /// A relation that is bound as a query.
+    fn expanded(
+        &mut self,
+        name: String,
+        alias: Option<&ast::TableAlias>,
+        bind: impl FnOnce(&mut Self) -> Result<Query>,
+    ) -> Result<Factor> {
+        let mut factor = self.derived_by(false, None, bind)?;
+        factor.alias = name;
         factor.rename(alias)?;
         Ok(factor)
     }

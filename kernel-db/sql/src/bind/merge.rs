@@ -52,6 +52,11 @@ impl Binder<'_> {
                     .hint("use INSERT ... ON CONFLICT"),
             );
         }
+        if self.withholds(&table) {
+            let error =
+                Error::unsupported("MERGE with a purpose into a table with personal columns");
+            return Err(error.hint("use INSERT ... ON CONFLICT, or RESET dbos.purpose"));
+        }
         let merge = Merge {
             written,
             table: &table,

@@ -36,6 +36,7 @@ mod operand;
 pub mod parse;
 mod policies;
 mod position;
+mod purpose;
 mod query;
 mod query_syntax;
 mod record_fields;

@@ -208,6 +208,14 @@ impl Binder<'_> {
             needed = needed | Privileges::UPDATE;
         }
         self.require_write(writer, &table, needed)?;
+        if let Some(ConflictAction::Update {
+            assignments,
+            filter,
+        }) = conflict.map(|c| &c.action)
+        {
+            let values = assignments.iter().map(|own| &own.value).chain(filter);
+            self.refuse_personal_reads(&table, values.chain(returning.into_iter().flatten()), &[])?;
+        }
         if !self.is_restricted(writer, &table)? {
             return Ok(());
         }

@@ -275,6 +275,7 @@ impl Binder<'_> {
             from.conditions
                 .extend(self.condition(bound, "WHERE")?.conjuncts());
         }
+        self.refuse_personal_reads(table, &from.conditions, &from.steps)?;
         let reads = reads_target(width, &from.conditions) || steps_read_target(width, &from.steps);
         from.conditions.extend(key_conditions(&from.steps[0]));
         let types = self.row_types()?;
@@ -319,6 +320,7 @@ impl Binder<'_> {
             };
             let values = assignments.iter().map(|assignment| &assignment.value);
             let values = values.chain(returning.iter().flatten());
+            binder.refuse_personal_reads(&table, values.clone(), &[])?;
             let reads = reads || reads_target(table.columns.len(), values);
             binder.authorize_change(command, &mut rules, &mut steps, reads)?;
             let (filter, known) = (planned.filter, planned.known);
@@ -369,6 +371,7 @@ impl Binder<'_> {
                 }
                 None => (None, Vec::new()),
             };
+            binder.refuse_personal_reads(&table, returning.iter().flatten(), &[])?;
             let reads = reads || reads_target(table.columns.len(), returning.iter().flatten());
             binder.authorize_change(command, &mut rules, &mut steps, reads)?;
             let subqueries = returning.iter().flatten().any(Expr::has_subquery);

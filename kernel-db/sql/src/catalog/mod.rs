@@ -57,9 +57,9 @@ pub use role::{
 pub use scope::NameScope;
 pub use table::{
     CLOCKS_APART_US, Capture, CaptureLevel, CheckDef, ColumnDef, Deferral, Emptied, ForeignKey,
-    Identity, Index, IndexColumn, IndexMethod, IndexState, OnCommit, Policy, PolicyCommand,
-    ReferentialAction, RowSecurity, Sequence, SequenceType, Table, Trigger, TriggerCall,
-    TriggerEvent,
+    Identity, Index, IndexColumn, IndexMethod, IndexState, OnCommit, Personal, Policy,
+    PolicyCommand, ReferentialAction, RowSecurity, Sequence, SequenceType, Table, Trigger,
+    TriggerCall, TriggerEvent,
 };
 
 use names::{Names, Space};

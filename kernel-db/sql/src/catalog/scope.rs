@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use super::{Actor, Catalog, DEFAULT_DATABASE, FunctionDef, PUBLIC};
+use crate::governance;
 use crate::introspect::oid::PartOids;
 use crate::settings::{parse_clause, schema_path};
 use kernel_base::transaction::DEFAULT_USER;
@@ -27,6 +28,8 @@ pub struct NameScope {
     pub actor: Actor,
     /// `row_security` is off: a statement fails if a policy would apply to it.
     pub refuses_policies: bool,
+    /// From `dbos.purpose`: the values of people who opted out of it are withheld.
+    pub purpose: Option<String>,
 }
 
 impl NameScope {
@@ -43,17 +46,15 @@ impl NameScope {
     }
 
     fn with_clauses(self: &Arc<Self>, clauses: &[String]) -> Arc<Self> {
-        let mut clauses = clauses
-            .iter()
-            .rev()
-            .filter_map(|clause| parse_clause(clause));
-        match clauses.find(|(name, _)| name == "search_path") {
-            None => Arc::clone(self),
-            Some((_, path)) => Arc::new(Self {
-                path: schema_path(&path, &self.user),
-                ..Self::clone(self)
-            }),
+        let mut scope = Arc::clone(self);
+        for (name, value) in clauses.iter().filter_map(|clause| parse_clause(clause)) {
+            if name == "search_path" {
+                Arc::make_mut(&mut scope).path = schema_path(&value, &self.user);
+            } else if name == governance::PURPOSE {
+                Arc::make_mut(&mut scope).purpose = governance::purpose(&value);
+            }
         }
+        scope
     }
 }
 
@@ -66,6 +67,7 @@ impl Default for NameScope {
             temp: None,
             actor: Actor::default(),
             refuses_policies: false,
+            purpose: None,
         }
     }
 }

@@ -8,6 +8,7 @@ mod capture;
 mod constraint;
 mod index;
 mod layout;
+mod personal;
 mod policy;
 mod sequence;
 mod trigger;
@@ -19,6 +20,7 @@ use crate::DataType;
 pub use capture::{Capture, CaptureLevel};
 pub use constraint::{CheckDef, Deferral, ForeignKey, ReferentialAction};
 pub use index::{Index, IndexColumn, IndexMethod, IndexState};
+pub use personal::Personal;
 pub use policy::{Policy, PolicyCommand, RowSecurity};
 pub use sequence::{Sequence, SequenceType};
 pub use trigger::{Trigger, TriggerCall, TriggerEvent};
@@ -152,6 +154,9 @@ pub struct Table {
     /// None for a table that records no provenance events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub capture: Option<Box<Capture>>,
+    /// None for a table without personal data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub personal: Option<Personal>,
     /// Object ids of the tables that have a foreign key to this one.
     pub referenced_by: Vec<u32>,
     /// The next id of an index or a foreign key.

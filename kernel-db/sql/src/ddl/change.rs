@@ -60,7 +60,12 @@ impl DdlPlan {
             return Err(Error::unsupported("DDL in this position"));
         };
         let mut catalog = Catalog::clone(&before);
-        catalog.set_scope(with_temporary_schema(&self.scope, ctx.env));
+        let mut scope = with_temporary_schema(&self.scope, ctx.env);
+        if self.statement.ddl_query().is_none() {
+            // Definitions and rewritten rows must not depend on the session's purpose.
+            Arc::make_mut(&mut scope).purpose = None;
+        }
+        catalog.set_scope(scope);
         catalog.next_id = access.ids.start;
         catalog.dropped.clear();
         let mut change = Change {
@@ -82,6 +87,7 @@ impl DdlPlan {
                 Syntax::Ddl(statement) => statement.apply(&mut change),
             }?;
             change.follow_changes(&before)?;
+            change.check_personal_tables()?;
             change.audit_access(&before, &self.text)?;
             change.report_temporary_schema();
             Ok(tag)

@@ -8,6 +8,7 @@ mod backfill_end;
 mod change;
 mod dependents;
 mod enums;
+mod erase;
 mod function;
 mod grammar;
 mod lock_table;
@@ -37,6 +38,7 @@ const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
     access::try_parse,
     enums::try_parse,
     namespace::try_parse,
+    erase::try_parse,
     lock_table::try_parse,
     grammar::try_parse,
 ];

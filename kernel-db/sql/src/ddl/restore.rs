@@ -9,6 +9,7 @@ use super::{Change, DdlStatement, Syntax};
 use crate::catalog::{
     BOOTSTRAP_ROLE, Catalog, DEFAULT_DATABASE, Database, Key, Object, PUBLIC_SCHEMA, Restore,
 };
+use crate::governance::Erasure;
 use crate::prepare::{ParamScope, Prepared, prepare_syntax};
 use crate::schema::{Lock, Mode};
 use kernel_base::error::{Error, Result};
@@ -26,6 +27,8 @@ struct Begin {
 struct Finish {
     backup: String,
     objects: Catalog,
+    /// Those that came after the backup.
+    erasures: Vec<Erasure>,
 }
 
 impl Change<'_> {
@@ -95,6 +98,7 @@ impl DdlStatement for Finish {
             }
             change.catalog.put(object);
         }
+        change.repeat_erasures(&self.erasures)?;
         change.record_restore(Restore {
             finished: true,
             ..restore
@@ -110,9 +114,22 @@ pub fn begin_restore(catalog: &Arc<Catalog>, restore: Restore) -> Result<Prepare
 }
 
 /// A statement that adds the `objects` of a backup. It does nothing if they were added before.
-pub fn finish_restore(catalog: &Arc<Catalog>, backup: &str, objects: Catalog) -> Result<Prepared> {
+pub fn finish_restore(
+    catalog: &Arc<Catalog>,
+    backup: &str,
+    objects: Catalog,
+    erasures: Vec<Erasure>,
+) -> Result<Prepared> {
     let (text, backup) = (format!("RESTORE FINISH {backup}"), backup.to_string());
-    prepared(catalog, Arc::new(Finish { backup, objects }), &text)
+    prepared(
+        catalog,
+        Arc::new(Finish {
+            backup,
+            objects,
+            erasures,
+        }),
+        &text,
+    )
 }
 
 fn prepared(catalog: &Arc<Catalog>, ddl: Arc<dyn DdlStatement>, text: &str) -> Result<Prepared> {

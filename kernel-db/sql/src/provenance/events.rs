@@ -40,6 +40,8 @@ pub(super) struct Events {
     start: Start,
     /// In microseconds since the epoch.
     pub period: Range<i64>,
+    /// The rows of tables with personal columns are withheld.
+    pub has_purpose: bool,
     /// The last position that was decoded. None before the current partition's first page.
     after: Option<u64>,
     pages: VecDeque<(Mark, Bytes)>,
@@ -77,6 +79,7 @@ impl Events {
             partitions,
             start,
             period: i64::MIN..i64::MAX,
+            has_purpose: false,
             after: None,
             pages: VecDeque::new(),
             rows: VecDeque::new(),
@@ -237,7 +240,12 @@ impl Events {
                 decoder.name.clone(),
                 Value::Oid(oid::object(&Meta::new(decoder.oid, 0))),
             ]);
-            row.extend(images(&event, decoder)?);
+            let mut images = images(&event, decoder)?;
+            let table = || self.catalog.table_by_oid(decoder.oid);
+            if self.has_purpose && table().is_some_and(|own| own.personal.is_some()) {
+                images[1..].fill(Value::Null);
+            }
+            row.extend(images);
             row.extend_from_slice(&actor);
             row.push(Value::Null);
             self.rows.push_back(row);

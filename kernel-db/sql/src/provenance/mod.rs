@@ -2,6 +2,7 @@
 //!
 //! `exec/capture.rs` records them, and `kernel_base::journal` stores them.
 
+mod erase;
 mod events;
 mod record;
 mod relations;

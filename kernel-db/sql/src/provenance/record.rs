@@ -5,7 +5,8 @@
 //! images. An **image** is a length (u32 LE) and a row in the stored format. An event without data
 //! has one image, of its key. An update with data has two.
 //!
-//! The record of a call has [`CALL`] and the call (`exec/replay/call.rs`) in place of events.
+//! The record of a call has [`CALL`] and the call (`exec/replay/call.rs`) in place of events. An
+//! erased call has only that byte.
 
 use bytes::{Buf, Bytes};
 
@@ -121,6 +122,17 @@ pub(crate) struct Event {
 }
 
 impl Event {
+    /// The inverse of [`Event::take`].
+    pub fn put(&self, out: &mut Vec<u8>) {
+        let with_data = self.old.is_some() || self.new.is_some();
+        out.push(self.kind as u8 | if with_data { WITH_DATA } else { 0 });
+        out.extend_from_slice(&self.shape.to_le_bytes());
+        for image in [&self.key, &self.old, &self.new].into_iter().flatten() {
+            out.extend_from_slice(&(image.len() as u32).to_le_bytes());
+            out.extend_from_slice(image);
+        }
+    }
+
     pub fn take(rest: &mut Bytes) -> Option<Self> {
         use EventKind::{Delete, Insert, Read, Truncate, Update};
         let tag = rest.try_get_u8().ok()?;

@@ -8,6 +8,7 @@ use crate::DataType::{self, Int4, Int8, Text, Timestamptz};
 use crate::catalog::{Catalog, KERNEL_SCHEMA, Table, denied, system};
 use crate::exec::ExecCtx;
 use crate::functions::set::{Resolver, Rows, SetFunction};
+use crate::governance::{PURPOSE, personal_tables, purpose};
 use crate::introspect::{cluster, oid};
 use crate::{Value, array};
 use kernel_base::error::{Error, Result};
@@ -17,6 +18,7 @@ use kernel_base::transaction::Store;
 const EVENTS: &str = "provenance_events";
 
 pub(crate) const SETS: &[(&str, Resolver)] = &[
+    ("dbos_erase_events", super::erase::function),
     ("dbos_provenance_between", between),
     ("dbos_provenance_feed", feed),
 ];
@@ -29,6 +31,7 @@ pub(crate) fn rows(table: &Table, ctx: &ExecCtx<'_>) -> Result<Option<Rows>> {
             let events = events(0..ctx.env.partitions, Start::Oldest, ctx)?;
             return Ok(Some(Box::new(events)));
         }
+        "personal_tables" => personal_tables(ctx.catalog())?,
         "provenance_tables" => tables(ctx.catalog())?,
         "provenance_partitions" => of_each_partition(ctx, partition)?,
         "provenance_consumers" => of_each_partition(ctx, consumers)?,
@@ -45,7 +48,14 @@ pub(crate) fn snapshot(ctx: &ExecCtx<'_>) -> Result<Box<dyn Store + Send>> {
 
 fn events(partitions: Range<u32>, start: Start, ctx: &ExecCtx<'_>) -> Result<Events> {
     let (store, catalog) = (snapshot(ctx)?, ctx.acting_catalog());
-    Ok(Events::new(store, catalog, partitions, start))
+    let mut events = Events::new(store, catalog, partitions, start);
+    let setting = ctx
+        .env
+        .context
+        .as_ref()
+        .and_then(|own| own.setting(PURPOSE));
+    events.has_purpose = setting.and_then(purpose).is_some();
+    Ok(events)
 }
 
 fn tables(catalog: &Catalog) -> Result<Vec<Vec<Value>>> {
@@ -78,7 +88,7 @@ fn of_each_partition(
     Ok(rows)
 }
 
-fn number(number: u64) -> Value {
+pub(super) fn number(number: u64) -> Value {
     Value::Int8(number.cast_signed())
 }
 
@@ -154,12 +164,12 @@ fn feed(args: &[DataType]) -> Option<SetFunction> {
     })
 }
 
-fn not_negative(value: &Value, what: &str) -> Result<u64> {
+pub(super) fn not_negative(value: &Value, what: &str) -> Result<u64> {
     let number = value.as_int().and_then(|int| u64::try_from(int).ok());
     number.ok_or_else(|| Error::new("22023", format!("the {what} must be 0 or more")))
 }
 
-fn partition_id(value: &Value, ctx: &ExecCtx<'_>) -> Result<u32> {
+pub(super) fn partition_id(value: &Value, ctx: &ExecCtx<'_>) -> Result<u32> {
     let id = value.as_int().and_then(|int| u32::try_from(int).ok());
     id.filter(|id| *id < ctx.env.partitions).ok_or_else(|| {
         let last = ctx.env.partitions - 1;

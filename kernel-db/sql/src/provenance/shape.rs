@@ -115,6 +115,7 @@ pub(crate) struct Decoder {
     pub name: Value,
     names: Vec<String>,
     types: Vec<DataType>,
+    key: Vec<usize>,
     key_types: Vec<DataType>,
     row: Members,
     key_of_row: Members,
@@ -140,6 +141,7 @@ impl Decoder {
             name: Value::text(own.name.as_str()),
             names: own.columns.iter().map(|(name, _)| name.clone()).collect(),
             types: own.columns.iter().map(|(_, of)| *of).collect(),
+            key: own.key.clone(),
             key_types: key.iter().map(|(_, of)| *of).collect(),
             row: Members::new(own.columns.iter().map(|(name, _)| name).zip(0..visible)),
             key_of_row: Members::new(key_names().zip(own.key.iter().copied())),
@@ -147,17 +149,39 @@ impl Decoder {
         })
     }
 
+    /// The fields of an image with data.
+    pub fn values(&self, image: &Bytes) -> Result<Vec<Value>> {
+        codec::row::decode(image, &self.types)
+    }
+
+    pub fn field(&self, name: &str) -> Option<usize> {
+        self.names.iter().position(|own| own == name)
+    }
+
+    /// The fields that may hold personal values. `table` is today's definition. A field whose column
+    /// or table is gone counts, because nothing says that it was not personal.
+    pub fn personal_fields(&self, table: Option<&Table>) -> Vec<usize> {
+        if table.is_some_and(|own| own.personal.is_none()) {
+            return Vec::new();
+        }
+        let is_marked = |name: &str| table.and_then(|own| Some(own.is_personal(own.column(name)?)));
+        let fields = self.names.iter().enumerate();
+        let fields =
+            fields.filter(|&(at, name)| is_marked(name).unwrap_or(!self.key.contains(&at)));
+        fields.map(|(at, _)| at).collect()
+    }
+
     /// The key and the row of an image with data.
     pub fn row(&self, image: &Bytes) -> Result<(Value, Value)> {
-        let values = codec::row::decode(image, &self.types)?;
+        let values = self.values(image)?;
         Ok((self.key_of_row.object(&values)?, self.row.object(&values)?))
     }
 
     /// The value of each column of `table` in an image with data, if it has that column and type.
     pub fn values_for(&self, table: &Table, image: &Bytes) -> Result<Vec<Option<Value>>> {
-        let values = codec::row::decode(image, &self.types)?;
+        let values = self.values(image)?;
         let value = |column: &crate::catalog::ColumnDef| {
-            let at = self.names.iter().position(|name| *name == column.name)?;
+            let at = self.field(&column.name)?;
             (self.types[at] == column.data_type).then(|| values[at].clone())
         };
         Ok(table.columns.iter().map(value).collect())

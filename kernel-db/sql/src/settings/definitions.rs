@@ -88,6 +88,7 @@ pub static DEFINITIONS: &[Definition] = &[
     free("dbos.pipeline_order", "connection", "enum", |v| {
         only(v, &["connection", "partition"])
     }),
+    free(crate::governance::PURPOSE, "", "string", any),
     free("dbos.workflow", "", "string", any),
     free("default_statistics_target", "100", "integer", integer),
     free("default_table_access_method", "heap", "string", |v| {

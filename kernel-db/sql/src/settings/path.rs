@@ -2,6 +2,7 @@
 
 use super::TEMPORARY;
 use crate::catalog::{Actor, DEFAULT_DATABASE, KERNEL_SCHEMA, NameScope};
+use crate::governance::{PURPOSE, purpose};
 use kernel_base::context::Context;
 
 pub const DEFAULT_PATH: &str = "\"$user\", public";
@@ -73,5 +74,6 @@ pub fn name_scope(context: &Context) -> NameScope {
             .map(|_| context.temp_schema.clone()),
         actor,
         refuses_policies: context.setting("row_security") == Some("off"),
+        purpose: context.setting(PURPOSE).and_then(purpose),
     }
 }

@@ -33,6 +33,10 @@ pub fn hex(digest: &[u8]) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+pub fn checksum(data: &[u8]) -> String {
+    hex(&Sha256::digest(data))
+}
+
 pub fn damaged(path: &Path, cause: &str) -> Failure {
     Failure::new(format!("damaged backup: {} {cause}", escape::path(path)))
         .hint("use another copy of the directory, or another backup in it with --number")
@@ -42,7 +46,7 @@ impl Chunk {
     /// Writes `data` unless the directory has an intact copy. Also returns true if it has written.
     pub fn store(directory: &Directory, data: &[u8]) -> Result<(Self, bool)> {
         let chunk = Self {
-            checksum: hex(&Sha256::digest(data)),
+            checksum: checksum(data),
             bytes: data.len() as u64,
         };
         let path = directory.chunk_path(&chunk.checksum);
@@ -67,7 +71,7 @@ impl Chunk {
         if data.len() as u64 != self.bytes {
             return Err(damaged(&path, "has the wrong size"));
         }
-        match hex(&Sha256::digest(&data)) == self.checksum {
+        match checksum(&data) == self.checksum {
             true => Ok(data),
             false => Err(damaged(&path, "does not match its checksum")),
         }

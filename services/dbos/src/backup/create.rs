@@ -73,6 +73,7 @@ async fn take(
     let snapshot = session.run(Step::Snapshot, &[]).await?;
     let (stamp, partitions): (i64, i64) = (snapshot.get("stamp"), snapshot.get("partitions"));
     let catalogue: &[u8] = snapshot.get("catalogue");
+    session.register(stamp, directory).await?;
     let mut copy = Copier {
         selection: Selection::of(&Catalog::from_bytes(catalogue)?),
         manifest: Writer::new(directory, number, stamp, catalogue)?,

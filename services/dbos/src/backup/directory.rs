@@ -13,6 +13,7 @@ use crate::exit::{Failure, Result, TRY_AGAIN};
 
 pub const PARTIAL_CHUNK: &str = "chunk.partial";
 pub const PARTIAL_MANIFEST: &str = "manifest.partial";
+pub const FORGOTTEN: &str = "forgotten";
 const CHUNKS: &str = "chunks";
 const LOCK: &str = "lock";
 const MANIFEST_SUFFIX: &str = ".manifest";
@@ -40,7 +41,7 @@ impl Directory {
     pub fn for_writing(path: &Path) -> Result<Self> {
         create_directory(path)?;
         let mut directory = Self::for_reading(path);
-        let own = [CHUNKS, LOCK, PARTIAL_CHUNK, PARTIAL_MANIFEST, "lost+found"];
+        let own = [CHUNKS, FORGOTTEN, LOCK, PARTIAL_CHUNK, PARTIAL_MANIFEST, "lost+found"];
         let is_foreign = |name: &String| !own.contains(&&name[..]) && number_of(name).is_none();
         if let Some(name) = directory.names()?.into_iter().find(is_foreign) {
             let (path, name) = (escape::path(path), escape::line(&name));
@@ -152,7 +153,7 @@ fn private() -> OpenOptions {
     options
 }
 
-fn create_directory(path: &Path) -> Result<()> {
+pub fn create_directory(path: &Path) -> Result<()> {
     at(
         path,
         DirBuilder::new().recursive(true).mode(0o700).create(path),

@@ -7,6 +7,7 @@ mod args;
 mod chunks;
 mod create;
 mod directory;
+pub mod erasures;
 mod manifest;
 mod restore;
 mod session;

@@ -6,6 +6,7 @@ use kernel_db::sql::backup::{SNAPSHOT_LOST, Step};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Row};
 
+use super::directory::{Directory, at};
 use crate::args::TargetArgs;
 use crate::db;
 use crate::exit::{Failure, Result, TRY_AGAIN, UNKNOWN};
@@ -54,6 +55,13 @@ impl<'a> Session<'a> {
     pub async fn open(target: &'a TargetArgs) -> Result<Self> {
         let client = db::connect_to(target).await?;
         Ok(Self { target, client })
+    }
+
+    /// Tells the cluster where the backup with this stamp is, so that `dbos forget` finds it.
+    pub async fn register(&mut self, stamp: i64, directory: &Directory) -> Result<(), Stop> {
+        let path = at(directory.path(), directory.path().canonicalize())?;
+        let path = path.to_string_lossy();
+        self.run(Step::Register, &[&stamp, &path]).await.map(drop)
     }
 
     /// Runs a step. Every step may be repeated, even if its outcome is unknown.

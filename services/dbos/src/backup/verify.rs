@@ -19,6 +19,7 @@ const REMEMBERED_MAX: usize = 500_000;
 pub fn run(args: &VerifyArgs) -> Result<()> {
     let directory = Directory::for_reading(&args.directory);
     let numbers = directory.select(args.number)?;
+    super::erasures::after(&directory, 0)?;
     let (mut intact, mut failed) = (HashSet::new(), Vec::new());
     for &number in &numbers {
         match check(&directory, number, &mut intact) {

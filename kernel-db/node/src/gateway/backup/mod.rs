@@ -104,8 +104,11 @@ impl Gateway {
             (Step::RestoreRows, [Text(backup), Bytea(records)]) => {
                 self.restore_rows(backup, records, deadline).await?;
             }
-            (Step::FinishRestore, [Text(backup), Bytea(catalogue)]) => {
-                (self.finish_restore(info, backup, catalogue.clone(), deadline)).await?;
+            (Step::FinishRestore, [Text(backup), Bytea(catalogue), Text(erasures)]) => {
+                (self.finish_restore(info, backup, catalogue.clone(), erasures, deadline)).await?;
+            }
+            (Step::Register, [Int8(ts), Text(directory)]) => {
+                self.register_backup(info, *ts, directory).await?;
             }
             _ => return Err(invalid("parameter")),
         }

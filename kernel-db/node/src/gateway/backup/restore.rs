@@ -127,10 +127,12 @@ impl Gateway {
         info: &ConnInfo,
         backup: &str,
         catalogue: Bytes,
+        erasures: &str,
         deadline: Instant,
     ) -> Result<()> {
         let objects = on_thread(move || Catalog::from_bytes(&catalogue)).await?;
-        let finish = backup::finish_restore(&self.catalog(), backup, objects)?;
+        let erasures = serde_json::from_str(erasures).map_err(|_| invalid("list of erasures"))?;
+        let finish = backup::finish_restore(&self.catalog(), backup, objects, erasures)?;
         (self.run_internal(finish, Some(info.context()), deadline)).await
     }
 }

@@ -75,6 +75,23 @@ impl Gateway {
         ])
     }
 
+    /// Unlike the other audit records of a gateway, this one is durable before the response.
+    pub(super) async fn register_backup(
+        &self,
+        info: &ConnInfo,
+        ts: i64,
+        directory: &str,
+    ) -> Result<()> {
+        let record = AuditRecord {
+            user: &info.user,
+            client: &info.peer,
+            detail: &format!("{ts} {directory}"),
+            ..audit::record(AuditEvent::BackupDirectory)
+        };
+        let insert = kernel_sql::audit::insert(&[record.row()]);
+        self.run_as_auditor(&insert).await
+    }
+
     /// Followers hold the history too, because they may become leaders.
     pub(super) async fn hold_history(&self, ts: u64) {
         (self.core.loops().holds).renew(ts, std::time::Instant::now());

@@ -11,7 +11,9 @@ fn changes_access(old: Option<&Object>, new: Option<&Object>) -> bool {
     match (old, new) {
         (Some(Object::Role(_)), _) | (_, Some(Object::Role(_))) => true,
         (Some(Object::Table(old)), Some(Object::Table(new)))
-            if old.row_security != new.row_security || old.capture != new.capture =>
+            if old.row_security != new.row_security
+                || old.capture != new.capture
+                || old.personal != new.personal =>
         {
             true
         }

@@ -7,6 +7,7 @@ use super::super::grammar::syntax::{
     Action, Alter, Alteration, ColumnAction, ConstraintKind, ConstraintSpec, RelationKind,
 };
 use super::capture::{reset_capture, set_capture};
+use super::personal::{reset_personal, set_personal};
 use super::storage::{reset_options, set_options};
 use super::{Target, system_table, wrong_kind};
 use crate::catalog::{Relation, Sequence, Table};
@@ -207,8 +208,14 @@ impl Change<'_> {
         let mut new = Table::clone(&old);
         change_options(&mut new.options, action, false)?;
         match action {
-            Action::SetOptions(added) => set_capture(&mut new, added)?,
-            Action::ResetOptions(removed) => reset_capture(&mut new, removed),
+            Action::SetOptions(added) => {
+                set_capture(&mut new, added)?;
+                set_personal(&mut new, added)?;
+            }
+            Action::ResetOptions(removed) => {
+                reset_capture(&mut new, removed);
+                reset_personal(&mut new, removed);
+            }
             _ => {}
         }
         if new.capture != old.capture {

@@ -2,8 +2,8 @@
 //!
 //! They are not among a table's `reloptions`, so that PostgreSQL can load a dump of the table.
 
+use super::storage::{column_positions, option_value};
 use crate::catalog::{Capture, CaptureLevel, Table};
-use crate::settings::identifier_list;
 use kernel_base::error::{Error, Result};
 
 const LEVEL: &str = "dbos.provenance";
@@ -14,15 +14,10 @@ pub(super) fn is_capture_option(option: &str) -> bool {
     [LEVEL, OMIT].contains(&super::storage::option_name(option))
 }
 
-fn value<'o>(options: &'o [String], name: &str) -> Option<&'o str> {
-    let own = |option: &'o String| option.strip_prefix(name)?.strip_prefix('=');
-    options.iter().rev().find_map(own)
-}
-
 pub(super) fn set_capture(table: &mut Table, options: &[String]) -> Result<()> {
     let old = table.capture.as_deref();
-    let level = value(options, LEVEL).map(level).transpose()?;
-    let omitted = value(options, OMIT).map(|list| columns(table, list));
+    let level = option_value(options, LEVEL).map(level).transpose()?;
+    let omitted = option_value(options, OMIT).map(|list| columns(table, list));
     table.capture = match (level.or(old.map(|old| old.level)), omitted.transpose()?) {
         (None, None) => None,
         (None, Some(_)) => return Err(Error::new("22023", format!("{OMIT} needs {LEVEL}"))),
@@ -55,19 +50,11 @@ fn level(name: &str) -> Result<CaptureLevel> {
 }
 
 fn columns(table: &Table, list: &str) -> Result<Vec<u16>> {
-    let invalid = || Error::new("22023", format!("{OMIT} must be a list of column names"));
-    let number = |name: &String| match table.visible_column(name) {
-        Some(position) if table.primary_key.contains(&position) => {
-            let message = format!("events cannot omit \"{name}\", a column of the primary key");
-            Err(Error::new("22023", message))
-        }
-        Some(position) => Ok(table.number_of(position)),
-        None => {
-            let table = &table.name;
-            let message = format!("column \"{name}\" of relation \"{table}\" does not exist");
-            Err(Error::new("42703", message))
-        }
-    };
-    let names = identifier_list(list, ',').ok_or_else(invalid)?;
-    names.iter().map(number).collect()
+    let positions = column_positions(table, OMIT, list)?;
+    if let Some(key) = positions.iter().find(|at| table.primary_key.contains(at)) {
+        let name = &table.columns[*key].name;
+        let message = format!("events cannot omit \"{name}\", a column of the primary key");
+        return Err(Error::new("22023", message));
+    }
+    Ok(positions.iter().map(|at| table.number_of(*at)).collect())
 }

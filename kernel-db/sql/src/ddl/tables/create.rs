@@ -6,6 +6,7 @@ use super::super::grammar::syntax::{
 };
 use super::capture::set_capture;
 use super::columns::{add_row_id, push_column};
+use super::personal::set_personal;
 use super::storage::set_options;
 use super::{Target, is_temporary};
 use crate::catalog::{AclKind, Table};
@@ -46,6 +47,7 @@ impl Change<'_> {
                 .map(|()| None)?,
         };
         self.revise(id, |table| set_capture(table, &create.options))??;
+        self.revise(id, |table| set_personal(table, &create.options))??;
         self.complete(Target {
             oid: id,
             is_new: true,

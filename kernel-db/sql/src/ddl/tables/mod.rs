@@ -16,6 +16,7 @@ mod foreign_keys;
 mod index;
 mod like;
 mod naming;
+mod personal;
 mod rename;
 mod retype;
 mod sequence;

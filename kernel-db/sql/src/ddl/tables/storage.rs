@@ -5,10 +5,12 @@ use std::sync::Arc;
 use super::super::Change;
 use super::Target;
 use super::capture::is_capture_option;
+use super::personal::is_personal_option;
 use crate::bind;
 use crate::catalog::{Index, IndexState, Table};
 use crate::exec::{ExecCtx, rebuild};
 use crate::plan::{Expr, RowRules};
+use crate::settings::identifier_list;
 use kernel_base::error::{Error, Result};
 
 /// Each visible column of `table`, unchanged.
@@ -113,6 +115,27 @@ pub(super) fn option_name(option: &str) -> &str {
     option.split_once('=').map_or(option, |(name, _)| name)
 }
 
+pub(super) fn option_value<'o>(options: &'o [String], name: &str) -> Option<&'o str> {
+    let own = |option: &'o String| option.strip_prefix(name)?.strip_prefix('=');
+    options.iter().rev().find_map(own)
+}
+
+/// The columns in `list`, which is the value of `option`.
+pub(super) fn column_positions(table: &Table, option: &str, list: &str) -> Result<Vec<usize>> {
+    let invalid = || Error::new("22023", format!("{option} must be a list of column names"));
+    let position = |name: &String| {
+        let message = || {
+            format!(
+                "column \"{name}\" of relation \"{}\" does not exist",
+                table.name
+            )
+        };
+        (table.visible_column(name)).ok_or_else(|| Error::new("42703", message()))
+    };
+    let names = identifier_list(list, ',').ok_or_else(invalid)?;
+    names.iter().map(position).collect()
+}
+
 pub(super) fn reset_options(options: &mut Vec<String>, removed: &[String]) {
     options.retain(|own| {
         removed
@@ -137,7 +160,8 @@ pub(super) fn set_options(
         "vacuum_",
     ];
     reset_options(options, added);
-    let is_stored = |own: &&String| *own != "oids=false" && (of_index || !is_capture_option(own));
+    let is_apart = |own: &str| is_capture_option(own) || is_personal_option(own);
+    let is_stored = |own: &&String| *own != "oids=false" && (of_index || !is_apart(own));
     for option in added.iter().filter(is_stored) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let message = match name {

@@ -1,0 +1,56 @@
+//! Has the history service erase the subjects from its Parquet files.
+
+use std::process::Stdio;
+
+use provenance::governance as sql;
+use serde::Deserialize;
+use tokio::io::AsyncWriteExt;
+
+use super::report::Report;
+use crate::exit::{Failure, Result};
+use crate::governance::Session;
+use crate::{db, history};
+
+const DATABASES: &str = "SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate";
+const HAS_ARCHIVE: &str = "SELECT to_regclass('history.archive') IS NOT NULL";
+
+#[derive(Deserialize)]
+struct Erased {
+    files_rewritten: u64,
+    events_erased: u64,
+}
+
+/// An archive holds the events of all databases, whichever of them has its tables.
+pub async fn erase(session: &mut Session<'_>, report: &mut Report) -> Result<()> {
+    for row in session.query(DATABASES, &[]).await? {
+        let database: &str = row.get(0);
+        let client = db::connect_to_database(session.target, Some(database)).await?;
+        let found = client.query_one(HAS_ARCHIVE, &[]).await;
+        if !found.map_err(|error| db::failure(&error))?.get::<_, bool>(0) {
+            continue;
+        }
+        for subject in &report.subjects {
+            let request: String = session.value(sql::ARCHIVE_REQUEST, &[subject]).await?;
+            let erased = run(history::command(session.target, Some(database))?, &request).await?;
+            report.parquet_files += erased.files_rewritten;
+            report.archived_events += erased.events_erased;
+        }
+    }
+    Ok(())
+}
+
+async fn run(command: std::process::Command, request: &str) -> Result<Erased> {
+    let mut command = tokio::process::Command::from(command);
+    command.args(["erase", "--json"]).stdin(Stdio::piped());
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    if let Some(mut input) = child.stdin.take() {
+        // If the program has ended early, its own message says why.
+        let _ = input.write_all(request.as_bytes()).await;
+    }
+    let output = child.wait_with_output().await?;
+    let erased = serde_json::from_slice(&output.stdout).ok();
+    erased.filter(|_| output.status.success()).ok_or_else(|| {
+        let cause = String::from_utf8_lossy(&output.stderr);
+        Failure::new(format!("the Parquet files are not erased: {}", cause.trim()))
+    })
+}

@@ -1,0 +1,103 @@
+//! A forgotten value is in no file of any node, and nothing brings it back.
+
+use std::process::Command;
+
+use super::{DEFAULT, rows};
+use crate::site::{Site, tree};
+
+const PEOPLE: &str = "SELECT id, mail, photo, plan FROM person ORDER BY id";
+const ERASED: &str = "7,null,null,paid;8,REMEMBERED,photo,free";
+
+/// The files below `directory` that contain `marker`.
+fn files_with(site: &Site, directory: &str, marker: &str) -> String {
+    let mut grep = Command::new("grep");
+    grep.args(["-rlaF", marker]).arg(site.path(directory));
+    String::from_utf8(grep.env("LC_ALL", "C").output().unwrap().stdout).unwrap()
+}
+
+/// The backup `old` is from before two of the tables were marked, and the third was dropped.
+fn started(shape: &str) -> Site {
+    let site = Site::new(shape);
+    site.sql(DEFAULT, include_str!("people.sql"));
+    site.run("backup create old --pace 100");
+    site.sql(
+        DEFAULT,
+        "ALTER TABLE person ALTER mail DROP NOT NULL; DROP TABLE draft",
+    );
+    site.run("governance mark person --subject id --personal mail,photo");
+    site.run("governance mark visit --subject visitor --personal place");
+    site
+}
+
+#[test]
+fn a_forgotten_marker_is_in_no_file_of_any_node() {
+    let site = started("--nodes 3 --partitions 2");
+    let call = "SELECT transaction_id::text FROM dbos.provenance_events WHERE kind = 'call'";
+    let call = rows(&site, DEFAULT, call);
+    assert!(site.run(&format!("replay {call}")).contains("FORGOTTEN"));
+    let now = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::int8";
+    let before = rows(&site, DEFAULT, now);
+    let past = format!("SELECT mail FROM person AS OF SYSTEM TIME {before} WHERE id = 7");
+    assert_eq!(rows(&site, DEFAULT, &past), "d-FORGOTTEN");
+
+    site.run("cluster kill 3");
+    site.refused("forget 7 --yes --timeout 1s", 1, "node 3");
+    assert!(site.json("governance status")["erasures"][0]["completed_at"].is_null());
+    assert_ne!(files_with(&site, "dbos/default/node-3", "FORGOTTEN"), "");
+    site.run("cluster up");
+    let report = site.json("forget 7 --yes --timeout 5m");
+    assert_eq!(
+        (&report["complete"], &report["rows"]),
+        (&true.into(), &2.into()),
+        "{report}"
+    );
+    assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
+    for node in 1..=3 {
+        assert_ne!(
+            files_with(&site, &format!("dbos/default/node-{node}"), "REMEMBERED"),
+            ""
+        );
+    }
+    assert!(site.json("governance status")["erasures"][0]["completed_at"].is_string());
+
+    assert_eq!(rows(&site, DEFAULT, PEOPLE), ERASED);
+    let inserts = "SELECT new_row->>'mail' AS mail, new_row->>'plan' AS plan FROM dbos.provenance_events \
+                   WHERE kind = 'insert' AND table_name = 'public.person' ORDER BY 2";
+    assert_eq!(rows(&site, DEFAULT, inserts), "REMEMBERED,free;null,paid");
+    site.sql_fails(DEFAULT, &past, "72000");
+    site.refused(&format!("cluster rollback --to {before} --yes"), 1, "72000");
+    site.refused(&format!("replay {call}"), 1, "erase");
+}
+
+#[test]
+fn the_restore_of_an_older_backup_repeats_the_erasure() {
+    let site = started("--nodes 1 --partitions 2");
+    site.run("backup create away --pace 100");
+    std::fs::rename(site.path("away"), site.path("moved")).unwrap();
+    let report = site.json("forget 7 --yes --timeout 5m");
+    let updated = [0, 1].map(|n| report["backups"][n]["updated"].as_bool().unwrap());
+    assert_eq!(updated, [false, true], "{report}");
+    assert_eq!(site.json("governance update-backup moved")["erasures"], 1);
+    site.sql(
+        DEFAULT,
+        "SELECT pg_sleep(1); SELECT set_mail(7, 'returned')",
+    );
+    site.run("backup create old --incremental --pace 100");
+
+    site.run("cluster up --name first --nodes 1 --partitions 3");
+    let restored = site.json("backup restore old --number 1 --name first");
+    assert_eq!(restored["repeated_erasures"], 1);
+    assert_eq!(rows(&site, "first", PEOPLE), ERASED);
+    assert_eq!(rows(&site, "first", "SELECT * FROM draft"), "null,7");
+    assert_eq!(files_with(&site, "dbos/first", "FORGOTTEN"), "");
+
+    site.run("cluster up --name later --nodes 1 --partitions 1");
+    site.run("backup restore old --name later");
+    assert_eq!(
+        rows(&site, "later", "SELECT mail FROM person WHERE id = 7"),
+        "returned"
+    );
+
+    std::fs::write(&tree(&site.path("moved/forgotten"))[0], "{}").unwrap();
+    site.refused("backup verify moved", 1, "checksum");
+}

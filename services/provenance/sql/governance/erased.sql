@@ -1,0 +1,14 @@
+-- Records that the live rows of $1 are erased, with the marks that applied.
+UPDATE governance.forgotten SET erasure = jsonb_build_object(
+    'subject', subject,
+    'database_oid', (SELECT oid::int8 FROM pg_database WHERE datname = current_database()),
+    'erased_at_us', (extract(epoch FROM clock_timestamp()) * 1000000)::int8,
+    'tables', (
+        SELECT coalesce(jsonb_agg(jsonb_build_object(
+            'oid', t.table_oid::int8, 'name', t.table_name, 'subject', s.attnum,
+            'columns', (SELECT coalesce(jsonb_agg(jsonb_build_array(a.attnum, a.attname)), '[]')
+                        FROM pg_attribute a
+                        WHERE a.attrelid = t.table_oid AND a.attname::text = ANY (t.personal_columns)))), '[]')
+        FROM dbos.personal_tables t
+        JOIN pg_attribute s ON s.attrelid = t.table_oid AND s.attname::text = t.subject_column))
+WHERE subject = $1

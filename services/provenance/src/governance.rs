@@ -1,0 +1,26 @@
+//! The schema `governance`, and the statements of `dbos governance` and `dbos forget`.
+//!
+//! Each file says what its parameters are.
+
+use dbos_client::Service;
+
+/// Purposes, opt-outs and erasures. The commands install it when they first need it.
+pub const SERVICE: Service = Service {
+    name: "governance",
+    tables: &[
+        "governance.purpose",
+        "governance.opt_out",
+        "governance.forgotten",
+    ],
+    migrations: &[sql_file!("governance/0001_tables.sql")],
+    procedures: &[],
+    replaceable: &[],
+};
+
+pub const ARCHIVE_REQUEST: &str = include_str!("../sql/governance/archive_request.sql");
+pub const BACKUPS: &str = include_str!("../sql/governance/backups.sql");
+pub const ERASED: &str = include_str!("../sql/governance/erased.sql");
+pub const MARK: &str = include_str!("../sql/governance/mark.sql");
+pub const PURPOSES: &str = include_str!("../sql/governance/purposes.sql");
+pub const REQUEST: &str = include_str!("../sql/governance/request.sql");
+pub const TABLES: &str = include_str!("../sql/governance/tables.sql");
