@@ -20,14 +20,16 @@ impl Binder<'_> {
     ) -> Result<Vec<usize>> {
         let mut found = Vec::new();
         for step in steps {
-            let Source::Table { table, .. } = &step.source else {
-                continue;
+            let primary_key = match &step.source {
+                Source::Table { table, .. } => &table.primary_key,
+                Source::Query(query) => &query.primary_key,
+                _ => continue,
             };
             let is_key = |c: &usize| {
                 keys.iter()
                     .any(|k| matches!(k, Expr::Column(p) if *p == step.offset + c))
             };
-            if !table.primary_key.is_empty() && table.primary_key.iter().all(is_key) {
+            if !primary_key.is_empty() && primary_key.iter().all(is_key) {
                 found.extend(step.offset..step.offset + step.width);
             }
         }

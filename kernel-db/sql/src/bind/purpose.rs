@@ -42,10 +42,14 @@ impl Binder<'_> {
         }
         let purpose = self.catalog.scope().purpose.as_deref().unwrap_or_default();
         let (parsed, reader) = (parse_query(&text(table, purpose)?)?, self.reader());
-        self.with_authority(
+        let mut query = self.with_authority(
             |authority| authority.is_withholding = true,
             |binder| binder.isolated(reader, true, |binder| binder.query(&parsed)),
-        )
+        )?;
+        if !table.hidden_row_id {
+            query.primary_key.clone_from(&table.primary_key);
+        }
+        Ok(query)
     }
 
     /// 42501 if a write reads a personal column of its table, in `exprs` or in the unplanned `steps`.
