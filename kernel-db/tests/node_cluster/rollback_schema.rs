@@ -128,11 +128,14 @@ async fn roles_temporary_tables_and_capture_stay_as_they_are() {
     let to = stamp(&client).await;
     let later = "DROP TABLE log, early; DROP ROLE gone, task; ALTER ROLE barred NOLOGIN;
         CREATE ROLE fresh LOGIN; GRANT SELECT ON price TO fresh;
-        ALTER TABLE price SET (dbos.provenance = 'writes');
+        ALTER TABLE price SET (dbos.provenance = 'writes'); DELETE FROM price WHERE k = 1;
         CREATE TEMP TABLE kept (k int); INSERT INTO kept VALUES (5);
         CREATE TABLE young (k int); CREATE TEMP VIEW broken AS SELECT * FROM young";
     run(&client, later).await;
+    let audited = "SELECT count(*) FROM dbos_audit WHERE detail LIKE '%fresh%'";
+    let count = eventually(&client, audited, |count| count != "0").await;
     back(&cluster, &to, &[]).await;
+    assert_eq!(query(&client, audited).await, count);
     let roles =
         "SELECT string_agg(rolname || ':' || (rolcanlogin OR rolcreatedb), ' ' ORDER BY rolname)
         FROM pg_roles WHERE rolname IN ('gone', 'task', 'barred', 'fresh')";
@@ -147,6 +150,7 @@ async fn roles_temporary_tables_and_capture_stay_as_they_are() {
             "f",
         ),
         ("SELECT level FROM dbos.provenance_tables", "writes"),
+        ("SELECT kind FROM dbos.provenance_events", "delete"),
         ("SELECT k FROM kept", "5"),
         (
             "SELECT count(*) FROM pg_class WHERE relname IN ('early', 'broken', 'young')",

@@ -23,7 +23,6 @@ use super::body::schema_guard;
 use crate::clock::wall_us;
 use crate::monitor::EventKind;
 use crate::placement::SYSTEM;
-use crate::protocol::PROTOCOL;
 use kernel_base::error::{Error, Result};
 use kernel_replication::gateway::{self, RollbackEvent, RollbackSchema, RollbackScope};
 use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
@@ -241,12 +240,6 @@ impl Gateway {
         // It would also roll back the copies of the tables.
         self.check_not_growing()?;
         let (now, then, chosen) = (self.catalog(), Arc::clone(then), chosen.to_vec());
-        let is_plain = chosen.is_empty() && now.version == then.version;
-        if !is_plain && self.core.loops().versions.get().active < PROTOCOL {
-            // A node of the earlier release would roll back all keys.
-            let what = "a rollback of chosen tables or across a schema change during an upgrade";
-            return Err(Error::unsupported(what).hint("upgrade all nodes first"));
-        }
         let garbage = self.list_garbage(deadline).await?;
         let due_us = self.garbage_due_us();
         let plan = move || {
@@ -299,8 +292,8 @@ fn add(totals: &mut Counts, counts: &[Count], inserted: bool) {
     }
 }
 
-/// All rows and index entries of tables, and nothing of the kernel's own. The audit table has the
-/// highest storage id.
+/// All rows and index entries of tables, and nothing of the kernel's own. The storage ids of the
+/// built-in tables and of the journal start with that of the audit table.
 fn tables() -> Span {
     let from = Bytes::copy_from_slice(&FIRST_TABLE_ID.to_be_bytes());
     let to = kernel_sql::catalog::AUDIT.id.to_be_bytes();
