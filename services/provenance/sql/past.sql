@@ -28,8 +28,7 @@ BEGIN
         WHEN NOT EXISTS (SELECT 1 FROM provenance.columns(relation) c WHERE c.key_position IS NOT NULL)
             THEN 'it has no primary key'
         WHEN row_security_active(relation) THEN 'row-level security hides its events from you'
-        WHEN EXISTS (SELECT 1 FROM dbos.provenance_partitions p
-                     WHERE p.first_position > 1 AND (p.oldest_at <= moment) IS NOT TRUE)
+        WHEN EXISTS (SELECT 1 FROM dbos.provenance_partitions p WHERE p.removed_until > moment)
             THEN 'events since then may have been removed'
         ELSE (SELECT CASE e.kind WHEN 'gap' THEN 'events were lost' WHEN 'truncate' THEN 'it was truncated'
                                  ELSE 'a change was captured without its rows' END || ' at ' || e.at

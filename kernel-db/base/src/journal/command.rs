@@ -19,6 +19,9 @@ pub struct Control {
     pub trimmed_position: u64,
     #[prost(uint64, tag = "2")]
     pub trimmed_bytes: u64,
+    /// The `ts` of that page. No removed event is later.
+    #[prost(uint64, tag = "8")]
+    pub trimmed_ts: u64,
     /// Writes to captured tables are refused.
     #[prost(bool, tag = "3")]
     pub is_full: bool,
@@ -65,6 +68,7 @@ impl Control {
         let lost = trim.position.saturating_sub(self.acknowledged());
         self.trimmed_position = self.trimmed_position.max(trim.position);
         self.trimmed_bytes = self.trimmed_bytes.max(trim.bytes);
+        self.trimmed_ts = self.trimmed_ts.max(trim.ts);
         self.is_full = trim.is_full;
         for position in self.consumers.values_mut() {
             *position = trim.position.max(*position);
@@ -110,6 +114,8 @@ pub struct Trim {
     pub bytes: u64,
     #[prost(bool, tag = "3")]
     pub is_full: bool,
+    #[prost(uint64, tag = "4")]
+    pub ts: u64,
 }
 
 impl Command {

@@ -115,6 +115,7 @@ impl Reader<'_> {
         let trim = Trim {
             position: last.map_or(control.trimmed_position, |mark| mark.position),
             bytes: last.map_or(control.trimmed_bytes, |mark| mark.bytes),
+            ts: last.map_or(control.trimmed_ts, |mark| mark.ts),
             is_full: is_over(last.map_or(control.trimmed_bytes, |mark| mark.bytes)),
         };
         Ok((last.is_some() || trim.is_full != control.is_full).then_some(trim))

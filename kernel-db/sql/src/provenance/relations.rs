@@ -95,6 +95,10 @@ fn partition(reader: &mut Reader<'_>) -> Result<Vec<Vec<Value>>> {
         }),
         number(head.bytes.saturating_sub(control.trimmed_bytes)),
         Value::Bool(control.is_full),
+        match control.trimmed_position {
+            0 => Value::Null,
+            _ => Value::Timestamptz(control.trimmed_ts.cast_signed()),
+        },
     ]])
 }
 

@@ -70,6 +70,7 @@ async fn old_events_expire_once_no_consumer_needs_them() {
     query(&client, "SELECT dbos_provenance_ack('slow', 0, 0)").await;
     query(&client, "INSERT INTO t VALUES (2), (3)").await;
     eventually(&client, &listing("key->>'k'", "true"), |keys| keys == "2").await;
+    let written = query(&client, "SELECT at FROM dbos.provenance_events").await;
     query(&client, "SELECT dbos_provenance_drop_consumer('slow')").await;
     eventually(&client, STATE, |state| state == "2 1 f").await;
 
@@ -79,6 +80,12 @@ async fn old_events_expire_once_no_consumer_needs_them() {
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
     query(&client, "SELECT dbos_provenance_ack('new', 0, 1)").await;
+    // The page was removed at least a second after it was written.
+    let removed = format!(
+        "SELECT removed_until BETWEEN '{written}' AND now() - interval '1 s' \
+         FROM dbos.provenance_partitions WHERE partition_id = 0"
+    );
+    assert_eq!(query(&client, &removed).await, "t");
     query(&client, "INSERT INTO t VALUES (4)").await;
     assert_eq!(feed(&client, "1").await, "2 insert");
 }

@@ -79,7 +79,7 @@ impl History {
             let control = reader.control()?;
             let is_earlier = |mark: Mark| mark.ts.cast_signed() < period.start;
             let earlier = reader.last_page_where(&control, is_earlier)?;
-            history.is_trimmed |= earlier.is_none() && control.trimmed_position > 0;
+            history.is_trimmed |= control.trimmed_ts.cast_signed() >= period.start;
             let mut after = earlier.map_or(control.trimmed_position, |mark| mark.position);
             loop {
                 let pages = reader.pages_after(after, PAGES_AT_ONCE)?;
