@@ -64,9 +64,11 @@ BEGIN
     IF FOUND THEN
         RETURN NULL;
     END IF;
-    login := 'dbos_task_' || left(encode(sha256(convert_to(jsonb_build_array(current_database(),
+    -- The first half of the digits identifies the owner in provenance events, which outlive roles.
+    login := 'dbos_task_' || left(encode(sha256(convert_to(holder, 'UTF8')), 'hex'), 16)
+        || left(encode(sha256(convert_to(jsonb_build_array(current_database(),
         in_pool, in_worker_id, holder, to_regrole(quote_ident(holder))::oid::int8)::text,
-        'UTF8')), 'hex'), 32);
+        'UTF8')), 'hex'), 16);
     IF to_regrole(login) IS NULL THEN
         EXECUTE format('CREATE ROLE %I LOGIN IN ROLE %I', login, holder);
         BEGIN

@@ -68,7 +68,7 @@ RETURNS TABLE (at timestamptz, partition_id int4, "position" int8, transaction_i
                     WHEN e.table_name IN ('sched.job', 'sched.attempt', 'sched.running') THEN 'job'
                     ELSE 'row' END AS class
         FROM dbos_provenance_between(since, until) e
-        WHERE e.database_name = current_database() AND e.kind <> 'gap'
+        WHERE e.database_name = current_database() AND e.kind NOT IN ('gap', 'call')
     ), queued AS (
         SELECT e.*, CASE e.class WHEN 'mail' THEN 'mailbox:' || (e.key->>'receiver_id')
                                  WHEN 'message' THEN coalesce('topic:' || coalesce(e.key->>'topic', e.content->>'topic'),

@@ -94,7 +94,9 @@ impl Undo {
         let is = |wanted: &Option<String>, column| {
             wanted.is_none() || wanted.as_deref() == text(event, column)
         };
-        is(&self.request.user, 7) && is(&self.request.job, 8)
+        let login = text(event, 7).zip(self.task_prefix.as_deref());
+        let is_task = login.is_some_and(|(login, prefix)| login.starts_with(prefix));
+        (is(&self.request.user, 7) || is_task) && is(&self.request.job, 8)
     }
 }
 

@@ -25,6 +25,7 @@ pub const CHANGES_MAX: i64 = 100_000;
 const SUMMARY: &str = include_str!("../../sql/undo/summary.sql");
 const CHANGES: &str = include_str!("../../sql/undo/changes.sql");
 const COMPLETE_SINCE: &str = include_str!("../../sql/undo/complete_since.sql");
+const TASK_PREFIX: &str = include_str!("../../sql/undo/task_prefix.sql");
 /// Values are compared as text, and a policy must not hide a row from the comparison.
 const SETTINGS: &str = "SET TimeZone = 'UTC'; SET IntervalStyle = 'postgres'; \
     SET row_security = off; SET default_transaction_isolation = 'read committed'";
@@ -74,6 +75,8 @@ pub struct Request {
 /// An actor's changes.
 pub struct Undo {
     request: Request,
+    /// How the logins of the user's tasks begin.
+    task_prefix: Option<String>,
     tables: Vec<Table>,
     changes: Vec<Change>,
     /// What is known before any row is compared.
@@ -91,6 +94,10 @@ impl Undo {
             return Err(Error::Refused(message.into()));
         }
         let mut undo = Self {
+            task_prefix: client
+                .query_one(TASK_PREFIX, &[&request.user])
+                .await?
+                .get(0),
             request,
             tables: Vec::new(),
             changes: Vec::new(),
@@ -120,7 +127,10 @@ impl Undo {
             wanted.push(client.query_one(sql, &[name]).await?.get(0));
         }
         let mut total = 0;
-        for row in client.query(SUMMARY, &[since, &until, user, job]).await? {
+        let summary = client
+            .query(SUMMARY, &[since, &until, user, job, &self.task_prefix])
+            .await?;
+        for row in summary {
             if row.get(0) {
                 let time = text_of(client, row.get(5)).await?;
                 let refusal = format!("capture has a gap at {time}, so the period is not complete");
@@ -159,7 +169,10 @@ impl Undo {
         } = &self.request;
         let oids: Vec<u32> = self.tables.iter().map(|table| table.oid).collect();
         let events = client
-            .query(CHANGES, &[since, &until, user, job, &oids])
+            .query(
+                CHANGES,
+                &[since, &until, user, job, &self.task_prefix, &oids],
+            )
             .await?;
         for mut table in std::mem::take(&mut self.tables) {
             let oid = table.oid;

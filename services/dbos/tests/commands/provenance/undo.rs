@@ -173,3 +173,15 @@ fn undo_follows_schema_changes_and_refuses_what_it_cannot_restore() {
     );
     assert_eq!(db.sql("dbos", "SELECT count(*) FROM message"), "count\n1\n");
 }
+
+#[test]
+fn undo_reverts_the_writes_of_a_recorded_call() {
+    let schema = "CREATE TABLE t (k int PRIMARY KEY);
+        CREATE FUNCTION put(k int) RETURNS void LANGUAGE sql AS 'INSERT INTO t VALUES ($1)';
+        ALTER FUNCTION put SET dbos.record = on";
+    let db = Database::new(schema, "t");
+    let before = db.dump("t");
+    db.sql("mallory", "SELECT put(1)");
+    db.undo("--user mallory --yes");
+    assert_eq!(db.dump("t"), before);
+}

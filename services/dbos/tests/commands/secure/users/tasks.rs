@@ -12,6 +12,9 @@ const TASK: &str = r#"id -un
 PGPASSWORD=$DBOS_TASK_PASSWORD psql -XAtc 'SELECT current_user' "$DBOS_TASK_URL"
 echo "$DBOS_TASK_PASSWORD $DBOS_TASK_URL""#;
 
+const VISIT: &str = r#"export PGPASSWORD=$DBOS_TASK_PASSWORD
+psql -Xc 'INSERT INTO visit VALUES (current_user)' "$DBOS_TASK_URL""#;
+
 /// Prints the role of each of a replica's URLs.
 const REPLICA: &str = r#"for url in "$DBOS_DATABASE_URL" "$DBOS_SYSTEM_DATABASE_URL"; do
     psql -XAtc 'SELECT current_user' "$url"
@@ -40,6 +43,8 @@ pub fn check(ann: &User<'_>, bob: &User<'_>) -> (Vec<String>, PathBuf) {
         assert_eq!(ann.shell(&script), "closed\n");
     }
 
+    undo_finds_the_tasks_of_one_user(ann, bob);
+
     ok(ann.command("sql -c").arg("CREATE DATABASE shop_dbos_sys"));
     ok(ann.command("service create shop -- sh -c").arg(REPLICA));
     assert_eq!(replica_output(home, "shop"), "ann ann done");
@@ -55,6 +60,20 @@ pub fn check(ann: &User<'_>, bob: &User<'_>) -> (Vec<String>, PathBuf) {
     home.dbos(&["service", "create", "own", "--", "sh", "-c", REPLICA]);
     assert_eq!(replica_output(home, "own"), "dbos dbos done");
     (passwords, roots)
+}
+
+fn undo_finds_the_tasks_of_one_user(ann: &User<'_>, bob: &User<'_>) {
+    let sql = |sql| ann.home.dbos(&["sql", "--csv", "-c", sql]);
+    sql("CREATE TABLE visit (name text PRIMARY KEY) WITH (dbos.provenance = write_data)");
+    sql("GRANT INSERT ON visit TO PUBLIC");
+    ann.shell(VISIT);
+    bob.shell(VISIT);
+    run(
+        ann.home,
+        "provenance undo --user ann --since 1h --table visit --yes",
+    );
+    assert_eq!(sql("SELECT name FROM visit"), "name\nbob\n");
+    sql("DROP TABLE visit");
 }
 
 fn replica_output(home: &Home, service: &str) -> String {
