@@ -100,6 +100,11 @@ impl Context {
         self.encode_to_vec().into()
     }
 
+    /// Appends what [`Context::to_bytes`] returns.
+    pub fn append_to(&self, out: &mut Vec<u8>) {
+        self.encode_raw(out);
+    }
+
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         Self::decode(bytes).map_err(|e| Error::internal(format!("transaction context: {e}")))
     }

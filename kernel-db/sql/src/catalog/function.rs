@@ -80,7 +80,7 @@ pub struct FunctionDef {
     compiled: OnceLock<(Result<Arc<dyn Procedure>>, Dependencies)>,
     /// Of what `compiled` depends on. It is computed for the first recorded call.
     #[serde(skip)]
-    pub(crate) fingerprint: OnceLock<u64>,
+    pub(crate) fingerprint: OnceLock<crate::exec::replay::Fingerprint>,
 }
 
 /// A compiled body.

@@ -82,6 +82,7 @@ pub(super) struct Cache {
     _owned: Option<Arc<Mutex<Derived>>>,
     shared: Weak<Mutex<Derived>>,
     part_oids: OnceLock<PartOids>,
+    omitting: OnceLock<Vec<u32>>,
 }
 
 impl Default for Cache {
@@ -90,6 +91,7 @@ impl Default for Cache {
         Self {
             shared: Arc::downgrade(&owned),
             _owned: Some(owned),
+            omitting: OnceLock::new(),
             part_oids: OnceLock::new(),
         }
     }
@@ -158,10 +160,21 @@ impl Catalog {
         self.cache.part_oids.get_or_init(|| PartOids::of(self))
     }
 
+    /// The storage ids of the tables whose events omit a column, in ascending order.
+    pub(crate) fn omitting_tables(&self) -> &[u32] {
+        self.cache.omitting.get_or_init(|| {
+            let tables = self.objects.values().filter_map(super::Object::as_table);
+            let mut ids: Vec<u32> = tables.filter(|t| t.omits_columns()).map(|t| t.id).collect();
+            ids.sort_unstable();
+            ids
+        })
+    }
+
     /// A handle for compiled code to keep. See [`Cache`].
     pub(super) fn borrowed(&self) -> Arc<Self> {
         let cache = Cache {
             _owned: None,
+            omitting: OnceLock::new(),
             part_oids: OnceLock::new(),
             shared: Weak::clone(&self.cache.shared),
         };

@@ -199,3 +199,29 @@ async fn a_period_runs_in_a_sandbox_with_the_writes_of_other_transactions() {
     let old = "SELECT * FROM dbos_replay_period('2001-01-01', now(), '')";
     assert_eq!(state(&client, old).await, "72000");
 }
+
+#[tokio::test]
+async fn records_reveal_no_omitted_column_and_nothing_to_a_session_with_a_purpose() {
+    let (_cluster, client) = with_functions().await;
+    let plain = recorded(&client, "SELECT append(2, 'open')").await;
+    query(&client, "ALTER TABLE t SET (dbos.provenance_omit = 'v')").await;
+    for call in ["append(1, 'secret')", "peek(1)", "dynamic(1)"] {
+        let id = recorded(&client, &format!("SELECT {call}")).await;
+        let kept = format!(
+            "SELECT concat(arguments, result, obstacle) FROM {CALLS} WHERE transaction_id = {id}"
+        );
+        let expected = "it uses a table with dbos.provenance_omit";
+        assert_eq!(query(&client, &kept).await, expected, "{call}");
+        let replay = format!("SELECT * FROM dbos_replay({id})");
+        assert_eq!(state(&client, &replay).await, "55000");
+    }
+
+    query(&client, "SET dbos.purpose = 'marketing'").await;
+    let single = format!("dbos_replay({plain})");
+    for source in [CALLS, &single, "dbos_replay_period(now(), now(), '')"] {
+        let sql = format!("SELECT * FROM {source}");
+        assert_eq!(state(&client, &sql).await, "42501", "{sql}");
+    }
+    query(&client, "RESET dbos.purpose").await;
+    assert_eq!(replayed(&client, &plain, "replayed").await, "open");
+}

@@ -74,6 +74,12 @@ impl Table {
         self.capture.as_ref().is_some_and(|own| own.level >= level)
     }
 
+    /// True if its events leave out a column.
+    pub(crate) fn omits_columns(&self) -> bool {
+        let mut omitted = self.capture.iter().flat_map(|own| &own.omitted);
+        omitted.any(|number| self.position_of(*number).is_some())
+    }
+
     /// True if the event of a read needs the column at `position`.
     pub fn captures_read_of(&self, position: usize) -> bool {
         self.captures(CaptureLevel::ReadData)

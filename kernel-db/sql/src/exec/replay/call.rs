@@ -33,6 +33,10 @@ pub(super) const LARGE_ARGUMENTS: u64 = 16;
 pub(super) const LARGE_READS: u64 = 32;
 pub(super) const INTERRUPTED: u64 = 64;
 pub(super) const CHANGED_SCHEMA: u64 = 128;
+pub(super) const OMITTED_COLUMNS: u64 = 256;
+/// A call with one of these has empty parts. Any part may hold the value of an omitted column, or
+/// a password.
+pub(super) const WITHOUT_VALUES: u64 = CHANGED_SCHEMA | OMITTED_COLUMNS;
 
 /// The first byte of a result.
 const ONE: u8 = 0;
@@ -80,6 +84,7 @@ header! {
     lease,
 }
 
+#[derive(Default)]
 pub(super) struct Parts<T> {
     pub context: T,
     pub arguments: T,
@@ -139,6 +144,7 @@ impl Call {
     /// Why the call has no tape.
     pub fn obstacle(&self) -> Option<&'static str> {
         let reasons = [
+            (OMITTED_COLUMNS, "it uses a table with dbos.provenance_omit"),
             (LARGE_ARGUMENTS, "its arguments exceed 256 KiB"),
             (CHANGED_SCHEMA, "its transaction changed the schema"),
             (
@@ -157,7 +163,7 @@ impl Call {
     }
 
     pub fn shown_arguments(&self) -> Result<Value> {
-        Ok(match self.has(LARGE_ARGUMENTS) {
+        Ok(match self.has(LARGE_ARGUMENTS | WITHOUT_VALUES) {
             true => Value::Null,
             false => shown_row(&self.arguments()?).into(),
         })
@@ -233,7 +239,9 @@ pub(super) fn shown_row(row: &[Value]) -> String {
 }
 
 pub(super) fn shown_result(whole: &Bytes) -> Result<Value> {
-    let (kind, mut rest) = whole.split_first().ok_or_else(damaged)?;
+    let Some((kind, mut rest)) = whole.split_first() else {
+        return Ok(Value::Null);
+    };
     let mut rows = Vec::new();
     while matches!(*kind, ONE | SET) && !rest.is_empty() {
         rows.push(take_all(whole, &mut rest).ok_or_else(damaged)?);

@@ -5,10 +5,17 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::catalog::{Catalog, FunctionDef, Key, Meta, Object, Table};
 
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fingerprint {
+    pub hash: u64,
+    /// One of the tables has a column that events leave out.
+    pub omits_columns: bool,
+}
+
 /// `def` is compiled. Privileges, comments, and the settings of capture and recording do not count.
-pub(super) fn fingerprint(def: &FunctionDef, catalog: &Catalog) -> u64 {
+pub(super) fn fingerprint(def: &FunctionDef, catalog: &Catalog) -> Fingerprint {
     *def.fingerprint.get_or_init(|| {
-        let mut hash = Xxh3::new();
+        let (mut hash, mut omits_columns) = (Xxh3::new(), false);
         let others = def.depends_on().filter(|key| *key != Key::object(def.id));
         for oid in others.filter_map(Key::oid).chain([def.id]) {
             match catalog.object(oid) {
@@ -18,6 +25,7 @@ pub(super) fn fingerprint(def: &FunctionDef, catalog: &Catalog) -> u64 {
                     add(&mut hash, &plain);
                 }
                 Some(Object::Table(found)) => {
+                    omits_columns |= found.omits_columns();
                     let mut plain = Table::clone(found);
                     (plain.meta, plain.capture) = (Meta::default(), None);
                     add(&mut hash, &plain);
@@ -30,7 +38,10 @@ pub(super) fn fingerprint(def: &FunctionDef, catalog: &Catalog) -> u64 {
                 _ => {}
             }
         }
-        hash.digest()
+        Fingerprint {
+            hash: hash.digest(),
+            omits_columns,
+        }
     })
 }
 

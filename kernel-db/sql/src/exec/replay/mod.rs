@@ -15,6 +15,7 @@ mod sandbox;
 mod single;
 mod trace;
 
+pub(crate) use fingerprint::Fingerprint;
 pub(super) use recorder::record;
 pub(crate) use relations::SETS;
 pub(crate) use trace::{Site, Trace, traced};

@@ -94,7 +94,7 @@ fn base(start: i64, ctx: &ExecCtx<'_>) -> Result<(Base, Arc<Catalog>)> {
 /// An interrupted call may have had no end of its own.
 fn can_run(call: &Call) -> bool {
     let is_unfinished = call.has(call::INTERRUPTED) && call.has_failed();
-    !is_unfinished && !call.has(call::LARGE_ARGUMENTS | call::CHANGED_SCHEMA)
+    !is_unfinished && !call.has(call::LARGE_ARGUMENTS | call::WITHOUT_VALUES)
 }
 
 fn run(

@@ -13,6 +13,7 @@ use super::fingerprint::fingerprint;
 use crate::Value;
 use crate::catalog::{COUNTER_TABLE_ID, FunctionDef, Procedure, Returned};
 use crate::codec::value::{length_max, put_all, put_bytes, put_len};
+use crate::exec::arena::Pooled;
 use crate::exec::{ExecCtx, capture, eval};
 use kernel_base::error::{Class, Result};
 use kernel_base::journal::Entry;
@@ -21,8 +22,6 @@ use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan, Slot, Store};
 
-/// Room for the tape of a short call.
-const RESERVED_BYTES: usize = 512;
 /// The length of `keys::counter_key`.
 const COUNTER_KEY_BYTES: usize = 10;
 
@@ -43,7 +42,9 @@ pub(in crate::exec) fn record(
         return eval::invoke(def, compiled, args, ctx);
     };
     let mut header = header(def, ctx);
-    let mut values = Vec::with_capacity(64);
+    let mut values = Pooled::<u8>::new();
+    context.append_to(&mut values);
+    let context_end = values.len();
     match args.iter().map(length_max).sum::<usize>() > PART_BYTES_MAX {
         true => header.flags |= call::LARGE_ARGUMENTS,
         false => put_all(&mut values, &args),
@@ -65,27 +66,31 @@ pub(in crate::exec) fn record(
         (call::COMMITTED, slot.is_some()),
         (call::LARGE_READS, is_large),
         (call::INTERRUPTED, noted.has_failed || is_cancelled),
+        (call::OMITTED_COLUMNS, noted.has_omitted),
         (call::CHANGED_SCHEMA, ctx.state.schema.is_some()),
     ];
     header.flags |= flags_of(&flags);
     let readings = readings.into_iter().flatten().flat_map(i64::to_le_bytes);
-    let arguments = values.len();
+    let arguments_end = values.len();
     put_result(&mut values, &result);
     let parts = Parts::<&[u8]> {
-        context: &context.to_bytes(),
-        arguments: &values[..arguments],
-        result: &values[arguments..],
+        context: &values[..context_end],
+        arguments: &values[context_end..arguments_end],
+        result: &values[arguments_end..],
         drawn: &noted.drawn,
         readings: &readings.collect::<Vec<u8>>(),
         tape: if header.flags < call::LARGE_ARGUMENTS {
-            &tape
+            &tape[..]
         } else {
             &[]
         },
     };
     let put = |out: &mut Vec<u8>| {
         header.put(out);
-        parts.put(out);
+        match header.flags & call::WITHOUT_VALUES {
+            0 => parts.put(out),
+            _ => Parts::<&[u8]>::default().put(out),
+        }
     };
     capture::call(def.meta.oid, slot, put, ctx)?;
     result
@@ -100,16 +105,17 @@ fn header(def: &FunctionDef, ctx: &ExecCtx<'_>) -> Header {
     thread_local! {
         static CALLS: Cell<u64> = const { Cell::new(0) };
     }
-    let env = &*ctx.env;
+    let (env, fingerprint) = (&*ctx.env, fingerprint(def, ctx.catalog()));
     let answer = |number: i64| number.cast_unsigned().wrapping_add(2);
     Header {
         flags: flags_of(&[
+            (call::OMITTED_COLUMNS, fingerprint.omits_columns),
             (call::IS_OVERLAY, ctx.is_overlay),
             (call::TAKES_LOCKS, ctx.store.takes_locks()),
             (call::COUNTS_APART, ctx.store.counts_apart()),
         ]),
         function: def.meta.oid.into(),
-        fingerprint: fingerprint(def, ctx.catalog()),
+        fingerprint: fingerprint.hash,
         schema_version: ctx.catalog().version,
         order: CALLS.replace(CALLS.get() + 1),
         number: ctx.state.captured.calls,
@@ -131,9 +137,13 @@ fn run(
 ) -> (Result<Returned>, Noted) {
     let mut store = Recorder {
         inner: &mut *ctx.store,
+        omitting: ctx.committed.omitting_tables(),
         noted: Noted {
-            tape: RefCell::new(Vec::with_capacity(RESERVED_BYTES)),
-            ..Noted::default()
+            tape: RefCell::new(Pooled::new()),
+            drawn: Vec::new(),
+            written: None,
+            has_failed: false,
+            has_omitted: false,
         },
     };
     let before = ctx.env.context.clone();
@@ -159,20 +169,23 @@ fn run(
     (result, store.noted)
 }
 
-#[derive(Default)]
 struct Noted {
     /// It stops growing once it exceeds its bound.
-    tape: RefCell<Vec<u8>>,
+    tape: RefCell<Pooled<u8>>,
     drawn: Vec<u8>,
     /// The slot of the first write.
     written: Option<Slot>,
     /// The store has returned an error. The tape cannot hold one.
     has_failed: bool,
+    /// It has reached a table with omitted columns, perhaps through dynamic SQL or a trigger.
+    has_omitted: bool,
 }
 
 /// It offers no pushdown, because rows that are read elsewhere would not reach the tape.
 struct Recorder<'a> {
     inner: &'a mut dyn Store,
+    /// `Catalog::omitting_tables`.
+    omitting: &'a [u32],
     noted: Noted,
 }
 
@@ -190,6 +203,11 @@ pub(super) fn first_key(rows: &[(Bytes, Option<Slot>)]) -> &[u8] {
 }
 
 impl Recorder<'_> {
+    fn reach(&mut self, key: &[u8]) {
+        let table = key.first_chunk().copied().map_or(0, u32::from_be_bytes);
+        self.noted.has_omitted |= self.omitting.binary_search(&table).is_ok();
+    }
+
     fn checked<T>(&mut self, result: Result<T>) -> Result<T> {
         self.noted.has_failed |= result.is_err();
         result
@@ -201,7 +219,8 @@ impl Recorder<'_> {
         result: Result<T>,
         put: impl FnOnce(&mut Vec<u8>, &T),
     ) -> Result<T> {
-        let tape = self.noted.tape.get_mut();
+        self.reach(key);
+        let tape = &mut **self.noted.tape.get_mut();
         if let Ok(answer) = &result
             && tape.len() <= PART_BYTES_MAX
         {
@@ -263,6 +282,7 @@ impl Store for Recorder<'_> {
     }
 
     fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        rows.iter().for_each(|(key, _)| self.reach(key));
         let result = self.inner.get_referenced(rows);
         self.answer(first_key(rows), result, |tape, found| {
             found.iter().for_each(|row| put_row(tape, row));
@@ -347,6 +367,7 @@ impl Store for Recorder<'_> {
     }
 
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
+        self.reach(&key);
         let result = self.inner.put(key, value);
         self.wrote(None, result)
     }
@@ -359,16 +380,19 @@ impl Store for Recorder<'_> {
         {
             self.drew(&key, u64::from_be_bytes(*count));
         }
+        self.reach(&key);
         let result = self.inner.put_at(key, value, slot);
         self.wrote(slot, result)
     }
 
     fn put_new_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
+        self.reach(&key);
         let result = self.inner.put_new_at(key, value, slot);
         self.wrote(slot, result)
     }
 
     fn put_row(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>, is_new: bool) -> Result<()> {
+        self.reach(key);
         let result = self.inner.put_row(key, row, slot, is_new);
         self.wrote(slot, result)
     }

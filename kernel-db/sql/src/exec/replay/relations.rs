@@ -34,10 +34,18 @@ fn listed(rows: Vec<Vec<Value>>) -> Rows {
 }
 
 /// A record has whole rows of any table, and a replay acts as any role.
-fn require_superuser(ctx: &ExecCtx<'_>) -> Result<()> {
-    match ctx.catalog().is_superuser_role(ctx.role()) {
-        true => Ok(()),
-        false => Err(denied("must be superuser to read or replay recorded calls")),
+fn require_access(ctx: &ExecCtx<'_>) -> Result<()> {
+    if !ctx.catalog().is_superuser_role(ctx.role()) {
+        return Err(denied("must be superuser to read or replay recorded calls"));
+    }
+    let context = ctx.env.context.as_deref();
+    match context.and_then(|context| context.setting("dbos.purpose")) {
+        None | Some("") => Ok(()),
+        Some(_) => Err(
+            denied("a session with a purpose cannot read or replay recorded calls").hint(
+                "personal values cannot be withheld from a record; connect without dbos.purpose",
+            ),
+        ),
     }
 }
 
@@ -84,7 +92,7 @@ fn calls(args: &[DataType]) -> Option<SetFunction> {
         ]),
         strict: true,
         rows: |_, args, ctx| {
-            require_superuser(ctx)?;
+            require_access(ctx)?;
             let is_call = |_: &Origin<'_>, rest: &Bytes| rest.first() == Some(&CALL);
             let history = History::read(&mut *snapshot(ctx)?, &period_of(args)?, &is_call, ctx)?;
             let mut rows = Vec::new();
@@ -128,7 +136,7 @@ fn replay(args: &[DataType]) -> Option<SetFunction> {
 }
 
 fn replay_transaction(id: i64, ctx: &mut ExecCtx<'_>) -> Result<Vec<Vec<Value>>> {
-    require_superuser(ctx)?;
+    require_access(ctx)?;
     let is_wanted = |origin: &Origin<'_>, rest: &Bytes| {
         origin.transaction.cast_signed() == id && rest.first() == Some(&CALL)
     };
@@ -171,7 +179,7 @@ fn replay_period(args: &[DataType]) -> Option<SetFunction> {
         ]),
         strict: true,
         rows: |_, args, ctx| {
-            require_superuser(ctx)?;
+            require_access(ctx)?;
             let script = args[2].as_str().unwrap_or_default();
             period::replay(&period_of(args)?, script, ctx).map(listed)
         },

@@ -46,7 +46,7 @@ pub(super) fn replay(
     let changed = || refused("the function, or a table or function that it uses, has changed");
     let (compiled, used) = Dependencies::record(&catalog, || def.compiled(&catalog));
     let compiled = compiled.map_err(|error| changed().detail(shown_error(&error)))?;
-    if fingerprint(&def, &catalog) != call.header.fingerprint {
+    if fingerprint(&def, &catalog).hash != call.header.fingerprint {
         return Err(changed());
     }
     let (mut store, args) = (Player::new(call), call.arguments()?);
