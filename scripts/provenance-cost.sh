@@ -5,9 +5,16 @@
 #
 # usage: provenance-cost.sh [PAIRS]
 # LEVEL (write_data) in the environment sets the level, and NODES (1) and DURATION (10s) the size.
+# RECORD=1 also records the calls for replay.
 set -euo pipefail
 source "$(dirname "$0")/pairs.sh"
 level=${LEVEL:-write_data}
+flags=(--provenance "$level")
+label="with $level"
+if [[ ${RECORD:-0} == 1 ]]; then
+  flags+=(--record-calls)
+  label+=' and calls'
+fi
 use_own_clusters provenance
 
 "$dbos" cluster up --name plain --nodes "${NODES:-1}" >/dev/null
@@ -18,10 +25,10 @@ plain() {
 }
 
 captured() {
-  fifo_rate --in-flight 64 --name captured --provenance "$level" --duration "${1:-${DURATION:-10s}}"
+  fifo_rate --in-flight 64 --name captured "${flags[@]}" --duration "${1:-${DURATION:-10s}}"
 }
 
 # These runs warm the caches.
 plain 2s >/dev/null
 captured 2s >/dev/null
-compare "${1:-5}" 'without capture' plain "with $level" captured
+compare "${1:-5}" 'without capture' plain "$label" captured

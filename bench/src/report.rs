@@ -34,6 +34,8 @@ pub struct Report {
     /// The level of capture that was set for the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provenance: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub record_calls: bool,
     pub connections: u32,
     pub in_flight: u32,
     pub rate: Option<f64>,
@@ -202,7 +204,8 @@ impl Report {
             )?;
         }
         if let Some(level) = &self.provenance {
-            write!(f, "\n  provenance: {level}")?;
+            let calls = self.record_calls.then_some(", calls recorded");
+            write!(f, "\n  provenance: {level}{}", calls.unwrap_or_default())?;
         }
         if let Some(cache) = &self.cache {
             write!(f, "\n  {cache}")?;

@@ -84,6 +84,7 @@ pub(crate) fn report(
         receivers,
         stored,
         provenance: None,
+        record_calls: false,
         connections,
         in_flight: load.in_flight,
         rate: load.rate,

@@ -401,6 +401,9 @@ pub struct BenchArgs {
     /// run [default: as they are]
     #[arg(long, value_name = "LEVEL", value_parser = bench::provenance::LEVELS)]
     pub provenance: Option<String>,
+    /// For sched with --provenance: also record the scheduler's calls for `dbos replay`
+    #[arg(long, requires = "provenance")]
+    pub record_calls: bool,
     /// For ipc, fs, workflow and queue, the access pattern; --help lists them
     ///
     /// For ipc: ping-pong (default), batch, fan-out, all-to-all, send-receive.

@@ -51,7 +51,7 @@ pub async fn run(args: BenchArgs) -> Result<()> {
         }
     };
     let capture = match args.provenance {
-        Some(_) => Some(Capture::of(&target, &options.kind).await),
+        Some(_) => Some(Capture::of(&target, &options.kind, args.record_calls).await),
         None => None,
     };
     let capture = capture.transpose().map_err(|error| failed(&args, &error))?;
@@ -94,6 +94,7 @@ pub async fn run(args: BenchArgs) -> Result<()> {
 
 fn print(mut report: bench::Report, args: &BenchArgs) -> Result<()> {
     report.provenance.clone_from(&args.provenance);
+    report.record_calls = args.record_calls;
     match args.json {
         true => println!("{}", serde_json::to_string(&report).map_err(Failure::new)?),
         false => println!("{}", escape::lines(&report.to_string())),
@@ -287,6 +288,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
     let database = peer.is_none();
     let has_effect = |flag: &str| match flag {
         "policy" | "workers" | "keep-rows" => args.kind == BenchKind::Sched && database,
+        "record-calls" => args.kind == BenchKind::Sched,
         "provenance" => (args.kind == BenchKind::Sched || ipc || fs) && database,
         "shape" => ipc || fs || workflow || queue,
         "stored" => workflow || (queue && !idle),
@@ -307,6 +309,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         ("workers", args.workers.is_some()),
         ("keep-rows", args.keep_rows),
         ("provenance", args.provenance.is_some()),
+        ("record-calls", args.record_calls),
         ("shape", args.shape.is_some()),
         ("rows", args.rows.is_some()),
         ("size", args.size.is_some()),

@@ -80,7 +80,7 @@ fn a_benchmark_runs_at_the_given_level_and_restores_the_earlier_one() {
     let system = System::up(ONE_NODE);
     for (kind, level, table, expected) in [
         ("fs --shape write", "off", "localized_file", &[][..]),
-        ("sched", "write_data", "task", &["t"]),
+        ("sched --record-calls", "write_data", "task", &["t"]),
         ("ipc", "writes", "message", &["f"]),
     ] {
         let flags = format!("--provenance {level} --in-flight 1 --duration 200ms");
@@ -93,6 +93,13 @@ fn a_benchmark_runs_at_the_given_level_and_restores_the_earlier_one() {
         assert_eq!(system.sql(&has_data), expected, "{kind}");
         assert_eq!(system.sql(TABLES), DEFAULTS, "{kind}");
     }
+    let called = "SELECT DISTINCT procedure_name FROM dbos_recorded_calls('-infinity', 'infinity')";
+    assert_eq!(system.sql(called), ["public.sched_fifo"]);
+    assert!(
+        system
+            .sql("SELECT * FROM dbos_recorded_functions()")
+            .is_empty()
+    );
 
     let mut long = system.shell("exec dbos bench sched --provenance reads --duration 1h");
     let mut long = long.spawn().unwrap();
