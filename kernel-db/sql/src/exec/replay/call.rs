@@ -34,9 +34,11 @@ pub(super) const LARGE_READS: u64 = 32;
 pub(super) const INTERRUPTED: u64 = 64;
 pub(super) const CHANGED_SCHEMA: u64 = 128;
 pub(super) const OMITTED_COLUMNS: u64 = 256;
+/// Never stored: an erasure leaves nothing of a record behind its tag.
+pub(super) const ERASED: u64 = 512;
 /// A call with one of these has empty parts. Any part may hold the value of an omitted column, or
 /// a password.
-pub(super) const WITHOUT_VALUES: u64 = CHANGED_SCHEMA | OMITTED_COLUMNS;
+pub(super) const WITHOUT_VALUES: u64 = CHANGED_SCHEMA | OMITTED_COLUMNS | ERASED;
 
 /// The first byte of a result.
 const ONE: u8 = 0;
@@ -46,7 +48,7 @@ const DIGEST: u8 = 3;
 
 macro_rules! header {
     ($($(#[$doc:meta])* $field:ident),* $(,)?) => {
-        #[derive(Clone, Copy)]
+        #[derive(Clone, Copy, Default)]
         pub(super) struct Header {
             $($(#[$doc])* pub $field: u64,)*
         }
@@ -119,6 +121,14 @@ pub(super) struct Call {
 
 impl Call {
     pub fn decode(whole: &Bytes) -> Option<Self> {
+        if whole.is_empty() {
+            let header = Header {
+                flags: ERASED,
+                ..Header::default()
+            };
+            let parts = Parts::default();
+            return Some(Self { header, parts });
+        }
         let mut rest = &whole[..];
         let header = Header::take(&mut rest)?;
         let mut part = || take_shared(whole, &mut rest);
@@ -144,6 +154,7 @@ impl Call {
     /// Why the call has no tape.
     pub fn obstacle(&self) -> Option<&'static str> {
         let reasons = [
+            (ERASED, "dbos forget has erased its record"),
             (OMITTED_COLUMNS, "it uses a table with dbos.provenance_omit"),
             (LARGE_ARGUMENTS, "its arguments exceed 256 KiB"),
             (CHANGED_SCHEMA, "its transaction changed the schema"),

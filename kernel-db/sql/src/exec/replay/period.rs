@@ -51,8 +51,9 @@ pub(super) fn replay(
         rest.is_empty() || own.as_deref() == Some(origin.database) && !is_read
     };
     let history = History::read(&mut **base.present.borrow_mut(), period, &keep, ctx)?;
-    if history.is_trimmed {
-        let message = "the events at the start of the period are no longer retained";
+    let mut calls = history.records.iter().filter_map(Found::call);
+    if history.is_trimmed || calls.any(|call| call.has(call::ERASED)) {
+        let message = "the events at the start of the period have expired or were erased";
         return Err(Error::new("72000", message).hint("start the period later"));
     }
     let mut worlds = [(); 2].map(|()| World {
