@@ -128,7 +128,8 @@ async fn what_cannot_be_replayed_is_refused() {
     assert_eq!(query(&ann, seen).await, "0");
 
     let replace = "CREATE OR REPLACE FUNCTION twice(n int) RETURNS int LANGUAGE sql AS 'SELECT n'";
-    let doubled = recorded(&client, "SET dbos.record = off; SELECT twice(1)").await;
+    let doubled = recorded(&client, "SELECT twice(1)").await;
+    assert_eq!(state(&client, "SET dbos.record = off").await, "42704");
     query(
         &client,
         &format!("{replace}; ALTER TABLE t ADD COLUMN w int"),

@@ -96,10 +96,10 @@ impl Change<'_> {
             (Action::Rename(name), _) => self.rename_object(object.oid(), name),
             (Action::SetSchema(schema), _) => self.move_object(object.oid(), schema),
             (Action::RenameColumn(old, new), _) => self.rename_view_column(object.oid(), old, new),
-            (Action::Set(name, value), Object::Function(def))
+            (Action::Set(name, SettingValue::List(values)), Object::Function(def))
                 if name.eq_ignore_ascii_case(RECORD) =>
             {
-                let text = self.setting_value(name, value)?.unwrap_or_default();
+                let text = settings::joined(name, values);
                 let value = crate::text::boolean(&text, crate::DataType::Bool)
                     .map_err(|_| Error::new("22023", format!("{RECORD} must be on or off")))?;
                 self.set_recorded(def, value == crate::Value::Bool(true))
@@ -152,6 +152,10 @@ impl Change<'_> {
     /// Checks a SET clause of CREATE FUNCTION, and returns it as it is stored.
     pub(in crate::ddl) fn checked_clause(&self, clause: &str) -> Result<String> {
         let (name, value) = match (settings::parse_clause(clause), clause.split_once(' ')) {
+            (Some((name, _)), _) if name == RECORD => {
+                let error = Error::unsupported(format!("SET {RECORD} in CREATE FUNCTION"));
+                return Err(error.hint(format!("use ALTER FUNCTION ... SET {RECORD} = on")));
+            }
             (Some((name, value)), _) => (name.clone(), settings::check(&name, Some(&value))?),
             (None, split) => {
                 let name = split.map_or(clause, |(name, _)| name).to_lowercase();
@@ -162,12 +166,6 @@ impl Change<'_> {
             }
         };
         settings::refuse_as_of(&name, "for a function")?;
-        if name == RECORD {
-            return Err(
-                Error::unsupported(format!("SET {RECORD} in CREATE FUNCTION"))
-                    .hint(format!("use ALTER FUNCTION ... SET {RECORD} = on")),
-            );
-        }
         refuse_identity(&name)?;
         Ok(settings::clause(&name, &value.unwrap_or_default()))
     }
