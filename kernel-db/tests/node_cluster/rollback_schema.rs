@@ -203,7 +203,11 @@ async fn chosen_tables_go_back_alone_unless_that_breaks_another_object() {
         &["customer", "dbos.public.log", "price", "young"],
     )
     .await;
-    back(&cluster, &to, &["sale"]).await;
+    // A row that was deleted and restored counts as changed, so `sale` needs its parent.
+    back(&cluster, &to, &["sale", "customer"]).await;
+    let restored = stamp(&client).await;
+    query(&client, "DROP TABLE sale").await;
+    back(&cluster, &restored, &["sale"]).await;
     query(
         &client,
         "CREATE VIEW total AS SELECT sum(amount) AS amount FROM sale",
