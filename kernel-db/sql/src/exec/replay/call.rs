@@ -33,6 +33,12 @@ pub(super) const LARGE_ARGUMENTS: u64 = 16;
 pub(super) const LARGE_READS: u64 = 32;
 pub(super) const INTERRUPTED: u64 = 64;
 pub(super) const CHANGED_SCHEMA: u64 = 128;
+pub(super) const OMITTED_COLUMNS: u64 = 256;
+/// Never stored: an erasure leaves nothing of a record behind its tag.
+pub(super) const ERASED: u64 = 512;
+/// A call with one of these has empty parts. Any part may hold the value of an omitted column, or
+/// a password.
+pub(super) const WITHOUT_VALUES: u64 = CHANGED_SCHEMA | OMITTED_COLUMNS | ERASED;
 
 /// The first byte of a result.
 const ONE: u8 = 0;
@@ -42,7 +48,7 @@ const DIGEST: u8 = 3;
 
 macro_rules! header {
     ($($(#[$doc:meta])* $field:ident),* $(,)?) => {
-        #[derive(Clone, Copy)]
+        #[derive(Clone, Copy, Default)]
         pub(super) struct Header {
             $($(#[$doc])* pub $field: u64,)*
         }
@@ -80,6 +86,7 @@ header! {
     lease,
 }
 
+#[derive(Default)]
 pub(super) struct Parts<T> {
     pub context: T,
     pub arguments: T,
@@ -114,6 +121,14 @@ pub(super) struct Call {
 
 impl Call {
     pub fn decode(whole: &Bytes) -> Option<Self> {
+        if whole.is_empty() {
+            let header = Header {
+                flags: ERASED,
+                ..Header::default()
+            };
+            let parts = Parts::default();
+            return Some(Self { header, parts });
+        }
         let mut rest = &whole[..];
         let header = Header::take(&mut rest)?;
         let mut part = || take_shared(whole, &mut rest);
@@ -139,6 +154,8 @@ impl Call {
     /// Why the call has no tape.
     pub fn obstacle(&self) -> Option<&'static str> {
         let reasons = [
+            (ERASED, "dbos forget has erased its record"),
+            (OMITTED_COLUMNS, "it uses a table with dbos.provenance_omit"),
             (LARGE_ARGUMENTS, "its arguments exceed 256 KiB"),
             (CHANGED_SCHEMA, "its transaction changed the schema"),
             (
@@ -157,7 +174,7 @@ impl Call {
     }
 
     pub fn shown_arguments(&self) -> Result<Value> {
-        Ok(match self.has(LARGE_ARGUMENTS) {
+        Ok(match self.has(LARGE_ARGUMENTS | WITHOUT_VALUES) {
             true => Value::Null,
             false => shown_row(&self.arguments()?).into(),
         })
@@ -233,7 +250,9 @@ pub(super) fn shown_row(row: &[Value]) -> String {
 }
 
 pub(super) fn shown_result(whole: &Bytes) -> Result<Value> {
-    let (kind, mut rest) = whole.split_first().ok_or_else(damaged)?;
+    let Some((kind, mut rest)) = whole.split_first() else {
+        return Ok(Value::Null);
+    };
     let mut rows = Vec::new();
     while matches!(*kind, ONE | SET) && !rest.is_empty() {
         rows.push(take_all(whole, &mut rest).ok_or_else(damaged)?);
