@@ -97,19 +97,37 @@ pub fn append(store: &mut dyn Store, notifications: Vec<Notification>) -> Result
     Ok(())
 }
 
+/// Deletes the entries up to the position `last` in one stretch of the ring, which starts at `offset`.
+/// Returns the offset of the next stretch that may have any.
+pub fn delete_up_to(store: &mut dyn Store, last: u64, offset: u64) -> Result<Option<u64>> {
+    let end = offset.saturating_add(PAGE_ENTRIES).min(RING);
+    for key in (offset..end).map(entry_key) {
+        if let Some(row) = store.get(&key, Some(SLOT))?
+            && Notification::decode(row).map_err(|_| damaged())?.position <= last
+        {
+            store.delete(&key)?;
+        }
+    }
+    Ok((end < RING && end <= last).then_some(end))
+}
+
+fn not_retained(after: u64) -> Error {
+    let message = format!("the notifications after position {after} are not retained");
+    Error::new(OVERTAKEN, message)
+}
+
 impl Page {
     /// The entries after the position `after`; without one, only the head.
     pub fn read(store: &mut dyn Store, after: Option<u64>) -> Result<Self> {
         let head = position_in(store.get(HEAD, Some(SLOT))?.as_deref())?;
         let after = after.unwrap_or(head);
         if head.checked_sub(after).is_none_or(|behind| behind > RING) {
-            let message = format!("the notifications after position {after} are not retained");
-            return Err(Error::new(OVERTAKEN, message));
+            return Err(not_retained(after));
         }
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for position in after + 1..=head.min(after + PAGE_ENTRIES) {
             let row = store.get(&entry_key(position), Some(SLOT))?;
-            let entry = row.and_then(|row| Notification::decode(row).ok());
+            let entry = Notification::decode(row.ok_or_else(|| not_retained(after))?).ok();
             let entry = entry.filter(|entry| entry.position == position);
             let entry = entry.ok_or_else(damaged)?;
             bytes += entry.payload.len();

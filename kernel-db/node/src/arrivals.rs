@@ -83,6 +83,10 @@ impl Arrivals {
         }
     }
 
+    pub fn is_receiving(&self, group: u32) -> bool {
+        self.active.borrow().contains_key(&group)
+    }
+
     /// False while another one is on its way: the newest of those that come meanwhile is kept, but not what is sent again.
     fn begins(&self, group: u32, message: &Message) -> bool {
         let age = (message.term, message.to, index_of(message));

@@ -123,8 +123,13 @@ impl DataDir {
 
     /// Where the states of all groups are.
     pub fn states(&self) -> PathBuf {
-        self.path.join("state")
+        states(&self.path)
     }
+}
+
+/// The directory of the state stores within a data directory.
+pub fn states(data_dir: &Path) -> PathBuf {
+    data_dir.join("state")
 }
 
 /// Fails if the directory belongs to another node, or has a newer format. It takes no lock.

@@ -25,6 +25,10 @@ impl HistoryHolds {
         }
     }
 
+    pub fn release(&self, ts: u64, now: Instant) {
+        self.unexpired(now).remove(&ts);
+    }
+
     pub fn oldest(&self, now: Instant) -> Option<u64> {
         self.unexpired(now).keys().next().copied()
     }

@@ -77,8 +77,7 @@ async fn compact_store(core: &Core, group: u32) -> Result<()> {
     let Some(store) = core.group(group).map(|group| Arc::clone(&group.store)) else {
         return Ok(());
     };
-    let mut running = CancelOnDrop(Some(Arc::clone(&store)));
-    let work = tokio::task::spawn_blocking(move || {
+    on_thread(store, move |store| {
         let bytes_before = store.size_bytes();
         match store.reclaim() {
             Ok(true) => {
@@ -89,8 +88,17 @@ async fn compact_store(core: &Core, group: u32) -> Result<()> {
             Err(error) if !store.is_doomed() => Err(error),
             _ => Ok(()),
         }
-    });
-    let result = work.await;
+    })
+    .await
+}
+
+/// Runs a compaction of `store` on another thread. Drop the future only when the node stops.
+pub async fn on_thread(
+    store: Arc<State>,
+    work: impl FnOnce(&State) -> Result<()> + Send + 'static,
+) -> Result<()> {
+    let mut running = CancelOnDrop(Some(Arc::clone(&store)));
+    let result = tokio::task::spawn_blocking(move || work(&store)).await;
     running.0 = None;
     result.map_err(|error| Error::internal(format!("the compaction task failed: {error}")))?
 }

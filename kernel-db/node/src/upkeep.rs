@@ -357,7 +357,7 @@ impl Upkeep {
 }
 
 /// What a flush adds to what the replica knows: nothing was applied by it.
-fn flush_report<S: StateStore>(store: &S) -> AppliedReport {
+pub fn flush_report<S: StateStore>(store: &S) -> AppliedReport {
     AppliedReport {
         index: store.durable_index(),
         durable: store.durable_index(),

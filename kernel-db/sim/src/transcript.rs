@@ -25,6 +25,7 @@ pub fn input(input: &Input) -> String {
         Input::TransferLeader(to) => format!("transfer to {to}"),
         Input::Checkpointed(Ok(made)) => format!("checkpointed {}", made.index),
         Input::Checkpointed(Err(_)) => "checkpoint failed".into(),
+        Input::Truncate { index } => format!("truncate up to {index}"),
         Input::CheckpointGone => "checkpoint gone".into(),
         Input::SnapshotProgress { to } => format!("snapshot-progress {to}"),
         Input::SnapshotDone { to, arrived } => format!("snapshot-done {to} {arrived}"),

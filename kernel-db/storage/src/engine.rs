@@ -319,6 +319,10 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
         self.shrink_files(live_bytes)
     }
 
+    fn purge(&self, live_bytes: u64) -> Result<()> {
+        self.replace_files(live_bytes)
+    }
+
     fn remove_orphans(&self) -> Result<()> {
         self.orphans.iter().try_for_each(|path| {
             tracing::info!("removing the unused log file {}", path.display());

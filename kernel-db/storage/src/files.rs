@@ -87,3 +87,9 @@ pub fn directories(dir: &Path) -> Result<Vec<PathBuf>> {
         .filter(|path| path.is_dir())
         .collect())
 }
+
+/// Everything in `dir`.
+pub fn paths(dir: &Path) -> Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(dir).and_then(|entries| entries.map(|e| Ok(e?.path())).collect());
+    entries.map_err(|e| io_error("read", dir, &e))
+}

@@ -42,6 +42,11 @@ pub trait LogStore: Send + Sync + 'static {
     fn shrink(&self, _live_bytes: u64) -> Result<()> {
         Ok(())
     }
+    /// Replaces all files, so that none holds a truncated or overwritten entry. Appends continue
+    /// during the copy. `live_bytes` and 53100 are as for `shrink`.
+    fn purge(&self, _live_bytes: u64) -> Result<()> {
+        Err(Error::internal("this log store cannot be purged"))
+    }
     /// Removes files that an earlier process left and that are no longer part of the log. Call it
     /// after the replicas have opened: if one misses entries, these files may be needed for repair.
     fn remove_orphans(&self) -> Result<()> {

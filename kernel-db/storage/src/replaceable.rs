@@ -11,11 +11,12 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use bytes::Bytes;
 
-use super::files::{make_dir, remove_dir, remove_file, replace_text, sync_dir};
+use super::files::{make_dir, paths, remove_dir, remove_file, replace_text, sync_dir};
 use super::format::{Identity, io_error, open_directory};
 use super::rocks::{RocksShared, RocksState};
 use super::state::{
@@ -27,6 +28,8 @@ use kernel_base::pushdown::RowBatch;
 
 const CURRENT: &str = "CURRENT";
 const FIRST: &str = "rocksdb";
+/// An unfinished checkpoint while it is being deleted. A start removes it like an old database.
+const ABANDONED: &str = "rocksdb-abandoned";
 /// Before the name of a replica's directory that is to go.
 const DROPPED: &str = "dropped-";
 /// Checkpoints offered at once: somebody may still fetch the one before the newest.
@@ -48,6 +51,8 @@ struct Held {
     // Declared, and so dropped, before the directory is removed.
     state: RocksState,
     origin: (u64, u64),
+    /// The applied index at the start of the last purge that succeeded.
+    purged_index: AtomicU64,
     /// The first that a read has met.
     damage: OnceLock<Error>,
     garbage: Garbage,
@@ -113,6 +118,7 @@ impl ReplaceableState {
             now: RwLock::new(Arc::new(Held {
                 state,
                 origin,
+                purged_index: AtomicU64::new(0),
                 damage: OnceLock::new(),
                 garbage: Garbage(OnceLock::new()),
             })),
@@ -203,6 +209,43 @@ impl ReplaceableState {
     /// See [`RocksState::cancel_reclaim`].
     pub fn cancel_reclaim(&self) {
         self.held().state.cancel_reclaim();
+    }
+
+    /// Rewrites the database without deleted data, stored responses and purged history, and deletes
+    /// the offered checkpoints. It blocks. 53100 if the disk has no room for the copy.
+    pub fn purge(&self) -> Result<()> {
+        let held = self.held();
+        let index = held.state.meta().applied_index;
+        remove_dir(&self.dir.join(ABANDONED))?;
+        held.noted(held.state.purge())?;
+        self.withdraw()?;
+        sync_dir(&self.dir)?;
+        held.purged_index.fetch_max(index, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// True if this process has purged the database in use after it had applied entry `index`.
+    pub fn is_purged(&self, index: u64) -> bool {
+        self.held().purged_index.load(Ordering::SeqCst) >= index
+    }
+
+    /// Sets the rest of an interrupted transfer aside. Returns true if there is such a rest for
+    /// [`Self::purge`] to delete. No checkpoint may be arriving.
+    pub fn abandon_incoming(&self) -> Result<bool> {
+        let (incoming, abandoned) = (self.dir.join(INCOMING), self.dir.join(ABANDONED));
+        if incoming.exists() && !abandoned.exists() {
+            fs::rename(&incoming, &abandoned).map_err(|e| io_error("rename", &incoming, &e))?;
+        }
+        Ok(abandoned.exists())
+    }
+
+    /// True while a database that a checkpoint has replaced is still on the disk.
+    pub fn has_replaced_state(&self) -> Result<bool> {
+        let held = self.held();
+        Ok(paths(&self.dir)?.iter().any(|path| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            name.starts_with(FIRST) && path.is_dir() && path != held.state.path()
+        }))
     }
 
     /// Stops offering checkpoints.
@@ -441,6 +484,7 @@ impl StateStore for ReplaceableState {
         let new = Arc::new(Held {
             state,
             origin: (checkpoint.index, checkpoint.term),
+            purged_index: AtomicU64::new(0),
             damage: OnceLock::new(),
             garbage: Garbage(OnceLock::new()),
         });

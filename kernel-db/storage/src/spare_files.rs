@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use raft_engine::internals::{FileNameExt, LogQueue};
 
-use super::files::{remove_file, sync_dir};
+use super::files::{paths, remove_file, sync_dir};
 use super::format::io_error;
 use super::log_file;
 use kernel_base::error::Result;
@@ -66,9 +66,4 @@ fn reserved(dir: &Path) -> Result<Vec<PathBuf>> {
     paths.retain(|path| path.extension().is_some_and(|e| e == "reserved"));
     paths.sort();
     Ok(paths)
-}
-
-fn paths(dir: &Path) -> Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(dir).and_then(|entries| entries.map(|e| Ok(e?.path())).collect());
-    entries.map_err(|e| io_error("read", dir, &e))
 }

@@ -13,6 +13,10 @@ use kernel_base::pushdown::RowBatch;
 /// are not finished.
 pub const UNVERSIONED_TABLE_ID: u32 = 2;
 
+/// A row of the unversioned table. It begins with the purge watermark (u64, big-endian), below which
+/// a RocksDB store refuses reads.
+pub const PURGE_KEY: &[u8] = b"\0\0\0\x02purge";
+
 /// True if what replaces a row of this key leaves it to the history.
 pub(super) fn has_history(key: &[u8]) -> bool {
     !key.starts_with(&UNVERSIONED_TABLE_ID.to_be_bytes())

@@ -24,6 +24,7 @@ mod numbers;
 mod past;
 mod pipeline;
 mod provenance;
+mod purge;
 mod pushdown;
 mod read_only;
 mod rebuild;

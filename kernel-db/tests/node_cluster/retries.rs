@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, query, state};
 use crate::numbers::scrape;
 
 /// A connection of the session that all have here, whose next request has this number.
-async fn connect(cluster: &Cluster, number: u64) -> Client {
+pub async fn connect(cluster: &Cluster, number: u64) -> Client {
     let session = "-c dbos.session=00000000000000000000000000000007";
     let address = cluster.address(1);
     let mut config = Config::new();

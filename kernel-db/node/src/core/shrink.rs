@@ -1,9 +1,10 @@
-//! The event loop's part in shrinking the log.
+//! The event loop's part in shrinking and purging the log.
 
 use std::sync::Arc;
 
 use super::{Core, fatal};
 use kernel_base::error::{Error, Result};
+use kernel_storage::LogStore;
 
 impl Core {
     /// Bytes appended to the log since the node started.
@@ -20,6 +21,23 @@ impl Core {
 
     /// Runs `LogStore::shrink` on another thread.
     pub async fn shrink_log(&self) -> Result<()> {
+        self.rewrite_log(|log, live_bytes| log.shrink(live_bytes))
+            .await
+    }
+
+    /// Runs `LogStore::purge` on another thread.
+    pub async fn purge_log(&self) -> Result<()> {
+        self.rewrite_log(|log, live_bytes| log.purge(live_bytes))
+            .await
+    }
+
+    /// True if the log store has an entry of `group` before `index`.
+    pub fn log_holds_before(&self, group: u32, index: u64) -> Result<bool> {
+        let (first, last, _) = self.log.load(group)?;
+        Ok(first <= last && first < index)
+    }
+
+    async fn rewrite_log(&self, rewrite: fn(&dyn LogStore, u64) -> Result<()>) -> Result<()> {
         let others = self.ask_others(|other| std::future::ready(other.core.live_log_bytes()));
         let live_bytes = others.await.into_iter().sum::<u64>() + self.live_log_bytes();
         let log = Arc::clone(&self.log);
@@ -27,16 +45,16 @@ impl Core {
         let busy = self.threads.borrow().log_busy();
         let work = tokio::task::spawn_blocking(move || {
             let _busy = busy;
-            log.shrink(live_bytes)
+            rewrite(&*log, live_bytes)
         });
         match work.await {
             Ok(result) => result,
             // The log engine panics when it cannot sync, and the log's contents are then unknown.
             Err(error) if error.is_panic() => fatal(&Error::new(
                 "58030",
-                format!("shrinking the log panicked: {error}"),
+                format!("rewriting the log panicked: {error}"),
             )),
-            Err(_) => Ok(()),
+            Err(_) => Err(Error::retry("57P01", "the node is stopping")),
         }
     }
 }

@@ -16,6 +16,7 @@ use super::cluster_store::spawn_slice;
 use super::leader::gone;
 use super::members::{ReadTopology, WriteTopology};
 use super::plans::work_of;
+use super::purge::PurgeWork;
 use super::schema::stored_version;
 use crate::State;
 use crate::protocol::{
@@ -108,11 +109,14 @@ impl Gateway {
             call::Body::BackupScan(request) => self.backup_scan(request),
             call::Body::HoldHistory(ts) => {
                 (self.core.loops().holds).renew(ts, std::time::Instant::now());
-                std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
+                empty_reply()
             }
-            call::Body::Ping(_) => {
-                std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
+            call::Body::ReleaseHistory(ts) => {
+                (self.core.loops().holds).release(ts, std::time::Instant::now());
+                empty_reply()
             }
+            call::Body::Purge(request) => self.answer_purge(request),
+            call::Body::Ping(_) => empty_reply(),
             call::Body::Publish(publish) => {
                 let gateway = self.own();
                 async move {
@@ -155,6 +159,7 @@ impl Gateway {
                 .boxed_local();
             }
             maintain::Work::Schema(bytes) => decode::<SchemaWork>(&bytes).map(|w| Arc::new(w) as _),
+            maintain::Work::Purge(bytes) => decode::<PurgeWork>(&bytes).map(|w| Arc::new(w) as _),
             maintain::Work::RestoreRows(bytes) => Ok(Arc::new(Load(bytes))),
             maintain::Work::Journal(bytes) => {
                 kernel_base::journal::Command::from_bytes(bytes).map(|own| Arc::new(own) as _)
@@ -306,6 +311,10 @@ fn replica_of(body: &call::Body) -> Option<u32> {
         call::Body::Advance(advance) => Some(advance.group),
         _ => None,
     }
+}
+
+fn empty_reply() -> LocalBoxFuture<'static, Result<answer::Body>> {
+    std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
 }
 
 fn reply(

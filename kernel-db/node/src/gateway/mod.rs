@@ -23,6 +23,7 @@ mod logins;
 mod members;
 mod order;
 mod plans;
+mod purge;
 mod reads;
 mod rebuild;
 mod repartition;
@@ -125,6 +126,7 @@ pub struct Gateway {
     hints: RefCell<BTreeMap<u32, u64>>,
     connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
     listeners: listeners::Listeners,
+    purges: purge::Purges,
     /// The highest schema version in a page from another node.
     version_heard: Cell<u64>,
     /// Ids that this node has reserved and no transaction is using.
@@ -161,6 +163,7 @@ impl Gateway {
             hints: RefCell::default(),
             connections: RefCell::default(),
             listeners: listeners::Listeners::default(),
+            purges: purge::Purges::default(),
             version_heard: Cell::default(),
             spare_ids: RefCell::default(),
             rollback: RefCell::default(),

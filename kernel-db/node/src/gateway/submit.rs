@@ -497,7 +497,7 @@ pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
         .map_err(|_| match super::backup::step_of(bound) {
             Some(_) => Error::new(
                 "25001",
-                "a step of a backup cannot run inside a transaction",
+                "a step of a backup or purge cannot run inside a transaction",
             ),
             None if super::repartition::is_statement(bound) => {
                 Error::new("25001", "REPARTITION cannot run inside a transaction")

@@ -159,6 +159,10 @@ impl<S: StateStore> Sessions<S> {
             ))
         };
         let record = self.store.reply(id, number).transpose()?;
+        if record.as_ref().is_ok_and(Bytes::is_empty) {
+            let message = "this request has already run, and its stored response was purged";
+            return Some(Seen::Refused(Error::unknown(message)));
+        }
         let outcome = record.and_then(|record| Outcome::from_record(&record));
         Some(outcome.map_or_else(|error| Seen::Refused(unread(error)), Seen::Done))
     }

@@ -1,4 +1,4 @@
-//! The statements of `dbos backup`. A gateway recognises them by their exact text.
+//! The statements of `dbos backup` and of a purge. A gateway recognises them by their exact text.
 
 use crate::DataType::{self, Bool, Bytea, Int8, Text};
 
@@ -9,6 +9,8 @@ pub enum Step {
     Snapshot,
     /// Makes all nodes retain the row versions of a stamp for two more minutes.
     Hold,
+    /// Ends the hold of a stamp.
+    Release,
     /// Takes a stamp, a partition and a key. Returns rows that have not changed since the stamp,
     /// and the key to resume at.
     UnchangedRows,
@@ -25,18 +27,25 @@ pub enum Step {
     RestoreRows,
     /// Takes the backup's id and its catalogue, and makes the restored rows visible.
     FinishRestore,
+    /// Starts to remove all overwritten and deleted data from the nodes' files. Returns an id.
+    BeginPurge,
+    /// Takes the id of a purge that this connection has begun. Returns its progress as JSON.
+    PurgeStatus,
 }
 
 impl Step {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 11] = [
         Self::Snapshot,
         Self::Hold,
+        Self::Release,
         Self::UnchangedRows,
         Self::ReplacedRows,
         Self::Check,
         Self::BeginRestore,
         Self::RestoreRows,
         Self::FinishRestore,
+        Self::BeginPurge,
+        Self::PurgeStatus,
     ];
 
     pub fn of_text(text: &str) -> Option<Self> {
@@ -47,19 +56,22 @@ impl Step {
         match self {
             Self::Snapshot => "BACKUP SNAPSHOT",
             Self::Hold => "BACKUP HOLD $1",
+            Self::Release => "BACKUP RELEASE $1",
             Self::UnchangedRows => "BACKUP UNCHANGED ROWS $1, $2, $3",
             Self::ReplacedRows => "BACKUP REPLACED ROWS $1, $2, $3",
             Self::Check => "BACKUP CHECK $1",
             Self::BeginRestore => "RESTORE BEGIN $1, $2",
             Self::RestoreRows => "RESTORE ROWS $1, $2",
             Self::FinishRestore => "RESTORE FINISH $1, $2",
+            Self::BeginPurge => "PURGE BEGIN",
+            Self::PurgeStatus => "PURGE STATUS $1",
         }
     }
 
     pub fn params(self) -> &'static [DataType] {
         match self {
-            Self::Snapshot => &[],
-            Self::Hold => &[Int8],
+            Self::Snapshot | Self::BeginPurge => &[],
+            Self::Hold | Self::Release | Self::PurgeStatus => &[Int8],
             Self::UnchangedRows | Self::ReplacedRows => &[Int8, Int8, Bytea],
             Self::Check => &[Bytea],
             Self::BeginRestore => &[Text, Int8],
@@ -78,7 +90,11 @@ impl Step {
             ],
             Self::UnchangedRows | Self::ReplacedRows => &[("records", Bytea), ("resume", Bytea)],
             Self::BeginRestore => &[("finished", Bool)],
-            Self::Hold | Self::Check | Self::RestoreRows | Self::FinishRestore => &[("done", Bool)],
+            Self::BeginPurge => &[("id", Int8)],
+            Self::PurgeStatus => &[("report", Text)],
+            Self::Hold | Self::Release | Self::Check | Self::RestoreRows | Self::FinishRestore => {
+                &[("done", Bool)]
+            }
         }
     }
 

@@ -36,6 +36,8 @@ pub enum SchemaWork {
     ListGarbage(Option<Garbage>),
     /// System group: makes some of the garbage due at once. No rollback can take that back.
     ExpireGarbage,
+    /// System group: makes this garbage due at once, unless a rollback has taken it back.
+    Expire(Vec<Garbage>),
     /// Partition: removes what is due at once, and evicts the rest from the row cache.
     Retire(Vec<Garbage>),
     /// Partition: removes all of it.
@@ -69,7 +71,11 @@ impl Transaction for SchemaWork {
             Self::DueGarbage => return encode(&due_garbage(store, env.wall_us)?),
             Self::HasGarbage => return encode(&has_garbage(store)?),
             Self::ListGarbage(after) => return encode(&list_garbage(store, *after)?),
-            Self::ExpireGarbage => expire_garbage(store)?,
+            Self::ExpireGarbage => {
+                let waiting = garbage_from(store, &row_key(GARBAGE, 1, 0))?;
+                expire(store, &waiting)?;
+            }
+            Self::Expire(all) => expire(store, all)?,
             Self::UnlessRestored(work) => {
                 if store.get(&restored_key(), None)?.is_some() {
                     return Err(Error::new("55000", "a backup was restored meanwhile"));
@@ -195,8 +201,11 @@ fn garbage_from(store: &mut dyn Store, from: &[u8]) -> Result<Vec<Garbage>> {
     Ok(garbage.collect())
 }
 
-fn expire_garbage(store: &mut dyn Store) -> Result<()> {
-    for garbage in garbage_from(store, &row_key(GARBAGE, 1, 0))? {
+fn expire(store: &mut dyn Store, all: &[Garbage]) -> Result<()> {
+    for garbage in all {
+        if store.get(&garbage.key(), None)?.is_none() {
+            continue;
+        }
         store.delete(&garbage.key())?;
         store.put(
             Garbage::now(garbage.table, garbage.index).key(),

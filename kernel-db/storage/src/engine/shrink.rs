@@ -2,6 +2,8 @@
 //!
 //! raft-engine purges nothing below its purge threshold, and keeps purged files for reuse. That
 //! suits a busy node, but one burst of writes would occupy hundreds of megabytes forever.
+//!
+//! A purge uses the same means to replace every file, also on a busy node.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,14 +14,18 @@ use raft_engine::env::FileSystem;
 use raft_engine::internals::LogQueue;
 
 use super::{EngineLog, EngineLogOptions, NODE_REGION, engine_error};
-use crate::files::require_free_bytes;
+use crate::files::{remove_file, require_free_bytes, sync_dir};
+use crate::log_file::QUEUES;
 use crate::{spare_files, synced};
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 
 /// Live entries are copied only up to this size, because appends wait meanwhile.
 const COPIED_BYTES_MAX: u64 = 32 << 20;
 /// An excess below one part in this many of a file is not worth a copy.
 const FILE_PARTS: u64 = 32;
+/// The steps of raft-engine's forced rewrite after which it can return early.
+const UNTIL_ROTATED: Option<u64> = Some(1);
+const UNTIL_COPIED: Option<u64> = Some(2);
 
 /// What a log tracks in order to shrink.
 pub(super) struct Shrink {
@@ -100,10 +106,7 @@ impl<F: FileSystem> EngineLog<F> {
         purge.must_rewrite_rewrite_queue();
         let appends = self.shrink.appends.write();
         let _appends = appends.unwrap_or_else(PoisonError::into_inner);
-        // In a rewritten file, recovery could take this synced position for that file's own.
-        let mut batch = LogBatch::default();
-        batch.delete(NODE_REGION, synced::KEY.to_vec());
-        self.engine.write(&mut batch, true).map_err(engine_error)?;
+        self.delete_synced_position()?;
         let (oldest, newest) = self.engine.file_span(LogQueue::Append);
         if self.shrink.spares == 0 {
             // This also replaces the file in use by an empty one.
@@ -112,6 +115,60 @@ impl<F: FileSystem> EngineLog<F> {
             purge.must_rewrite_append_queue(Some(newest - 1), None);
         }
         Ok(())
+    }
+
+    /// See `LogStore::purge`.
+    pub(super) fn replace_files(&self, live_bytes: u64) -> Result<()> {
+        let (shrink, purge) = (&self.shrink, self.engine.purge_manager());
+        let stop_appends = || {
+            shrink
+                .appends
+                .write()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
+        let oldest = |queue| self.engine.file_span(queue).0;
+        let release_all = || spare_files::release(&shrink.dir, oldest(LogQueue::Append), 0);
+        let _purges = shrink
+            .purges
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        // A recycled file keeps its old records after the new ones, so the next file must be new.
+        release_all()?;
+        self.orphans.iter().try_for_each(|path| remove_file(path))?;
+        require_free_bytes(&shrink.dir, 2 * (live_bytes + shrink.file_bytes))?;
+        let replaced = QUEUES.map(|queue| (queue, self.engine.file_span(queue).1));
+        // The truncations must be durable before the entries that they cover disappear.
+        self.delete_synced_position()?;
+        purge.must_rewrite_rewrite_queue();
+
+        let appends = stop_appends();
+        self.delete_synced_position()?;
+        let last = Some(self.engine.file_span(LogQueue::Append).1);
+        purge.must_rewrite_append_queue(last, UNTIL_ROTATED);
+        drop(appends);
+        purge.must_rewrite_append_queue(last, UNTIL_COPIED);
+        // Nothing is left to copy. No append may recycle an old file before it is deleted.
+        let appends = stop_appends();
+        self.delete_synced_position()?;
+        purge.must_rewrite_append_queue(last, None);
+        release_all()?;
+        drop(appends);
+
+        if replaced.iter().any(|(queue, last)| oldest(*queue) <= *last) {
+            return Err(Error::retry("55006", "an old log file is still in use"));
+        }
+        sync_dir(&shrink.dir)
+    }
+
+    /// In a rewritten file, recovery could take the synced position for that file's own. This also
+    /// syncs the log.
+    fn delete_synced_position(&self) -> Result<()> {
+        let mut batch = LogBatch::default();
+        batch.delete(NODE_REGION, synced::KEY.to_vec());
+        self.engine
+            .write(&mut batch, true)
+            .map(drop)
+            .map_err(engine_error)
     }
 
     fn release_spares(&self) -> Result<()> {

@@ -13,7 +13,7 @@ use super::keys::{be_u64, current_bounds, rocks_error};
 use super::past::AsOf;
 use super::rows::page_bounds;
 use crate::gaps::successor;
-use crate::state::{Versioned, snapshot_too_old};
+use crate::state::Versioned;
 use kernel_base::error::Result;
 use kernel_base::pushdown::RowBatch;
 
@@ -31,7 +31,7 @@ impl RocksState {
         ts: u64,
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
-        snapshot_too_old(ts, self.history_start())?;
+        self.check_history(ts)?;
         let resume = self.read_unchanged((from, to), limit, ts, batch)?;
         let end = resume.clone().unwrap_or_else(|| to.to_vec());
         let as_of = AsOf::new(from, &end, ts, false, limit).within(BATCH_BYTES);

@@ -89,6 +89,22 @@ pub(crate) fn delete_history(batch: &mut WriteBatch, from: u64, to: u64) {
     }
 }
 
+/// Removes the versions that ended up to `ts` from the one page that may also have later ones.
+pub(super) fn trim_page(db: &DB, batch: &mut WriteBatch, ts: u64) -> Result<()> {
+    let mut pages = db.raw_iterator_opt(bounds(PAGE, (ts.saturating_add(1), &[]), None));
+    pages.seek_to_first();
+    let Some((key, mut rest)) = pages.item() else {
+        return pages.status().map_err(rocks_error);
+    };
+    loop {
+        let kept = rest;
+        if Stored::new(take_field(&mut rest)?, take_field(&mut rest)?)?.end > ts {
+            batch.put(key, kept);
+            return Ok(());
+        }
+    }
+}
+
 /// A version as it is stored.
 #[derive(Clone, Copy)]
 pub(crate) struct Stored<'a> {

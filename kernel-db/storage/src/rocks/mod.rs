@@ -19,6 +19,7 @@ mod garbage;
 mod history;
 mod keys;
 mod past;
+mod purge;
 mod reclaim;
 #[cfg(test)]
 mod reclaim_tests;
@@ -55,7 +56,7 @@ use crate::gaps::Gaps;
 use crate::recent::Recent;
 use crate::state::{
     AppliedEntry, Ended, Op, SESSION_RING, StateMeta, StateSnapshot, StateStore, Versioned,
-    has_history, snapshot_too_old,
+    has_history,
 };
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::RowBatch;
@@ -85,6 +86,8 @@ pub struct RocksState {
     /// No version in RocksDB has ended later. Raised before a write, so that no reader misses one.
     stored_ts: AtomicU64,
     watermark: AtomicU64,
+    /// The watermark in the row `PURGE_KEY`.
+    purged_ts: AtomicU64,
     /// See `StateStore::keep_history`.
     forgetful: AtomicBool,
     /// The last timestamp whose changes left no history.
@@ -133,6 +136,7 @@ impl RocksState {
         let (applied_index, last_ts) = (meta.applied_index, meta.last_ts);
         let state = Self {
             path: path.to_path_buf(),
+            purged_ts: AtomicU64::new(purge::read_purge_watermark(&db)?),
             db,
             shared: shared.clone(),
             spill_path,
@@ -401,7 +405,7 @@ impl StateSnapshot for RocksState {
         let recent = self.read_recent();
         let found = ended(&self.db, &recent, ts, after, limit)?;
         // Behind the read: history may have been dropped meanwhile.
-        snapshot_too_old(ts, self.history_start())?;
+        self.check_history(ts)?;
         out.extend(found);
         Ok(())
     }
@@ -419,6 +423,7 @@ impl StateStore for RocksState {
         if new.iter().any(|entry| is_rare(entry)) {
             self.spill(&mut writer)?;
             self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
+            self.raise_purge_watermark(&new)?;
             apply_rare(&self.db, &new, &meta)?;
             self.reclaim.estimate().add_entries(&new);
             // These rows bypass the recent changes, so gaps that were found meanwhile may be wrong.

@@ -13,7 +13,7 @@ use super::RocksState;
 use super::history::walk;
 use super::keys::be_u64;
 use super::rows::{Merged, page_bounds};
-use crate::state::{Versioned, snapshot_too_old};
+use crate::state::Versioned;
 use kernel_base::error::Result;
 
 /// Rows too new, or past versions, that are looked at under one lock of the recent changes.
@@ -125,7 +125,7 @@ impl RocksState {
         mut as_of: AsOf<'_>,
         out: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<()> {
-        snapshot_too_old(as_of.ts, self.history_start())?;
+        self.check_history(as_of.ts)?;
         self.add_current(&mut as_of)?;
         self.add_history(&mut as_of)?;
         as_of.finish(out);
@@ -149,7 +149,7 @@ impl RocksState {
             as_of.add_stored(&self.db)?;
         }
         // Once more: history may have been dropped meanwhile.
-        snapshot_too_old(as_of.ts, self.history_start())
+        self.check_history(as_of.ts)
     }
 
     /// Current rows that were there at the time. Where none is newer, as in a read of what is newest, they are of one moment.

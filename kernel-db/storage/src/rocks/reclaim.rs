@@ -76,6 +76,10 @@ impl Reclaim {
         self.estimate.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.cancelled.load(Ordering::SeqCst)
+    }
+
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.fetch_add(bytes as u64, Ordering::Relaxed);
     }
@@ -119,6 +123,14 @@ impl RocksState {
             self.compact(1.0)?;
         }
         Ok(true)
+    }
+
+    /// Rewrites every sorted file and every blob file. 53100 if the disk has no room for that.
+    pub(super) fn compact_all(&self) -> Result<()> {
+        let previous = self.reclaim.previous.lock();
+        let _previous = previous.unwrap_or_else(PoisonError::into_inner);
+        require_free_bytes(&self.path, self.file_bytes() * 3 / 2)?;
+        self.compact(1.0)
     }
 
     /// Ends a running [`Self::reclaim`] soon, and prevents later ones. The store may refuse to

@@ -31,6 +31,10 @@ const WRITE_BEHIND_BYTES: u64 = 512 << 10;
 const BACKGROUND_THREADS_MIN: usize = 2;
 /// More concurrent compactions would compete with the log for the disk.
 const BACKGROUND_THREADS_MAX: usize = 8;
+/// Every flush starts a new MANIFEST. An old one holds keys of deleted files, which a purge must
+/// remove, and RocksDB's bindings cannot replace it on demand.
+const FRESH_MANIFEST: &str =
+    "max_manifest_file_size=1;max_manifest_space_amp_pct=0;manifest_preallocation_size=0";
 
 /// What the databases of one node share.
 #[derive(Clone)]
@@ -88,6 +92,7 @@ impl RocksShared {
         let mut options = self.options();
         let later = self.opened.fetch_add(1, Ordering::Relaxed) % MERGES_APART;
         options.set_level_zero_file_num_compaction_trigger((FILES_MERGED + later) as i32);
+        let options = (options.get_options_from_string(FRESH_MANIFEST)).map_err(rocks_error)?;
         DB::open(&options, path).map_err(rocks_error)
     }
 

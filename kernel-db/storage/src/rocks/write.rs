@@ -18,7 +18,7 @@ use super::rows::read_row;
 use super::sessions::{Newest, note_stored};
 use crate::recent::Recent;
 use crate::state::{
-    AppliedEntry, Op, SESSION_RING, SessionRecord, StateMeta, Versioned, has_history,
+    AppliedEntry, Op, PURGE_KEY, SESSION_RING, SessionRecord, StateMeta, Versioned, has_history,
 };
 use kernel_base::error::Result;
 
@@ -113,9 +113,13 @@ pub(crate) fn spill_as_file(
         .map_err(rocks_error)
 }
 
-/// Entries that drop ranges, evict sessions or change the members go to RocksDB at once, where nothing is recent: with all others of their call.
+/// Entries that drop ranges or history, evict sessions or change the members go to RocksDB at once, where nothing is recent: with all others of their call.
 pub(crate) fn is_rare(entry: &AppliedEntry) -> bool {
-    let drops = |op: &Op| matches!(op, Op::DeleteRange { .. });
+    let drops = |op: &Op| match op {
+        Op::Put { key, .. } => key == PURGE_KEY,
+        Op::Delete { .. } => false,
+        Op::DeleteRange { .. } => true,
+    };
     !entry.evicted.is_empty() || entry.members.is_some() || entry.ops.iter().any(drops)
 }
 

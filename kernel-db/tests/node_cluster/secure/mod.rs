@@ -3,6 +3,7 @@
 mod clients;
 mod logins;
 mod peers;
+mod purge;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

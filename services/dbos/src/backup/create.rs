@@ -91,6 +91,7 @@ async fn take(
     }
     let counters = copy.selection.counter_records();
     copy.add_whole(&counters)?;
+    copy.session.run(Step::Release, &[&stamp]).await?;
     copy.session.run(Step::Check, &[&catalogue]).await?;
     let written_bytes = copy.manifest.written_bytes;
     Ok((copy.manifest.commit()?, written_bytes))

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use kernel_db::sql::backup::Step;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::{Client, Row};
 
@@ -15,6 +16,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct PurgeReport {
     /// The purge covers what was replaced up to this commit stamp, in microseconds since 1970.
+    /// It is 0 during the first steps.
     pub stamp: i64,
     pub complete: bool,
     /// What the cluster as a whole waits for. It continues the words "waiting for".
@@ -33,20 +35,21 @@ pub struct NodeReport {
 /// Purges everything that was overwritten, deleted, truncated or dropped before this call.
 ///
 /// `client` belongs to a superuser and has no open transaction. `progress` gets each intermediate
-/// report. After `timeout` the result is the last report, which is not `complete`.
+/// report. After `timeout` the result is the last report, which is not `complete`. The node then
+/// continues the purge by itself, until it is complete or the node stops.
 pub async fn purge(
     client: &Client,
     timeout: Duration,
     mut progress: impl FnMut(&PurgeReport),
 ) -> Result<PurgeReport> {
     let started = Instant::now();
-    let mut report = PurgeReport::default();
+    let (mut id, mut report) = (None, PurgeReport::default());
     loop {
-        match advance(client, &mut report).await {
+        match poll(client, &mut id).await {
             Err(failure) if matches!(failure.code, TRY_AGAIN | UNKNOWN) && !client.is_closed() => {
                 report.waiting_for = Some(format!("the cluster: {}", failure.message));
             }
-            result => result?,
+            result => report = result?,
         }
         if report.complete || started.elapsed() >= timeout {
             return Ok(report);
@@ -56,14 +59,16 @@ pub async fn purge(
     }
 }
 
-async fn advance(client: &Client, report: &mut PurgeReport) -> Result<()> {
-    if report.stamp == 0 {
-        report.stamp = step(client.query_one("PURGE BEGIN", &[])).await?.get(0);
+/// Begins the purge if it has no `id` yet, and returns its report.
+async fn poll(client: &Client, id: &mut Option<i64>) -> Result<PurgeReport> {
+    if id.is_none() {
+        *id = step(client.query_one(Step::BeginPurge.text(), &[]))
+            .await?
+            .get(0);
     }
-    let row = step(client.query_one("PURGE ADVANCE $1", &[&report.stamp])).await?;
-    *report = serde_json::from_str(row.get(0))
-        .map_err(|error| Failure::new(format!("cannot read the purge's report: {error}")))?;
-    Ok(())
+    let row = step(client.query_one(Step::PurgeStatus.text(), &[&*id])).await?;
+    serde_json::from_str(row.get(0))
+        .map_err(|error| Failure::new(format!("cannot read the purge's report: {error}")))
 }
 
 async fn step(query: impl Future<Output = Result<Row, tokio_postgres::Error>>) -> Result<Row> {

@@ -79,16 +79,29 @@ impl Gateway {
         deadline: Instant,
     ) -> Result<Vec<Value>> {
         use Value::{Bytea, Int8, Text};
-        self.refresh_catalog(deadline).await?;
+        // A purge must be able to report that the system group has no leader.
+        if step != Step::PurgeStatus {
+            self.refresh_catalog(deadline).await?;
+        }
         let catalog = self.catalog().scoped(&info.scope());
-        catalog.require_superuser("take or restore a backup")?;
-        if step.is_restore() && info.access.get() != Access::ReadWrite {
-            let message = "cannot restore a backup in a read-only transaction";
+        let (privilege, write) = match step {
+            Step::BeginPurge | Step::PurgeStatus => ("purge", "purge"),
+            _ => ("take or restore a backup", "restore a backup"),
+        };
+        catalog.require_superuser(privilege)?;
+        if (step.is_restore() || step == Step::BeginPurge) && info.access.get() != Access::ReadWrite
+        {
+            let message = format!("cannot {write} in a read-only transaction");
             return Err(Error::new("25006", message));
         }
         match (step, params) {
             (Step::Snapshot, []) => return self.backup_snapshot(info, deadline).await,
             (Step::Hold, [Int8(ts @ 0..)]) => self.hold_history(ts.unsigned_abs()).await,
+            (Step::Release, [Int8(ts @ 0..)]) => self.release_history(ts.unsigned_abs()).await,
+            (Step::BeginPurge, []) => return Ok(vec![Int8(self.begin_purge()?)]),
+            (Step::PurgeStatus, [Int8(id)]) => {
+                return Ok(vec![Text(self.purge_status(*id)?.into())]);
+            }
             (
                 Step::UnchangedRows | Step::ReplacedRows,
                 [Int8(ts @ 0..), Int8(partition), Bytea(cursor)],
@@ -114,7 +127,10 @@ impl Gateway {
 }
 
 fn invalid(what: &str) -> Error {
-    Error::new("22023", format!("invalid {what} in a step of a backup"))
+    Error::new(
+        "22023",
+        format!("invalid {what} in a step of a backup or purge"),
+    )
 }
 
 /// Runs `work` on a thread that may block.

@@ -78,7 +78,17 @@ impl Gateway {
     /// Followers hold the history too, because they may become leaders.
     pub(super) async fn hold_history(&self, ts: u64) {
         (self.core.loops().holds).renew(ts, std::time::Instant::now());
-        let hold = |node| (self.peers).call(node, call::Body::HoldHistory(ts), OnLoss::Retry);
+        self.spread_hold(call::Body::HoldHistory(ts)).await;
+    }
+
+    /// A purge waits for every hold, so a backup does not leave its own to expire.
+    pub(super) async fn release_history(&self, ts: u64) {
+        (self.core.loops().holds).release(ts, std::time::Instant::now());
+        self.spread_hold(call::Body::ReleaseHistory(ts)).await;
+    }
+
+    async fn spread_hold(&self, change: call::Body) {
+        let hold = |node| (self.peers).call(node, change.clone(), OnLoss::Retry);
         let others = join_all(self.peers.nodes().into_iter().map(hold));
         // A read of history that is gone fails, so a lost hold cannot spoil a backup.
         let _ = tokio::time::timeout(HOLD_TIMEOUT, others).await;

@@ -42,7 +42,8 @@ impl Gateway {
                     *polls = 0;
                     let deadline = Instant::now() + UPKEEP_TIMEOUT;
                     if let Err(error) = self.build_index(table, index, deadline).await {
-                        tracing::warn!("unfinished index: {error}");
+                        // The message may quote a row, which no purge could remove from the output.
+                        tracing::warn!(table, index, code = error.sqlstate(), "unfinished index");
                     }
                 }
             }
@@ -81,7 +82,7 @@ impl Gateway {
         }
     }
 
-    async fn collect_garbage(&self) -> Result<()> {
+    pub(in super::super) async fn collect_garbage(&self) -> Result<()> {
         loop {
             let deadline = Instant::now() + UPKEEP_TIMEOUT;
             let after_restore = self.catalog().restore().is_some();

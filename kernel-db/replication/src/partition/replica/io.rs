@@ -244,6 +244,11 @@ pub enum Input {
     Checkpointed(Result<Checkpoint>),
     /// The offered checkpoint was removed.
     CheckpointGone,
+    /// Truncates the log up to this index, as far as the state is durable (I10). A member that still
+    /// needs those entries gets a checkpoint.
+    Truncate {
+        index: u64,
+    },
     /// The checkpoint on its way to a member goes on; without this for `snapshot_patience_ticks` it counts as failed.
     SnapshotProgress {
         to: u64,

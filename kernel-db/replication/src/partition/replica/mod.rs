@@ -150,6 +150,10 @@ impl<S: StateStore> Replica<S> {
             Input::Applied(report) => self.note_applied(report),
             Input::Checkpointed(result) => self.checkpointed(result)?,
             Input::CheckpointGone => self.driver.withdraw(),
+            Input::Truncate { index } => {
+                let index = self.driver.truncate(index.min(self.durable))?;
+                out.push(Output::Truncate { index });
+            }
             Input::SnapshotProgress { to } => self.snapshots.progress(to),
             Input::SnapshotDone { to, arrived } => self.snapshot_done(to, arrived),
             Input::ChangeMembers {
