@@ -48,6 +48,11 @@ impl Target {
         })
     }
 
+    /// The login of each URL. There is at least one, and each names one host.
+    pub fn logins(&self) -> &[Login] {
+        &self.seeds
+    }
+
     /// Sets `dbos.mount` on all connections, so that provenance events name the mount.
     pub fn for_mount(mut self, id: i64) -> Self {
         (self.seeds.iter_mut()).for_each(|seed| seed.act_for_mount(id));

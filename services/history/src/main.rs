@@ -1,1 +1,8 @@
-fn main() {}
+//! `dbos-history`, which users run as `dbos history`.
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> std::process::ExitCode {
+    dbos_history::cli::main()
+}

@@ -1,0 +1,4 @@
+//! Runs `dbos-history` against real clusters. The tests need `dbos` beside `dbos-history` in the
+//! target directory; `make test` links the release build there.
+
+mod fixture;
