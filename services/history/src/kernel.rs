@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use dbos_client::{Error, Login, Options, Target, Transport};
+use dbos_client::{Error, Login, Options, Target};
 use tokio::sync::OnceCell;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ impl Kernel {
     /// While a query is planned and run, the connection is in that query's read-only transaction,
     /// so a failed statement fails the query. All scans share the connection, so each must read a
     /// response to its end before it waits for anything else.
-    pub fn sql(&self) -> &tokio_postgres::Client {
+    pub fn sql(&self) -> &Arc<tokio_postgres::Client> {
         &self.sql
     }
 
@@ -47,7 +47,6 @@ impl Kernel {
     pub async fn client(&self) -> Result<&dbos_client::Client> {
         let options = Options {
             connections: 1,
-            transport: Transport::Tcp,
             application_name: "dbos-history".into(),
             ..Options::default()
         };
