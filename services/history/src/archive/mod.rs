@@ -2,8 +2,8 @@
 //!
 //! * `SERVICE: dbos_client::Service` is the schema `history`.
 //! * `Command` (`clap::Subcommand`, to flatten) has drain, compact, configure, status, disable, erase.
-//!   `async fn run(command: Command, target: &Target, json: bool) -> anyhow::Result<()>` prints.
-//! * `async fn serve(target: &Target, args: &DrainArgs) -> anyhow::Result<Infallible>` installs the
+//!   `async fn run(command: Command, global: &Global) -> anyhow::Result<()>` prints.
+//! * `async fn serve(global: &Global, args: &DrainArgs) -> anyhow::Result<Infallible>` installs the
 //!   schema and drains for ever. `DrainArgs` is `clap::Args` (`--directory`).
 //! * `Archive::new(caller: Arc<tokio_postgres::Client>) -> Arc<Archive>` does no I/O. It is one
 //!   statement's snapshot, so make one per execution.
