@@ -26,7 +26,12 @@ pub const FILES: [SqlFile; 7] = [
 pub const SERVICE: Service = Service {
     name: "scheduler",
     tables: &["worker", "task", "sched.pool", "sched.job"],
-    migrations: &[FILES[1], sql!("0002_jobs.sql"), sql!("0003_listings.sql")],
+    migrations: &[
+        FILES[1],
+        sql!("0002_jobs.sql"),
+        sql!("0003_listings.sql"),
+        sql!("0004_history.sql"),
+    ],
     procedures: &[
         FILES[0],
         FILES[2],

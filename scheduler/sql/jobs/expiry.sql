@@ -31,6 +31,40 @@ BEGIN
 END
 $$;
 
+-- Passes the attempts up to the task in_last, or with NULL the job itself, to the history service.
+-- That service creates the table sched.expired and captures its events, so the rows need not stay.
+CREATE OR REPLACE FUNCTION sched.hand_over(in_pool int4, in_job_id int8, in_last int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    whole   jsonb;
+    readers jsonb := '[]';
+BEGIN
+    SELECT to_jsonb(j) INTO whole FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    IF whole->>'owner' IS NOT NULL THEN
+        readers := jsonb_build_array(whole->>'owner');
+    END IF;
+    IF to_regclass('sched.job_reader') IS NOT NULL THEN
+        SELECT readers || coalesce(jsonb_agg(r.role_name), '[]') INTO readers
+        FROM sched.job_reader r WHERE r.pool = in_pool AND r.job_id = in_job_id;
+    END IF;
+    IF in_last IS NULL THEN
+        INSERT INTO sched.expired VALUES (in_pool, in_job_id, 0, 0, 'sched.job', whole);
+    ELSE
+        INSERT INTO sched.expired
+        SELECT in_pool, in_job_id, a.task_index, a.attempt, 'sched.attempt',
+               to_jsonb(a) || jsonb_build_object('host', w.host, 'readers', readers,
+                                                 'command', left(s.command::text, 4096))
+        FROM sched.attempt a
+        LEFT JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = a.worker_id
+        LEFT JOIN sched.task t
+            ON t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = a.task_index
+        LEFT JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = t.step
+        WHERE a.pool = in_pool AND a.job_id = in_job_id AND a.task_index <= in_last;
+    END IF;
+    DELETE FROM sched.expired e WHERE e.pool = in_pool AND e.job_id = in_job_id;
+END
+$$;
+
 -- Deletes part of an expired job's other rows, the job's own last. True: call it again.
 CREATE OR REPLACE FUNCTION sched.purge(in_pool int4, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql AS $$
@@ -45,6 +79,9 @@ BEGIN
     SELECT max(x.task_index) INTO last FROM (
         SELECT t.task_index FROM sched.task t WHERE t.pool = in_pool AND t.job_id = in_job_id
         ORDER BY t.task_index LIMIT 500) x;
+    IF to_regclass('sched.expired') IS NOT NULL THEN
+        PERFORM sched.hand_over(in_pool, in_job_id, last);
+    END IF;
     IF last IS NOT NULL THEN
         DELETE FROM sched.attempt a
         WHERE a.pool = in_pool AND a.job_id = in_job_id AND a.task_index <= last;

@@ -65,7 +65,7 @@ RETURNS TABLE (at timestamptz, partition_id int4, "position" int8, transaction_i
                     WHEN e.table_name = 'public.directory' AND e.key ? 'home' THEN 'entry'
                     WHEN e.table_name = 'public.message' AND e.key ? 'receiver_id' THEN 'mail'
                     WHEN e.table_name IN ('mq.message', 'mq.dead_letter', 'mq.publication') THEN 'message'
-                    WHEN e.table_name IN ('sched.job', 'sched.attempt', 'sched.running') THEN 'job'
+                    WHEN e.table_name IN ('sched.job', 'sched.attempt', 'sched.running', 'sched.expired') THEN 'job'
                     ELSE 'row' END AS class
         FROM dbos_provenance_between(since, until) e
         WHERE e.database_name = current_database() AND e.kind <> 'gap'
@@ -182,18 +182,22 @@ CREATE TABLE IF NOT EXISTS provenance.data_right (
     PRIMARY KEY (holder, object)
 );
 
--- An administrator may replace this view. It compares the reads of the last hour with those of a
--- usual hour. Read events may be repeated, so an actor counts once a second.
+-- Compares the reads of the last hour with those of a usual hour. Read events may be repeated, so an
+-- actor counts once a second.
+CREATE OR REPLACE FUNCTION provenance.default_score() RETURNS TABLE (object text, score float8) LANGUAGE sql STABLE AS $$
+    SELECT r.object, count(*) FILTER (WHERE r.at > now() - interval '1 hour')::float8
+                     / (1 + count(*) FILTER (WHERE r.at <= now() - interval '1 hour')::float8
+                            / greatest(1, extract(epoch FROM now() - min(r.at))::float8 / 3600 - 1))
+    FROM (SELECT DISTINCT a.object, a.actor, date_trunc('second', a.at) AS at
+          FROM provenance.accesses_between('-infinity', 'infinity') a WHERE a.action = 'read') r
+    GROUP BY r.object
+$$;
+
+-- An administrator may replace this view. The history service runs its text over the archive.
 DO $do$
 BEGIN
     IF to_regclass('provenance.score') IS NULL THEN
-        CREATE VIEW provenance.score AS
-        SELECT object, count(*) FILTER (WHERE at > now() - interval '1 hour')::float8
-                       / (1 + count(*) FILTER (WHERE at <= now() - interval '1 hour')::float8
-                              / greatest(1, extract(epoch FROM now() - min(at))::float8 / 3600 - 1)) AS score
-        FROM (SELECT DISTINCT object, actor, date_trunc('second', at) AS at
-              FROM provenance.accesses_between('-infinity', 'infinity') WHERE action = 'read') r
-        GROUP BY object;
+        CREATE VIEW provenance.score AS SELECT object, score FROM provenance.default_score();
         GRANT SELECT ON provenance.score TO PUBLIC;
     END IF;
 END

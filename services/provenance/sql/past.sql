@@ -13,21 +13,30 @@ RETURNS TABLE (at timestamptz, transaction_id int8, actor text, kind text, table
     ORDER BY e.at, e.partition_id, e.position
 $$;
 
--- Raises 55000 unless the retained events can undo all changes of a table after a moment.
-CREATE OR REPLACE FUNCTION provenance.require_history(relation text, moment timestamptz) RETURNS void
+-- Why no events can undo the changes of a table for the caller, or NULL.
+CREATE OR REPLACE FUNCTION provenance.obstacle(relation text, moment timestamptz) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    cause text;
 BEGIN
     IF (moment <= clock_timestamp()) IS NOT TRUE THEN
         RAISE EXCEPTION 'the time must be in the past' USING ERRCODE = '22023';
     END IF;
-    cause := CASE
+    RETURN CASE
         WHEN NOT EXISTS (SELECT 1 FROM dbos.provenance_tables t WHERE t.table_name = relation AND t.level <> 'writes')
             THEN 'its rows are not captured'
         WHEN NOT EXISTS (SELECT 1 FROM provenance.columns(relation) c WHERE c.key_position IS NOT NULL)
             THEN 'it has no primary key'
-        WHEN row_security_active(relation) THEN 'row-level security hides its events from you'
+        WHEN row_security_active(relation) THEN 'row-level security hides its events from you' END;
+END
+$$;
+
+-- Raises 55000 unless the retained events can undo all changes of a table after a moment.
+CREATE OR REPLACE FUNCTION provenance.require_history(relation text, moment timestamptz) RETURNS void
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    cause text := provenance.obstacle(relation, moment);
+BEGIN
+    cause := CASE
+        WHEN cause IS NOT NULL THEN cause
         WHEN EXISTS (SELECT 1 FROM dbos.provenance_partitions p
                      WHERE p.first_position > 1 AND (p.oldest_at <= moment) IS NOT TRUE)
             THEN 'events since then may have been removed'
@@ -44,19 +53,15 @@ BEGIN
 END
 $$;
 
--- The rows of a table at a moment, in the form that events have. `key_part` selects rows by some
--- columns of their key. The table must have been captured ever since.
-CREATE OR REPLACE FUNCTION provenance.table_as_of(name text, moment timestamptz, key_part jsonb DEFAULT '{}')
+-- The rows of a table in the form that events have. `key_part` selects rows by some columns of their key.
+CREATE OR REPLACE FUNCTION provenance.live_rows(name text, key_part jsonb)
 RETURNS TABLE (key jsonb, content jsonb) LANGUAGE plpgsql SET TimeZone = 'UTC' AS $$
 DECLARE
     relation  text := provenance.table_name(name);
     whole     text;
     keyed     text;
     condition text := (SELECT string_agg(format('t.%I = %L', k.key, k.value), ' AND ') FROM jsonb_each_text(key_part) k);
-    keys      jsonb[];
-    contents  jsonb[];
 BEGIN
-    PERFORM provenance.require_history(relation, moment);
     IF EXISTS (SELECT jsonb_object_keys(key_part)
                EXCEPT SELECT c.name FROM provenance.columns(relation) c WHERE c.key_position IS NOT NULL) THEN
         RAISE EXCEPTION '% has a column that is not in the key of %', key_part, relation USING ERRCODE = '22023';
@@ -64,10 +69,23 @@ BEGIN
     SELECT string_agg(c.pair, ', '), string_agg(c.pair, ', ') FILTER (WHERE c.key_position IS NOT NULL) INTO whole, keyed
         FROM (SELECT format('(%L, to_jsonb(t.%I%s))', a.name, a.name, CASE WHEN a.is_plain THEN '' ELSE '::text' END) AS pair,
                      a.key_position FROM provenance.columns(relation) a) c;
+    RETURN QUERY EXECUTE format('SELECT (SELECT jsonb_object_agg(n, v) FROM (VALUES %s) c (n, v)), '
+                                || '(SELECT jsonb_object_agg(n, v) FROM (VALUES %s) c (n, v)) FROM %s t WHERE %s',
+                                keyed, whole, relation, coalesce(condition, 'true'));
+END
+$$;
+
+-- The result of provenance.live_rows at a moment. The table must have been captured ever since.
+CREATE OR REPLACE FUNCTION provenance.table_as_of(name text, moment timestamptz, key_part jsonb DEFAULT '{}')
+RETURNS TABLE (key jsonb, content jsonb) LANGUAGE plpgsql SET TimeZone = 'UTC' AS $$
+DECLARE
+    relation text := provenance.table_name(name);
+    keys     jsonb[];
+    contents jsonb[];
+BEGIN
+    PERFORM provenance.require_history(relation, moment);
     -- The rows are read before the events, so a change between the two reads is undone too.
-    EXECUTE format('SELECT array_agg((SELECT jsonb_object_agg(n, v) FROM (VALUES %s) c (n, v))), '
-                   || 'array_agg((SELECT jsonb_object_agg(n, v) FROM (VALUES %s) c (n, v))) FROM %s t WHERE %s',
-                   keyed, whole, relation, coalesce(condition, 'true')) INTO keys, contents;
+    SELECT array_agg(l.key), array_agg(l.content) INTO keys, contents FROM provenance.live_rows(relation, key_part) l;
     RETURN QUERY
         WITH version AS (
             SELECT e.key, e.old_row AS content, e.at, e.partition_id, e.position

@@ -1,12 +1,22 @@
-//! The papers' ten queries over the archive, with the names of the schema `provenance`.
+//! The papers' ten queries over the archive, with the names and answers of the schema `provenance`.
 //!
-//! * `fn rewrite(statement: &mut sqlparser::ast::Statement) -> datafusion Result<()>` must run before
-//!   planning. It turns `provenance.f(a, n => b)` and the views `provenance.accesses|writers|score`
-//!   into calls of the table functions `provenance_f(...)`.
-//! * `fn register(context: &SessionContext, archive: &Arc<Archive>)` registers those. No I/O.
-//! * `bench::Args` (`clap::Args`), `async fn bench::run(args: Args, json: bool) -> anyhow::Result<()>`
-//!   are the command `bench`.
+//! Each question is a file of `sql/questions`, which DataFusion runs. `scope` supplies the relations
+//! that these files name. The searches of the lineage graph are Rust, because a recursive query
+//! would scan all accesses once for each level.
 
+mod arguments;
 pub mod bench;
+mod cache;
+mod catalog;
+mod file_names;
+mod functions;
+mod graph;
+mod lineage;
+mod past;
+mod reachable;
+mod rewrite;
+mod scope;
+mod subject;
+
 pub use functions::register;
 pub use rewrite::rewrite;

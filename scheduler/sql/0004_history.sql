@@ -1,0 +1,1 @@
+-- Renews the procedures: sched.purge passes expired jobs to the history service.

@@ -1,0 +1,1 @@
+SELECT directory FROM history.archive WHERE id = 0

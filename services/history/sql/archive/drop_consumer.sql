@@ -1,0 +1,1 @@
+SELECT dbos_provenance_drop_consumer($1::text)

@@ -1,0 +1,1 @@
+SELECT table_oid::int8 FROM dbos.personal_tables

@@ -1,0 +1,1 @@
+SELECT content AS file_as_of FROM past_file

@@ -1,0 +1,1 @@
+SELECT provenance.node($1::text)

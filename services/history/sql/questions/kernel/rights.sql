@@ -1,0 +1,1 @@
+SELECT object FROM provenance.data_right WHERE holder = $1::text

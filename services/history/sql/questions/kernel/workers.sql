@@ -1,0 +1,1 @@
+SELECT pool, worker_id, host FROM sched.worker

@@ -1,0 +1,1 @@
+SELECT $node::text AS node

@@ -1,0 +1,1 @@
+SELECT node, depth, at FROM reached ORDER BY 2, 1

@@ -1,0 +1,1 @@
+SELECT object, score FROM defined_score

@@ -1,0 +1,1 @@
+SELECT key, content FROM past_table

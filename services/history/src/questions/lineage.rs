@@ -1,0 +1,241 @@
+//! The breadth-first search of `provenance.trace`. Its memory grows with the edges that it reaches,
+//! not with the period.
+//!
+//! The levels alternate between edges that leave objects and edges that leave actors. A **clock** is
+//! a time, negated in a search backwards, so that both directions follow the same rule.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use datafusion::common::{HashMap, HashSet};
+use datafusion::execution::memory_pool::MemoryReservation;
+use datafusion::prelude::DataFrame;
+use futures::TryStreamExt;
+
+use super::arguments::FOREVER;
+use super::cache::indexes;
+use super::catalog::EDGES;
+use super::file_names::{FileNames, is_file};
+use super::graph::{Action, Edge, Graph};
+use super::scope::Scope;
+use super::subject::Subject;
+use crate::archive::columns::{SECOND, int4s, texts, times};
+use crate::archive::segment::Segment;
+use crate::error::{SqlError, SqlState};
+
+/// About what a step takes in memory, with its arrival and its row of the result.
+const STEP_BYTES: usize = 256;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Direction {
+    Forwards = 1,
+    Backwards = -1,
+}
+
+/// An edge that the search has reached.
+struct Step {
+    depth: i32,
+    at: i64,
+    transaction_id: i64,
+    action: Action,
+    actor: Arc<str>,
+    identity: Arc<str>,
+    object: Arc<str>,
+    container: Arc<str>,
+    is_goal: bool,
+}
+
+/// The clock and the transaction of each arrival at a node, in order.
+type Arrivals = Vec<(i64, i64)>;
+
+struct Search<'a> {
+    scope: &'a Scope,
+    direction: Direction,
+    /// The window of an actor that is not a job.
+    usual_window: i64,
+    goal: Option<Subject>,
+    /// Whether the edges of the current level leave objects.
+    leaves_objects: bool,
+    /// The numbers of a segment and of an edge.
+    visited: HashSet<(usize, u32)>,
+    steps: Vec<Step>,
+    memory: MemoryReservation,
+}
+
+impl<'a> Search<'a> {
+    /// Ends with the first level that reaches the goal.
+    async fn run(scope: &'a Scope, direction: Direction, usual_window: i64, goal: Option<Subject>) -> Result<Self> {
+        let start = Subject::resolve(scope, "node").await?;
+        let mut search = Self {
+            scope, direction, usual_window, goal,
+            leaves_objects: start.is_object(),
+            visited: HashSet::new(),
+            steps: Vec::new(),
+            memory: scope.reserve("lineage search"),
+        };
+        let mut graphs = indexes::<Graph>(scope, |_| true);
+        while let Some((segment, graph)) = graphs.try_next().await? {
+            search.take(1, segment, &graph, graph.edges_of_subject(&start, search.reads()))?;
+        }
+        let mut done = 0;
+        for depth in 2..=scope.args.max_depth {
+            let level = &search.steps[done..];
+            if level.is_empty() || level.iter().any(|step| step.is_goal) {
+                break;
+            }
+            let frontier = search.frontier(level);
+            done = search.steps.len();
+            search.leaves_objects ^= true;
+            search.expand(depth, &frontier).await?;
+        }
+        Ok(search)
+    }
+
+    fn clock(&self, at: i64) -> i64 {
+        at * self.direction as i64
+    }
+
+    /// Whether the edges of the current level are reads.
+    fn reads(&self) -> bool {
+        self.leaves_objects == (self.direction == Direction::Forwards)
+    }
+
+    fn frontier(&self, level: &[Step]) -> HashMap<Arc<str>, Arrivals> {
+        let mut frontier = HashMap::<_, Arrivals>::new();
+        // No data flows out of a deleted object.
+        for step in level.iter().filter(|step| self.leaves_objects || step.action != Action::Delete) {
+            let node = if self.leaves_objects { &step.actor } else { &step.identity };
+            frontier.entry(node.clone()).or_default().push((self.clock(step.at), step.transaction_id));
+        }
+        frontier.values_mut().for_each(|arrivals| arrivals.sort_unstable());
+        frontier
+    }
+
+    fn window(&self, node: &str) -> i64 {
+        match self.scope.args.within {
+            _ if self.leaves_objects => FOREVER,
+            Some(window) => window,
+            None if node.starts_with("job:") => FOREVER,
+            None => self.usual_window,
+        }
+    }
+
+    async fn expand(&mut self, depth: i32, frontier: &HashMap<Arc<str>, Arrivals>) -> Result<()> {
+        let mut nodes = Vec::new();
+        for (node, arrivals) in frontier {
+            let window = self.window(node);
+            let [a, b] = [arrivals[0].0, arrivals[arrivals.len() - 1].0 + window].map(|c| self.clock(c));
+            nodes.push((node, arrivals, window, a.min(b), a.max(b)));
+        }
+        let overlaps = |s: &Segment| nodes.iter().any(|&(.., from, to)| from <= s.last_at && to >= s.first_at);
+        let mut graphs = indexes::<Graph>(self.scope, overlaps);
+        while let Some((segment, graph)) = graphs.try_next().await? {
+            let (Some(first), Some(last)) = (graph.edges.first(), graph.edges.last()) else {
+                continue;
+            };
+            let (edge, mut found) = (|number: u32| &graph.edges[number as usize], Vec::new());
+            for &(node, arrivals, window, from, to) in &nodes {
+                if from <= last.at && to >= first.at {
+                    let all = graph.edges_of(node, self.reads());
+                    let later = all[all.partition_point(|n| edge(*n).at < from)..].iter().copied();
+                    let timely = later.take_while(|n| edge(*n).at <= to);
+                    found.extend(timely.filter(|n| self.follows(edge(*n), arrivals, window)));
+                }
+            }
+            self.take(depth, segment, &graph, found)?;
+        }
+        Ok(())
+    }
+
+    fn follows(&self, edge: &Edge, arrivals: &Arrivals, window: i64) -> bool {
+        let leaves = self.clock(edge.at);
+        let earlier = &arrivals[..arrivals.partition_point(|(arrives, _)| *arrives <= leaves)];
+        if !self.leaves_objects {
+            return earlier.last().is_some_and(|(arrives, _)| leaves - arrives <= window);
+        }
+        // A deletion explains only its own object. An UPDATE reads the row before its own write.
+        edge.action != Action::Delete && earlier.iter().any(|(_, id)| *id != edge.transaction_id)
+    }
+
+    /// Adds those of the edges that are new, and that the caller may see.
+    fn take(&mut self, depth: i32, segment: usize, graph: &Graph, numbers: impl IntoIterator<Item = u32>) -> Result<()> {
+        let goal = self.goal.as_ref().filter(|goal| goal.is_object() != self.leaves_objects);
+        let goals = goal.map(|goal| graph.edges_of_subject(goal, self.reads())).unwrap_or_default();
+        for number in numbers {
+            let edge = &graph.edges[number as usize];
+            if edge.at >= self.scope.args.since
+                && self.scope.snapshot.may_see(edge.table_oid, edge.at)
+                && self.visited.insert((segment, number))
+            {
+                self.steps.push(Step {
+                    depth,
+                    at: edge.at,
+                    transaction_id: edge.transaction_id,
+                    action: edge.action,
+                    actor: graph.name(edge.actor).clone(),
+                    identity: graph.name(edge.identity).clone(),
+                    object: graph.name(edge.object).clone(),
+                    container: graph.name(edge.container).clone(),
+                    is_goal: edge.action != Action::Delete && goals.contains(&number),
+                });
+            }
+        }
+        Ok(self.memory.try_resize(self.steps.len() * STEP_BYTES)?)
+    }
+}
+
+/// The edges that a search from the argument `node` reaches, in the direction of the data.
+pub async fn trace(scope: &Scope, direction: Direction) -> Result<DataFrame> {
+    let search = Search::run(scope, direction, 5 * SECOND, None).await?;
+    to_rows(scope, &Vec::from_iter(&search.steps)).await
+}
+
+/// The edges of `provenance.leak`.
+pub async fn shortest_path(scope: &Scope) -> Result<DataFrame> {
+    let goal = Subject::resolve(scope, "destination").await?;
+    let search = Search::run(scope, Direction::Forwards, 60 * SECOND, Some(goal)).await?;
+    to_rows(scope, &path_back(&search.steps, scope.args.max_depth)?).await
+}
+
+/// The first edge to the goal, and before each edge the latest one that leads to it.
+fn path_back(steps: &[Step], max_depth: i32) -> Result<Vec<&Step>> {
+    let flows = || steps.iter().filter(|step| step.action != Action::Delete);
+    let last = flows().filter(|step| step.is_goal).min_by_key(|step| (step.at, &step.object));
+    let cut = format!("there is no path of up to {max_depth} edges, but there may be a longer one");
+    let cut = SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, cut);
+    let is_complete = last.is_some() || flows().all(|step| step.depth < max_depth);
+    ensure!(is_complete, cut.hint("raise the limit with the argument max_depth"));
+    let path = std::iter::successors(last, |next| {
+        let earlier = flows().filter(|step| step.depth == next.depth - 1 && step.at <= next.at);
+        let leading = earlier.filter(|step| match next.action {
+            Action::Read => step.identity == next.identity,
+            _ => step.actor == next.actor,
+        });
+        leading.max_by_key(|step| (step.at, &step.object))
+    });
+    Ok(path.collect())
+}
+
+fn files_of(steps: &[&Step]) -> Vec<String> {
+    let files: HashSet<&str> = steps.iter().map(|step| &*step.object).filter(|o| is_file(o)).collect();
+    files.into_iter().map(Into::into).collect()
+}
+
+async fn to_rows(scope: &Scope, steps: &[&Step]) -> Result<DataFrame> {
+    let names = FileNames::load(scope, Some(&files_of(steps))).await?;
+    let ends = |is_source: bool| {
+        texts(steps.iter().map(|step| match (step.action == Action::Read) == is_source {
+            true => Some(names.show(&step.object)),
+            false => Some(&*step.actor),
+        }))
+    };
+    let values = vec![
+        int4s(steps.iter().map(|step| Some(step.depth))),
+        ends(true),
+        ends(false),
+        times(steps.iter().map(|step| Some(step.at))),
+        texts(steps.iter().map(|step| Some(step.action.name()))),
+        texts(steps.iter().map(|step| Some(&step.container).filter(|name| !name.is_empty()))),
+    ];
+    scope.rows(&format!("{EDGES}, container text"), values)
+}
