@@ -1,11 +1,12 @@
 # Each goal installs what it needs (scripts/setup.sh). CONTRIBUTING.md describes the test tiers.
 #
 #   make build       leave the release binary at target/release/dbos
+#   make history     also leave the history service beside it; this needs Rust 1.95
 #   make demo        build, then run jobs through crashes and a rollback on a temporary cluster [ARGS=--keep]
 #   make example-workflows   run two durable-workflow applications, and kill them and a leader
-#   make install     install the binary, completions and man pages [PREFIX=/usr/local] [DESTDIR=]
+#   make install     install both binaries, completions and man pages [PREFIX=/usr/local] [DESTDIR=] [NO_HISTORY=1]
 #   make uninstall   remove them [PREFIX=/usr/local]
-#   make dist        leave a .deb and a tarball in target/dist
+#   make dist        leave a .deb and a tarball in target/dist [NO_HISTORY=1]
 #   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/boot.md)
 #   make boot        start a cluster of three QEMU guests from that image [PORT=6440]; make boot-down stops them
 #
@@ -53,8 +54,14 @@ MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
 # The test of DBOS Transact for Rust is a crate outside the workspace. The library needs Rust 1.95.
 TRANSACT_MANIFEST = --manifest-path kernel-db/tests/clients/transact_rust/Cargo.toml
 TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
+# The history service is a workspace of its own. Only `make history` optimises DataFusion.
+HISTORY_TARGET = $(CARGO_TARGET_DIR)/history
+HISTORY_MANIFEST = --manifest-path services/history/Cargo.toml
+HISTORY_CRATE = $(HISTORY_MANIFEST) --locked --target-dir "$(HISTORY_TARGET)"
+PACKAGED = build $(if $(NO_HISTORY),,history)
+WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
-.PHONY: build demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
+.PHONY: build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -84,6 +91,10 @@ build: rocksdb
 	@[ "$(CARGO_TARGET_DIR)" = "$(CURDIR)/target" ] || { mkdir -p target/release && \
 	  ln -sf "$(CARGO_TARGET_DIR)/release/dbos" target/release/dbos; }
 
+history: build
+	$(CARGO) build --release $(HISTORY_CRATE)
+	@ln -sf ../history/release/dbos-history "$(CARGO_TARGET_DIR)/release/dbos-history"
+
 demo: build
 	@target/release/dbos demo $(ARGS)
 
@@ -92,16 +103,16 @@ example-workflows: build
 	@scripts/clients.sh test "$(CLIENTS)"
 	@"$(CLIENTS)/python/bin/python" services/workflows/examples/demo.py target/release/dbos
 
-# Under sudo, cargo is usually not in PATH: run `make build` first.
-install: $(if $(SUDO_USER),,build)
-	@scripts/install.sh "$(CARGO_TARGET_DIR)/release/dbos" "$(PREFIX)"
+# Under sudo, cargo is usually not in PATH: run `make history` first.
+install: $(if $(SUDO_USER),,$(PACKAGED))
+	@$(WITH_HISTORY) scripts/install.sh "$(CARGO_TARGET_DIR)/release/dbos" "$(PREFIX)"
 
 uninstall:
 	@scripts/install.sh --uninstall "$(PREFIX)"
 
-dist: build
+dist: $(PACKAGED)
 	@scripts/setup.sh dist
-	@scripts/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
+	@$(WITH_HISTORY) scripts/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
 
 image: build
 	@scripts/setup.sh image
@@ -122,6 +133,8 @@ quick: rocksdb
 
 test: setup-test rocksdb
 	$(TEST) --release
+	@mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../release/dbos "$(HISTORY_TARGET)/debug/dbos"
+	$(CARGO) test $(HISTORY_CRATE)
 	$(TEST) --release $(SIMULATOR)
 
 test-long: setup-long torture
@@ -162,6 +175,9 @@ check: setup-check rocksdb
 	$(CARGO) clippy --release --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --release --locked --workspace $(SIMULATOR) -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items
+	$(CARGO) fmt $(HISTORY_MANIFEST) --check
+	$(CARGO) clippy $(HISTORY_CRATE) --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc $(HISTORY_CRATE) --lib --no-deps --document-private-items
 	$(CARGO) test --release --locked -p tidy
 
 fuzz: setup

@@ -4,6 +4,7 @@
 #
 # usage: dist.sh BINARY OUT_DIR
 #   DEB_MAINTAINER  the Maintainer field of the .deb, as "Name <address>"
+#   HISTORY_BINARY  a built dbos-history, to pack too
 #   DIST_FAST=1     compress as little as possible, for tests
 set -euo pipefail
 umask 022
@@ -58,7 +59,7 @@ echo "dist: packing $deb" >&2
 mkdir "$package/DEBIAN"
 # dpkg-shlibdeps expects a source package around it.
 printf 'Source: dbos\n\nPackage: dbos\nArchitecture: any\n' >"$work/debian/control"
-depends=$(cd "$work" && dpkg-shlibdeps -O debian/dbos/usr/bin/dbos)
+depends=$(cd "$work" && dpkg-shlibdeps -O debian/dbos/usr/bin/*)
 cat >"$package/DEBIAN/control" <<EOF
 Package: dbos
 Version: ${version//-/\~}

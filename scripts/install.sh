@@ -9,6 +9,7 @@
 #
 # usage: install.sh BINARY PREFIX
 #        install.sh --uninstall PREFIX
+#   HISTORY_BINARY  a built dbos-history, to install with its systemd unit
 set -euo pipefail
 umask 022
 
@@ -48,7 +49,7 @@ remove() {
 
 # Builds the complete tree in $2, so that a failure here leaves PREFIX unchanged.
 stage() {
-  local binary=$1 tree=$2 name page unit
+  local binary=$1 tree=$2 name page unit units=(dbos)
   local share=$tree/share
   mkdir -p "$tree/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,doc/dbos}
   "${STRIP:-strip}" -o "$tree/bin/dbos" -- "$binary"
@@ -61,8 +62,16 @@ stage() {
   "$binary" man "$share/man/man1"
   cp "$share/man/man1/dbos.1" "$share/man/man1/dbosctl.1"
   mkdir -p "$tree/lib/systemd/system"
-  unit=$(<"$source/scripts/systemd/dbos.service")
-  printf '%s\n' "${unit/@PREFIX@/"$(realpath -ms -- "$prefix")"}" >"$tree/lib/systemd/system/dbos.service"
+  if [ -f "${HISTORY_BINARY:-}" ]; then
+    "${STRIP:-strip}" -o "$tree/bin/dbos-history" -- "$HISTORY_BINARY"
+    units+=(dbos-history)
+  elif [ -n "${HISTORY_BINARY:-}" ]; then
+    echo "install: the history service is left out, because it is not built: run make history first" >&2
+  fi
+  for name in "${units[@]}"; do
+    unit=$(<"$source/scripts/systemd/$name.service")
+    printf '%s\n' "${unit/@PREFIX@/"$(realpath -ms -- "$prefix")"}" >"$tree/lib/systemd/system/$name.service"
+  done
   # The pages keep their relative paths, so the links between them work.
   (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' -o -name '*.png' \)) |
     while IFS= read -r page; do install -D -m 644 "$source/$page" "$share/doc/dbos/$page"; done
@@ -102,6 +111,7 @@ while IFS= read -r file; do
     bin/dbosctl) ;;
     # With a hard link, dbosctl survives when another package replaces dbos.
     bin/dbos) ln -f "$root/bin/dbosctl" "$root/$file" 2>/dev/null || install -m 755 "$work/tree/$file" "$root/$file" ;;
+    bin/*) install -m 755 "$work/tree/$file" "$root/$file" ;;
     *) install -D -m 644 "$work/tree/$file" "$root/$file" ;;
   esac
 done <"$work/new"
@@ -109,3 +119,4 @@ comm -23 "$work/old" "$work/new" | remove
 install -m 644 "$work/new" "$root/$list"
 is_foreign bin/dbos || echo "installed ${root%/}/bin/dbos"
 echo "installed ${root%/}/bin/dbosctl"
+[ ! -f "$work/tree/bin/dbos-history" ] || echo "installed ${root%/}/bin/dbos-history"

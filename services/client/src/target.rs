@@ -31,9 +31,15 @@ pub(crate) struct Endpoint {
 
 impl Target {
     pub fn parse(text: &str) -> Result<Self> {
+        Self::parse_with(text, |name| std::env::var(name).ok())
+    }
+
+    /// As [`Target::parse`], with `variable` in place of the environment.
+    pub fn parse_with(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
         let mut seeds = Vec::new();
         for url in &crate::hosts::one_url_per_host(text) {
-            let login = Login::parse(url).map_err(|error| bad(text, &error.to_string()))?;
+            let login =
+                Login::parse_with(url, &variable).map_err(|error| bad(text, &error.to_string()))?;
             if login.config.get_hosts().len() != 1 {
                 return Err(bad(text, "each URL must name exactly one host"));
             }

@@ -89,6 +89,11 @@ pub enum Command {
     /// Scripts and the shell understand psql's common \d commands, \timing and \watch; \? lists
     /// them. The shell completes keywords and names with Tab.
     Sql(SqlArgs),
+    /// Archive events and jobs in Parquet files, and query them with files and live tables
+    ///
+    /// Runs the program dbos-history, which must be beside this program or in PATH.
+    #[command(disable_help_flag = true)]
+    History(crate::history::HistoryArgs),
     /// Watch nodes, partitions, load, jobs, busy procedures, hot keys and events; q ends it
     ///
     /// If standard output is not a terminal, it prints the overview once.

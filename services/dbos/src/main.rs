@@ -8,10 +8,10 @@ mod cluster;
 mod dashboard;
 mod db;
 mod demo;
-mod escape;
 mod exit;
 mod fs;
 mod help;
+mod history;
 mod install;
 mod interrupts;
 mod jobs;
@@ -34,6 +34,7 @@ use std::future::Future;
 use std::process::ExitCode;
 
 use clap::Parser;
+use dbos_text::escape;
 
 use args::{Cli, Command};
 use exit::{Failure, Result};
@@ -83,6 +84,7 @@ fn run(command: Command) -> Result<()> {
         Command::Backup { command } => block_on(backup::run(command)),
         Command::Replay(args) => block_on(replay::run(args)),
         Command::Sql(args) => block_on(sql::run(args)),
+        Command::History(args) => history::run(args),
         Command::Top(args) => block_on(top::run(args)),
         Command::Task { command, target } => block_on(task::run(command, &target)),
         Command::Run(args) => block_on(jobs::run::run(*args)),

@@ -1,6 +1,5 @@
 //! What people and scripts see: tables, JSON rows, a spinner for anything over a second.
 
-use std::collections::HashSet;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
@@ -54,21 +53,8 @@ impl Rows {
         table
     }
 
-    /// The JSON key of each column. Of columns that share a name, the last keeps it, as in most
-    /// drivers. The others get the first free suffix of `_1`, `_2` and so on.
     pub fn json_keys(&self) -> Vec<String> {
-        let mut taken: HashSet<String> = self.columns.iter().cloned().collect();
-        let key = |(index, name): (usize, &String)| {
-            if !self.columns[index + 1..].contains(name) {
-                return name.clone();
-            }
-            let mut suffix = 1;
-            while !taken.insert(format!("{name}_{suffix}")) {
-                suffix += 1;
-            }
-            format!("{name}_{suffix}")
-        };
-        self.columns.iter().enumerate().map(key).collect()
+        dbos_text::json_keys(&self.columns)
     }
 
     /// One JSON object per row: numbers and booleans as such, anything else as PostgreSQL prints it.

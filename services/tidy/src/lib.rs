@@ -120,8 +120,17 @@ fn function_name(code: &str) -> Option<String> {
     (!name.is_empty()).then_some(name)
 }
 
-/// `cargo metadata` of the workspace for this machine's platform, offline.
+/// The folder of the history service's workspace.
+pub const HISTORY: &str = "services/history";
+
+/// [`metadata_of`] the main workspace.
 pub fn metadata() -> Value {
+    metadata_of(".")
+}
+
+/// `cargo metadata` of the workspace in `folder`, for this machine's platform. Cargo fetches the
+/// crates that no build has needed yet.
+pub fn metadata_of(folder: &str) -> Value {
     let version = Command::new("rustc")
         .arg("-vV")
         .output()
@@ -136,12 +145,11 @@ pub fn metadata() -> Value {
             "metadata",
             "--format-version",
             "1",
-            "--offline",
             "--locked",
             "--filter-platform",
             host,
         ])
-        .current_dir(root())
+        .current_dir(root().join(folder))
         .output()
         .expect("cargo runs");
     assert!(

@@ -1,6 +1,7 @@
 //! Every dependency has a free licence and comes from the registry.
 
-use tidy::metadata;
+use serde_json::Value;
+use tidy::{HISTORY, metadata, metadata_of};
 
 /// SPDX names of licences that allow what Apache-2.0 software needs.
 const FREE: [&str; 13] = [
@@ -30,11 +31,15 @@ fn is_free(expression: &str) -> bool {
     })
 }
 
+fn packages() -> Vec<Value> {
+    let packages = |workspace: Value| workspace["packages"].as_array().expect("packages").clone();
+    [metadata(), metadata_of(HISTORY)].map(packages).concat()
+}
+
 #[test]
 fn every_licence_is_free() {
-    let metadata = metadata();
     let mut found = Vec::new();
-    for package in metadata["packages"].as_array().expect("packages") {
+    for package in packages() {
         let licence = package["license"].as_str().unwrap_or("");
         if !is_free(licence) {
             found.push(format!(
@@ -52,9 +57,8 @@ fn every_licence_is_free() {
 
 #[test]
 fn every_source_is_the_registry_or_this_workspace() {
-    let metadata = metadata();
     let mut found = Vec::new();
-    for package in metadata["packages"].as_array().expect("packages") {
+    for package in packages() {
         let source = package["source"].as_str().unwrap_or("");
         if !source.is_empty()
             && !source.starts_with("registry+https://github.com/rust-lang/crates.io-index")

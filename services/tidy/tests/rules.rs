@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidy::{functions, metadata, root, rust_sources};
+use tidy::{HISTORY, functions, metadata, metadata_of, root, rust_sources};
 
 const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
@@ -230,6 +230,14 @@ fn services_depend_on_the_client_and_never_on_the_kernel() {
     for service in ["scheduler", "dbfs", "ipc", "dbos-client", "dbos", "bench"] {
         assert!(!kernel.contains(service), "kernel-db depends on {service}");
     }
+}
+
+#[test]
+fn datafusion_and_the_kernel_are_built_apart() {
+    assert!(!dependency_graph(&metadata()).contains_key("datafusion"));
+    let history = dependency_graph(&metadata_of(HISTORY));
+    assert!(history.contains_key("datafusion"));
+    assert!(!history.keys().any(|name| name.starts_with("kernel-")));
 }
 
 #[test]

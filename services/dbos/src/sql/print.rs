@@ -80,26 +80,11 @@ fn csv(rows: &Rows, exact: bool) {
     for row in std::iter::once(&header).chain(&rows.rows) {
         let fields: Vec<String> = row
             .iter()
-            .map(|cell| field(cell.as_deref(), exact))
+            .map(|cell| dbos_text::csv_field(cell.as_deref(), exact))
             .collect();
         match is_terminal {
             true => println!("{}", escape::lines(&fields.join(","))),
             false => println!("{}", fields.join(",")),
         }
-    }
-}
-
-/// As in COPY, NULL is an empty field and the empty string is quoted. The crate `csv` cannot write
-/// this difference.
-fn field(cell: Option<&str>, exact: bool) -> String {
-    let Some(text) = cell else {
-        return String::new();
-    };
-    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r'])
-        && !text.parse::<f64>().is_ok_and(|_| text.starts_with('-'));
-    let mark = if is_formula && !exact { "'" } else { "" };
-    match text.is_empty() || text == r"\." || text.contains([',', ';', '"', '\n', '\r', '\t']) {
-        true => format!("\"{mark}{}\"", text.replace('"', "\"\"")),
-        false => format!("{mark}{text}"),
     }
 }

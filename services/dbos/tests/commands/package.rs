@@ -9,9 +9,11 @@ use testkit::Home;
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 
 /// Files that every installation has below its prefix.
-const COMMON_FILES: [&str; 10] = [
+const COMMON_FILES: [&str; 12] = [
     "bin/dbos",
     "bin/dbosctl",
+    "bin/dbos-history",
+    "lib/systemd/system/dbos-history.service",
     "share/bash-completion/completions/dbosctl",
     "share/fish/vendor_completions.d/dbosctl.fish",
     "share/bash-completion/completions/dbos",
@@ -26,6 +28,8 @@ fn script(name: &str) -> Command {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
     let mut command = Command::new(scripts.join(name));
     command.env_remove("DESTDIR").env("DIST_FAST", "1");
+    // This workspace does not build the history service. Any program serves to test its packaging.
+    command.env("HISTORY_BINARY", "/bin/echo");
     command
 }
 
@@ -116,6 +120,12 @@ fn the_dbos_script_of_another_package_survives_install_and_uninstall() {
     install(BINARY);
     let help = run(Command::new(prefix.path().join("bin/dbosctl")).arg("--help"));
     assert!(help.contains("Usage: dbosctl"), "{help}");
+    let mut history = Command::new(prefix.path().join("bin/dbosctl"));
+    history.args(["history", "sql", "--target=postgres://127.0.0.1", "--help"]);
+    assert_eq!(run(history.env("PATH", "")), "sql --help\n");
+    std::fs::remove_file(prefix.path().join("bin/dbos-history")).unwrap();
+    let missing = String::from_utf8(history.output().unwrap().stderr).unwrap();
+    assert!(missing.contains("make history"), "{missing}");
     install("--uninstall");
     let left = run(Command::new("find").arg(prefix.path()).args(["-type", "f"]));
     assert_eq!(Path::new(left.trim()), theirs);

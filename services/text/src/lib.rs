@@ -1,0 +1,39 @@
+//! How `dbos` and `dbos-history` write users' text for terminals, spreadsheets and JSON readers.
+
+pub mod escape;
+
+use std::collections::HashSet;
+
+/// The JSON key of each column. Of columns that share a name, the last keeps it, as in most
+/// drivers. The others get the first free suffix of `_1`, `_2` and so on.
+pub fn json_keys(columns: &[String]) -> Vec<String> {
+    let mut taken: HashSet<String> = columns.iter().cloned().collect();
+    let key = |(index, name): (usize, &String)| {
+        if !columns[index + 1..].contains(name) {
+            return name.clone();
+        }
+        let mut suffix = 1;
+        while !taken.insert(format!("{name}_{suffix}")) {
+            suffix += 1;
+        }
+        format!("{name}_{suffix}")
+    };
+    columns.iter().enumerate().map(key).collect()
+}
+
+/// As in COPY, NULL is an empty field and the empty string is quoted. The crate `csv` cannot write
+/// this difference.
+///
+/// Without `exact`, text that a spreadsheet would run as a formula gets an apostrophe.
+pub fn csv_field(cell: Option<&str>, exact: bool) -> String {
+    let Some(text) = cell else {
+        return String::new();
+    };
+    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r'])
+        && !text.parse::<f64>().is_ok_and(|_| text.starts_with('-'));
+    let mark = if is_formula && !exact { "'" } else { "" };
+    match text.is_empty() || text == r"\." || text.contains([',', ';', '"', '\n', '\r', '\t']) {
+        true => format!("\"{mark}{}\"", text.replace('"', "\"\"")),
+        false => format!("{mark}{text}"),
+    }
+}
