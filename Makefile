@@ -163,8 +163,8 @@ repro-publish:
 
 check: setup-check rocksdb
 	$(CARGO) fmt --all --check
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/workflows scripts/mount-bench ipc/examples
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/workflows scripts/mount-bench ipc/examples
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows scripts/mount-bench ipc/examples
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows scripts/mount-bench ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples scripts/mount-bench ipc/examples
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard

@@ -3,20 +3,29 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use dbos_client::Target;
+use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-use crate::error::SqlError;
+use crate::error::{SqlError, SqlState, report};
 use crate::kernel::Kernel;
+use crate::{port, query};
 
 const TARGET_VARIABLE: &str = "DBOS_HISTORY_TARGET";
+/// DataFusion recurses over expressions and plans. This suffices for the limits of a statement.
+const STACK_BYTES: usize = 64 << 20;
+/// How long cancelled tasks get to remove their temporary files.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Archive events and jobs in Parquet files, and query them with files and live tables
 #[derive(Parser)]
 #[command(name = "dbos-history", bin_name = "dbos history", version)]
+#[command(after_help = "--name NAME selects a local cluster other than the default one.")]
 struct Cli {
     #[command(flatten)]
     global: Global,
@@ -40,8 +49,11 @@ pub struct Global {
 
 impl Global {
     pub fn target(&self) -> Result<Target> {
-        let missing = "no cluster is given: run `dbos history`, or pass --target URL";
-        Ok(Target::parse(self.target.as_deref().context(missing)?)?)
+        let urls = self.target.as_deref().ok_or_else(|| {
+            SqlError::new(SqlState::NO_DATA_FOUND, "there is no cluster to connect to")
+                .hint("run `dbos up` and then `dbos history`, or pass --target URL")
+        })?;
+        Ok(Target::parse(urls)?)
     }
 
     /// Logs in as the user who runs the command.
@@ -51,10 +63,21 @@ impl Global {
 }
 
 #[derive(Subcommand)]
-enum Command {}
+enum Command {
+    /// Query the archive, file tables and live tables in DataFusion's SQL
+    ///
+    /// The SQL comes from -c, from a file or from standard input. SHOW TABLES lists the tables, and
+    /// DESCRIBE shows the columns of one.
+    Sql(query::command::Args),
+    /// Keep draining into the archive, and answer queries on a PostgreSQL port, until Ctrl-C
+    Serve(port::Args),
+}
 
 async fn run(command: Command, global: &Global) -> Result<()> {
-    match command {}
+    match command {
+        Command::Sql(args) => query::command::run(args, global).await,
+        Command::Serve(args) => port::run(args, global).await,
+    }
 }
 
 pub fn main() -> ExitCode {
@@ -64,11 +87,44 @@ pub fn main() -> ExitCode {
     log.with_ansi(false).with_writer(std::io::stderr).init();
     match block_on(cli) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => SqlError::of(&error).report(),
+        Err(error) => report(&error),
     }
 }
 
 fn block_on(cli: Cli) -> Result<()> {
-    let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    runtime.block_on(run(cli.command, &cli.global))
+    let runtime = Builder::new_multi_thread()
+        .thread_stack_size(STACK_BYTES)
+        .enable_all()
+        .build();
+    let runtime = runtime.context("cannot start the runtime")?;
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+    let thread = thread.spawn(move || {
+        let ended = runtime.block_on(run(cli.command, &cli.global));
+        runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+        ended
+    })?;
+    thread
+        .join()
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Awaits `work`, or drops it at Ctrl-C or SIGTERM, so that it removes its temporary files.
+pub async fn until_signal<T>(work: impl Future<Output = T>) -> Result<Option<T>> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let signalled = tokio::spawn(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        // The work may be planning a query or writing to a full pipe, and then it does not yield.
+        std::thread::spawn(|| {
+            std::thread::sleep(2 * SHUTDOWN_TIMEOUT);
+            std::process::exit(130);
+        });
+    });
+    tokio::select! {
+        done = work => Ok(Some(done)),
+        _ = signalled => Ok(None),
+    }
 }

@@ -5,3 +5,5 @@ pub mod cli;
 pub mod error;
 pub mod kernel;
 pub mod output;
+pub mod port;
+pub mod query;

@@ -1,22 +1,17 @@
 //! What commands print: tables, JSON, messages and progress.
 
+mod result;
+
 use std::fmt::Display;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use comfy_table::{Table, presets};
+use dbos_text::escape::{aligned, lines as escape};
 use serde_json::{Map, Value};
 
-/// Writes control characters other than line feed and tab as psql does.
-pub fn escape(text: &str) -> String {
-    let escaped = text.chars().map(|c| match c {
-        '\n' | '\t' => c.to_string(),
-        _ if c.is_control() => format!(r"\x{:02X}", c as u32),
-        _ => c.to_string(),
-    });
-    escaped.collect()
-}
+pub use result::{Format, Printer};
 
 /// Prints a line to standard error, with control characters escaped.
 pub fn tell(line: impl Display) {
@@ -46,11 +41,11 @@ pub fn print_rows(json: bool, columns: &[&str], rows: &[Vec<Value>]) -> Result<(
     let mut table = Table::new();
     table
         .load_preset(presets::UTF8_FULL_CONDENSED)
-        .set_header(columns);
+        .set_header(columns.iter().copied().map(aligned));
     for row in rows {
         table.add_row(row.iter().map(|value| match value {
             Value::Null => "NULL".to_owned(),
-            Value::String(text) => escape(text),
+            Value::String(text) => aligned(text),
             other => escape(&other.to_string()),
         }));
     }

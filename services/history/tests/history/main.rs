@@ -2,3 +2,4 @@
 //! target directory; `make test` links the release build there.
 
 mod fixture;
+mod query;

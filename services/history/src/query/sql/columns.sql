@@ -1,0 +1,13 @@
+-- The columns of the relation $2 in the schema $1.
+SELECT a.attname::text AS name,
+       a.atttypid AS type,
+       a.atttypmod AS modifier,
+       pg_catalog.array_position(k.conkey, a.attnum) AS key_position,
+       pg_catalog.has_column_privilege(c.oid, a.attnum, 'SELECT') AS is_readable
+FROM pg_catalog.pg_class c
+JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid
+LEFT JOIN pg_catalog.pg_constraint k ON k.conrelid = c.oid AND k.contype = 'p'
+WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'v', 'f')
+  AND a.attnum > 0 AND NOT a.attisdropped
+ORDER BY a.attnum
