@@ -1,0 +1,1 @@
+SELECT home FROM public.fs_user WHERE user_name = $1

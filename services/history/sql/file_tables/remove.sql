@@ -1,0 +1,1 @@
+DELETE FROM history.file_table WHERE name = $1
