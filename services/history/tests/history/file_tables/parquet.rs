@@ -1,0 +1,70 @@
+use std::sync::Arc;
+
+use datafusion::arrow::array::{
+    ArrayRef, Float64Array, Int32Array, ListArray, RecordBatch, StructArray,
+    TimestampMillisecondArray,
+};
+use datafusion::arrow::datatypes::Int32Type;
+use datafusion::parquet::arrow::ArrowWriter;
+
+use super::{Files, SELECT, add};
+
+/// A file with row groups of 10,000 rows.
+fn parquet(columns: Vec<(&str, ArrayRef)>) -> Vec<u8> {
+    let batch = RecordBatch::try_from_iter(columns).unwrap();
+    let mut writer = ArrowWriter::try_new(Vec::new(), batch.schema(), None).unwrap();
+    for start in (0..batch.num_rows()).step_by(10_000) {
+        writer
+            .write(&batch.slice(start, (batch.num_rows() - start).min(10_000)))
+            .unwrap();
+        writer.flush().unwrap();
+    }
+    writer.into_inner().unwrap()
+}
+
+#[test]
+fn columns_are_matched_by_name_and_never_narrowed() {
+    let files = Files::start();
+    files.0.home.dbos(&["fs", "mkdir", "/d"]);
+    let many = parquet(vec![(
+        "n",
+        Arc::new(Int32Array::from_iter_values(1..=30_000)),
+    )]);
+    files.put("/d/a.parquet", &many);
+    assert_eq!(files.add("/d", ""), "n bigint");
+    assert_eq!(files.select("SELECT sum(n) FROM files.t"), ["450015000"]);
+    assert_eq!(files.select("SELECT count(*) FROM files.t"), ["30000"]);
+
+    let at = TimestampMillisecondArray::from(vec![1500]).with_timezone("+02:00");
+    let list = ListArray::from_iter_primitive::<Int32Type, _, _>([Some([Some(1), None])]);
+    let half: ArrayRef = Arc::new(Float64Array::from(vec![0.5]));
+    files.put(
+        "/d/b.parquet",
+        parquet(vec![
+            ("at", Arc::new(at)),
+            ("l", Arc::new(list)),
+            ("n", half.clone()),
+        ]),
+    );
+    files.assert_refused(&SELECT, &["/d/b.parquet", "double precision, not bigint"]);
+    files.assert_refused(
+        &add("/d", ""),
+        &["/d/a.parquet", "no column \"at\"", "--fill-missing"],
+    );
+    assert_eq!(
+        files.add("/d", "--fill-missing"),
+        "n double precision, at timestamptz, l text"
+    );
+    assert_eq!(
+        files.select("SELECT * FROM files.t WHERE n < 2 ORDER BY n"),
+        ["0.5,1970-01-01 00:00:01.5+00,\"[1,null]\"", "1,,"]
+    );
+
+    files.put("/d/a.parquet", &many[..many.len() / 2]);
+    files.assert_refused(&SELECT, &["/d/a.parquet", "incomplete"]);
+    let nested = (0..32).fold(half, |inner, _| {
+        Arc::new(StructArray::try_from(vec![("s", inner)]).unwrap())
+    });
+    files.put("/d/a.parquet", parquet(vec![("n", nested)]));
+    files.assert_refused(&SELECT, &["more than 32 levels"]);
+}
