@@ -14,7 +14,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::error::{SqlError, SqlState, report};
 use crate::kernel::Kernel;
-use crate::{port, query};
+use crate::{archive, file_tables, port, query, questions};
 
 const TARGET_VARIABLE: &str = "DBOS_HISTORY_TARGET";
 /// DataFusion recurses over expressions and plans. This suffices for the limits of a statement.
@@ -71,12 +71,22 @@ enum Command {
     Sql(query::command::Args),
     /// Keep draining into the archive, and answer queries on a PostgreSQL port, until Ctrl-C
     Serve(port::Args),
+    #[command(flatten)]
+    Archive(archive::Command),
+    /// Describe CSV, JSON Lines or Parquet files in dbfs as tables
+    #[command(subcommand)]
+    Table(file_tables::Command),
+    /// Time the ten provenance queries on an archive and on PostgreSQL
+    Bench(questions::bench::Args),
 }
 
 async fn run(command: Command, global: &Global) -> Result<()> {
     match command {
         Command::Sql(args) => query::command::run(args, global).await,
         Command::Serve(args) => port::run(args, global).await,
+        Command::Archive(command) => archive::run(command, global).await,
+        Command::Table(command) => file_tables::run(command, global).await,
+        Command::Bench(args) => questions::bench::run(args, global.json).await,
     }
 }
 
@@ -126,5 +136,24 @@ pub async fn until_signal<T>(work: impl Future<Output = T>) -> Result<Option<T>>
     tokio::select! {
         done = work => Ok(Some(done)),
         _ = signalled => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    #[test]
+    fn every_argument_has_help_and_none_collides_with_the_forwarder() {
+        super::Cli::command().debug_assert();
+        let mut commands = vec![super::Cli::command()];
+        while let Some(command) = commands.pop() {
+            assert!(command.get_about().is_some(), "{command}");
+            for arg in command.get_arguments() {
+                assert!(arg.get_help().is_some(), "{command}: {}", arg.get_id());
+                assert_ne!(arg.get_long(), Some("name"), "{command}");
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
     }
 }

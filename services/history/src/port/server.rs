@@ -67,7 +67,7 @@ pub async fn run(args: Args, global: &Global) -> Result<()> {
     let accepting = tokio::spawn(server.accept(listener));
     let work = async {
         tokio::select! {
-            failed = archive::serve(&target, &args.drain) => failed,
+            failed = archive::serve(global, &args.drain) => failed,
             failed = accepting => failed?,
         }
     };
