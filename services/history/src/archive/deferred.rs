@@ -4,13 +4,14 @@
 //! the permission checks, where an error message could reveal a hidden row.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::error::Result;
+use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder, TaskContext};
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
 use datafusion::logical_expr::{Operator, TableProviderFilterPushDown, TableType};
@@ -43,11 +44,15 @@ impl Deferred {
     }
 
     async fn start(self, task: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        // The footers of the files stay cached between queries. Only private plans can read them.
+        static SHARED: LazyLock<RuntimeEnv> = LazyLock::new(RuntimeEnv::default);
+        let mut runtime = Arc::unwrap_or_clone(task.runtime_env());
+        runtime.cache_manager = SHARED.cache_manager.clone();
         let mut config = SessionConfig::new();
         let options = config.options_mut();
         options.execution = task.session_config().options().execution.clone();
         let state = SessionStateBuilder::new().with_config(config);
-        let state = state.with_runtime_env(task.runtime_env()).with_default_features();
+        let state = state.with_runtime_env(runtime.into()).with_default_features();
         let mut rows = (self.plan)(state.build().into()).await.map_err(external)?;
         for filter in self.filters {
             rows = rows.filter(filter)?;

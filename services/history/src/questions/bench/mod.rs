@@ -9,21 +9,20 @@ mod load;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::row::{OwnedRow, RowConverter, SortField};
-use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion::prelude::{SessionConfig, SessionContext};
+use datafusion::prelude::SessionContext;
 use dbos_client::Target;
 use dbos_client::local_postgres::{LocalPostgres, Settings};
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_postgres::Client;
 
 use super::functions::{parse, plan, register};
 use crate::archive::columns::{DAY, format_time};
 use crate::archive::fetch::to_batch;
 use crate::archive::{Archive, sql};
+use crate::cli::until_signal;
 use crate::output::{print_rows, tell};
 use generate::Workload;
 
@@ -76,13 +75,8 @@ fn settings(cores: usize) -> Settings {
 
 pub async fn run(args: Args, json: bool) -> Result<()> {
     // Dropping the measurement stops PostgreSQL and deletes the files.
-    let mut terminated = signal(SignalKind::terminate())?;
-    let mut interrupted = signal(SignalKind::interrupt())?;
-    tokio::select! {
-        rows = measure(&args) => print_rows(json, &COLUMNS, &rows?),
-        _ = interrupted.recv() => bail!("interrupted"),
-        _ = terminated.recv() => bail!("terminated"),
-    }
+    let rows = until_signal(measure(&args)).await?.context("interrupted")?;
+    print_rows(json, &COLUMNS, &rows?)
 }
 
 async fn measure(args: &Args) -> Result<Vec<Vec<Value>>> {
@@ -93,22 +87,22 @@ async fn measure(args: &Args) -> Result<Vec<Vec<Value>>> {
     let workload = Workload { events: args.events as usize, seed: args.seed, ends_at };
     load::load(workload, &root.path().canonicalize()?, &target, cores).await?;
     let client = Arc::new(crate::kernel::connect(&target).await?);
-    let (runtime, mut results) = (Arc::default(), Vec::new());
+    let mut results = Vec::new();
     let queries = sql!("bench/queries").replace("A WEEK AGO", &format_time(ends_at - 7 * DAY));
     for (name, query) in queries.split("-- name: ").skip(1).filter_map(|q| q.split_once('\n')) {
         tell(format!("running query {name}"));
         let mut pairs = Vec::new();
         for _ in 0..args.pairs {
-            pairs.push(run_pair(query, &client, &runtime).await.with_context(|| format!("query {name}"))?);
+            pairs.push(run_pair(query, &client).await.with_context(|| format!("query {name}"))?);
         }
         results.push((name, pairs));
     }
     Ok(report(&results))
 }
 
-async fn run_pair(query: &str, client: &Arc<Client>, runtime: &Arc<RuntimeEnv>) -> Result<Pair> {
+async fn run_pair(query: &str, client: &Arc<Client>) -> Result<Pair> {
     let start = Instant::now();
-    let context = SessionContext::new_with_config_rt(SessionConfig::new(), runtime.clone());
+    let context = SessionContext::new();
     register(&context, &Archive::new(client.clone()));
     let planned = plan(&context, parse(query)?).await?;
     let schema = planned.schema().inner().clone();
