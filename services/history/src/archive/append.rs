@@ -45,9 +45,12 @@ pub fn append(writer: &mut Writer, mut events: RecordBatch) -> Result<()> {
 
 /// A copy that does not hold the text of a whole segment in memory.
 fn detached(events: &RecordBatch) -> Result<RecordBatch> {
-    let columns = events.columns().iter().map(|column| match column.as_string_view_opt() {
-        Some(text) => std::sync::Arc::new(text.gc()),
-        None => column.clone(),
-    });
+    let columns = events
+        .columns()
+        .iter()
+        .map(|column| match column.as_string_view_opt() {
+            Some(text) => std::sync::Arc::new(text.gc()),
+            None => column.clone(),
+        });
     Ok(RecordBatch::try_new(events.schema(), columns.collect())?)
 }

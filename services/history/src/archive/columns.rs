@@ -32,7 +32,9 @@ pub fn schema(columns: &str) -> SchemaRef {
         };
         Field::new(name, kind, true)
     };
-    Arc::new(Schema::new(columns.split(',').map(field).collect::<Vec<_>>()))
+    Arc::new(Schema::new(
+        columns.split(',').map(field).collect::<Vec<_>>(),
+    ))
 }
 
 pub fn texts<T: AsRef<str>>(values: impl IntoIterator<Item = Option<T>>) -> ArrayRef {
@@ -87,19 +89,27 @@ impl<'a> Text<'a> {
 pub fn numbers<'a>(batch: &'a RecordBatch, name: &str) -> &'a [i64] {
     match batch[name].as_primitive_opt::<Int64Type>() {
         Some(column) => column.values(),
-        None => batch[name].as_primitive::<TimestampMicrosecondType>().values(),
+        None => batch[name]
+            .as_primitive::<TimestampMicrosecondType>()
+            .values(),
     }
 }
 
 /// The rows whose index passes a test.
 pub fn keep(batch: &RecordBatch, test: impl Fn(usize) -> bool) -> anyhow::Result<RecordBatch> {
     let mask: Vec<bool> = (0..batch.num_rows()).map(test).collect();
-    Ok(datafusion::arrow::compute::filter_record_batch(batch, &mask.into())?)
+    Ok(datafusion::arrow::compute::filter_record_batch(
+        batch,
+        &mask.into(),
+    )?)
 }
 
 /// About what the rows take in memory.
 pub fn raw_bytes(batch: &RecordBatch) -> usize {
-    let texts = batch.columns().iter().filter_map(|c| c.as_string_view_opt());
+    let texts = batch
+        .columns()
+        .iter()
+        .filter_map(|c| c.as_string_view_opt());
     let text: usize = texts.map(StringViewArray::total_buffer_bytes_used).sum();
     text + 16 * batch.num_rows() * batch.num_columns()
 }

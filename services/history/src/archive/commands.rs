@@ -62,12 +62,19 @@ fn parse_retention(text: &str) -> Result<Retention> {
     }
     let seconds = humantime::parse_duration(text)?.as_secs();
     let allowed = 1..=36_525 * 86_400;
-    ensure!(allowed.contains(&seconds), "the period must be from 1s to 100years, or \"forever\"");
+    ensure!(
+        allowed.contains(&seconds),
+        "the period must be from 1s to 100years, or \"forever\""
+    );
     Ok(Retention(Some(seconds.try_into()?)))
 }
 
 async fn attached(global: &Global, args: &DrainArgs, is_explicit: bool) -> Result<Admin> {
-    let directory = args.directory.as_ref().map(std::path::absolute).transpose()?;
+    let directory = args
+        .directory
+        .as_ref()
+        .map(std::path::absolute)
+        .transpose()?;
     let mut admin = Admin::connect(global).await?;
     admin.attach(directory.as_deref(), is_explicit).await?;
     Ok(admin)
@@ -101,14 +108,22 @@ pub async fn run(command: Command, global: &Global) -> Result<()> {
         Command::Status | Command::Enable(_) => status::print(admin, json).await,
         Command::Disable => {
             admin.disable().await?;
-            print(json, &json!({"state": "off"}), "the archive is off; its files stay")
+            print(
+                json,
+                &json!({"state": "off"}),
+                "the archive is off; its files stay",
+            )
         }
         Command::Erase => {
             let request = serde_json::from_reader(std::io::stdin().take(REQUEST_BYTES_MAX));
             let request = request.context("standard input is not a request to erase")?;
             let text = || format!("segments searched: {}", count());
             let erased = with_progress(text, erase::erase(admin, &request, counter)).await?;
-            print(json, &json!(erased), format!("events erased: {}", erased.events_erased))
+            print(
+                json,
+                &json!(erased),
+                format!("events erased: {}", erased.events_erased),
+            )
         }
     }
 }

@@ -36,11 +36,18 @@ pub struct Deferred {
 impl Deferred {
     /// `plan` gets an empty context under the query's memory bound. Its result needs the schema's
     /// column names.
-    pub fn table<F>(schema: SchemaRef, plan: impl Fn(SessionContext) -> F + Send + Sync + 'static) -> Arc<dyn TableProvider>
+    pub fn table<F>(
+        schema: SchemaRef,
+        plan: impl Fn(SessionContext) -> F + Send + Sync + 'static,
+    ) -> Arc<dyn TableProvider>
     where
         F: Future<Output = anyhow::Result<DataFrame>> + Send + 'static,
     {
-        Arc::new(Self { schema, filters: Vec::new(), plan: Arc::new(move |context| plan(context).boxed()) })
+        Arc::new(Self {
+            schema,
+            filters: Vec::new(),
+            plan: Arc::new(move |context| plan(context).boxed()),
+        })
     }
 
     async fn start(self, task: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -52,7 +59,9 @@ impl Deferred {
         let options = config.options_mut();
         options.execution = task.session_config().options().execution.clone();
         let state = SessionStateBuilder::new().with_config(config);
-        let state = state.with_runtime_env(runtime.into()).with_default_features();
+        let state = state
+            .with_runtime_env(runtime.into())
+            .with_default_features();
         let mut rows = (self.plan)(state.build().into()).await.map_err(external)?;
         for filter in self.filters {
             rows = rows.filter(filter)?;
@@ -90,7 +99,10 @@ impl TableProvider for Deferred {
         TableType::View
     }
 
-    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> Result<Vec<TableProviderFilterPushDown>> {
         let support = filters.iter().map(|filter| match is_leakproof(filter) {
             true => TableProviderFilterPushDown::Exact,
             false => TableProviderFilterPushDown::Unsupported,
@@ -114,7 +126,14 @@ impl TableProvider for Deferred {
             filters: unnormalize_cols(filters.iter().cloned()),
             plan: self.plan.clone(),
         });
-        Ok(Arc::new(StreamingTableExec::try_new(schema, vec![source], None, [], false, limit)?))
+        Ok(Arc::new(StreamingTableExec::try_new(
+            schema,
+            vec![source],
+            None,
+            [],
+            false,
+            limit,
+        )?))
     }
 }
 
@@ -129,7 +148,11 @@ impl PartitionStream for Deferred {
         let declare = move |batch: Result<RecordBatch>| {
             let (_, columns, rows) = batch?.into_parts();
             let options = RecordBatchOptions::new().with_row_count(Some(rows));
-            Ok(RecordBatch::try_new_with_options(schema.clone(), columns, &options)?)
+            Ok(RecordBatch::try_new_with_options(
+                schema.clone(),
+                columns,
+                &options,
+            )?)
         };
         let batches = self.clone().start(task).try_flatten_stream().map(declare);
         Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), batches))

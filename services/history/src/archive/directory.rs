@@ -49,16 +49,25 @@ pub struct Manifest {
 impl Manifest {
     pub fn read(root: &Path, database_oid: i64) -> Result<Self> {
         let (path, shown) = (root.join(MANIFEST), root.display());
-        let text = fs::read(&path).with_context(|| format!("cannot open the archive in {shown}"))?;
+        let text =
+            fs::read(&path).with_context(|| format!("cannot open the archive in {shown}"))?;
         let parsed = serde_json::from_slice(&text);
         let manifest: Self = parsed.with_context(|| format!("{} is damaged", path.display()))?;
-        ensure!(manifest.format == FORMAT, "the archive in {shown} needs a newer dbos-history");
-        ensure!(manifest.database_oid == database_oid, "{shown} holds the archive of another database");
+        ensure!(
+            manifest.format == FORMAT,
+            "the archive in {shown} needs a newer dbos-history"
+        );
+        ensure!(
+            manifest.database_oid == database_oid,
+            "{shown} holds the archive of another database"
+        );
         Ok(manifest)
     }
 
     pub fn position(&self, partition: i32) -> i64 {
-        self.cursors.get(&partition).map_or(0, |cursor| cursor.position)
+        self.cursors
+            .get(&partition)
+            .map_or(0, |cursor| cursor.position)
     }
 }
 
@@ -98,13 +107,19 @@ impl Writer {
             ensure!(is_empty, "the archive in {shown} has lost its {MANIFEST}");
         }
         sync(root.parent().unwrap_or(root))?;
-        let manifest = Manifest { format: FORMAT, database_oid, ..Manifest::default() };
+        let manifest = Manifest {
+            format: FORMAT,
+            database_oid,
+            ..Manifest::default()
+        };
         save(root, &manifest)
     }
 
     /// Writes a segment of `events`, which takes the place of the segments `old` at the commit.
     pub fn replace(&mut self, old: &[Segment], events: &RecordBatch) -> Result<()> {
-        self.manifest.segments.extend(Segment::write(&self.root, events)?);
+        self.manifest
+            .segments
+            .extend(Segment::write(&self.root, events)?);
         old.iter().for_each(|segment| self.remove(segment));
         Ok(())
     }
@@ -122,7 +137,9 @@ impl Writer {
 
     pub fn commit(&mut self) -> Result<()> {
         self.manifest.replaced.retain(|_, at| is_in_grace(*at));
-        self.manifest.segments.sort_by_key(|segment| segment.last_at);
+        self.manifest
+            .segments
+            .sort_by_key(|segment| segment.last_at);
         sync(&self.root.join(SEGMENTS))?;
         save(&self.root, &self.manifest)?;
         self.apply()
@@ -132,7 +149,9 @@ impl Writer {
     fn apply(&self) -> Result<()> {
         // The last writer may have died before it made its manifest durable.
         sync(&self.root)?;
-        let Manifest { segments, replaced, .. } = &self.manifest;
+        let Manifest {
+            segments, replaced, ..
+        } = &self.manifest;
         for table in Table::PUBLIC {
             let folder = self.root.join(table.name());
             let having = segments.iter().filter(|s| s.files.contains_key(&table));
@@ -145,9 +164,14 @@ impl Writer {
             }
         }
         let waiting = replaced.iter().filter(|(_, at)| is_in_grace(**at));
-        let ids = segments.iter().map(|s| &s.id).chain(waiting.map(|(id, _)| id));
+        let ids = segments
+            .iter()
+            .map(|s| &s.id)
+            .chain(waiting.map(|(id, _)| id));
         let ids: BTreeSet<&str> = ids.map(String::as_str).collect();
-        sweep(&self.root.join(SEGMENTS), |path| id_of(path).is_some_and(|id| ids.contains(id)))?;
+        sweep(&self.root.join(SEGMENTS), |path| {
+            id_of(path).is_some_and(|id| ids.contains(id))
+        })?;
         Ok(())
     }
 }
@@ -189,7 +213,11 @@ fn save(root: &Path, manifest: &Manifest) -> Result<()> {
 
 async fn lock(root: &Path) -> Result<File> {
     let mut options = OpenOptions::new();
-    let opened = options.append(true).create(true).mode(0o600).open(root.join(LOCK));
+    let opened = options
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(root.join(LOCK));
     let file = opened.with_context(|| format!("cannot open the archive in {}", root.display()))?;
     let locked = tokio::task::spawn_blocking(|| file.lock().map(|()| file)).await?;
     locked.with_context(|| format!("cannot lock the archive in {}", root.display()))
@@ -198,7 +226,12 @@ async fn lock(root: &Path) -> Result<File> {
 /// Creates a file that those may read who may list its folder.
 pub fn create_file(path: &Path) -> io::Result<File> {
     let mode = path.parent().unwrap_or(path).metadata()?.mode() & 0o644;
-    OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path)
+    OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(mode)
+        .open(path)
 }
 
 fn create_folder(path: &Path) -> Result<()> {

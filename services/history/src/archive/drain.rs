@@ -32,12 +32,21 @@ pub async fn drain(admin: &Admin, drained: &AtomicUsize) -> Result<()> {
         let mut writer = admin.writer().await?;
         let partitions = in_time(admin.partitions(&writer.manifest)).await?;
         let off = not_ready("the archive is off: it was disabled, or another cluster feeds it");
-        ensure!(is_on(&partitions), off.hint("`dbos history enable` lets this cluster feed it"));
+        ensure!(
+            is_on(&partitions),
+            off.hint("`dbos history enable` lets this cluster feed it")
+        );
         in_time(admin.capture_jobs()).await?;
         for partition in &partitions {
-            let behind = not_ready(format!("the archive is ahead of partition {}", partition.id))
-                .hint("if the nodes' files were replaced, run `dbos history disable` and `enable`");
-            ensure!(writer.manifest.position(partition.id) <= partition.last, behind);
+            let behind = not_ready(format!(
+                "the archive is ahead of partition {}",
+                partition.id
+            ))
+            .hint("if the nodes' files were replaced, run `dbos history disable` and `enable`");
+            ensure!(
+                writer.manifest.position(partition.id) <= partition.last,
+                behind
+            );
             goals.entry(partition.id).or_insert(partition.last);
         }
         if !pending(&writer.manifest, &goals).is_empty() {
@@ -61,16 +70,25 @@ pub async fn in_time<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
 
 /// The partitions that have not reached their goal, the one with the oldest events first.
 fn pending(manifest: &Manifest, goals: &BTreeMap<i32, i64>) -> Vec<i32> {
-    let behind = goals.iter().filter(|(id, goal)| manifest.position(**id) < **goal);
+    let behind = goals
+        .iter()
+        .filter(|(id, goal)| manifest.position(**id) < **goal);
     let mut ids: Vec<i32> = behind.map(|(id, _)| *id).collect();
     ids.sort_by_key(|id| manifest.cursors.get(id).map(|cursor| cursor.at));
     ids
 }
 
 /// Reads up to a segment of this database's events, and advances the cursors in memory.
-async fn read(admin: &Admin, manifest: &mut Manifest, goals: &BTreeMap<i32, i64>) -> Result<RecordBatch> {
+async fn read(
+    admin: &Admin,
+    manifest: &mut Manifest,
+    goals: &BTreeMap<i32, i64>,
+) -> Result<RecordBatch> {
     let (mut pages, mut bytes, mut limit) = (Vec::new(), 0, PAGE_EVENTS_FIRST);
-    while let Some(&id) = pending(manifest, goals).first().filter(|_| bytes < RAW_BYTES_FULL) {
+    while let Some(&id) = pending(manifest, goals)
+        .first()
+        .filter(|_| bytes < RAW_BYTES_FULL)
+    {
         let page = in_time(page(admin, id, manifest.position(id), &mut limit)).await?;
         let last = page.num_rows().checked_sub(1);
         let last = last.with_context(|| format!("the feed of partition {id} ends too early"))?;
@@ -78,7 +96,11 @@ async fn read(admin: &Admin, manifest: &mut Manifest, goals: &BTreeMap<i32, i64>
         manifest.cursors.insert(id, Cursor { position, at });
         bytes += raw_bytes(&page);
         let database = Text::of(&page, "database_name");
-        let is_ours = |row| database.get(row).is_none_or(|name| name == admin.session.database);
+        let is_ours = |row| {
+            database
+                .get(row)
+                .is_none_or(|name| name == admin.session.database)
+        };
         pages.push(keep(&page, is_ours)?);
     }
     Ok(concat_batches(&schema(FEED), &pages)?)
@@ -87,14 +109,21 @@ async fn read(admin: &Admin, manifest: &mut Manifest, goals: &BTreeMap<i32, i64>
 /// Reads at most `limit` events, and adapts that number to their size.
 async fn page(admin: &Admin, partition: i32, after: i64, limit: &mut i32) -> Result<RecordBatch> {
     loop {
-        let result = admin.sql().query(sql!("archive/feed"), &[&partition, &after, &*limit]).await;
+        let result = admin
+            .sql()
+            .query(sql!("archive/feed"), &[&partition, &after, &*limit])
+            .await;
         let state = result.as_ref().err().and_then(|error| error.code());
         if *limit > 1 && state == Some(&SqlState::PROGRAM_LIMIT_EXCEEDED) {
             *limit /= 2;
             continue;
         }
         let page = to_batch(&schema(FEED), &result?)?;
-        let wanted = if raw_bytes(&page) < PAGE_BYTES { *limit * 2 } else { *limit / 2 };
+        let wanted = if raw_bytes(&page) < PAGE_BYTES {
+            *limit * 2
+        } else {
+            *limit / 2
+        };
         *limit = wanted.clamp(1, PAGE_EVENTS_MAX);
         return Ok(page);
     }

@@ -40,7 +40,12 @@ pub struct Erased {
 
 impl Request {
     /// An event's new images, if they change.
-    fn apply(&self, oid: i64, key: Option<&str>, images: [Option<&str>; 2]) -> Option<[Option<String>; 2]> {
+    fn apply(
+        &self,
+        oid: i64,
+        key: Option<&str>,
+        images: [Option<&str>; 2],
+    ) -> Option<[Option<String>; 2]> {
         if self.other_oids.contains(&oid) {
             return None;
         }
@@ -55,7 +60,8 @@ impl Request {
             return None;
         }
         let key = Fields::parse(key);
-        let is_kept = |name: &str| table.map_or(key.has(name), |t| t.kept.iter().any(|kept| kept == name));
+        let is_kept =
+            |name: &str| table.map_or(key.has(name), |t| t.kept.iter().any(|kept| kept == name));
         let blanked = parsed.map(|image| image.map(|fields| fields.blanked(is_kept)));
         (blanked.each_ref().map(Option::as_deref) != images).then_some(blanked)
     }
@@ -64,7 +70,10 @@ impl Request {
 /// Counts the segments that it has searched in `searched`. After a failure, it can run again.
 pub async fn erase(admin: &Admin, request: &Request, searched: &AtomicUsize) -> Result<Erased> {
     let (wanted, own) = (&request.database, &admin.session.database);
-    ensure!(wanted == own, "the request is for the database {wanted}, but the target is {own}");
+    ensure!(
+        wanted == own,
+        "the request is for the database {wanted}, but the target is {own}"
+    );
     let mut erased = Erased::default();
     let Some(root) = admin.find(None).await? else {
         return Ok(erased);
@@ -95,10 +104,13 @@ fn erase_segment(writer: &mut Writer, request: &Request, segment: Segment) -> Re
     }
     let mut columns = events.columns().to_vec();
     for (side, name) in IMAGES.into_iter().enumerate() {
-        let values = changes.iter().enumerate().map(|(row, change)| match change {
-            Some(blanked) => blanked[side].as_deref(),
-            None => images[side].get(row),
-        });
+        let values = changes
+            .iter()
+            .enumerate()
+            .map(|(row, change)| match change {
+                Some(blanked) => blanked[side].as_deref(),
+                None => images[side].get(row),
+            });
         columns[events.schema().index_of(name)?] = texts(values);
     }
     writer.replace(&[segment], &RecordBatch::try_new(events.schema(), columns)?)?;

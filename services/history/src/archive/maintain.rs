@@ -72,7 +72,8 @@ fn merge(writer: &mut Writer, effort: Effort, now: i64) -> Result<usize> {
 /// The segments to merge next. They end on the same day, so that retention can drop whole files.
 fn choose(segments: &[Segment], effort: Effort, now: i64) -> Vec<Segment> {
     let mut groups = BTreeMap::<_, Vec<Segment>>::new();
-    let is_full = |group: &[Segment]| group.iter().map(|s| s.raw_bytes).sum::<usize>() >= RAW_BYTES_FULL;
+    let is_full =
+        |group: &[Segment]| group.iter().map(|s| s.raw_bytes).sum::<usize>() >= RAW_BYTES_FULL;
     for segment in segments.iter().filter(|s| s.raw_bytes < RAW_BYTES_FULL / 2) {
         let day = segment.last_at / DAY;
         let may_grow = effort == Effort::Routine && day >= now / DAY;
@@ -83,6 +84,7 @@ fn choose(segments: &[Segment], effort: Effort, now: i64) -> Vec<Segment> {
         }
     }
     let mut groups = groups.into_iter();
-    let due = groups.find(|((_, tier), group)| is_full(group) || group.len() >= tier.map_or(2, |_| FAN_IN));
+    let due = groups
+        .find(|((_, tier), group)| is_full(group) || group.len() >= tier.map_or(2, |_| FAN_IN));
     due.map(|(_, group)| group).unwrap_or_default()
 }

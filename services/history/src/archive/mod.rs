@@ -42,9 +42,16 @@ pub use reader::{Archive, TABLES};
 pub const SERVICE: dbos_client::Service = dbos_client::Service {
     name: "history",
     tables: &["history.archive", "history.file_table"],
-    migrations: &[(
-        "services/history/sql/0001_archive.sql",
-        sql!("0001_archive")), ("services/history/sql/0002_file_tables.sql", sql!("0002_file_tables"))],
+    migrations: &[
+        (
+            "services/history/sql/0001_archive.sql",
+            sql!("0001_archive"),
+        ),
+        (
+            "services/history/sql/0002_file_tables.sql",
+            sql!("0002_file_tables"),
+        ),
+    ],
     procedures: &[],
     replaceable: &[],
 };

@@ -25,7 +25,11 @@ use super::sql;
 use crate::error::{SqlError, SqlState};
 
 /// The archive's tables in the schema `history`.
-pub const TABLES: [&str; 3] = [Table::Events.name(), Table::Jobs.name(), Table::Attempts.name()];
+pub const TABLES: [&str; 3] = [
+    Table::Events.name(),
+    Table::Jobs.name(),
+    Table::Attempts.name(),
+];
 
 #[derive(Debug)]
 pub struct Archive {
@@ -36,16 +40,26 @@ pub struct Archive {
 impl Archive {
     /// Its first use takes a snapshot, so each statement needs its own.
     pub fn new(caller: Arc<Client>) -> Arc<Self> {
-        Arc::new(Self { caller, snapshot: OnceCell::new() })
+        Arc::new(Self {
+            caller,
+            snapshot: OnceCell::new(),
+        })
     }
 
     /// One of [`TABLES`].
-    pub async fn table(&self, name: &str) -> datafusion::error::Result<Option<Arc<dyn TableProvider>>> {
+    pub async fn table(
+        &self,
+        name: &str,
+    ) -> datafusion::error::Result<Option<Arc<dyn TableProvider>>> {
         let Some(table) = Table::PUBLIC.into_iter().find(|table| table.name() == name) else {
             return Ok(None);
         };
         let snapshot = self.snapshot().await.map_err(crate::error::external)?;
-        let columns = if table == Table::Events { schema(FEED) } else { table.schema() };
+        let columns = if table == Table::Events {
+            schema(FEED)
+        } else {
+            table.schema()
+        };
         let plan = move |context| std::future::ready(snapshot.scan(&context, table, i64::MIN));
         Ok(Some(Deferred::table(columns, plan)))
     }
@@ -79,7 +93,10 @@ struct Rights {
 impl Rights {
     async fn read(caller: &Client) -> Result<Self> {
         let roles = column(&caller.query(sql!("archive/roles"), &[]).await?, 0)?;
-        let mut rights = Self { roles, ..Self::default() };
+        let mut rights = Self {
+            roles,
+            ..Self::default()
+        };
         for row in caller.query(sql!("archive/readable"), &[]).await? {
             let is_restricted = row.try_get(2)?;
             rights.is_restricted.insert(row.try_get(1)?, is_restricted);
@@ -92,7 +109,11 @@ impl Rights {
 
     /// The scheduler's access rules: everyone sees a job, and only its readers see its attempts.
     fn job_filter(&self, table: Table) -> Result<Expr> {
-        let live = if table == Table::Jobs { "sched.job" } else { "sched.attempt" };
+        let live = if table == Table::Jobs {
+            "sched.job"
+        } else {
+            "sched.attempt"
+        };
         let Some(is_restricted) = self.is_restricted.get(live) else {
             let message = format!("permission denied for table history.{}", table.name());
             let denied = SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message);
@@ -106,7 +127,9 @@ impl Rights {
             let readers: Vec<String> = serde_json::from_str(readers?).ok()?;
             Some(readers.iter().any(|reader| roles.contains(reader)))
         };
-        let test = text_function("is_reader", DataType::Boolean, move |all| bools(all.iter().map(&is_reader)));
+        let test = text_function("is_reader", DataType::Boolean, move |all| {
+            bools(all.iter().map(&is_reader))
+        });
         Ok(test.call(vec![col("readers")]))
     }
 }
@@ -125,19 +148,32 @@ impl Snapshot {
             rights = Some(Rights::read(caller).await?);
         }
         if session.has_purpose {
-            withheld.extend(column::<i64>(&caller.query(sql!("archive/personal"), &[]).await?, 0)?);
+            withheld.extend(column::<i64>(
+                &caller.query(sql!("archive/personal"), &[]).await?,
+                0,
+            )?);
         }
-        Ok(Self { root, manifest, rights, withheld })
+        Ok(Self {
+            root,
+            manifest,
+            rights,
+            withheld,
+        })
     }
 
     /// The segments that have events from a time on.
     pub fn segments(&self, since: i64) -> impl Iterator<Item = &Segment> {
-        self.manifest.segments.iter().filter(move |segment| segment.last_at >= since)
+        self.manifest
+            .segments
+            .iter()
+            .filter(move |segment| segment.last_at >= since)
     }
 
     /// Whether the caller may see an event of a table. [`Snapshot::scan`] applies the same rule.
     pub fn may_see(&self, table_oid: i64, at: i64) -> bool {
-        let is_allowed = |rights: &Rights| rights.oids.contains(&table_oid) && Some(at) > self.manifest.foreign_until;
+        let is_allowed = |rights: &Rights| {
+            rights.oids.contains(&table_oid) && Some(at) > self.manifest.foreign_until
+        };
         self.rights.as_ref().is_none_or(is_allowed)
     }
 
@@ -146,7 +182,10 @@ impl Snapshot {
         let files = Files::new(&self.root, table, self.segments(since))?;
         let mut rows = context.read_table(Arc::new(files))?;
         if let Some(rights) = &self.rights {
-            let own = self.manifest.foreign_until.map(|until| col("at").gt(lit(time(until))));
+            let own = self
+                .manifest
+                .foreign_until
+                .map(|until| col("at").gt(lit(time(until))));
             let allowed = is_of_tables(&rights.oids).and(own.unwrap_or(lit(true)));
             rows = rows.filter(match table {
                 Table::Jobs | Table::Attempts => rights.job_filter(table)?,

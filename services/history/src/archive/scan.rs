@@ -24,12 +24,17 @@ pub struct Files {
 }
 
 impl Files {
-    pub fn new<'a>(root: &Path, table: Table, segments: impl Iterator<Item = &'a Segment>) -> anyhow::Result<Self> {
+    pub fn new<'a>(
+        root: &Path,
+        table: Table,
+        segments: impl Iterator<Item = &'a Segment>,
+    ) -> anyhow::Result<Self> {
         let mut files = Vec::new();
         for segment in segments {
             if let Some(size) = segment.files.get(&table) {
                 let mut file = PartitionedFile::new("", size.bytes);
-                file.object_meta.location = Location::from_absolute_path(segment.path(root, table))?;
+                file.object_meta.location =
+                    Location::from_absolute_path(segment.path(root, table))?;
                 files.push(file);
             }
         }
@@ -66,6 +71,8 @@ impl TableProvider for Files {
             .with_file_groups(groups)
             .with_projection_indices(projection.map(<[usize]>::to_vec))?
             .with_limit(limit);
-        ParquetFormat::new().create_physical_plan(state, scan.build()).await
+        ParquetFormat::new()
+            .create_physical_plan(state, scan.build())
+            .await
     }
 }

@@ -8,7 +8,9 @@ use anyhow::{Context, Result};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
-use datafusion::parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
+use datafusion::parquet::arrow::arrow_reader::{
+    ArrowReaderOptions, ParquetRecordBatchReaderBuilder,
+};
 use datafusion::parquet::arrow::arrow_writer::{ArrowWriter, ArrowWriterOptions};
 use datafusion::parquet::basic::{Compression, Encoding, ZstdLevel};
 use datafusion::parquet::file::properties::WriterProperties;
@@ -133,7 +135,8 @@ impl Segment {
     }
 
     pub fn path(&self, root: &Path, table: Table) -> PathBuf {
-        root.join(SEGMENTS).join(format!("{}.{}", self.id, table.name()))
+        root.join(SEGMENTS)
+            .join(format!("{}.{}", self.id, table.name()))
     }
 
     /// The events, with the columns [`FEED`].
@@ -170,7 +173,8 @@ fn write_file(path: &Path, batch: &RecordBatch) -> Result<u64> {
     // With Arrow's metadata, pandas would get string views, which it cannot use.
     let options = ArrowWriterOptions::new().with_skip_arrow_metadata(true);
     let options = options.with_properties(properties.build());
-    let mut writer = ArrowWriter::try_new_with_options(create_file(path)?, batch.schema(), options)?;
+    let mut writer =
+        ArrowWriter::try_new_with_options(create_file(path)?, batch.schema(), options)?;
     writer.write(batch)?;
     let file = writer.into_inner()?;
     file.sync_all()?;
@@ -182,6 +186,12 @@ fn read_file(path: &Path, table: Table, columns: &SchemaRef) -> Result<RecordBat
     let reader = ParquetRecordBatchReaderBuilder::try_new_with_options(File::open(path)?, options)?;
     let names = columns.fields().iter().map(|field| field.name().as_str());
     let mask = datafusion::parquet::arrow::ProjectionMask::columns(reader.parquet_schema(), names);
-    let batches = reader.with_projection(mask).with_batch_size(1 << 20).build()?;
-    Ok(concat_batches(columns, &batches.collect::<Result<Vec<_>, _>>()?)?)
+    let batches = reader
+        .with_projection(mask)
+        .with_batch_size(1 << 20)
+        .build()?;
+    Ok(concat_batches(
+        columns,
+        &batches.collect::<Result<Vec<_>, _>>()?,
+    )?)
 }

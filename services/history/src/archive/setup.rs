@@ -30,8 +30,12 @@ impl Session {
         let row = kernel.query_one(sql!("archive/session"), &[]).await?;
         let directory = match row.try_get(4)? {
             None => None,
-            Some(false) => bail!(not_ready("the table history.archive must belong to a superuser")),
-            Some(true) => column::<String>(&kernel.query(sql!("archive/directory"), &[]).await?, 0)?.pop(),
+            Some(false) => bail!(not_ready(
+                "the table history.archive must belong to a superuser"
+            )),
+            Some(true) => {
+                column::<String>(&kernel.query(sql!("archive/directory"), &[]).await?, 0)?.pop()
+            }
         };
         Ok(Self {
             database_oid: row.try_get(0)?,
@@ -78,17 +82,27 @@ impl Admin {
         provenance::require_kernel(kernel.client().await?)?;
         let session = Session::read(kernel.sql()).await?;
         let denied = "only a superuser can manage the archive";
-        ensure!(session.is_superuser, SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, denied));
+        ensure!(
+            session.is_superuser,
+            SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, denied)
+        );
         // With a purpose, the feed would withhold values, and the archive would lack them for ever.
         if session.has_purpose {
-            kernel.sql().batch_execute(sql!("archive/no_purpose")).await?;
+            kernel
+                .sql()
+                .batch_execute(sql!("archive/no_purpose"))
+                .await?;
         }
         let folder = match session.database.as_str() {
             "dbos" => "history".to_owned(),
             _ => format!("history-{}", session.database_oid),
         };
         let default_directory = global.cluster_dir.as_ref().map(|dir| dir.join(folder));
-        Ok(Self { kernel, session, default_directory })
+        Ok(Self {
+            kernel,
+            session,
+            default_directory,
+        })
     }
 
     pub fn sql(&self) -> &Client {
@@ -100,9 +114,16 @@ impl Admin {
     }
 
     pub async fn partitions(&self, manifest: &Manifest) -> Result<Vec<Partition>> {
-        let rows = self.sql().query(sql!("archive/partitions"), &[&manifest.consumer]).await?;
+        let rows = self
+            .sql()
+            .query(sql!("archive/partitions"), &[&manifest.consumer])
+            .await?;
         let partitions = rows.iter().map(|row| {
-            Ok(Partition { id: row.try_get(0)?, last: row.try_get(1)?, acknowledged: row.try_get(2)? })
+            Ok(Partition {
+                id: row.try_get(0)?,
+                last: row.try_get(1)?,
+                acknowledged: row.try_get(2)?,
+            })
         });
         partitions.collect()
     }
@@ -113,12 +134,25 @@ impl Admin {
 
     /// The consumers of this database's archives. A crash while enabling one can leave several.
     async fn consumers(&self) -> Result<Vec<String>> {
-        column(&self.sql().query(sql!("archive/consumers"), &[&self.consumer_prefix()]).await?, 0)
+        column(
+            &self
+                .sql()
+                .query(sql!("archive/consumers"), &[&self.consumer_prefix()])
+                .await?,
+            0,
+        )
     }
 
     async fn drop_consumers(&self, except: Option<&String>) -> Result<()> {
-        for name in self.consumers().await?.iter().filter(|name| Some(*name) != except) {
-            self.sql().execute(sql!("archive/drop_consumer"), &[name]).await?;
+        for name in self
+            .consumers()
+            .await?
+            .iter()
+            .filter(|name| Some(*name) != except)
+        {
+            self.sql()
+                .execute(sql!("archive/drop_consumer"), &[name])
+                .await?;
         }
         Ok(())
     }
@@ -145,9 +179,15 @@ impl Admin {
             _ => self.find(given).await?,
         };
         if let (Some(known), Some(given)) = (&known, given) {
-            ensure!(known.canonicalize().ok() == given.canonicalize().ok(), elsewhere(known));
+            ensure!(
+                known.canonicalize().ok() == given.canonicalize().ok(),
+                elsewhere(known)
+            );
         }
-        let root = known.as_deref().or(given).or(self.default_directory.as_deref());
+        let root = known
+            .as_deref()
+            .or(given)
+            .or(self.default_directory.as_deref());
         let missing = not_ready("the archive needs a directory").hint("pass --directory PATH");
         let root = root.ok_or(missing)?;
         if known.is_none() {
@@ -164,7 +204,8 @@ impl Admin {
             self.register(&mut writer, &partitions).await?;
         }
         if may_enable || is_on(&partitions) {
-            self.drop_consumers(writer.manifest.consumer.as_ref()).await?;
+            self.drop_consumers(writer.manifest.consumer.as_ref())
+                .await?;
             self.capture_jobs().await?;
         }
         self.session.directory = Some(root);
@@ -176,7 +217,10 @@ impl Admin {
         provenance::SERVICE.migrate(client).await?;
         SERVICE.migrate(client).await?;
         let path = root.to_str().context("the directory's path is not UTF-8")?;
-        let row = self.sql().query_one(sql!("archive/set_directory"), &[&path, &may_replace]).await?;
+        let row = self
+            .sql()
+            .query_one(sql!("archive/set_directory"), &[&path, &may_replace])
+            .await?;
         let recorded: &str = row.try_get(0)?;
         ensure!(recorded == path, elsewhere(recorded.as_ref()));
         Ok(())
@@ -189,7 +233,11 @@ impl Admin {
             manifest.cursors.clear();
             manifest.foreign_until = manifest.segments.iter().map(|s| s.last_at).max();
         }
-        let name = format!("{}{}", self.consumer_prefix(), uuid::Uuid::new_v4().simple());
+        let name = format!(
+            "{}{}",
+            self.consumer_prefix(),
+            uuid::Uuid::new_v4().simple()
+        );
         manifest.consumer = Some(name);
         self.acknowledge(manifest, partitions).await?;
         writer.commit()
@@ -202,7 +250,10 @@ impl Admin {
                 return Ok(false);
             }
             let query = sql!("archive/has_event");
-            let row = self.sql().query_one(query, &[id, &cursor.position, &cursor.at]).await?;
+            let row = self
+                .sql()
+                .query_one(query, &[id, &cursor.position, &cursor.at])
+                .await?;
             if !row.try_get::<_, bool>(0)? {
                 return Ok(false);
             }
@@ -216,7 +267,9 @@ impl Admin {
             let position = manifest.position(partition.id);
             if partition.acknowledged < Some(position) {
                 let query = sql!("archive/acknowledge");
-                self.sql().execute(query, &[&manifest.consumer, &partition.id, &position]).await?;
+                self.sql()
+                    .execute(query, &[&manifest.consumer, &partition.id, &position])
+                    .await?;
             }
         }
         Ok(())
@@ -224,7 +277,11 @@ impl Admin {
 
     /// One of the words of `jobs_state.sql`.
     pub async fn jobs_state(&self) -> Result<String> {
-        Ok(self.sql().query_one(sql!("archive/jobs_state"), &[]).await?.try_get(0)?)
+        Ok(self
+            .sql()
+            .query_one(sql!("archive/jobs_state"), &[])
+            .await?
+            .try_get(0)?)
     }
 
     /// Makes the scheduler pass on its expired jobs. It may have been installed after the archive.
@@ -233,7 +290,9 @@ impl Admin {
             "off" => self.sql().batch_execute(sql!("archive/jobs_on")).await?,
             "scheduler_too_old" => {
                 static WARNED: std::sync::Once = std::sync::Once::new();
-                WARNED.call_once(|| tracing::warn!("expired jobs may be missed until you run `dbos install`"));
+                WARNED.call_once(|| {
+                    tracing::warn!("expired jobs may be missed until you run `dbos install`")
+                });
             }
             _ => {}
         }
@@ -251,6 +310,9 @@ impl Admin {
 }
 
 fn elsewhere(root: &Path) -> SqlError {
-    not_ready(format!("the archive of this database is in {}", root.display()))
-        .hint("move that directory, and then run `dbos history enable --directory PATH`")
+    not_ready(format!(
+        "the archive of this database is in {}",
+        root.display()
+    ))
+    .hint("move that directory, and then run `dbos history enable --directory PATH`")
 }

@@ -60,12 +60,18 @@ impl Arguments {
         for (&name, expr) in question.parameters.iter().zip(given) {
             let argument = format!("the argument {name} of provenance.{}", question.name);
             let Expr::Literal(value, _) = expr else {
-                bail!(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, argument + " must be a constant"));
+                bail!(SqlError::new(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    argument + " must be a constant"
+                ));
             };
             match (value.cast_to(&DataType::Utf8)?, name) {
                 (ScalarValue::Utf8(Some(text)), _) => parsed.set(name, text, caller).await?,
                 (_, "within") => {}
-                _ => bail!(SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, argument + " is NULL")),
+                _ => bail!(SqlError::new(
+                    SqlState::NULL_VALUE_NOT_ALLOWED,
+                    argument + " is NULL"
+                )),
             }
         }
         parsed.values.insert("since", time(parsed.since));
@@ -82,8 +88,12 @@ impl Arguments {
                 self.put("until", time(bounds.try_get(1)?));
             }
             "within" => {
-                let window = ask(caller, sql!("questions/kernel/interval"), &text).await?.try_get(0)?;
-                let wrong = invalid(format!("the window must be from 0 to 1000 years, not {text}"));
+                let window = ask(caller, sql!("questions/kernel/interval"), &text)
+                    .await?
+                    .try_get(0)?;
+                let wrong = invalid(format!(
+                    "the window must be from 0 to 1000 years, not {text}"
+                ));
                 ensure!((0..=FOREVER).contains(&window), wrong);
                 self.within = Some(window);
             }
@@ -93,10 +103,15 @@ impl Arguments {
             }
             "top" => {
                 let top = text.parse::<i32>().ok().filter(|top| *top >= 0);
-                self.put(name, i64::from(top.ok_or(invalid("top must be from 0 to 2147483647"))?));
+                self.put(
+                    name,
+                    i64::from(top.ok_or(invalid("top must be from 0 to 2147483647"))?),
+                );
             }
             "node" | "subject" | "origin" | "destination" => {
-                let node: String = ask(caller, sql!("questions/kernel/node"), &text).await?.try_get(0)?;
+                let node: String = ask(caller, sql!("questions/kernel/node"), &text)
+                    .await?
+                    .try_get(0)?;
                 self.put(if name == "destination" { name } else { "node" }, node);
             }
             _ => self.put(name, text),
@@ -114,13 +129,17 @@ impl Arguments {
 }
 
 async fn ask(caller: &Client, query: &str, text: &str) -> Result<Row> {
-    Ok(caller.query_typed_one(query, &[(&text, Type::TEXT)]).await?)
+    Ok(caller
+        .query_typed_one(query, &[(&text, Type::TEXT)])
+        .await?)
 }
 
 async fn parse_time(caller: &Client, text: &str) -> Result<i64> {
     Ok(match text {
         "-infinity" => -FOREVER,
         "infinity" => FOREVER,
-        _ => ask(caller, sql!("questions/kernel/time"), text).await?.try_get(0)?,
+        _ => ask(caller, sql!("questions/kernel/time"), text)
+            .await?
+            .try_get(0)?,
     })
 }

@@ -46,7 +46,10 @@ fn bytes_max() -> Result<usize> {
 }
 
 /// The index of each wanted segment of the question's period, with the segment's number.
-pub fn indexes<T: Index>(scope: &Scope, is_wanted: impl Fn(&Segment) -> bool) -> BoxStream<'_, Result<(usize, Arc<T>)>> {
+pub fn indexes<T: Index>(
+    scope: &Scope,
+    is_wanted: impl Fn(&Segment) -> bool,
+) -> BoxStream<'_, Result<(usize, Arc<T>)>> {
     let mut loads = Vec::new();
     for (number, segment) in scope.snapshot.segments(scope.args.since).enumerate() {
         if segment.files.contains_key(&T::TABLE) && is_wanted(segment) {
@@ -68,9 +71,19 @@ async fn load<T: Index>(scope: &Scope, segment: &Segment) -> Result<Arc<T>> {
         return Ok(index);
     }
     let (root, segment) = (scope.snapshot.root.clone(), segment.clone());
-    let build = move || anyhow::Ok(T::build(&segment.read(&root, T::TABLE, &T::TABLE.schema())?));
+    let build = move || {
+        anyhow::Ok(T::build(&segment.read(
+            &root,
+            T::TABLE,
+            &T::TABLE.schema(),
+        )?))
+    };
     let index = Arc::new(tokio::task::spawn_blocking(build).await??);
-    let entry = Entry { index: index.clone(), bytes: index.bytes(), used_at: Instant::now() };
+    let entry = Entry {
+        index: index.clone(),
+        bytes: index.bytes(),
+        used_at: Instant::now(),
+    };
     admit(path, entry, bytes_max()?);
     Ok(index)
 }

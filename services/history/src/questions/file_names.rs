@@ -35,8 +35,13 @@ struct Name {
 }
 
 fn names(rows: &RecordBatch) -> impl Iterator<Item = Name> {
-    let [identity, user, parent, name] = ["identity", "user_name", "parent", "name"].map(|c| Text::of(rows, c));
-    let time = |column: &str, row| rows[column].is_valid(row).then(|| numbers(rows, column)[row]);
+    let [identity, user, parent, name] =
+        ["identity", "user_name", "parent", "name"].map(|c| Text::of(rows, c));
+    let time = |column: &str, row| {
+        rows[column]
+            .is_valid(row)
+            .then(|| numbers(rows, column)[row])
+    };
     (0..rows.num_rows()).map(move |row| {
         let (parent, name) = (parent.value(row), name.value(row));
         let folder = if parent == "/" { "" } else { parent };
@@ -74,28 +79,46 @@ impl Index for NameIndex {
     }
 
     fn bytes(&self) -> usize {
-        self.names.iter().map(|name| NAME_BYTES + 2 * name.node.len()).sum()
+        self.names
+            .iter()
+            .map(|name| NAME_BYTES + 2 * name.node.len())
+            .sum()
     }
 }
 
 /// Visits the names that the caller may see: all, or those whose identity or node is in `keys`.
-async fn each_name(scope: &Scope, keys: Option<&[String]>, mut visit: impl FnMut(&Name) -> Result<()> + Send) -> Result<()> {
+async fn each_name(
+    scope: &Scope,
+    keys: Option<&[String]>,
+    mut visit: impl FnMut(&Name) -> Result<()> + Send,
+) -> Result<()> {
     if keys.is_some_and(<[_]>::is_empty) {
         return Ok(());
     }
     let columns = Table::Names.columns();
-    for rows in scope.fetch(&columns, sql!("questions/kernel/files"), &[&keys]).await? {
+    for rows in scope
+        .fetch(&columns, sql!("questions/kernel/files"), &[&keys])
+        .await?
+    {
         names(&rows).try_for_each(|name| visit(&name))?;
     }
     let mut segments = indexes::<NameIndex>(scope, |_| true);
     while let Some((_, index)) = segments.try_next().await? {
         let numbers: Vec<usize> = match keys {
-            Some(keys) => keys.iter().filter_map(|key| index.by_key.get(key.as_str())).flatten().copied().collect(),
+            Some(keys) => keys
+                .iter()
+                .filter_map(|key| index.by_key.get(key.as_str()))
+                .flatten()
+                .copied()
+                .collect(),
             None => (0..index.names.len()).collect(),
         };
         for name in numbers.into_iter().map(|number| &index.names[number]) {
             let (oid, Reverse(at)) = (name.table_oid, name.named_at);
-            if at >= scope.args.since && scope.snapshot.may_see(oid, at) && !scope.snapshot.withheld.contains(&oid) {
+            if at >= scope.args.since
+                && scope.snapshot.may_see(oid, at)
+                && !scope.snapshot.withheld.contains(&oid)
+            {
                 visit(name)?;
             }
         }
@@ -148,11 +171,13 @@ impl FileNames {
 
     /// The SQL function `file_name(object)`.
     pub fn into_function(self) -> ScalarUDF {
-        text_function("file_name", DataType::Utf8View, move |objects: &StringViewArray| {
-            match objects.iter().flatten().any(is_file) {
+        text_function(
+            "file_name",
+            DataType::Utf8View,
+            move |objects: &StringViewArray| match objects.iter().flatten().any(is_file) {
                 true => texts(objects.iter().map(|object| Some(self.show(object?)))),
                 false => Arc::new(objects.clone()),
-            }
-        })
+            },
+        )
     }
 }

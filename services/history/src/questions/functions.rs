@@ -21,7 +21,10 @@ use crate::error::{SqlError, SqlState};
 pub fn register(context: &SessionContext, archive: &Arc<Archive>) {
     for question in QUESTIONS {
         let archive = archive.clone();
-        context.register_udtf(&question.function(), Arc::new(Function { question, archive }));
+        context.register_udtf(
+            &question.function(),
+            Arc::new(Function { question, archive }),
+        );
     }
 }
 
@@ -32,7 +35,10 @@ struct Function {
 }
 
 impl TableFunctionImpl for Function {
-    fn call_with_args(&self, args: TableFunctionArgs) -> datafusion::error::Result<Arc<dyn TableProvider>> {
+    fn call_with_args(
+        &self,
+        args: TableFunctionArgs,
+    ) -> datafusion::error::Result<Arc<dyn TableProvider>> {
         let (Self { question, archive }, given) = (self.clone(), args.exprs().to_vec());
         if given.len() != question.parameters.len() {
             return Err(misuse(question, "needs all of its arguments"));
@@ -42,7 +48,12 @@ impl TableFunctionImpl for Function {
             async move {
                 let snapshot = archive.snapshot().await?;
                 let args = Arguments::parse(question, &given, &archive.caller).await?;
-                let scope = Scope { context, archive, snapshot, args };
+                let scope = Scope {
+                    context,
+                    archive,
+                    snapshot,
+                    args,
+                };
                 scope.query(question.sql).await
             }
         }))
@@ -50,7 +61,9 @@ impl TableFunctionImpl for Function {
 }
 
 pub(super) fn parse(query: &str) -> Result<Statement> {
-    let mut statement = Parser::new(&PostgreSqlDialect {}).try_with_sql(query)?.parse_statement()?;
+    let mut statement = Parser::new(&PostgreSqlDialect {})
+        .try_with_sql(query)?
+        .parse_statement()?;
     rewrite(&mut statement)?;
     Ok(Statement::Statement(statement.into()))
 }
@@ -63,9 +76,16 @@ pub(super) async fn plan(context: &SessionContext, statement: Statement) -> Resu
 
 /// Runs the text of the kernel's view `provenance.score`, which an administrator may have replaced.
 pub(super) async fn defined_score(scope: &Scope) -> Result<DataFrame> {
-    let view = scope.archive.caller.query_one(sql!("questions/kernel/score"), &[]).await?;
+    let view = scope
+        .archive
+        .caller
+        .query_one(sql!("questions/kernel/score"), &[])
+        .await?;
     let denied = "permission denied for view score";
-    ensure!(view.try_get::<_, bool>(1)?, SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, denied));
+    ensure!(
+        view.try_get::<_, bool>(1)?,
+        SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, denied)
+    );
     register(&scope.context, &scope.archive);
     // The view must not call itself.
     for question in ["score", "ranking"].into_iter().filter_map(Question::named) {

@@ -79,11 +79,19 @@ impl Graph {
 
     /// The numbers of a subject's reads, or of its other edges.
     pub fn edges_of_subject(&self, subject: &Subject, reads: bool) -> HashSet<u32> {
-        let id = subject.values.first().and_then(|value| self.ids.get(value.as_str()));
+        let id = subject
+            .values
+            .first()
+            .and_then(|value| self.ids.get(value.as_str()));
         let id = id.map(|id| i64::from(*id));
         let (wanted, part): (_, fn(&Edge) -> i64) = match subject.part {
             Part::Identity | Part::Job => {
-                return subject.values.iter().flat_map(|node| self.edges_of(node, reads)).copied().collect();
+                return subject
+                    .values
+                    .iter()
+                    .flat_map(|node| self.edges_of(node, reads))
+                    .copied()
+                    .collect();
             }
             Part::Message => (id, |edge| edge.object.into()),
             Part::Container => (id, |edge| edge.container.into()),
@@ -96,7 +104,10 @@ impl Graph {
             return HashSet::new();
         };
         let belongs = |edge: &Edge| part(edge) == wanted && (edge.action == Action::Read) == reads;
-        (0..).zip(&self.edges).filter_map(|(number, edge)| belongs(edge).then_some(number)).collect()
+        (0..)
+            .zip(&self.edges)
+            .filter_map(|(number, edge)| belongs(edge).then_some(number))
+            .collect()
     }
 
     fn intern(&mut self, name: &str) -> Id {
@@ -110,7 +121,9 @@ impl Graph {
 
     /// Builds the lists by a counting sort.
     fn link(&mut self) {
-        let lists = |edge: &Edge| [edge.actor, edge.identity].map(|id| list(id, edge.action == Action::Read));
+        let lists = |edge: &Edge| {
+            [edge.actor, edge.identity].map(|id| list(id, edge.action == Action::Read))
+        };
         self.starts = vec![0; 2 * self.names.len() + 1];
         for list in self.edges.iter().flat_map(lists) {
             self.starts[list] += 1;
@@ -132,8 +145,17 @@ impl Index for Graph {
     const TABLE: Table = Table::Accesses;
 
     fn build(rows: &RecordBatch) -> Self {
-        let [at, transaction, oid] = ["at", "transaction_id", "table_oid"].map(|c| numbers(rows, c));
-        let names = ["actor", "identity", "object", "container", "user_name", "workflow", "mount"];
+        let [at, transaction, oid] =
+            ["at", "transaction_id", "table_oid"].map(|c| numbers(rows, c));
+        let names = [
+            "actor",
+            "identity",
+            "object",
+            "container",
+            "user_name",
+            "workflow",
+            "mount",
+        ];
         let (names, actions) = (names.map(|c| Text::of(rows, c)), Text::of(rows, "action"));
         let mut graph = Self::default();
         for row in 0..rows.num_rows() {
@@ -141,10 +163,20 @@ impl Index for Graph {
             let Some(action) = flows.find(|action| action.name() == actions.value(row)) else {
                 continue;
             };
-            let [actor, identity, object, container, user, workflow, mount] = names.map(|column| graph.intern(column.value(row)));
+            let [actor, identity, object, container, user, workflow, mount] =
+                names.map(|column| graph.intern(column.value(row)));
             graph.edges.push(Edge {
-                at: at[row], transaction_id: transaction[row], table_oid: oid[row],
-                action, actor, identity, object, container, user, workflow, mount,
+                at: at[row],
+                transaction_id: transaction[row],
+                table_oid: oid[row],
+                action,
+                actor,
+                identity,
+                object,
+                container,
+                user,
+                workflow,
+                mount,
             });
         }
         // The accesses to the blocks of one file are adjacent, and make one edge.

@@ -64,10 +64,18 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     /// Ends with the first level that reaches the goal.
-    async fn run(scope: &'a Scope, direction: Direction, usual_window: i64, goal: Option<Subject>) -> Result<Self> {
+    async fn run(
+        scope: &'a Scope,
+        direction: Direction,
+        usual_window: i64,
+        goal: Option<Subject>,
+    ) -> Result<Self> {
         let start = Subject::resolve(scope, "node").await?;
         let mut search = Self {
-            scope, direction, usual_window, goal,
+            scope,
+            direction,
+            usual_window,
+            goal,
             leaves_objects: start.is_object(),
             visited: HashSet::new(),
             steps: Vec::new(),
@@ -75,7 +83,12 @@ impl<'a> Search<'a> {
         };
         let mut graphs = indexes::<Graph>(scope, |_| true);
         while let Some((segment, graph)) = graphs.try_next().await? {
-            search.take(1, segment, &graph, graph.edges_of_subject(&start, search.reads()))?;
+            search.take(
+                1,
+                segment,
+                &graph,
+                graph.edges_of_subject(&start, search.reads()),
+            )?;
         }
         let mut done = 0;
         for depth in 2..=scope.args.max_depth {
@@ -103,11 +116,23 @@ impl<'a> Search<'a> {
     fn frontier(&self, level: &[Step]) -> HashMap<Arc<str>, Arrivals> {
         let mut frontier = HashMap::<_, Arrivals>::new();
         // No data flows out of a deleted object.
-        for step in level.iter().filter(|step| self.leaves_objects || step.action != Action::Delete) {
-            let node = if self.leaves_objects { &step.actor } else { &step.identity };
-            frontier.entry(node.clone()).or_default().push((self.clock(step.at), step.transaction_id));
+        for step in level
+            .iter()
+            .filter(|step| self.leaves_objects || step.action != Action::Delete)
+        {
+            let node = if self.leaves_objects {
+                &step.actor
+            } else {
+                &step.identity
+            };
+            frontier
+                .entry(node.clone())
+                .or_default()
+                .push((self.clock(step.at), step.transaction_id));
         }
-        frontier.values_mut().for_each(|arrivals| arrivals.sort_unstable());
+        frontier
+            .values_mut()
+            .for_each(|arrivals| arrivals.sort_unstable());
         frontier
     }
 
@@ -124,10 +149,15 @@ impl<'a> Search<'a> {
         let mut nodes = Vec::new();
         for (node, arrivals) in frontier {
             let window = self.window(node);
-            let [a, b] = [arrivals[0].0, arrivals[arrivals.len() - 1].0 + window].map(|c| self.clock(c));
+            let [a, b] =
+                [arrivals[0].0, arrivals[arrivals.len() - 1].0 + window].map(|c| self.clock(c));
             nodes.push((node, arrivals, window, a.min(b), a.max(b)));
         }
-        let overlaps = |s: &Segment| nodes.iter().any(|&(.., from, to)| from <= s.last_at && to >= s.first_at);
+        let overlaps = |s: &Segment| {
+            nodes
+                .iter()
+                .any(|&(.., from, to)| from <= s.last_at && to >= s.first_at)
+        };
         let mut graphs = indexes::<Graph>(self.scope, overlaps);
         while let Some((segment, graph)) = graphs.try_next().await? {
             let (Some(first), Some(last)) = (graph.edges.first(), graph.edges.last()) else {
@@ -137,7 +167,9 @@ impl<'a> Search<'a> {
             for &(node, arrivals, window, from, to) in &nodes {
                 if from <= last.at && to >= first.at {
                     let all = graph.edges_of(node, self.reads());
-                    let later = all[all.partition_point(|n| edge(*n).at < from)..].iter().copied();
+                    let later = all[all.partition_point(|n| edge(*n).at < from)..]
+                        .iter()
+                        .copied();
                     let timely = later.take_while(|n| edge(*n).at <= to);
                     found.extend(timely.filter(|n| self.follows(edge(*n), arrivals, window)));
                 }
@@ -151,16 +183,29 @@ impl<'a> Search<'a> {
         let leaves = self.clock(edge.at);
         let earlier = &arrivals[..arrivals.partition_point(|(arrives, _)| *arrives <= leaves)];
         if !self.leaves_objects {
-            return earlier.last().is_some_and(|(arrives, _)| leaves - arrives <= window);
+            return earlier
+                .last()
+                .is_some_and(|(arrives, _)| leaves - arrives <= window);
         }
         // A deletion explains only its own object. An UPDATE reads the row before its own write.
         edge.action != Action::Delete && earlier.iter().any(|(_, id)| *id != edge.transaction_id)
     }
 
     /// Adds those of the edges that are new, and that the caller may see.
-    fn take(&mut self, depth: i32, segment: usize, graph: &Graph, numbers: impl IntoIterator<Item = u32>) -> Result<()> {
-        let goal = self.goal.as_ref().filter(|goal| goal.is_object() != self.leaves_objects);
-        let goals = goal.map(|goal| graph.edges_of_subject(goal, self.reads())).unwrap_or_default();
+    fn take(
+        &mut self,
+        depth: i32,
+        segment: usize,
+        graph: &Graph,
+        numbers: impl IntoIterator<Item = u32>,
+    ) -> Result<()> {
+        let goal = self
+            .goal
+            .as_ref()
+            .filter(|goal| goal.is_object() != self.leaves_objects);
+        let goals = goal
+            .map(|goal| graph.edges_of_subject(goal, self.reads()))
+            .unwrap_or_default();
         for number in numbers {
             let edge = &graph.edges[number as usize];
             if edge.at >= self.scope.args.since
@@ -200,11 +245,16 @@ pub async fn shortest_path(scope: &Scope) -> Result<DataFrame> {
 /// The first edge to the goal, and before each edge the latest one that leads to it.
 fn path_back(steps: &[Step], max_depth: i32) -> Result<Vec<&Step>> {
     let flows = || steps.iter().filter(|step| step.action != Action::Delete);
-    let last = flows().filter(|step| step.is_goal).min_by_key(|step| (step.at, &step.object));
+    let last = flows()
+        .filter(|step| step.is_goal)
+        .min_by_key(|step| (step.at, &step.object));
     let cut = format!("there is no path of up to {max_depth} edges, but there may be a longer one");
     let cut = SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, cut);
     let is_complete = last.is_some() || flows().all(|step| step.depth < max_depth);
-    ensure!(is_complete, cut.hint("raise the limit with the argument max_depth"));
+    ensure!(
+        is_complete,
+        cut.hint("raise the limit with the argument max_depth")
+    );
     let path = std::iter::successors(last, |next| {
         let earlier = flows().filter(|step| step.depth == next.depth - 1 && step.at <= next.at);
         let leading = earlier.filter(|step| match next.action {
@@ -217,17 +267,25 @@ fn path_back(steps: &[Step], max_depth: i32) -> Result<Vec<&Step>> {
 }
 
 fn files_of(steps: &[&Step]) -> Vec<String> {
-    let files: HashSet<&str> = steps.iter().map(|step| &*step.object).filter(|o| is_file(o)).collect();
+    let files: HashSet<&str> = steps
+        .iter()
+        .map(|step| &*step.object)
+        .filter(|o| is_file(o))
+        .collect();
     files.into_iter().map(Into::into).collect()
 }
 
 async fn to_rows(scope: &Scope, steps: &[&Step]) -> Result<DataFrame> {
     let names = FileNames::load(scope, Some(&files_of(steps))).await?;
     let ends = |is_source: bool| {
-        texts(steps.iter().map(|step| match (step.action == Action::Read) == is_source {
-            true => Some(names.show(&step.object)),
-            false => Some(&*step.actor),
-        }))
+        texts(
+            steps
+                .iter()
+                .map(|step| match (step.action == Action::Read) == is_source {
+                    true => Some(names.show(&step.object)),
+                    false => Some(&*step.actor),
+                }),
+        )
     };
     let values = vec![
         int4s(steps.iter().map(|step| Some(step.depth))),
@@ -235,7 +293,11 @@ async fn to_rows(scope: &Scope, steps: &[&Step]) -> Result<DataFrame> {
         ends(false),
         times(steps.iter().map(|step| Some(step.at))),
         texts(steps.iter().map(|step| Some(step.action.name()))),
-        texts(steps.iter().map(|step| Some(&step.container).filter(|name| !name.is_empty()))),
+        texts(
+            steps
+                .iter()
+                .map(|step| Some(&step.container).filter(|name| !name.is_empty())),
+        ),
     ];
     scope.rows(&format!("{EDGES}, container text"), values)
 }

@@ -40,12 +40,22 @@ impl Nodes {
 pub async fn search(scope: &Scope) -> Result<DataFrame> {
     let (suspect, mut nodes) = (scope.args.text("suspect"), Nodes::default());
     let (kind, name) = suspect.split_once(':').unwrap_or_default();
-    let Some(side) = SIDES.iter().position(|side| *side == kind && !name.is_empty()) else {
-        bail!(invalid(format!("\"{suspect}\" names no machine or user")).hint("write host:NAME or user:NAME"));
+    let Some(side) = SIDES
+        .iter()
+        .position(|side| *side == kind && !name.is_empty())
+    else {
+        bail!(
+            invalid(format!("\"{suspect}\" names no machine or user"))
+                .hint("write host:NAME or user:NAME")
+        );
     };
     let start = nodes.number(side, name);
     let (mut visits, memory) = (Vec::new(), scope.reserve("attempts"));
-    let mut batches = scope.query(sql!("questions/visits")).await?.execute_stream().await?;
+    let mut batches = scope
+        .query(sql!("questions/visits"))
+        .await?
+        .execute_stream()
+        .await?;
     while let Some(batch) = batches.try_next().await? {
         memory.try_grow(batch.num_rows() * size_of::<Visit>())?;
         let ends = ["host", "user_name"].map(|name| Text::of(&batch, name));
@@ -60,7 +70,11 @@ pub async fn search(scope: &Scope) -> Result<DataFrame> {
     arrivals[start] = Some((0, i64::MIN));
     spread(&visits, &mut arrivals, side, scope.args.max_depth);
     arrivals[start] = None;
-    let reached = nodes.names.iter().zip(&arrivals).filter(|(_, arrival)| arrival.is_some());
+    let reached = nodes
+        .names
+        .iter()
+        .zip(&arrivals)
+        .filter(|(_, arrival)| arrival.is_some());
     let values = vec![
         texts(reached.map(|(name, _)| Some(name))),
         int4s(arrivals.iter().flatten().map(|(depth, _)| Some(*depth))),

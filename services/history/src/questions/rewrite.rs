@@ -16,7 +16,10 @@ use crate::error::{SqlError, SqlState, external};
 
 /// Must run before the statement is planned.
 pub fn rewrite(statement: &mut Statement) -> Result<()> {
-    statement.visit(&mut Rewriter).break_value().map_or(Ok(()), Err)
+    statement
+        .visit(&mut Rewriter)
+        .break_value()
+        .map_or(Ok(()), Err)
 }
 
 struct Rewriter;
@@ -55,7 +58,9 @@ fn folded(name: &Ident) -> String {
 
 fn question(name: &ObjectName) -> Option<&'static Question> {
     match name.0.as_slice() {
-        [schema, name] if folded(schema.as_ident()?) == "provenance" => Question::named(&folded(name.as_ident()?)),
+        [schema, name] if folded(schema.as_ident()?) == "provenance" => {
+            Question::named(&folded(name.as_ident()?))
+        }
         _ => None,
     }
 }
@@ -66,16 +71,26 @@ pub(super) fn misuse(question: &Question, problem: &str) -> DataFusionError {
 }
 
 fn rewrite_table(table: &mut TableFactor) -> Result<()> {
-    if let TableFactor::Table { name, alias, args, .. } = table
+    if let TableFactor::Table {
+        name, alias, args, ..
+    } = table
         && let Some(question) = question(name)
     {
         if args.is_none() && question.form != Form::View {
             return Err(misuse(question, "is a function, and needs parentheses"));
         }
         let given = args.take().map(|list| list.args).unwrap_or_default();
-        *args = Some(TableFunctionArgs { args: positional(question, given)?, settings: None });
+        *args = Some(TableFunctionArgs {
+            args: positional(question, given)?,
+            settings: None,
+        });
         *name = vec![Ident::new(question.function())].into();
-        alias.get_or_insert(TableAlias { explicit: true, name: question.name.into(), columns: Vec::new(), at: None });
+        alias.get_or_insert(TableAlias {
+            explicit: true,
+            name: question.name.into(),
+            columns: Vec::new(),
+            at: None,
+        });
     }
     Ok(())
 }
@@ -90,9 +105,13 @@ fn rewrite_scalar(expr: &mut Expr) -> Result<()> {
             return Err(misuse(question, "returns a table, and belongs in FROM"));
         }
         let text = format!("SELECT {0} FROM provenance.{0}()", question.name);
-        let mut query = Parser::new(&PostgreSqlDialect {}).try_with_sql(&text)?.parse_query()?;
+        let mut query = Parser::new(&PostgreSqlDialect {})
+            .try_with_sql(&text)?
+            .parse_query()?;
         if let SetExpr::Select(select) = &mut *query.body
-            && let TableFactor::Table { args: Some(empty), .. } = &mut select.from[0].relation
+            && let TableFactor::Table {
+                args: Some(empty), ..
+            } = &mut select.from[0].relation
         {
             empty.args = std::mem::take(&mut list.args);
         }
@@ -107,9 +126,18 @@ fn positional(question: &Question, given: Vec<FunctionArg>) -> Result<Vec<Functi
         let shown = argument.to_string();
         let (index, value) = match argument {
             FunctionArg::Unnamed(value) => (Some(index), value),
-            FunctionArg::Named { name, arg, .. } | FunctionArg::ExprNamed { name: Expr::Identifier(name), arg, .. } => {
-                (question.parameters.iter().position(|own| *own == folded(&name)), arg)
-            }
+            FunctionArg::Named { name, arg, .. }
+            | FunctionArg::ExprNamed {
+                name: Expr::Identifier(name),
+                arg,
+                ..
+            } => (
+                question
+                    .parameters
+                    .iter()
+                    .position(|own| *own == folded(&name)),
+                arg,
+            ),
             FunctionArg::ExprNamed { arg, .. } => (None, arg),
         };
         match index.and_then(|index| slots.get_mut(index)) {
@@ -117,10 +145,16 @@ fn positional(question: &Question, given: Vec<FunctionArg>) -> Result<Vec<Functi
             _ => return Err(misuse(question, &format!("has no parameter for {shown}"))),
         }
     }
-    let filled = slots.into_iter().zip(question.parameters).map(|(slot, name)| {
-        let default = || default_of(name).map(|value| FunctionArgExpr::Expr(Expr::value(value)));
-        let missing = || misuse(question, &format!("needs the argument {name}"));
-        slot.or_else(default).map(FunctionArg::Unnamed).ok_or_else(missing)
-    });
+    let filled = slots
+        .into_iter()
+        .zip(question.parameters)
+        .map(|(slot, name)| {
+            let default =
+                || default_of(name).map(|value| FunctionArgExpr::Expr(Expr::value(value)));
+            let missing = || misuse(question, &format!("needs the argument {name}"));
+            slot.or_else(default)
+                .map(FunctionArg::Unnamed)
+                .ok_or_else(missing)
+        });
     filled.collect()
 }

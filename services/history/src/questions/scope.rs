@@ -50,7 +50,8 @@ impl Scope {
                 }
             }
             if text.contains("file_name(") {
-                self.context.register_udf(FileNames::load(self, None).await?.into_function());
+                self.context
+                    .register_udf(FileNames::load(self, None).await?.into_function());
             }
             let rows = plan(&self.context, statement).await?;
             Ok(rows.with_param_values(self.args.values.clone())?)
@@ -75,21 +76,40 @@ impl Scope {
             "access_ever" => self.snapshot.scan(&self.context, Table::Accesses, i64::MIN),
             "event_of_node" => Ok(scan(Table::Events)?.filter(subject().await?.of_events())?),
             "access_of_node" => Ok(scan(Table::Accesses)?.filter(subject().await?.of_accesses())?),
-            "live_worker" => self.live(LIVE_WORKER, sql!("questions/kernel/workers"), &[]).await,
-            "live_job" => self.live(LIVE_JOB, sql!("questions/kernel/jobs"), &[]).await,
-            "live_attempt" => self.live(LIVE_ATTEMPT, sql!("questions/kernel/attempts"), &[]).await,
-            "live_right" => self.live("object text", sql!("questions/kernel/rights"), &[&self.args.text("holder")]).await,
+            "live_worker" => {
+                self.live(LIVE_WORKER, sql!("questions/kernel/workers"), &[])
+                    .await
+            }
+            "live_job" => {
+                self.live(LIVE_JOB, sql!("questions/kernel/jobs"), &[])
+                    .await
+            }
+            "live_attempt" => {
+                self.live(LIVE_ATTEMPT, sql!("questions/kernel/attempts"), &[])
+                    .await
+            }
+            "live_right" => {
+                self.live(
+                    "object text",
+                    sql!("questions/kernel/rights"),
+                    &[&self.args.text("holder")],
+                )
+                .await
+            }
             "runs" => self.query(sql!("questions/runs")).await,
             "jobs" => self.query(sql!("questions/jobs")).await,
             "trace_forwards" => lineage::trace(self, Direction::Forwards).await,
             "trace_backwards" => lineage::trace(self, Direction::Backwards).await,
             "shortest_path" => lineage::shortest_path(self).await,
             "reached" => reachable::search(self).await,
-            "past_table" => past::table(self, self.args.text("name"), self.args.text("key_part")).await,
+            "past_table" => {
+                past::table(self, self.args.text("name"), self.args.text("key_part")).await
+            }
             "past_file" => past::file(self).await,
             "defined_score" => defined_score(self).await,
             _ => {
-                let question = Question::named(name).with_context(|| format!("no relation {name}"))?;
+                let question =
+                    Question::named(name).with_context(|| format!("no relation {name}"))?;
                 self.query(question.sql).await
             }
         }
@@ -101,9 +121,18 @@ impl Scope {
     }
 
     /// Runs a query in the kernel, as the caller.
-    pub async fn fetch(&self, columns: &str, query: &'static str, params: Params<'_>) -> Result<Vec<RecordBatch>> {
+    pub async fn fetch(
+        &self,
+        columns: &str,
+        query: &'static str,
+        params: Params<'_>,
+    ) -> Result<Vec<RecordBatch>> {
         let (schema, memory) = (schema(columns), self.reserve("live rows"));
-        let rows = self.archive.caller.query_raw(query, params.to_vec()).await?;
+        let rows = self
+            .archive
+            .caller
+            .query_raw(query, params.to_vec())
+            .await?;
         let (mut chunks, mut batches) = (Box::pin(rows.chunks(BATCH_ROWS)), Vec::new());
         while let Some(chunk) = chunks.next().await {
             let batch = to_batch(&schema, &chunk.into_iter().collect::<Result<Vec<_>, _>>()?)?;
@@ -113,12 +142,22 @@ impl Scope {
         Ok(batches)
     }
 
-    pub async fn live(&self, columns: &str, query: &'static str, params: Params<'_>) -> Result<DataFrame> {
-        let table = MemTable::try_new(schema(columns), vec![self.fetch(columns, query, params).await?])?;
+    pub async fn live(
+        &self,
+        columns: &str,
+        query: &'static str,
+        params: Params<'_>,
+    ) -> Result<DataFrame> {
+        let table = MemTable::try_new(
+            schema(columns),
+            vec![self.fetch(columns, query, params).await?],
+        )?;
         Ok(self.context.read_table(Arc::new(table))?)
     }
 
     pub fn rows(&self, columns: &str, values: Vec<ArrayRef>) -> Result<DataFrame> {
-        Ok(self.context.read_batch(RecordBatch::try_new(schema(columns), values)?)?)
+        Ok(self
+            .context
+            .read_batch(RecordBatch::try_new(schema(columns), values)?)?)
     }
 }

@@ -1,6 +1,7 @@
 //! Runs `dbos-history` against real clusters. The tests need `dbos` beside `dbos-history` in the
 //! target directory; `make test` links the release build there.
 
+mod archive;
 mod file_tables;
 mod fixture;
 mod query;

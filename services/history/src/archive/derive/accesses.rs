@@ -10,7 +10,12 @@ use crate::archive::columns::{Text, int8s, texts, times};
 use crate::archive::json::Fields;
 use crate::archive::segment::Table;
 
-const FILE_READERS: [&str; 4] = ["fs.read_file", "public.dbfs_read", "public.dbfs_read_many", "public.dbfs_read_parallel"];
+const FILE_READERS: [&str; 4] = [
+    "fs.read_file",
+    "public.dbfs_read",
+    "public.dbfs_read_many",
+    "public.dbfs_read_parallel",
+];
 
 /// The order of the fields is that of the file, so that a query can skip other actions and objects.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -40,9 +45,18 @@ impl Effects {
     fn of(events: &[&Event]) -> Self {
         let mut all = Self::default();
         for event in events {
-            let is_visible = matches!(event.class, Class::Entry { is_visible: true, .. });
+            let is_visible = matches!(
+                event.class,
+                Class::Entry {
+                    is_visible: true,
+                    ..
+                }
+            );
             all.is_changed |= event.kind != "read";
-            all.has_blocks |= matches!((event.class, event.kind), (Class::Block(_), "insert" | "update"));
+            all.has_blocks |= matches!(
+                (event.class, event.kind),
+                (Class::Block(_), "insert" | "update")
+            );
             all.has_dead_letter |= event.table == "mq.dead_letter";
             all.gains_name |= is_visible && event.kind == "insert";
             all.loses_name |= is_visible && event.kind == "delete";
@@ -52,7 +66,9 @@ impl Effects {
 }
 
 pub fn derive(feed: &RecordBatch, events: &[Event]) -> Result<RecordBatch> {
-    let counts = |e: &&Event| e.identity.is_some() && !matches!(e.class, Class::Entry { is_file: false, .. });
+    let counts = |e: &&Event| {
+        e.identity.is_some() && !matches!(e.class, Class::Entry { is_file: false, .. })
+    };
     let mut events: Vec<&Event> = events.iter().filter(counts).collect();
     events.sort_by_cached_key(|event| (event.transaction_id, &event.identity));
     let origin = ["procedure_name", "workflow", "mount"].map(|name| Text::of(feed, name));
@@ -70,7 +86,11 @@ pub fn derive(feed: &RecordBatch, events: &[Event]) -> Result<RecordBatch> {
                     identity: event.identity.as_deref(),
                     at: event.at.min(committed_at.unwrap_or(i64::MAX)),
                     transaction_id: event.transaction_id,
-                    block: if let Class::Block(block) = event.class { block } else { None },
+                    block: if let Class::Block(block) = event.class {
+                        block
+                    } else {
+                        None
+                    },
                     message: event.message.as_deref(),
                     actor: event.actor.as_deref(),
                     origin: origin.map(|column| column.get(event.row as usize)),
@@ -101,7 +121,13 @@ fn to_batch(feed: &RecordBatch, found: &[&(Access, &Event)]) -> Result<RecordBat
         })),
         texts(accesses().map(|access| access.identity)),
     ];
-    for name in ["user_name", "procedure_name", "workflow", "mount", "table_oid"] {
+    for name in [
+        "user_name",
+        "procedure_name",
+        "workflow",
+        "mount",
+        "table_oid",
+    ] {
         columns.push(take(&feed[name], &rows, None)?);
     }
     Ok(RecordBatch::try_new(Table::Accesses.schema(), columns)?)
@@ -112,15 +138,24 @@ fn action(event: &Event, effects: &Effects, is_taken: bool) -> Option<&'static s
     match (event.class, event.kind) {
         (Class::Row, "read") | (Class::Mail, "delete") => Some("read"),
         (Class::Row, "delete" | "truncate") => Some("delete"),
-        (Class::Row, _) | (Class::Mail, "insert") | (Class::Block(_), "insert" | "update") => Some("write"),
+        (Class::Row, _) | (Class::Mail, "insert") | (Class::Block(_), "insert" | "update") => {
+            Some("write")
+        }
         (Class::Mail, "read") => (!effects.is_changed).then_some("scan"),
         (Class::Block(_), "read") => {
             // A writer reads the blocks that it changes, and looks for a file's last block.
-            let is_internal = ["fs.", "public.dbfs_"].iter().any(|p| event.procedure.starts_with(p));
+            let is_internal = ["fs.", "public.dbfs_"]
+                .iter()
+                .any(|p| event.procedure.starts_with(p));
             let is_reader = FILE_READERS.contains(&event.procedure);
             (is_reader || !(effects.is_changed || is_internal)).then_some("read")
         }
-        (Class::Entry { is_visible: true, .. }, _) => entry_action(event, effects, is_taken),
+        (
+            Class::Entry {
+                is_visible: true, ..
+            },
+            _,
+        ) => entry_action(event, effects, is_taken),
         (Class::Message, _) => message_action(event, effects),
         (Class::Job, "insert") if event.table == "sched.job" => Some("submit"),
         (Class::Job, "update") if event.table == "sched.job" => {
@@ -144,9 +179,13 @@ fn entry_action(event: &Event, effects: &Effects, is_taken: bool) -> Option<&'st
 
 fn message_action(event: &Event, effects: &Effects) -> Option<&'static str> {
     let deliveries = |row| Fields::parse(row).number("deliveries");
-    let is_delivery = || deliveries(event.new_row).is_some_and(|new| new > deliveries(event.old_row).unwrap_or(0));
+    let is_delivery = || {
+        deliveries(event.new_row).is_some_and(|new| new > deliveries(event.old_row).unwrap_or(0))
+    };
     match (event.table, event.kind) {
-        (_, "read") => (!effects.is_changed && !event.procedure.starts_with("mq.")).then_some("scan"),
+        (_, "read") => {
+            (!effects.is_changed && !event.procedure.starts_with("mq.")).then_some("scan")
+        }
         ("mq.publication", "insert") => Some("write"),
         ("mq.message", _) if is_delivery() => Some("read"),
         ("mq.message", "insert") => {

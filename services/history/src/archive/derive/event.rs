@@ -12,7 +12,10 @@ pub enum Class {
     Row,
     Block(Option<i64>),
     /// A row of `directory`. `is_visible`: the event changes a name that users see.
-    Entry { is_file: bool, is_visible: bool },
+    Entry {
+        is_file: bool,
+        is_visible: bool,
+    },
     Mail,
     Message,
     Job,
@@ -44,12 +47,15 @@ pub struct Event<'a> {
 impl<'a> Event<'a> {
     pub fn all(feed: &'a RecordBatch) -> Vec<Self> {
         let text = |name| Text::of(feed, name);
-        let [at, transaction, oid] = ["at", "transaction_id", "table_oid"].map(|c| numbers(feed, c));
+        let [at, transaction, oid] =
+            ["at", "transaction_id", "table_oid"].map(|c| numbers(feed, c));
         let [kind, table, procedure] = ["kind", "table_name", "procedure_name"].map(text);
         let [key, old, new] = ["key", "old_row", "new_row"].map(text);
         let agents = ["job", "workflow", "mount", "user_name"].map(text);
         let event = |row: usize| {
-            let mut agents = ["job:", "workflow:", "mount:", "user:"].into_iter().zip(agents);
+            let mut agents = ["job:", "workflow:", "mount:", "user:"]
+                .into_iter()
+                .zip(agents);
             let mut event = Self {
                 row: row as u32,
                 at: at[row],
@@ -88,7 +94,8 @@ impl<'a> Event<'a> {
                 let content = self.content();
                 self.class = Class::Entry {
                     is_file: content.get("kind").is_some_and(|kind| kind != "0"),
-                    is_visible: self.kind != "read" && !is_hidden(&key.get("parent")?, &key.get("name")?),
+                    is_visible: self.kind != "read"
+                        && !is_hidden(&key.get("parent")?, &key.get("name")?),
                 };
                 Some(format!("inode:{}", content.get("file_id")?))
             }
@@ -96,7 +103,10 @@ impl<'a> Event<'a> {
                 let receiver = key.get("receiver_id")?;
                 self.class = Class::Mail;
                 self.queue = Some(format!("queue:mailbox:{receiver}"));
-                Some(format!("message:mailbox:{receiver}/{}", key.get("message_id")?))
+                Some(format!(
+                    "message:mailbox:{receiver}/{}",
+                    key.get("message_id")?
+                ))
             }
             "mq.message" | "mq.dead_letter" | "mq.publication" => self.classify_message(&key),
             "sched.job" | "sched.attempt" | "sched.running" | "sched.expired" => {

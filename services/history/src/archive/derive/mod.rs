@@ -24,8 +24,14 @@ pub fn derive(feed: &RecordBatch) -> Result<[(Table, RecordBatch); 5]> {
         (Table::Events, extended(feed, &events)?),
         (Table::Accesses, accesses::derive(feed, &events)?),
         (Table::Names, names::derive(&events)?),
-        (Table::Jobs, jobs::derive(&events, Table::Jobs, "sched.job")?),
-        (Table::Attempts, jobs::derive(&events, Table::Attempts, "sched.attempt")?),
+        (
+            Table::Jobs,
+            jobs::derive(&events, Table::Jobs, "sched.job")?,
+        ),
+        (
+            Table::Attempts,
+            jobs::derive(&events, Table::Attempts, "sched.attempt")?,
+        ),
     ])
 }
 
@@ -38,9 +44,14 @@ fn extended(feed: &RecordBatch, events: &[Event]) -> Result<RecordBatch> {
         texts(events.iter().map(|event| event.queue.as_ref())),
         texts(events.iter().map(|event| event.message.as_ref())),
     ]);
-    let keys = events.iter().map(|e| (e.table_oid, e.kind == "read", e.at, e.row));
+    let keys = events
+        .iter()
+        .map(|e| (e.table_oid, e.kind == "read", e.at, e.row));
     let mut keys: Vec<_> = keys.collect();
     keys.sort_unstable();
     let order = UInt32Array::from_iter_values(keys.iter().map(|key| key.3));
-    Ok(take_record_batch(&RecordBatch::try_new(Table::Events.schema(), columns)?, &order)?)
+    Ok(take_record_batch(
+        &RecordBatch::try_new(Table::Events.schema(), columns)?,
+        &order,
+    )?)
 }

@@ -11,9 +11,15 @@ use crate::archive::segment::Table;
 
 /// True for a detached file, and for the temporary names of `dbos fs put` and `dbos fs rm`.
 pub fn is_hidden(parent: &str, name: &str) -> bool {
-    let inner = name.strip_prefix('.').and_then(|name| name.strip_suffix(".part"));
-    let token = inner.and_then(|inner| inner.rsplit_once('.')).map_or("", |(_, token)| token);
-    let is_hex = token.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    let inner = name
+        .strip_prefix('.')
+        .and_then(|name| name.strip_suffix(".part"));
+    let token = inner
+        .and_then(|inner| inner.rsplit_once('.'))
+        .map_or("", |(_, token)| token);
+    let is_hex = token
+        .bytes()
+        .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     parent.starts_with('~') || (token.len() == 32 && is_hex)
 }
 
@@ -27,13 +33,16 @@ struct Usage {
 pub fn derive(events: &[Event]) -> Result<RecordBatch> {
     let mut names = BTreeMap::<_, Usage>::new();
     for event in events {
-        if let (Class::Entry { is_file: true, .. }, Some(identity)) = (event.class, &event.identity) {
+        if let (Class::Entry { is_file: true, .. }, Some(identity)) = (event.class, &event.identity)
+        {
             let entry = event.content();
             let path = ["user_name", "parent", "name"].map(|field| entry.get(field));
             let usage = names.entry((identity, path, event.table_oid)).or_default();
             usage.is_alias |= entry.is("is_alias", "true");
             usage.named_at = usage.named_at.max(Some(event.at));
-            usage.kept_at = usage.kept_at.max((event.kind != "delete").then_some(event.at));
+            usage.kept_at = usage
+                .kept_at
+                .max((event.kind != "delete").then_some(event.at));
         }
     }
     let part = |index: usize| texts(names.keys().map(|(_, path, _)| path[index].as_ref()));

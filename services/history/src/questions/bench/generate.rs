@@ -19,8 +19,15 @@ const EVENTS_PER_FILE: usize = 200;
 const EVENTS_PER_ROW: usize = 200;
 /// The last four are the applications'.
 const TABLES: [&str; 9] = [
-    "public.directory", "public.localized_file", "mq.message", "sched.job", "sched.attempt",
-    "public.account", "public.cart", "public.profile", "public.stock",
+    "public.directory",
+    "public.localized_file",
+    "mq.message",
+    "sched.job",
+    "sched.attempt",
+    "public.account",
+    "public.cart",
+    "public.profile",
+    "public.stock",
 ];
 
 #[derive(Clone, Copy)]
@@ -57,11 +64,20 @@ impl Workload {
     /// The events with these numbers, with the columns of the change feed.
     pub fn generate(self, numbers: Range<usize>) -> Result<RecordBatch> {
         let random = Rng::with_seed(self.seed.wrapping_add(numbers.start as u64)).fork();
-        let mut all = Generator { workload: self, random, transaction: Transaction::default(), events: Vec::new() };
+        let mut all = Generator {
+            workload: self,
+            random,
+            transaction: Transaction::default(),
+            events: Vec::new(),
+        };
         while all.events.len() < numbers.len() {
             let number = numbers.start + all.events.len();
             let user = all.random.usize(..USERS);
-            all.transaction = Transaction { at: self.time_of(number), user, ..Transaction::default() };
+            all.transaction = Transaction {
+                at: self.time_of(number),
+                user,
+                ..Transaction::default()
+            };
             match all.random.u8(..100) {
                 _ if number < self.files() => all.create_file(number),
                 0..15 => all.run_job(number),
@@ -80,7 +96,13 @@ impl Workload {
     /// No event is 20 to 80 minutes old, so that "the last hour" stays the same during a run.
     fn time_of(self, number: usize) -> i64 {
         let age = (self.events - number) as i64 * (30 * DAY / self.events as i64);
-        self.ends_at - age - if age > 1200 * SECOND { 3600 * SECOND } else { 0 }
+        self.ends_at
+            - age
+            - if age > 1200 * SECOND {
+                3600 * SECOND
+            } else {
+                0
+            }
     }
 }
 
@@ -95,8 +117,20 @@ impl Generator {
         self.transaction.at += self.random.i64(1000..100_000);
     }
 
-    fn add(&mut self, kind: &'static str, table: &'static str, key: &str, images: [Option<String>; 2]) {
-        self.events.push(Event { transaction: self.transaction, kind, table, key: key.into(), images });
+    fn add(
+        &mut self,
+        kind: &'static str,
+        table: &'static str,
+        key: &str,
+        images: [Option<String>; 2],
+    ) {
+        self.events.push(Event {
+            transaction: self.transaction,
+            kind,
+            table,
+            key: key.into(),
+            images,
+        });
     }
 
     /// A number below `count`. The first hundredth gets a tenth of the choices.
@@ -105,9 +139,20 @@ impl Generator {
     }
 
     fn entry(&mut self, kind: &'static str, file: usize, versions: [Option<usize>; 2]) {
-        let key = format!(r#"{{"home": 0, "name": "{file}", "parent": "/data", "user_name": "lab"}}"#);
-        let row = |version| with(&key, &format!(r#""kind": 1, "file_id": {file}, "version": {version}"#));
-        self.add(kind, "public.directory", &key, versions.map(|version| version.and_then(row)));
+        let key =
+            format!(r#"{{"home": 0, "name": "{file}", "parent": "/data", "user_name": "lab"}}"#);
+        let row = |version| {
+            with(
+                &key,
+                &format!(r#""kind": 1, "file_id": {file}, "version": {version}"#),
+            )
+        };
+        self.add(
+            kind,
+            "public.directory",
+            &key,
+            versions.map(|version| version.and_then(row)),
+        );
     }
 
     fn blocks(&mut self, kind: &'static str, file: usize) {
@@ -144,20 +189,32 @@ impl Generator {
         self.entry("update", output, [Some(0), Some(job)]);
         self.transaction.job = None;
         self.begin();
-        let (worker, finished) = (self.random.usize(..WORKERS), format_time(self.transaction.at));
+        let (worker, finished) = (
+            self.random.usize(..WORKERS),
+            format_time(self.transaction.at),
+        );
         let ended = format!(r#"{names}, "started_at": "{started}", "finished_at": "{finished}""#);
         let attempt = format!(r#"{ended}, "task_index": 0, "attempt": 1, "worker_id": {worker}"#);
-        self.add("delete", "sched.attempt", &key, [with(&key, &attempt), None]);
+        self.add(
+            "delete",
+            "sched.attempt",
+            &key,
+            [with(&key, &attempt), None],
+        );
         let succeeded = format!(r#"{ended}, "state": "succeeded""#);
         self.add("delete", "sched.job", &key, [with(&key, &succeeded), None]);
     }
 
     fn row(&mut self, changes: bool) {
         let table = TABLES[self.random.usize(5..TABLES.len())];
-        let key = format!(r#"{{"id": {}}}"#, self.popular(self.workload.events / EVENTS_PER_ROW));
+        let key = format!(
+            r#"{{"id": {}}}"#,
+            self.popular(self.workload.events / EVENTS_PER_ROW)
+        );
         self.add("read", table, &key, [None, None]);
         if changes {
-            let images = [(); 2].map(|()| with(&key, &format!(r#""amount": {}"#, self.random.u16(..))));
+            let images =
+                [(); 2].map(|()| with(&key, &format!(r#""amount": {}"#, self.random.u16(..))));
             self.add("update", table, &key, images);
         }
     }

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use bytes::{BufMut, Bytes};
 use datafusion::arrow::array::{Array, AsArray, RecordBatch};
-use datafusion::arrow::datatypes::{DataType, Float64Type, Int32Type, Int64Type, TimestampMicrosecondType};
+use datafusion::arrow::datatypes::{
+    DataType, Float64Type, Int32Type, Int64Type, TimestampMicrosecondType,
+};
 use dbos_client::Target;
 use futures::{SinkExt, StreamExt, TryStreamExt};
 
@@ -23,22 +25,43 @@ const POSTGRES_EPOCH: i64 = 946_684_800_000_000;
 
 pub async fn load(workload: Workload, root: &Path, postgres: &Target, cores: usize) -> Result<()> {
     let client = connect(postgres).await?;
-    for table in Table::PUBLIC.into_iter().chain([Table::Accesses, Table::Names]) {
-        let create = format!("CREATE UNLOGGED TABLE {} ({})", table.name(), table.columns());
+    for table in Table::PUBLIC
+        .into_iter()
+        .chain([Table::Accesses, Table::Names])
+    {
+        let create = format!(
+            "CREATE UNLOGGED TABLE {} ({})",
+            table.name(),
+            table.columns()
+        );
         client.batch_execute(&create).await?;
     }
-    for script in [sql!("0001_archive"), sql!("bench/kernel"), sql!("../../provenance/sql/subjects"), sql!("bench/questions")] {
+    for script in [
+        sql!("0001_archive"),
+        sql!("bench/kernel"),
+        sql!("../../provenance/sql/subjects"),
+        sql!("bench/questions"),
+    ] {
         client.batch_execute(script).await?;
     }
-    client.execute(sql!("archive/set_directory"), &[&root.to_str(), &true]).await?;
-    let database = client.query_one(sql!("archive/session"), &[]).await?.try_get(0)?;
+    client
+        .execute(sql!("archive/set_directory"), &[&root.to_str(), &true])
+        .await?;
+    let database = client
+        .query_one(sql!("archive/session"), &[])
+        .await?
+        .try_get(0)?;
     Writer::create(root, database).await?;
     let mut writer = Writer::open(root, database).await?;
     let starts = futures::stream::iter((0..workload.events).step_by(SEGMENT_EVENTS));
-    let mut segments = starts.map(|start| load_segment(workload, start, root.into(), postgres)).buffered(cores + 1);
+    let mut segments = starts
+        .map(|start| load_segment(workload, start, root.into(), postgres))
+        .buffered(cores + 1);
     while let Some(segment) = segments.try_next().await? {
         writer.manifest.segments.extend(segment);
-        let done = workload.events.min(writer.manifest.segments.len() * SEGMENT_EVENTS);
+        let done = workload
+            .events
+            .min(writer.manifest.segments.len() * SEGMENT_EVENTS);
         tell(format!("loaded {done} of {} events", workload.events));
     }
     writer.commit()?;
@@ -49,7 +72,12 @@ pub async fn load(workload: Workload, root: &Path, postgres: &Target, cores: usi
     Ok(())
 }
 
-async fn load_segment(workload: Workload, start: usize, root: PathBuf, postgres: &Target) -> Result<Option<Segment>> {
+async fn load_segment(
+    workload: Workload,
+    start: usize,
+    root: PathBuf,
+    postgres: &Target,
+) -> Result<Option<Segment>> {
     let write = move || {
         let events = workload.generate(start..workload.events.min(start + SEGMENT_EVENTS))?;
         let (segment, mut copies) = (Segment::write(&root, &events)?, Vec::new());
@@ -87,7 +115,10 @@ fn encode(rows: &RecordBatch) -> Bytes {
                 DataType::Boolean => &[column.as_boolean().value(row).into()],
                 DataType::Int32 => &column.as_primitive::<Int32Type>().value(row).to_be_bytes(),
                 DataType::Int64 => &column.as_primitive::<Int64Type>().value(row).to_be_bytes(),
-                DataType::Float64 => &column.as_primitive::<Float64Type>().value(row).to_be_bytes(),
+                DataType::Float64 => &column
+                    .as_primitive::<Float64Type>()
+                    .value(row)
+                    .to_be_bytes(),
                 DataType::Timestamp(..) => {
                     let at = column.as_primitive::<TimestampMicrosecondType>().value(row);
                     &(at - POSTGRES_EPOCH).to_be_bytes()

@@ -26,7 +26,16 @@ use crate::cli::until_signal;
 use crate::output::{print_rows, tell};
 use generate::Workload;
 
-const COLUMNS: [&str; 8] = ["query", "rows", "history_first_ms", "history_ms", "postgres_ms", "ratio", "ratio_min", "ratio_max"];
+const COLUMNS: [&str; 8] = [
+    "query",
+    "rows",
+    "history_first_ms",
+    "history_ms",
+    "postgres_ms",
+    "ratio",
+    "ratio_min",
+    "ratio_max",
+];
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -70,7 +79,12 @@ fn settings(cores: usize) -> Settings {
         ("check_function_bodies", "off"),
         ("timezone", "UTC"),
     ];
-    Settings { parent: None, config: config.map(|(name, value)| (name.into(), value.into())).into() }
+    Settings {
+        parent: None,
+        config: config
+            .map(|(name, value)| (name.into(), value.into()))
+            .into(),
+    }
 }
 
 pub async fn run(args: Args, json: bool) -> Result<()> {
@@ -81,19 +95,34 @@ pub async fn run(args: Args, json: bool) -> Result<()> {
 
 async fn measure(args: &Args) -> Result<Vec<Vec<Value>>> {
     let cores = std::thread::available_parallelism()?.get();
-    let (postgres, root) = (LocalPostgres::start(&settings(cores))?, tempfile::tempdir()?);
+    let (postgres, root) = (
+        LocalPostgres::start(&settings(cores))?,
+        tempfile::tempdir()?,
+    );
     let target = Target::parse(&postgres.url())?;
     let ends_at = chrono::Utc::now().timestamp_micros();
-    let workload = Workload { events: args.events as usize, seed: args.seed, ends_at };
+    let workload = Workload {
+        events: args.events as usize,
+        seed: args.seed,
+        ends_at,
+    };
     load::load(workload, &root.path().canonicalize()?, &target, cores).await?;
     let client = Arc::new(crate::kernel::connect(&target).await?);
     let mut results = Vec::new();
     let queries = sql!("bench/queries").replace("A WEEK AGO", &format_time(ends_at - 7 * DAY));
-    for (name, query) in queries.split("-- name: ").skip(1).filter_map(|q| q.split_once('\n')) {
+    for (name, query) in queries
+        .split("-- name: ")
+        .skip(1)
+        .filter_map(|q| q.split_once('\n'))
+    {
         tell(format!("running query {name}"));
         let mut pairs = Vec::new();
         for _ in 0..args.pairs {
-            pairs.push(run_pair(query, &client).await.with_context(|| format!("query {name}"))?);
+            pairs.push(
+                run_pair(query, &client)
+                    .await
+                    .with_context(|| format!("query {name}"))?,
+            );
         }
         results.push((name, pairs));
     }
@@ -113,14 +142,25 @@ async fn run_pair(query: &str, client: &Arc<Client>) -> Result<Pair> {
     let postgres_ms = start.elapsed().as_secs_f64() * 1000.0;
     let (ours, theirs) = (sorted(&ours)?, sorted(&[to_batch(&schema, &theirs)?])?);
     let rows = ours.len();
-    ensure!(ours == theirs, "the archive's {rows} rows differ from PostgreSQL's {}", theirs.len());
-    Ok(Pair { rows, history_ms, postgres_ms })
+    ensure!(
+        ours == theirs,
+        "the archive's {rows} rows differ from PostgreSQL's {}",
+        theirs.len()
+    );
+    Ok(Pair {
+        rows,
+        history_ms,
+        postgres_ms,
+    })
 }
 
 fn sorted(batches: &[RecordBatch]) -> Result<Vec<OwnedRow>> {
     let mut all = Vec::new();
     for batch in batches {
-        let fields = batch.columns().iter().map(|c| SortField::new(c.data_type().clone()));
+        let fields = batch
+            .columns()
+            .iter()
+            .map(|c| SortField::new(c.data_type().clone()));
         let rows = RowConverter::new(fields.collect())?.convert_columns(batch.columns())?;
         all.extend(rows.iter().map(|row| row.owned()));
     }
@@ -137,13 +177,24 @@ fn spread(values: impl Iterator<Item = f64>) -> [Value; 3] {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     let last = values.len() - 1;
-    [values[last / 2].midpoint(values[last.div_ceil(2)]), values[0], values[last]].map(rounded)
+    [
+        values[last / 2].midpoint(values[last.div_ceil(2)]),
+        values[0],
+        values[last],
+    ]
+    .map(rounded)
 }
 
 fn line(name: &str, pairs: &[Pair]) -> Vec<Value> {
     let [history, ..] = spread(pairs.iter().map(|pair| pair.history_ms));
     let [postgres, ..] = spread(pairs.iter().map(|pair| pair.postgres_ms));
-    let mut line = vec![json!(name), json!(pairs[0].rows), rounded(pairs[0].history_ms), history, postgres];
+    let mut line = vec![
+        json!(name),
+        json!(pairs[0].rows),
+        rounded(pairs[0].history_ms),
+        history,
+        postgres,
+    ];
     line.extend(spread(pairs.iter().map(Pair::ratio)));
     line
 }
@@ -151,7 +202,9 @@ fn line(name: &str, pairs: &[Pair]) -> Vec<Value> {
 fn report(results: &[(&str, Vec<Pair>)]) -> Vec<Vec<Value>> {
     let overall = (0..results[0].1.len()).map(|number| {
         let pairs = || results.iter().map(|(_, pairs)| &pairs[number]);
-        let mean = |ms: fn(&Pair) -> f64| (pairs().map(ms).map(f64::ln).sum::<f64>() / results.len() as f64).exp();
+        let mean = |ms: fn(&Pair) -> f64| {
+            (pairs().map(ms).map(f64::ln).sum::<f64>() / results.len() as f64).exp()
+        };
         Pair {
             rows: pairs().map(|pair| pair.rows).sum(),
             history_ms: mean(|pair| pair.history_ms),
@@ -159,5 +212,7 @@ fn report(results: &[(&str, Vec<Pair>)]) -> Vec<Vec<Value>> {
         }
     });
     let lines = results.iter().map(|(name, pairs)| line(name, pairs));
-    lines.chain([line("geometric mean", &overall.collect::<Vec<_>>())]).collect()
+    lines
+        .chain([line("geometric mean", &overall.collect::<Vec<_>>())])
+        .collect()
 }

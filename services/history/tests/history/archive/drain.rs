@@ -14,7 +14,9 @@ const INSERT: &str = "INSERT INTO t (note) SELECT repeat('x', 200) FROM generate
 
 fn start() -> Fixture {
     let fixture = Fixture::start();
-    fixture.kernel("CREATE TABLE t (id serial PRIMARY KEY, note text) WITH (dbos.provenance = 'write_data')");
+    fixture.kernel(
+        "CREATE TABLE t (id serial PRIMARY KEY, note text) WITH (dbos.provenance = 'write_data')",
+    );
     fixture.kernel(INSERT);
     fixture
 }
@@ -24,13 +26,25 @@ fn assert_complete(fixture: &Fixture, events: usize) {
     fixture.history(&["drain"]);
     assert_eq!(assert_same_events(fixture, "dbos"), events);
     let published = decode(&root(fixture).join("events"));
-    assert_eq!(published.iter().map(|batch| batch.num_rows()).sum::<usize>(), events);
+    assert_eq!(
+        published
+            .iter()
+            .map(|batch| batch.num_rows())
+            .sum::<usize>(),
+        events
+    );
 }
 
 #[test]
 fn two_drains_that_are_killed_archive_each_event_once() {
     let fixture = &start();
-    let spawn = |_| fixture.command(&["drain"]).stdout(Stdio::null()).spawn().unwrap();
+    let spawn = |_| {
+        fixture
+            .command(&["drain"])
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap()
+    };
     for mut first in [0, 1].map(spawn) {
         assert!(first.wait().unwrap().success());
     }
@@ -39,7 +53,9 @@ fn two_drains_that_are_killed_archive_each_event_once() {
         fixture.kernel(INSERT);
         let (before, mut drains) = (files(&segments), [0, 1].map(spawn));
         // The kills fall at different points after the creation of a file.
-        while files(&segments).iter().all(|file| before.contains(file)) && drains[0].try_wait().unwrap().is_none() {
+        while files(&segments).iter().all(|file| before.contains(file))
+            && drains[0].try_wait().unwrap().is_none()
+        {
             std::thread::sleep(Duration::from_millis(1));
         }
         for drain in &mut drains {
@@ -49,7 +65,10 @@ fn two_drains_that_are_killed_archive_each_event_once() {
         }
     }
     assert_complete(fixture, 650);
-    let acknowledged = value(fixture, "SELECT sum(position) FROM dbos.provenance_consumers");
+    let acknowledged = value(
+        fixture,
+        "SELECT sum(position) FROM dbos.provenance_consumers",
+    );
     assert_eq!(acknowledged, "650");
 
     // A drain has died between its commit and the link.
@@ -57,11 +76,20 @@ fn two_drains_that_are_killed_archive_each_event_once() {
     fixture.home.dbos(&["cluster", "repartition", "3"]);
     fixture.kernel(INSERT);
     assert_complete(fixture, 700);
-    assert_eq!(value(fixture, "SELECT count(*) FROM dbos.provenance_consumers WHERE position > 0"), "3");
+    assert_eq!(
+        value(
+            fixture,
+            "SELECT count(*) FROM dbos.provenance_consumers WHERE position > 0"
+        ),
+        "3"
+    );
 
     fixture.history(&["compact"]);
     assert_complete(fixture, 700);
-    let days = value(fixture, "SELECT count(DISTINCT at::date) FROM dbos.provenance_events");
+    let days = value(
+        fixture,
+        "SELECT count(DISTINCT at::date) FROM dbos.provenance_events",
+    );
     assert!(status(fixture)["segments"].as_u64() <= days.parse().ok());
     for path in [files(&root(fixture)), files(&segments), vec![root(fixture)]].concat() {
         assert_eq!(path.metadata().unwrap().mode() & 0o077, 0, "{path:?}");
@@ -74,16 +102,29 @@ fn a_rollback_and_a_restore_lose_and_repeat_nothing() {
     let before = value(fixture, "SELECT clock_timestamp()");
     assert!(fixture.refused(&["status"]).contains("has no archive"));
     let home = fixture.home.path().to_str().unwrap();
-    assert!(fixture.refused(&["drain", "--directory", home]).contains("neither empty nor"));
+    assert!(
+        fixture
+            .refused(&["drain", "--directory", home])
+            .contains("neither empty nor")
+    );
     fixture.kernel(INSERT);
     assert_complete(fixture, 100);
-    assert!(fixture.refused(&["drain", "--directory", home]).contains("this database is in"));
-    fixture.home.dbos(&["cluster", "rollback", "--to", &before, "--yes"]);
+    assert!(
+        fixture
+            .refused(&["drain", "--directory", home])
+            .contains("this database is in")
+    );
+    fixture
+        .home
+        .dbos(&["cluster", "rollback", "--to", &before, "--yes"]);
     fixture.kernel(INSERT);
     assert_complete(fixture, 150);
 
     fixture.history(&["disable"]);
-    assert_eq!(value(fixture, "SELECT count(*) FROM dbos.provenance_consumers"), "0");
+    assert_eq!(
+        value(fixture, "SELECT count(*) FROM dbos.provenance_consumers"),
+        "0"
+    );
     assert!(fixture.refused(&["drain"]).contains("the archive is off"));
     fixture.kernel(INSERT);
     fixture.history(&["enable"]);
@@ -93,15 +134,25 @@ fn a_rollback_and_a_restore_lose_and_repeat_nothing() {
     fixture.home.dbos(&["backup", "create", &backup]);
     copy.home.dbos(&["backup", "restore", &backup]);
     copy.kernel(&[INSERT; 6].join(";"));
-    assert!(copy.refused(&["drain"]).contains("another cluster feeds it"));
+    assert!(
+        copy.refused(&["drain"])
+            .contains("another cluster feeds it")
+    );
     copy.history(&["enable"]);
     copy.history(&["drain"]);
     assert_eq!(status(copy)["events"], 500);
-    assert!(fixture.refused(&["drain"]).contains("another cluster feeds it"));
+    assert!(
+        fixture
+            .refused(&["drain"])
+            .contains("another cluster feeds it")
+    );
 
     fs::remove_file(root(fixture).join("manifest.json")).unwrap();
     let directory = root(fixture).display().to_string();
-    assert!(copy.refused(&["enable", "--directory", &directory]).contains("has lost its"));
+    assert!(
+        copy.refused(&["enable", "--directory", &directory])
+            .contains("has lost its")
+    );
     copy.history(&["disable"]);
 }
 
@@ -110,23 +161,37 @@ fn lost_events_are_recorded_and_retention_removes_old_ones() {
     let fixture = &start();
     let path = fixture.home.path().join("dbos/default/node-1/config.toml");
     let config = fs::read_to_string(&path).unwrap();
-    let others: Vec<_> = config.lines().filter(|line| !line.starts_with("provenance_")).collect();
+    let others: Vec<_> = config
+        .lines()
+        .filter(|line| !line.starts_with("provenance_"))
+        .collect();
     let small = "provenance_bytes_max = 65536\nprovenance_when_full = \"gap\"\n";
     fs::write(&path, small.to_owned() + &others.join("\n")).unwrap();
     fixture.home.dbos(&["cluster", "restart"]);
     fixture.history(&["drain"]);
     let moment = value(fixture, "SELECT clock_timestamp()");
-    let past = ["sql", "-c", &format!("SELECT * FROM provenance.table_as_of('t', '{moment}')")];
+    let past = [
+        "sql",
+        "-c",
+        &format!("SELECT * FROM provenance.table_as_of('t', '{moment}')"),
+    ];
     fixture.kernel("INSERT INTO t (note) SELECT repeat('x', 4000) FROM generate_series(1, 100)");
     let gaps = "SELECT count(DISTINCT partition_id) FROM dbos.provenance_events WHERE kind = 'gap'";
     wait_until("a gap in each partition", || value(fixture, gaps) == "2");
     fixture.history(&["drain"]);
     let counts = "SELECT kind, sum(coalesce(lost, 1)) FROM history.events GROUP BY 1 ORDER BY 1";
-    assert_eq!(in_archive(fixture, "dbos", counts)[1..], ["expired|100", "gap|100", "insert|50"]);
+    assert_eq!(
+        in_archive(fixture, "dbos", counts)[1..],
+        ["expired|100", "gap|100", "insert|50"]
+    );
     assert_eq!(status(fixture)["gaps"], 4);
     assert!(fixture.refused(&past).contains("events were lost"));
 
-    assert!(fixture.refused(&["retention", "0s"]).contains("must be from 1s"));
+    assert!(
+        fixture
+            .refused(&["retention", "0s"])
+            .contains("must be from 1s")
+    );
     fixture.history(&["retention", "1d"]);
     fixture.history(&["compact"]);
     assert_eq!(status(fixture)["events"], 54);
@@ -135,6 +200,9 @@ fn lost_events_are_recorded_and_retention_removes_old_ones() {
         fixture.history(&["drain"]);
         files(&root(fixture).join("events")).is_empty()
     });
-    assert_eq!(in_archive(fixture, "dbos", "SELECT count(*) FROM history.events")[1], "0");
+    assert_eq!(
+        in_archive(fixture, "dbos", "SELECT count(*) FROM history.events")[1],
+        "0"
+    );
     assert!(fixture.refused(&past).contains("events were removed"));
 }

@@ -30,18 +30,39 @@ fn url(fixture: &Fixture, user: &str) -> String {
 
 /// The header and the rows of CSV, with `|` between their values.
 fn lines(csv: &str) -> Vec<String> {
-    let reader = csv::ReaderBuilder::new().has_headers(false).from_reader(csv.as_bytes());
-    reader.into_records().map(|row| Vec::from_iter(&row.unwrap()).join("|")).collect()
+    let reader = csv::ReaderBuilder::new()
+        .has_headers(false)
+        .from_reader(csv.as_bytes());
+    reader
+        .into_records()
+        .map(|row| Vec::from_iter(&row.unwrap()).join("|"))
+        .collect()
 }
 
 #[track_caller]
 fn in_kernel(fixture: &Fixture, user: &str, query: &str) -> Vec<String> {
-    lines(&fixture.home.dbos(&["sql", "--csv", "--exact", "--target", &url(fixture, user), "-c", query]))
+    lines(&fixture.home.dbos(&[
+        "sql",
+        "--csv",
+        "--exact",
+        "--target",
+        &url(fixture, user),
+        "-c",
+        query,
+    ]))
 }
 
 #[track_caller]
 fn in_archive(fixture: &Fixture, user: &str, query: &str) -> Vec<String> {
-    lines(&fixture.history(&["sql", "--csv", "--exact", "--target", &url(fixture, user), "-c", query]))
+    lines(&fixture.history(&[
+        "sql",
+        "--csv",
+        "--exact",
+        "--target",
+        &url(fixture, user),
+        "-c",
+        query,
+    ]))
 }
 
 #[track_caller]
@@ -52,17 +73,36 @@ fn value(fixture: &Fixture, query: &str) -> String {
 /// Returns the number of events.
 #[track_caller]
 fn assert_same_events(fixture: &Fixture, user: &str) -> usize {
-    let kernel = in_kernel(fixture, user, &format!("{EVENTS} dbos.provenance_events ORDER BY 1, 2"));
-    assert_eq!(in_archive(fixture, user, &format!("{EVENTS} history.events ORDER BY 1, 2")), kernel);
+    let kernel = in_kernel(
+        fixture,
+        user,
+        &format!("{EVENTS} dbos.provenance_events ORDER BY 1, 2"),
+    );
+    assert_eq!(
+        in_archive(
+            fixture,
+            user,
+            &format!("{EVENTS} history.events ORDER BY 1, 2")
+        ),
+        kernel
+    );
     kernel.len() - 1
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {
-    folder.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect()
+    folder
+        .read_dir()
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect()
 }
 
 /// What another program finds in a folder's Parquet files.
 fn decode(folder: &Path) -> Vec<RecordBatch> {
     let read = |path| ParquetRecordBatchReader::try_new(File::open(path).unwrap(), 8192).unwrap();
-    files(folder).into_iter().flat_map(read).map(Result::unwrap).collect()
+    files(folder)
+        .into_iter()
+        .flat_map(read)
+        .map(Result::unwrap)
+        .collect()
 }

@@ -26,12 +26,19 @@ fn a_role_sees_the_events_that_the_kernel_shows_it() {
         "SELECT table_name FROM history.events WHERE replace(table_name, 'public.open', '1')::int = 1",
     ] {
         let rows = in_archive(fixture, "ann", query).split_off(1);
-        assert!(rows.len() == 2 && rows.iter().all(|row| row.contains("public.open")), "{rows:?}");
+        assert!(
+            rows.len() == 2 && rows.iter().all(|row| row.contains("public.open")),
+            "{rows:?}"
+        );
     }
     fixture.kernel("REVOKE SELECT ON open FROM ann");
     assert_eq!(assert_same_events(fixture, "ann"), 0);
     let ann = url(fixture, "ann");
-    assert!(fixture.refused(&["disable", "--target", &ann]).contains("only a superuser"));
+    assert!(
+        fixture
+            .refused(&["disable", "--target", &ann])
+            .contains("only a superuser")
+    );
     let jobs = ["sql", "--target", &ann, "-c", "SELECT * FROM history.jobs"];
     assert!(fixture.refused(&jobs).contains("permission denied"));
 }
@@ -59,11 +66,16 @@ fn an_expired_job_is_archived_with_its_readers_even_without_capture() {
     fixture.home.dbos(&["install", "--access-rules"]);
     fixture.history(&["drain"]);
     assert_eq!(status(fixture)["expired_jobs"], "on");
-    fixture.kernel("CREATE USER ann; CREATE USER bob; CREATE USER cy; CREATE USER wrk IN ROLE dbos_worker");
+    fixture.kernel(
+        "CREATE USER ann; CREATE USER bob; CREATE USER cy; CREATE USER wrk IN ROLE dbos_worker",
+    );
     let call = |user, call: &str| in_kernel(fixture, user, &format!("SELECT sched.{call}")).pop();
     for job in 1..=2 {
         call("wrk", r#"join(0, '{"cpus": 1, "memory": 1, "host": "h"}')"#);
-        call("ann", r#"submit(0, '{"command": ["work"], "name": "report"}')"#);
+        call(
+            "ann",
+            r#"submit(0, '{"command": ["work"], "name": "report"}')"#,
+        );
         call("ann", &format!("share(0, {job}, 'cy')"));
         call("ann", &format!("cancel(0, {job})"));
         call("wrk", &format!("leave(0, {job})"));
@@ -74,7 +86,10 @@ fn an_expired_job_is_archived_with_its_readers_even_without_capture() {
     }
     fixture.history(&["drain"]);
     let jobs = "SELECT job_id, name, state, finished_at < expired_at FROM history.jobs ORDER BY 1";
-    assert_eq!(in_archive(fixture, "bob", jobs)[1..], ["1|report|cancelled|t", "2|report|cancelled|t"]);
+    assert_eq!(
+        in_archive(fixture, "bob", jobs)[1..],
+        ["1|report|cancelled|t", "2|report|cancelled|t"]
+    );
     let attempts = |user| in_archive(fixture, user, "SELECT host, command FROM history.attempts");
     for (user, count) in [("dbos", 2), ("ann", 2), ("cy", 2), ("bob", 0)] {
         assert_eq!(attempts(user)[1..], vec!["h|{work}"; count], "{user}");
@@ -100,19 +115,35 @@ fn erasure_leaves_a_subjects_values_in_no_file() {
     fs::copy(&files(&root(fixture).join("events"))[0], orphan).unwrap();
     let has_marker = || {
         let batches = [decode(&segments), decode(&root(fixture).join("events"))].concat();
-        batches.chunks(1).any(|batch| pretty_format_batches(batch).unwrap().to_string().contains("MARKER"))
+        batches.chunks(1).any(|batch| {
+            pretty_format_batches(batch)
+                .unwrap()
+                .to_string()
+                .contains("MARKER")
+        })
     };
     assert!(has_marker());
 
-    let oid = |table| -> i64 { value(fixture, &format!("SELECT '{table}'::regclass::oid")).parse().unwrap() };
+    let oid = |table| -> i64 {
+        value(fixture, &format!("SELECT '{table}'::regclass::oid"))
+            .parse()
+            .unwrap()
+    };
     let person = json!({"oid": oid("person"), "subject_column": "id", "kept": ["id", "n"]});
     let request = json!({"database": "dbos", "subject": "7", "tables": [person], "other_oids": [oid("other")]});
     let path = fixture.home.path().join("request");
     fs::write(&path, request.to_string()).unwrap();
     for expected in [3, 0] {
-        let ended = fixture.command(&["erase", "--json"]).stdin(File::open(&path).unwrap()).output().unwrap();
+        let ended = fixture
+            .command(&["erase", "--json"])
+            .stdin(File::open(&path).unwrap())
+            .output()
+            .unwrap();
         assert!(ended.status.success(), "{ended:?}");
-        assert_eq!(serde_json::from_slice::<Value>(&ended.stdout).unwrap()["events_erased"], expected);
+        assert_eq!(
+            serde_json::from_slice::<Value>(&ended.stdout).unwrap()["events_erased"],
+            expected
+        );
         assert!(!has_marker());
     }
     let erased = "SELECT table_name, new_row FROM history.events WHERE new_row NOT LIKE '%stays%' ORDER BY at";

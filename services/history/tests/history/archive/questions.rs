@@ -57,7 +57,9 @@ fn act(fixture: &Fixture) -> String {
     drain_within_a_transaction(fixture);
     // From here on, the questions' own reads must not add events.
     for table in ["account", "localized_file"] {
-        fixture.kernel(&format!("ALTER TABLE {table} SET (dbos.provenance = 'write_data')"));
+        fixture.kernel(&format!(
+            "ALTER TABLE {table} SET (dbos.provenance = 'write_data')"
+        ));
     }
     fixture.history(&["drain"]);
     format!("'{before}'")
@@ -68,7 +70,10 @@ fn the_ten_queries_give_the_kernels_answers() {
     let fixture = &Fixture::start();
     let before = act(fixture);
     for line in include_str!("questions.txt").lines() {
-        assert_same(fixture, &format!("SELECT {}", line.replace("BEFORE", &before)));
+        assert_same(
+            fixture,
+            &format!("SELECT {}", line.replace("BEFORE", &before)),
+        );
     }
     fixture.kernel(
         "CREATE OR REPLACE VIEW provenance.score AS SELECT object, count(*)::float8 AS score
@@ -78,19 +83,34 @@ fn the_ten_queries_give_the_kernels_answers() {
     fixture.history(&["compact"]);
     assert_same(fixture, "SELECT * FROM provenance.ranking()");
     // The last change is not archived yet.
-    assert_same(fixture, &format!("SELECT * FROM provenance.table_as_of('account', {before}) ORDER BY key::text"));
+    assert_same(
+        fixture,
+        &format!("SELECT * FROM provenance.table_as_of('account', {before}) ORDER BY key::text"),
+    );
     for (call, message) in [
-        ("leak('job:1', 'job:2', max_depth => 2)", "may be a longer one"),
+        (
+            "leak('job:1', 'job:2', max_depth => 2)",
+            "may be a longer one",
+        ),
         ("upstream('secret')", "names no file"),
         ("upstream()", "needs the argument node"),
-        ("upstream('job:1', depth => 1)", "has no parameter for depth"),
+        (
+            "upstream('job:1', depth => 1)",
+            "has no parameter for depth",
+        ),
         ("upstream('job:1', '-1 s')", "the window must be"),
-        ("upstream('job:1', since => NULL)", "since of provenance.upstream is NULL"),
+        (
+            "upstream('job:1', since => NULL)",
+            "since of provenance.upstream is NULL",
+        ),
         ("reachable('job:1')", "names no machine or user"),
         ("table_as_of('scratch', BEFORE)", "it was truncated"),
         ("file_as_of('dbos', '/wide', BEFORE)", "had no file /wide"),
     ] {
-        let query = format!("SELECT * FROM provenance.{}", call.replace("BEFORE", &before));
+        let query = format!(
+            "SELECT * FROM provenance.{}",
+            call.replace("BEFORE", &before)
+        );
         let error = fixture.refused(&["sql", "-c", &query]);
         assert!(error.contains(message), "{call}: {error}");
     }
@@ -99,7 +119,10 @@ fn the_ten_queries_give_the_kernels_answers() {
 #[test]
 fn the_benchmark_gets_the_same_answers_from_postgresql() {
     let mut bench = std::process::Command::new(env!("CARGO_BIN_EXE_dbos-history"));
-    let ended = bench.args(["bench", "--events", "10000", "--pairs", "1", "--json"]).output().unwrap();
+    let ended = bench
+        .args(["bench", "--events", "10000", "--pairs", "1", "--json"])
+        .output()
+        .unwrap();
     assert!(ended.status.success(), "{ended:?}");
     let lines = String::from_utf8(ended.stdout).unwrap();
     let has_rows = |line: &&str| line.parse::<Value>().unwrap()["rows"] != 0;
