@@ -15,7 +15,6 @@ use super::directory::{Cursor, Manifest};
 use super::fetch::to_batch;
 use super::segment::{FEED, RAW_BYTES_FULL};
 use super::setup::{Admin, is_on, not_ready};
-use super::sql;
 use crate::error::SqlState;
 
 const PAGE_EVENTS_FIRST: i32 = 256;

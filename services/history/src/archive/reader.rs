@@ -21,7 +21,6 @@ use super::fetch::column;
 use super::scan::Files;
 use super::segment::{FEED, Segment, Table};
 use super::setup::Session;
-use super::sql;
 use crate::error::{SqlError, SqlState};
 
 /// The archive's tables in the schema `history`.

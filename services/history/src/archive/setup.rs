@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use tokio_postgres::Client;
 
+use super::SERVICE;
 use super::directory::{MANIFEST, Manifest, Writer};
 use super::fetch::column;
-use super::{SERVICE, sql};
 use crate::cli::Global;
 use crate::error::{SqlError, SqlState};
 use crate::kernel::Kernel;
