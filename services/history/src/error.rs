@@ -114,6 +114,14 @@ impl SqlError {
             DataFusionError::External(cause) => return Self::of_chain(cause.as_ref()),
             DataFusionError::ArrowError(cause, _) => return Self::of_arrow(cause),
             DataFusionError::ResourcesExhausted(cause) => return Self::exhausted(cause),
+            // DataFusion has no error type for this limit.
+            _ if root.message().contains("max_temp_directory_size") => {
+                return Self::new(
+                    SqlState::OUT_OF_MEMORY,
+                    "the query exceeds the limit of its temporary files",
+                )
+                .hint("raise --spill-mib");
+            }
             DataFusionError::SQL(..) => SqlState::SYNTAX_ERROR,
             DataFusionError::NotImplemented(_) => SqlState::FEATURE_NOT_SUPPORTED,
             DataFusionError::SchemaError(cause, _) => match **cause {
@@ -131,9 +139,9 @@ impl SqlError {
     fn exhausted(cause: &str) -> Self {
         Self::new(
             SqlState::OUT_OF_MEMORY,
-            format!("the query exceeds its memory or its temporary files: {cause}"),
+            format!("the query exceeds its memory: {cause}"),
         )
-        .hint("raise --memory-mib or --spill-mib, or name the smaller table of a join first")
+        .hint("raise --memory-mib, or name the smaller table of a join first")
     }
 
     fn of_arrow(error: &ArrowError) -> Self {

@@ -85,13 +85,50 @@ fn number(expr: &Expr) -> Option<usize> {
 }
 
 /// The highest number of a parameter.
-pub fn count(node: &impl Visit) -> usize {
+fn count(node: &impl Visit) -> usize {
     let mut highest = 0;
     let _ = ast::visit_expressions(node, |expr| {
         highest = highest.max(number(expr).unwrap_or(0));
         ControlFlow::<()>::Continue(())
     });
     highest
+}
+
+/// Gives each parameter an entry in `types`. One that is `unknown` takes the type of its cast.
+pub fn declare(statement: &ast::Statement, types: &mut Vec<Type>) {
+    types.resize(count(statement).max(types.len()), Type::UNKNOWN);
+    let _ = ast::visit_expressions(statement, |expr| {
+        if let Expr::Cast {
+            expr, data_type, ..
+        } = expr
+            && let Some(number) = number(expr)
+            && types[number - 1] == Type::UNKNOWN
+        {
+            types[number - 1] = cast_type(data_type);
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
+fn cast_type(data_type: &ast::DataType) -> Type {
+    use ast::DataType as Sql;
+    use ast::TimezoneInfo::{Tz, WithTimeZone};
+    match data_type {
+        Sql::Bool | Sql::Boolean => Type::BOOL,
+        Sql::Int2(_) | Sql::SmallInt(_) => Type::INT2,
+        Sql::Int4(_) | Sql::Int(_) | Sql::Integer(_) => Type::INT4,
+        Sql::Int8(_) | Sql::BigInt(_) => Type::INT8,
+        Sql::Float4 | Sql::Real => Type::FLOAT4,
+        Sql::Float8 | Sql::Float(_) | Sql::Double(_) | Sql::DoublePrecision => Type::FLOAT8,
+        Sql::Numeric(_) | Sql::Decimal(_) => Type::NUMERIC,
+        Sql::Bytea => Type::BYTEA,
+        Sql::Date => Type::DATE,
+        Sql::Time(..) => Type::TIME,
+        Sql::Timestamp(_, Tz | WithTimeZone) => Type::TIMESTAMPTZ,
+        Sql::Timestamp(..) => Type::TIMESTAMP,
+        Sql::Interval { .. } => Type::INTERVAL,
+        _ => Type::TEXT,
+    }
 }
 
 /// A parameter of the type `unknown` stays in place, so that DataFusion can infer its type.

@@ -92,12 +92,15 @@ impl Session {
 
     /// Infers the type of each parameter that is `unknown` in `declared`, or missing there. The
     /// type is `text` if the query does not determine it.
-    pub async fn describe(&mut self, query: &Query, declared: Vec<Type>) -> Result<Description> {
-        let mut nulls: Vec<_> = declared.into_iter().map(Parameter::null).collect();
+    pub async fn describe(
+        &mut self,
+        query: &Query,
+        mut declared: Vec<Type>,
+    ) -> Result<Description> {
         if let Query::Planned(statement) = query {
-            let count = parameters::count(statement).max(nulls.len());
-            nulls.resize(count, Parameter::null(Type::UNKNOWN));
+            parameters::declare(statement, &mut declared);
         }
+        let mut nulls: Vec<_> = declared.into_iter().map(Parameter::null).collect();
         if nulls.iter().any(|null| null.ty == Type::UNKNOWN) {
             // An error that is not due to a missing type occurs again below.
             let frame = self.plan(query, &nulls).await.ok();

@@ -213,11 +213,25 @@ impl Visitor for Checks {
         )
     }
 
+    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<SqlError> {
+        require(query.locks.is_empty(), not_a_query)
+    }
+
     fn pre_visit_select(&mut self, select: &ast::Select) -> ControlFlow<SqlError> {
         require(select.into.is_none(), not_a_query)
     }
 
-    fn pre_visit_table_factor(&mut self, _: &ast::TableFactor) -> ControlFlow<SqlError> {
+    fn pre_visit_table_factor(&mut self, table: &ast::TableFactor) -> ControlFlow<SqlError> {
+        // DataFusion would ignore the clause.
+        if matches!(
+            table,
+            ast::TableFactor::Table {
+                sample: Some(_),
+                ..
+            }
+        ) {
+            return ControlFlow::Break(SqlError::unsupported("TABLESAMPLE is not supported"));
+        }
         self.tables += 1;
         require(self.tables <= CHAIN_MAX, || {
             too_complex(CHAIN_MAX, "tables")

@@ -3,7 +3,7 @@
 //! The kernel builds each result in memory, also that of a cursor. A scan therefore continues after
 //! the last primary key that it has read. The kernel's planner finds no key range in a comparison
 //! of rows, so after the key (1, 2) the scan reads `a = 1 AND b > 2`, and then `a > 1`. A relation
-//! without a readable key needs a cursor.
+//! without a primary key needs a cursor.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub struct Scan {
     pub table: String,
     pub columns: Vec<LiveColumn>,
     pub schema: SchemaRef,
-    /// The quoted columns of the primary key. Empty unless the user may read them all.
+    /// The quoted columns of the primary key, if there is one.
     pub key: Vec<String>,
     pub conditions: Vec<String>,
     pub limit: Option<usize>,
@@ -47,11 +47,13 @@ impl Scan {
         if list.is_empty() {
             list.push("NULL");
         }
-        let mut conditions = self.conditions.clone();
+        let mut conditions = Vec::new();
         for (index, value) in after.iter().enumerate() {
             let operator = if index + 1 < after.len() { "=" } else { ">" };
             conditions.push(format!("{} {operator} {value}", self.key[index]));
         }
+        // Of several lower bounds on a key, the kernel starts its scan at the first.
+        conditions.extend_from_slice(&self.conditions);
         let select = format!("SELECT {} FROM {}", list.join(", "), self.table);
         match conditions.is_empty() {
             true => select,

@@ -38,8 +38,7 @@ impl LiveTable {
         for row in &rows {
             let column = LiveColumn::new(row)?;
             if let Some(position) = row.try_get::<_, Option<i32>>("key_position")? {
-                let is_readable: bool = row.try_get("is_readable")?;
-                key.insert(position, is_readable.then(|| column.sql.clone()));
+                key.insert(position, column.sql.clone());
             }
             columns.push(column);
         }
@@ -47,7 +46,7 @@ impl LiveTable {
             snapshot: snapshot.clone(),
             name: [schema, name].map(escape_identifier).join("."),
             columns,
-            key: key.into_values().collect::<Option<_>>().unwrap_or_default(),
+            key: key.into_values().collect(),
         }))
     }
 }

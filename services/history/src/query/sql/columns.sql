@@ -2,8 +2,7 @@
 SELECT a.attname::text AS name,
        a.atttypid AS type,
        a.atttypmod AS modifier,
-       pg_catalog.array_position(k.conkey, a.attnum) AS key_position,
-       pg_catalog.has_column_privilege(c.oid, a.attnum, 'SELECT') AS is_readable
+       pg_catalog.array_position(k.conkey, a.attnum) AS key_position
 FROM pg_catalog.pg_class c
 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid

@@ -67,6 +67,8 @@ fn writes_files_and_oversized_statements_are_refused() {
         ("SET datafusion.runtime.memory_limit = '9G'".into(), "42704"),
         ("SET LOCAL dbos.purpose = 'ads'".into(), "0A000"),
         ("SET TIME ZONE 'Asia/Tokyo'".into(), "0A000"),
+        ("SELECT * FROM t FOR UPDATE".into(), "0A000"),
+        ("SELECT * FROM t TABLESAMPLE SYSTEM (1)".into(), "0A000"),
         ("SELECT $1".into(), "42P02"),
         ("SELECT 1 / 0".into(), "22012"),
         ("SELECT nothing".into(), "42703"),

@@ -32,7 +32,7 @@ fn live_tables_give_the_results_of_the_kernel() {
             "SELECT n FROM grid WHERE a > 0 AND c < 40 ORDER BY n",
             "SELECT count(*) AS n FROM heap",
             "SELECT count(*) AS n FROM (SELECT * FROM grid LIMIT 77 OFFSET 5) g",
-            "SELECT sum(n) AS n FROM grid JOIN grid_view USING (n) JOIN heap USING (n)",
+            "SELECT sum(g.n) AS n FROM grid g, grid_view v, heap h WHERE g.n = v.n AND v.n = h.n",
             "SELECT count(*) AS n FROM dbos.nodes",
         ]
         .map(String::from),

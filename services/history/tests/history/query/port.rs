@@ -18,7 +18,7 @@ fn psql_and_psycopg_work() {
     let fixture = with_tables();
     let server = Server::start(&mut fixture.command(&SERVE));
     let psql = |url: &str| {
-        let mut psql = Command::new(testkit::postgres_programs().join("psql"));
+        let mut psql = Command::new("psql");
         let output = psql
             .args(["-X", url, "-c", "SELECT * FROM sample ORDER BY id"])
             .output()

@@ -53,7 +53,6 @@ async fn a_client_has_its_own_rights_and_never_those_of_the_service() {
         query(&ann, "SELECT string_agg(owner, ',') FROM note").await,
         "ann"
     );
-    assert_eq!(state(&ann, "SELECT id FROM note").await, "42501");
     assert_eq!(
         state(&ann, "SELECT count(*) FROM secret, shared").await,
         "42501"

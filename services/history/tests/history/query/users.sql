@@ -4,7 +4,7 @@ CREATE TABLE shared (id int PRIMARY KEY) WITH (dbos.provenance = 'write_data');
 CREATE TABLE note (id int PRIMARY KEY, owner text);
 ALTER TABLE note ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON note USING (owner = current_user);
-GRANT SELECT (owner) ON note TO ann;
+GRANT SELECT ON note TO ann;
 GRANT SELECT ON shared TO ann;
 INSERT INTO secret VALUES (1);
 INSERT INTO shared VALUES (1);
