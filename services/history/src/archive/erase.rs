@@ -96,7 +96,12 @@ fn erase_segment(writer: &mut Writer, request: &Request, segment: Segment) -> Re
     let events = segment.events(&writer.root)?;
     let (oids, keys) = (numbers(&events, "table_oid"), Text::of(&events, "key"));
     let images = IMAGES.map(|name| Text::of(&events, name));
-    let change = |row| request.apply(oids[row], keys.get(row), images.map(|image| image.get(row)));
+    let tables = Text::of(&events, "table_name");
+    let change = |row| match tables.value(row) {
+        // `disable` drops this table. A job must not be erased because its id equals the subject.
+        "sched.expired" => None,
+        _ => request.apply(oids[row], keys.get(row), images.map(|image| image.get(row))),
+    };
     let changes: Vec<_> = (0..events.num_rows()).map(change).collect();
     let count = changes.iter().flatten().count();
     if count == 0 {

@@ -1,9 +1,12 @@
 //! The questions as DataFusion's table functions.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context, Result, ensure};
 use datafusion::catalog::{TableFunctionArgs, TableFunctionImpl, TableProvider};
+use datafusion::datasource::{ViewTable, provider_as_source};
+use datafusion::logical_expr::LogicalPlanBuilder;
 use datafusion::prelude::{DataFrame, SessionContext};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::{dialect::PostgreSqlDialect, parser::Parser};
@@ -43,7 +46,7 @@ impl TableFunctionImpl for Function {
         if given.len() != question.parameters.len() {
             return Err(misuse(question, "needs all of its arguments"));
         }
-        Ok(Deferred::table(schema(question.columns), move |context| {
+        let table = Deferred::table(schema(question.columns), move |context| {
             let (archive, given) = (archive.clone(), given.clone());
             async move {
                 let snapshot = archive.snapshot().await?;
@@ -56,7 +59,16 @@ impl TableFunctionImpl for Function {
                 };
                 scope.query(question.sql).await
             }
-        }))
+        });
+        // DataFusion takes two scans of one name for equal, whatever their arguments were.
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        let name = format!(
+            "{}_{}",
+            question.name,
+            CALLS.fetch_add(1, Ordering::Relaxed)
+        );
+        let scan = LogicalPlanBuilder::scan(name, provider_as_source(table), None)?;
+        Ok(Arc::new(ViewTable::new(scan.build()?, None)))
     }
 }
 

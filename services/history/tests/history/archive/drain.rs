@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use testkit::wait_until;
@@ -167,7 +167,7 @@ fn lost_events_are_recorded_and_retention_removes_old_ones() {
         .collect();
     let small = "provenance_bytes_max = 65536\nprovenance_when_full = \"gap\"\n";
     fs::write(&path, small.to_owned() + &others.join("\n")).unwrap();
-    fixture.home.dbos(&["cluster", "restart"]);
+    fixture.home.dbos(&["cluster", "restart", "1"]);
     fixture.history(&["drain"]);
     let moment = value(fixture, "SELECT clock_timestamp()");
     let past = [
@@ -205,4 +205,25 @@ fn lost_events_are_recorded_and_retention_removes_old_ones() {
         "0"
     );
     assert!(fixture.refused(&past).contains("events were removed"));
+}
+
+struct Server(Child);
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn serve_keeps_draining_after_the_node_restarts() {
+    let fixture = &start();
+    fixture.history(&["enable"]);
+    let mut serve = fixture.command(&["serve", "--port", "0"]);
+    let _server = Server(serve.stdout(Stdio::null()).spawn().unwrap());
+    wait_until("the first events", || status(fixture)["events"] == 50);
+    fixture.home.dbos(&["cluster", "restart", "1"]);
+    fixture.kernel(INSERT);
+    wait_until("the later events", || status(fixture)["events"] == 100);
 }
