@@ -17,7 +17,7 @@ use super::catalog::{self, Table};
 use super::description::{Description, Format, schema};
 use super::source::File;
 use super::{parquet, text};
-use crate::error::external;
+use crate::error::{SqlError, external};
 use crate::kernel::Kernel;
 
 /// How many files a scan decodes at once.
@@ -143,8 +143,18 @@ impl PartitionStream for Partition {
                     .ok()
                     .context("the query has ended")
             };
-            read(&partition.files, &partition.description, &mut send).map_err(external)
+            read(&partition.files, &partition.description, &mut send)
+                .map_err(|error| external(in_query(&error)))
         });
         stream.build()
     }
+}
+
+/// Names the command that takes the options of a hint.
+fn in_query(error: &anyhow::Error) -> SqlError {
+    let mut error = SqlError::of(error);
+    if let Some(hint) = error.hint.as_mut().filter(|hint| hint.contains("--")) {
+        hint.insert_str(0, "with `dbos history table add --replace`: ");
+    }
+    error
 }

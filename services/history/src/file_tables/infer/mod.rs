@@ -169,6 +169,8 @@ impl Survey {
                 if tally.marks.is_needed && is_standard {
                     note("is read with a decimal point, so 1.234 is not 1234 (--decimal)");
                     column.decimal = Some(Decimal::Point);
+                } else if column.decimal == Some(Decimal::Comma) && !self.has_other_delimiter {
+                    note("is read with a decimal comma, so 1,5 is not a list (--column)");
                 }
             } else if column.kind.has_date() && options.date_order.is_none() {
                 let borrowed = || {
@@ -176,9 +178,9 @@ impl Survey {
                 };
                 column.date_order =
                     choose(tally.orders, orders, borrowed).map(|index| ORDERS[index]);
-            } else if column.kind == Type::Text && given[index].is_none() && tally.is_partly_typed()
-            {
-                note("is text, because only some of its values are numbers or dates (--column)");
+            }
+            if let Some(doubt) = tally.doubt(column.kind).filter(|_| given[index].is_none()) {
+                note(doubt);
             }
             column.kind =
                 given[index].unwrap_or(tally.kind(options.decimal.or(column.decimal), options));

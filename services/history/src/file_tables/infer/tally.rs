@@ -27,6 +27,9 @@ impl Votes {
     }
 }
 
+/// The years 1990 to 2039 as a spreadsheet's serial numbers.
+const SERIAL_DAYS: std::ops::Range<u32> = 32_874..51_136;
+
 pub const MARKS: [Decimal; 2] = [Decimal::Point, Decimal::Comma];
 pub const ORDERS: [DateOrder; 2] = [DateOrder::Dmy, DateOrder::Mdy];
 
@@ -43,6 +46,10 @@ pub struct Tally {
     numbers: u64,
     /// Numbers with a unit that the options do not name.
     quantities: u64,
+    /// Numbers in JSON strings.
+    quoted_numbers: u64,
+    /// Numbers in [`SERIAL_DAYS`].
+    serials: u64,
     dates: u64,
     has_code: bool,
     /// Under each decimal mark.
@@ -67,6 +74,13 @@ impl Tally {
             self.has_code = true;
         } else if self.count_number(cell, options) {
             self.numbers += weight;
+            self.quoted_numbers += 1 - weight;
+            let (whole, _) = text.split_once(['.', ',']).unwrap_or((text, ""));
+            self.serials += u64::from(
+                whole
+                    .parse()
+                    .is_ok_and(|days: u32| SERIAL_DAYS.contains(&days)),
+            );
         } else if self.count_date(text, options) {
             self.dates += 1;
         } else if number::unit(text).is_some() {
@@ -107,7 +121,7 @@ impl Tally {
     /// word does not silently turn numbers into text.
     pub fn kind(&self, mark: Option<Decimal>, options: &Options) -> Type {
         let prevails = |count: u64| count > 0 && 2 * count >= self.values;
-        if prevails(self.numbers + self.quantities) && !self.has_code {
+        if prevails(self.numbers + self.quantities) && !self.has_code && !prevails(self.dates) {
             match self.has_fraction[usize::from(mark == Some(Decimal::Comma))] {
                 true => Type::Double,
                 false if self.exceeds_bigint => Type::Numeric(PRECISION_MAX, 0),
@@ -126,8 +140,24 @@ impl Tally {
         }
     }
 
-    /// Whether at least a tenth of the values are numbers or dates.
-    pub fn is_partly_typed(&self) -> bool {
-        self.values > 0 && 10 * (self.numbers + self.dates) >= self.values
+    /// Why the inferred type may not be the one that the user expects.
+    pub fn doubt(&self, kind: Type) -> Option<&'static str> {
+        Some(match kind {
+            _ if self.declared.is_some() => return None,
+            _ if self.values == 0 => "is text, because it has no values (--column)",
+            Type::Text if self.has_code && self.numbers > 0 => {
+                "is text, to keep codes such as 007 (--column)"
+            }
+            Type::Text if self.quoted_numbers == self.values => {
+                "is text, because its numbers are JSON strings (--column)"
+            }
+            Type::Text if 10 * (self.numbers + self.dates) >= self.values => {
+                "is text, because only some of its values are numbers or dates (--column)"
+            }
+            _ if self.serials == self.values => {
+                "may hold a spreadsheet's dates (--column NAME:date --date-format excel)"
+            }
+            _ => return None,
+        })
     }
 }

@@ -28,6 +28,10 @@ pub fn parse<'a>(text: &'a str, mark: Decimal, units: &[String]) -> Option<Cow<'
     if (!text.is_empty() && is_digits(text)) || NOT_FINITE.contains(&text) {
         return Some(text.into());
     }
+    if !text.is_ascii() && text.contains(|c| narrow(c) != c) {
+        let text: String = text.chars().map(narrow).collect();
+        return parse(&text, mark, units).map(|plain| plain.into_owned().into());
+    }
     let (point, separator) = match mark {
         Decimal::Point => ('.', ','),
         Decimal::Comma => (',', '.'),
@@ -55,6 +59,14 @@ pub fn parse<'a>(text: &'a str, mark: Decimal, units: &[String]) -> Option<Cow<'
         exponent,
     ]);
     Some(plain.into())
+}
+
+/// East Asian keyboards type signs, marks and digits in full width.
+fn narrow(c: char) -> char {
+    match c {
+        '＋'..='９' => char::from(b'+' + (c as u32 - '＋' as u32) as u8),
+        _ => c,
+    }
 }
 
 fn without_unit<'a>(text: &'a str, units: &[String]) -> &'a str {
@@ -123,6 +135,7 @@ pub fn scaled(plain: &str, scale: u8) -> Option<i128> {
 pub fn is_code(text: &str) -> bool {
     match text.as_bytes() {
         [b'0', b'0'..=b'9', ..] => is_digits(text),
+        _ if text.starts_with('０') => is_code(&text.chars().map(narrow).collect::<String>()),
         [b'+', rest @ ..] => rest.len() >= 9 && text[1..].split(' ').all(is_digits),
         _ => text.parse::<std::net::Ipv4Addr>().is_ok() || (text.len() > 38 && is_digits(text)),
     }

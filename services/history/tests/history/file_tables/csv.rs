@@ -24,6 +24,7 @@ fn other_spellings_give_the_same_table() {
     let texts = [
         CLEAN.to_owned(),
         german.to_owned(),
+        CLEAN.replace("1234.5", "１２３４．５"),
         format!("\u{feff}sep=;\n{german};;;\n").replace('\n', "\r\n"),
         german.replace(';', "\t").replace("1.234", "1\u{a0}234"),
         CLEAN.trim_end().replace('\n', "\r"),
@@ -142,7 +143,13 @@ fn types_lose_nothing() {
     files.put("/t.csv", "n\n1.000\n");
     files.assert_refused(
         &SELECT,
-        &["/t.csv: line 2", "ambiguous", "22P02", "--decimal"],
+        &[
+            "/t.csv: line 2",
+            "ambiguous",
+            "22P02",
+            "table add",
+            "--decimal",
+        ],
     );
 }
 
@@ -171,4 +178,29 @@ fn pieces_may_end_inside_a_line_end_or_a_character() {
         .home
         .dbos(&["fs", "truncate", "/t.csv", "1000000000000"]);
     files.assert_refused(&SELECT, &["line 1 has more than 8388608 bytes", "54000"]);
+}
+
+#[test]
+fn each_assumption_gets_a_note() {
+    let files = Files::start();
+    for (path, content, note) in [
+        ("/t.csv", "Sales\nk,n\na,1", "the text above line 2"),
+        ("/t.csv", "n\n1.234", "with a decimal point"),
+        ("/t.csv", "n\n\"1,2\"", "with a decimal comma"),
+        ("/t.csv", "n;m\n1.234;0,5", "\"n\" takes its decimal mark"),
+        ("/t.csv", "d,e\n1/2/2024,13/2/2024", "\"d\" takes the order"),
+        ("/t.csv", "d\n45322\n45323.5", "--date-format excel"),
+        ("/t.csv", "n\n", "it has no values"),
+        ("/t.csv", "n\n1\na\nb", "only some of its values"),
+        ("/t.jsonl", r#"{"n":"1.5"}"#, "JSON strings"),
+    ] {
+        files.put(path, content);
+        let ended = files.0.output(&add(path, ""));
+        assert!(
+            ended.code == Some(0) && ended.stderr.contains(note),
+            "{ended:?}"
+        );
+    }
+    files.put("/t.csv", CLEAN);
+    assert_eq!(files.0.output(&add("/t.csv", "")).stderr, "");
 }
