@@ -3,6 +3,8 @@
 
 use anyhow::{Context, Result, ensure};
 use bytes::Buf;
+use datafusion::arrow::datatypes::TimeUnit;
+use datafusion::datasource::file_format::parquet::Int96Coercer;
 use datafusion::parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use datafusion::parquet::file::metadata::ParquetMetaDataReader;
 use datafusion::parquet::file::reader::Length;
@@ -45,7 +47,20 @@ fn parse(chunks: &Chunks) -> Result<ArrowReaderMetadata> {
     );
     // Parquet's own types are the same for all writers; an embedded Arrow schema is not.
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-    Ok(ArrowReaderMetadata::try_new(metadata.into(), options)?)
+    let loaded = ArrowReaderMetadata::try_new(metadata.into(), options.clone())?;
+    // As nanoseconds, Spark's INT96 timestamps would wrap around after the year 2262.
+    let coercer = Int96Coercer::new(
+        loaded.parquet_schema(),
+        loaded.schema(),
+        &TimeUnit::Microsecond,
+    );
+    Ok(match coercer.coerce() {
+        Some(schema) => ArrowReaderMetadata::try_new(
+            loaded.metadata().clone(),
+            options.with_schema(schema.into()),
+        )?,
+        None => loaded,
+    })
 }
 
 /// A footer starts with its version and the list of schema elements, in Thrift's compact protocol.

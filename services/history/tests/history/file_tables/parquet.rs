@@ -6,6 +6,9 @@ use datafusion::arrow::array::{
 };
 use datafusion::arrow::datatypes::Int32Type;
 use datafusion::parquet::arrow::ArrowWriter;
+use datafusion::parquet::data_type::{Int96, Int96Type};
+use datafusion::parquet::file::writer::SerializedFileWriter;
+use datafusion::parquet::schema::parser::parse_message_type;
 
 use super::{Files, SELECT, add};
 
@@ -67,4 +70,23 @@ fn columns_are_matched_by_name_and_never_narrowed() {
     });
     files.put("/d/a.parquet", parquet(vec![("n", nested)]));
     files.assert_refused(&SELECT, &["more than 32 levels"]);
+}
+
+#[test]
+fn a_late_int96_timestamp_does_not_wrap_around() {
+    let schema = parse_message_type("message m { required int96 at; }").unwrap();
+    let mut writer = SerializedFileWriter::new(Vec::new(), schema.into(), Arc::default()).unwrap();
+    let mut group = writer.next_row_group().unwrap();
+    let mut column = group.next_column().unwrap().unwrap();
+    let julian_day = Int96::from(vec![0, 0, 5_373_484]);
+    column
+        .typed::<Int96Type>()
+        .write_batch(&[julian_day], None, None)
+        .unwrap();
+    column.close().unwrap();
+    group.close().unwrap();
+    let files = Files::start();
+    files.put("/t.parquet", writer.into_inner().unwrap());
+    assert_eq!(files.add("/t.parquet", ""), "at timestamp");
+    assert_eq!(files.rows(), ["9999-12-31 00:00:00"]);
 }
