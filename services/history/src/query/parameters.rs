@@ -12,6 +12,7 @@ use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use tokio_postgres::types::Type;
 
+use super::values::interval_with_units;
 use crate::error::{SqlError, SqlState};
 
 /// A value counts once for each of its uses.
@@ -63,6 +64,9 @@ impl Parameter {
             **expr = Expr::value(match text.strip_prefix(r"\x") {
                 Some(digits) if self.ty == Type::BYTEA => {
                     Value::HexStringLiteral(digits.to_owned())
+                }
+                _ if self.ty == Type::INTERVAL => {
+                    Value::SingleQuotedString(interval_with_units(text))
                 }
                 _ => Value::SingleQuotedString(text.clone()),
             });

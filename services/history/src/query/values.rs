@@ -68,6 +68,25 @@ pub fn cast(array: &dyn Array, to: &DataType) -> Result<ArrayRef> {
     Ok(cast_with_options(array, to, &options)?)
 }
 
+/// Rewrites an interval such as `1 day -02:30:00` for Arrow, which needs a unit after each number.
+pub fn interval_with_units(text: &str) -> String {
+    let rewrite = |word: &str| {
+        if !word.contains(':') || word.matches(':').count() > 2 {
+            return word.trim_start_matches('+').to_owned();
+        }
+        let sign = if word.starts_with('-') { "-" } else { "" };
+        let parts = word
+            .trim_start_matches(['+', '-'])
+            .split(':')
+            .zip(["hours", "minutes", "seconds"]);
+        parts
+            .map(|(count, unit)| format!("{sign}{count} {unit}"))
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    text.split(' ').map(rewrite).collect::<Vec<_>>().join(" ")
+}
+
 /// One column of a batch of results.
 pub struct Column {
     pub ty: Type,

@@ -8,7 +8,7 @@ use datafusion::arrow::datatypes::{DataType, Field};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::query::values::{arrow_type, cast};
+use crate::query::values::{arrow_type, cast, interval_with_units};
 
 #[derive(Clone, Debug)]
 pub struct LiveColumn {
@@ -26,8 +26,6 @@ impl LiveColumn {
         let ty = Type::from_oid(row.try_get("type")?).unwrap_or(Type::UNKNOWN);
         let data_type = match ty {
             Type::NUMERIC => decimal(row.try_get("modifier")?),
-            // Arrow cannot parse PostgreSQL's format.
-            Type::INTERVAL => DataType::Utf8,
             _ => arrow_type(&ty),
         };
         let sql = postgres_protocol::escape::escape_identifier(name);
@@ -51,6 +49,7 @@ impl LiveColumn {
             Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ => {
                 values.map(|value| value.map(finite)).collect()
             }
+            Type::INTERVAL => values.map(|value| value.map(interval_with_units)).collect(),
             _ => values.collect(),
         };
         cast(&texts, self.field.data_type())

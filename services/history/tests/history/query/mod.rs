@@ -3,6 +3,7 @@
 mod command;
 mod live;
 mod port;
+mod purpose;
 mod secure;
 
 use std::io::{BufRead, BufReader};

@@ -6,7 +6,7 @@ CREATE TABLE sample (
 );
 INSERT INTO sample VALUES
     (1, -2, 9007199254740993, true, 0.25, -12345.6, 'it''s \ "ä"', '\x00ff', '2026-01-31', '07:30:00.5',
-     '1969-12-31 23:59:59.25', '2026-01-31 12:00:00+01', '1 day 02:00',
+     '1969-12-31 23:59:59.25', '2026-01-31 12:00:00+01', '14 months 1 day -02:00:00.5',
      'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '{"a": {"b": [1, "x"]}}', '{1,2}', 'sad');
 INSERT INTO sample (id, flag, ratio, note, mood)
     VALUES (2, false, '-Infinity', '=1+1', 'happy'), (3, NULL, 100, '', NULL), (4, NULL, NULL, e'\x1b[2J', NULL);
