@@ -99,9 +99,12 @@ impl Step {
             Self::BeginRestore => &[("finished", Bool)],
             Self::BeginPurge => &[("id", Int8)],
             Self::PurgeStatus => &[("report", Text)],
-            Self::Hold | Self::Release | Self::Check | Self::RestoreRows | Self::FinishRestore | Self::Register => {
-                &[("done", Bool)]
-            }
+            Self::Hold
+            | Self::Release
+            | Self::Check
+            | Self::RestoreRows
+            | Self::FinishRestore
+            | Self::Register => &[("done", Bool)],
         }
     }
 

@@ -153,7 +153,7 @@ impl Query {
             shared: None,
             matches: None,
             view: None,
-primary_key: Vec::new(),
+            primary_key: Vec::new(),
             locked_as: None,
             unplanned: None,
         }

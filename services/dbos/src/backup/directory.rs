@@ -41,7 +41,14 @@ impl Directory {
     pub fn for_writing(path: &Path) -> Result<Self> {
         create_directory(path)?;
         let mut directory = Self::for_reading(path);
-        let own = [CHUNKS, FORGOTTEN, LOCK, PARTIAL_CHUNK, PARTIAL_MANIFEST, "lost+found"];
+        let own = [
+            CHUNKS,
+            FORGOTTEN,
+            LOCK,
+            PARTIAL_CHUNK,
+            PARTIAL_MANIFEST,
+            "lost+found",
+        ];
         let is_foreign = |name: &String| !own.contains(&&name[..]) && number_of(name).is_none();
         if let Some(name) = directory.names()?.into_iter().find(is_foreign) {
             let (path, name) = (escape::path(path), escape::line(&name));

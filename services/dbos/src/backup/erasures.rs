@@ -55,7 +55,10 @@ pub fn after(directory: &Directory, stamp: i64) -> Result<Vec<Erasure>> {
     for entry in entries {
         let file = at(&folder, entry)?.path();
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let Some(expected) = name.strip_suffix(".json").filter(|own| !own.starts_with('.')) else {
+        let Some(expected) = name
+            .strip_suffix(".json")
+            .filter(|own| !own.starts_with('.'))
+        else {
             continue;
         };
         let json = at(&file, fs::read(&file))?;

@@ -36,7 +36,9 @@ pub async fn run(args: &RestoreArgs) -> Result<()> {
         println!("{json}");
     } else if is_new {
         println!("restored {summary}");
-if !erasures.is_empty() {println!("repeated the later erasures: {}", erasures.len());}
+        if !erasures.is_empty() {
+            println!("repeated the later erasures: {}", erasures.len());
+        }
     } else {
         println!("{summary} was restored into this cluster earlier; nothing was changed");
     }
@@ -50,7 +52,8 @@ async fn purge_erased(args: &RestoreArgs) -> Result<()> {
     let report = forget::purge_nodes(&mut session, PURGE_TIMEOUT, &progress).await?;
     progress.finish_and_clear();
     report.obstacle().map_or(Ok(()), |cause| {
-        let message = format!("the backup is restored, but files still hold erased values: {cause}");
+        let message =
+            format!("the backup is restored, but files still hold erased values: {cause}");
         Err(Failure::new(message).hint("run the same command again"))
     })
 }
@@ -83,7 +86,9 @@ async fn restore(
     progress.set_message("committing the catalogue");
     session.register(backup.stamp, directory).await?;
     let erasures = serde_json::json!(erasures).to_string();
-    session.run(Step::FinishRestore, &[id, &catalogue, &erasures]).await?;
+    session
+        .run(Step::FinishRestore, &[id, &catalogue, &erasures])
+        .await?;
     progress.finish_and_clear();
     Ok(true)
 }

@@ -33,7 +33,8 @@ impl Journals {
             for subject in &report.subjects {
                 let (mut position, mut is_last) = (start, false);
                 while position < end && !is_last {
-                    progress.set_message(format!("partition {partition}: event {position} of {end}"));
+                    progress
+                        .set_message(format!("partition {partition}: event {position} of {end}"));
                     let step = session.row(STEP, &[subject, &partition, &position]).await?;
                     (position, is_last) = (step.get("position"), step.get("is_last"));
                     report.events += step.get::<_, i64>("events");

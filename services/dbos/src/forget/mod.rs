@@ -24,7 +24,8 @@ use crate::output::{confirmed, spinner};
 use events::Journals;
 use report::{Backup, Report};
 
-const COMPLETE: &str = "UPDATE governance.forgotten SET completed_at = now() WHERE subject = ANY ($1)";
+const COMPLETE: &str =
+    "UPDATE governance.forgotten SET completed_at = now() WHERE subject = ANY ($1)";
 const AGAIN: &str = "the erasure is not complete: remove the cause, and run the same command again";
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
@@ -48,7 +49,9 @@ pub struct ForgetArgs {
 
 pub async fn run(args: ForgetArgs) -> Result<()> {
     if !args.yes && (args.json || !std::io::stdin().is_terminal()) {
-        return Err(Failure::usage("an erasure cannot be undone: pass --yes to confirm"));
+        return Err(Failure::usage(
+            "an erasure cannot be undone: pass --yes to confirm",
+        ));
     }
     let mut session = Session::open(&args.target).await?;
     if !session.is_superuser().await? {
@@ -87,15 +90,25 @@ async fn remaining(session: &mut Session<'_>, subjects: &[String]) -> Result<Vec
         for table in session.tables_of(subject).await? {
             let rows: i64 = session.value(&table.count_query, &[subject]).await?;
             if rows > 0 {
-                found.push(format!("{} has personal values of {subject} (rows: {rows})", table.name));
+                found.push(format!(
+                    "{} has personal values of {subject} (rows: {rows})",
+                    table.name
+                ));
             }
         }
     }
     Ok(found)
 }
 
-async fn erase(session: &mut Session<'_>, args: &ForgetArgs, progress: &ProgressBar) -> Result<Report> {
-    let mut report = Report { subjects: args.subjects.clone(), ..Report::default() };
+async fn erase(
+    session: &mut Session<'_>,
+    args: &ForgetArgs,
+    progress: &ProgressBar,
+) -> Result<Report> {
+    let mut report = Report {
+        subjects: args.subjects.clone(),
+        ..Report::default()
+    };
     for subject in &args.subjects {
         let statement: String = session.value(sql::REQUEST, &[subject]).await?;
         report.rows += session.execute(&statement, &[]).await?;
@@ -109,7 +122,11 @@ async fn erase(session: &mut Session<'_>, args: &ForgetArgs, progress: &Progress
     let failures = report.backups.iter().filter_map(|own| own.error.clone());
     report.obstacles.extend(failures);
     let again = remaining(session, &args.subjects).await?;
-    (report.obstacles).extend(again.iter().map(|found| format!("{found}, written during the erasure")));
+    (report.obstacles).extend(
+        again
+            .iter()
+            .map(|found| format!("{found}, written during the erasure")),
+    );
     report.complete = report.obstacles.is_empty();
     if report.complete {
         session.execute(COMPLETE, &[&args.subjects]).await?;
@@ -143,7 +160,9 @@ async fn erase_copies(
         if report.events == before {
             return Ok(());
         } else if started.elapsed() >= args.timeout {
-            report.obstacles.push("the values are still being written".into());
+            report
+                .obstacles
+                .push("the values are still being written".into());
             return Ok(());
         }
     }

@@ -32,7 +32,8 @@ pub struct Backup {
 impl PurgeReport {
     /// None if the purge is complete.
     pub fn obstacle(&self) -> Option<String> {
-        let of_node = |own: &NodeReport| Some(format!("{} (node {})", own.waiting_for.as_ref()?, own.node));
+        let of_node =
+            |own: &NodeReport| Some(format!("{} (node {})", own.waiting_for.as_ref()?, own.node));
         let nodes = self.nodes.iter().filter_map(of_node);
         let causes: Vec<String> = self.waiting_for.clone().into_iter().chain(nodes).collect();
         (!self.complete).then(|| format!("the nodes are waiting for {}", causes.join(", ")))
@@ -62,7 +63,10 @@ impl Report {
             println!("the backups in {directory} keep their files; a restore repeats the erasure");
         }
         if self.complete {
-            println!("the erasure of {} is complete", escape::line(&self.subjects.join(", ")));
+            println!(
+                "the erasure of {} is complete",
+                escape::line(&self.subjects.join(", "))
+            );
         }
     }
 }

@@ -94,7 +94,11 @@ pub async fn run(args: GovernanceArgs) -> Result<()> {
     let mut session = Session::open(&args.target).await?;
     let (text, fields) = match args.command {
         GovernanceCommand::Status => return status(&mut session, args.json).await,
-        GovernanceCommand::Mark { table, subject, personal } => {
+        GovernanceCommand::Mark {
+            table,
+            subject,
+            personal,
+        } => {
             let alter: String = (session.value(sql::MARK, &[&table, &subject, &personal])).await?;
             session.execute(&alter, &[]).await?;
             let text = format!("{table} has the personal columns {personal}");
@@ -103,12 +107,18 @@ pub async fn run(args: GovernanceArgs) -> Result<()> {
         GovernanceCommand::Unmark { table } => {
             let alter: String = (session.value(sql::MARK, &[&table, &None::<&str>, &""])).await?;
             session.execute(&alter, &[]).await?;
-            (format!("{table} has no personal columns"), json!({"table": table, "marked": false}))
+            (
+                format!("{table} has no personal columns"),
+                json!({"table": table, "marked": false}),
+            )
         }
         GovernanceCommand::Purpose { purpose } => {
             session.install().await?;
             session.execute(ADD_PURPOSE, &[&purpose]).await?;
-            (format!("sessions can SET dbos.purpose = '{purpose}'"), json!({"purpose": purpose}))
+            (
+                format!("sessions can SET dbos.purpose = '{purpose}'"),
+                json!({"purpose": purpose}),
+            )
         }
         GovernanceCommand::OptOut(choice) => choose(&mut session, choice, true).await?,
         GovernanceCommand::OptIn(choice) => choose(&mut session, choice, false).await?,
@@ -145,7 +155,11 @@ async fn choose(
 
 async fn status(session: &mut Session<'_>, as_json: bool) -> Result<()> {
     let (is_installed, mut fields) = (session.is_installed().await?, json!({}));
-    for (name, query) in [("tables", MARKS), ("purposes", sql::PURPOSES), ("erasures", FORGOTTEN)] {
+    for (name, query) in [
+        ("tables", MARKS),
+        ("purposes", sql::PURPOSES),
+        ("erasures", FORGOTTEN),
+    ] {
         let rows = match is_installed || query == MARKS {
             true => db::rows(&session.client, query).await?,
             false => Rows::default(),

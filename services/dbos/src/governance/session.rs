@@ -54,7 +54,9 @@ impl<'a> Session<'a> {
         let mut session = Self { target, client };
         match session.has_relation("dbos.personal_tables").await? {
             true => Ok(session),
-            false => Err(Failure::new("governance needs a DBOS cluster, but this server is PostgreSQL")),
+            false => Err(Failure::new(
+                "governance needs a DBOS cluster, but this server is PostgreSQL",
+            )),
         }
     }
 
@@ -68,7 +70,8 @@ impl<'a> Session<'a> {
                 Ok(done) => return Ok(done),
                 Err(error) => db::failure(&error),
             };
-            let is_transient = self.reconnect().await || matches!(failure.code, TRY_AGAIN | UNKNOWN);
+            let is_transient =
+                self.reconnect().await || matches!(failure.code, TRY_AGAIN | UNKNOWN);
             if !is_transient || started.elapsed() >= PATIENCE {
                 return Err(failure);
             }
@@ -86,11 +89,13 @@ impl<'a> Session<'a> {
     }
 
     pub async fn query(&mut self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
-        self.repeat(async |client| client.query(sql, params).await).await
+        self.repeat(async |client| client.query(sql, params).await)
+            .await
     }
 
     pub async fn row(&mut self, sql: &str, params: Params<'_>) -> Result<Row> {
-        self.repeat(async |client| client.query_one(sql, params).await).await
+        self.repeat(async |client| client.query_one(sql, params).await)
+            .await
     }
 
     pub async fn value<T: FromSqlOwned>(&mut self, sql: &str, params: Params<'_>) -> Result<T> {
@@ -100,7 +105,8 @@ impl<'a> Session<'a> {
 
     /// Returns the number in the command's tag.
     pub async fn execute(&mut self, sql: &str, params: Params<'_>) -> Result<u64> {
-        self.repeat(async |client| client.execute(sql, params).await).await
+        self.repeat(async |client| client.execute(sql, params).await)
+            .await
     }
 
     pub async fn has_relation(&mut self, name: &str) -> Result<bool> {
@@ -112,14 +118,18 @@ impl<'a> Session<'a> {
     }
 
     pub async fn is_superuser(&mut self) -> Result<bool> {
-        self.value("SELECT current_setting('is_superuser')::bool", &[]).await
+        self.value("SELECT current_setting('is_superuser')::bool", &[])
+            .await
     }
 
     /// Brings the schema up to date. Another role than a superuser uses it as it is.
     pub async fn install(&mut self) -> Result<()> {
         if self.is_superuser().await? {
             let client = service::client(self.target).await?;
-            sql::SERVICE.migrate(&client).await.map_err(service::failure)?;
+            sql::SERVICE
+                .migrate(&client)
+                .await
+                .map_err(service::failure)?;
         } else if !self.is_installed().await? {
             return Err(Failure::new("only a superuser can add the first purpose"));
         }
@@ -132,7 +142,10 @@ impl<'a> Session<'a> {
         let (rows, mut tables, mut other) = (self.query(sql::TABLES, &[]).await?, Vec::new(), None);
         for row in &rows {
             match DataType::from_oid(row.get(1)).and_then(|of| spelling(subject, of)) {
-                Some(own) if own == subject => tables.push(Table { name: row.get(0), count_query: row.get(2) }),
+                Some(own) if own == subject => tables.push(Table {
+                    name: row.get(0),
+                    count_query: row.get(2),
+                }),
                 own => other = own.or(other),
             }
         }
@@ -151,7 +164,10 @@ impl<'a> Session<'a> {
             return Ok(Vec::new());
         }
         let rows = self.query(ERASURES, &[]).await?;
-        let all: Result<_, _> = rows.iter().map(|row| serde_json::from_str(row.get(0))).collect();
+        let all: Result<_, _> = rows
+            .iter()
+            .map(|row| serde_json::from_str(row.get(0)))
+            .collect();
         all.map_err(|error| Failure::new(format!("governance.forgotten is damaged: {error}")))
     }
 }
