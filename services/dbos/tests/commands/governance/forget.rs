@@ -18,7 +18,8 @@ fn files_with(site: &Site, directory: &str, marker: &str) -> String {
 /// The backup `old` is from before two of the tables were marked, and the third was dropped.
 fn started(shape: &str) -> Site {
     let site = Site::new(shape);
-    site.sql(DEFAULT, include_str!("people.sql"));
+    std::fs::write(site.path("people.sql"), include_str!("people.sql")).unwrap();
+    site.run("sql -f people.sql");
     site.run("backup create old --pace 100");
     site.sql(
         DEFAULT,
@@ -32,7 +33,10 @@ fn started(shape: &str) -> Site {
 #[test]
 fn a_forgotten_marker_is_in_no_file_of_any_node() {
     let site = started("--nodes 3 --partitions 2");
-    let call = "SELECT transaction_id::text FROM dbos.provenance_events WHERE kind = 'call'";
+    site.sql(DEFAULT, "DROP TRIGGER keep ON person");
+    site.sql(DEFAULT, "SELECT set_mail(7, 'd-FORGOTTEN')");
+    let call = "SELECT transaction_id::text FROM dbos.provenance_events WHERE kind = 'call' \
+                ORDER BY at DESC LIMIT 1";
     let call = rows(&site, DEFAULT, call);
     assert!(site.run(&format!("replay {call}")).contains("FORGOTTEN"));
     let now = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::int8";
@@ -76,6 +80,7 @@ fn the_restore_of_an_older_backup_repeats_the_erasure() {
     std::fs::rename(site.path("away"), site.path("moved")).unwrap();
     let report = site.json("forget 7 --yes --timeout 5m");
     let updated = [0, 1].map(|n| report["backups"][n]["updated"].as_bool().unwrap());
+    assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
     assert_eq!(updated, [false, true], "{report}");
     assert_eq!(site.json("governance update-backup moved")["erasures"], 1);
     site.sql(

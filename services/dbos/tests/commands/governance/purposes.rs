@@ -20,14 +20,9 @@ const SCHEMA: &str = "
 /// Person 2 has opted out of `ads`.
 fn started() -> Site {
     let site = Site::new("--nodes 1 --partitions 2");
-    site.sql(DEFAULT, SCHEMA);
-    site.sql_fails(
-        DEFAULT,
-        &for_ads("SELECT * FROM person"),
-        "dbos governance purpose",
-    );
     site.run("governance purpose ads");
     site.run("governance purpose billing");
+    site.sql(DEFAULT, SCHEMA);
     site.run("governance opt-out 2 ads");
     site
 }
@@ -178,6 +173,7 @@ fn no_schema_change_makes_a_personal_column_impossible_to_erase() {
     );
     let marks = "SELECT personal_columns::text, subject_column FROM dbos.personal_tables";
     assert_eq!(rows(&site, DEFAULT, marks), "{z,f},who");
+    site.sql_fails(DEFAULT, &for_ads("SELECT * FROM t"), "governance purpose");
     site.refused("forget 1", 2, "--yes");
     site.refused("forget 1 --yes", 2, "no subject column can hold");
     site.sql(DEFAULT, "CREATE ROLE clerk");
