@@ -7,7 +7,7 @@ use tokio_postgres::{Client, Error, NoTls, SimpleQueryMessage};
 
 use crate::cluster::Cluster;
 
-async fn connect(cluster: &Cluster, node: u64, database: &str) -> Result<Client, Error> {
+pub async fn connect(cluster: &Cluster, node: u64, database: &str) -> Result<Client, Error> {
     let port = cluster.address(node).port();
     let url = format!("host=127.0.0.1 port={port} user=ann dbname={database}");
     let (client, connection) = tokio_postgres::connect(&url, NoTls).await?;

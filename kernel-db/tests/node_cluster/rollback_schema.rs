@@ -1,10 +1,13 @@
 //! Rollbacks across schema changes, and of chosen tables.
 
+use std::time::Duration;
+
 use kernel_db::node::Durability;
 use kernel_db::node::admin::{RollbackProgress, RollbackStage};
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, eventually, query, stamp, state};
+use crate::databases::connect;
 use crate::rollback::{begin, has_ended, roll_back_tables, until};
 
 const SHOP: &str = "
@@ -257,4 +260,34 @@ async fn a_node_that_dies_leaves_no_half_of_a_rollback_across_a_schema_change() 
         cluster.ready(&restarted).await;
         assert_eq!(query(&restarted, both).await, "3000 1");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "long: make test-long"]
+async fn long_restored_rows_outlive_the_time_of_their_purge() {
+    const WINDOW_S: u64 = 30;
+    let cluster = Cluster::prepare_steady(2, 2, 1, Durability::Memory)
+        .configured(|config| config.history_window_s = WINDOW_S)
+        .started();
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    run(&client, &format!("{SHOP}; CREATE DATABASE other")).await;
+    let other = connect(&cluster, 1, "other").await.unwrap();
+    query(&other, "CREATE TABLE t AS SELECT 7 AS k").await;
+    let (to, first) = (stamp(&client).await, picture(&client).await);
+    let damage = "DROP INDEX by_amount; TRUNCATE log; DROP TABLE log, customer CASCADE;
+        ALTER TABLE price ALTER COLUMN v TYPE text;
+        DROP DATABASE other WITH (FORCE); CREATE DATABASE other";
+    run(&client, damage).await;
+    let before = back(&cluster, &to, &[]).await;
+    back(&cluster, &before, &[]).await;
+    back(&cluster, &to, &[]).await;
+
+    // Garbage is due 65 seconds after the window, and the leader looks for it every two.
+    tokio::time::sleep(Duration::from_secs(WINDOW_S + 75)).await;
+    assert_eq!(picture(&client).await, first);
+    let insert = "INSERT INTO customer (name) VALUES ('new') RETURNING id";
+    assert_eq!(query(&client, insert).await, "21");
+    let other = connect(&cluster, 2, "other").await.unwrap();
+    assert_eq!(query(&other, "SELECT k FROM t").await, "7");
 }
