@@ -342,8 +342,13 @@ pub(crate) fn finish<T>(result: Result<T>, ctx: &mut ExecCtx<'_>) -> Result<T> {
     let result = result.and_then(|value| store_writes(ctx).map(|()| value));
     // A run that is repeated shows nothing to its client. Any other error may quote a row.
     let is_repeated = result.as_ref().is_err_and(|e| e.class() == Class::Retry);
+    // A gateway's store ends a run with this error in order to fetch a row, and then repeats it.
+    let is_internal = !ctx.raised && result.as_ref().is_err_and(|e| e.sqlstate() == "XX000");
     Pending::with(ctx, |pending, ctx| {
         pending.writes.clear();
+        if is_internal {
+            pending.calls = Default::default();
+        }
         match is_repeated {
             true => (pending.reads, pending.joined, pending.calls) = Default::default(),
             false => pending.send_reads(ctx),
