@@ -61,12 +61,16 @@ async fn a_call_is_replayed_exactly_on_every_path_and_changes_nothing() {
         ("SELECT twice(4)", "true"),
         ("SELECT append(1, 'fail')", "true"),
         ("SELECT append(3, repeat('x', 9000))", "true"),
+        (
+            "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT everything(7); COMMIT",
+            "true",
+        ),
     ] {
         ids.push((recorded(&client, sql).await, sql, same));
     }
     // A call without writes may still be on its way.
     eventually(&client, &format!("SELECT count(*) FROM {CALLS}"), |n| {
-        n == "13"
+        n == "14"
     })
     .await;
     query(
@@ -180,7 +184,8 @@ async fn a_period_runs_in_a_sandbox_with_the_writes_of_other_transactions() {
     };
     assert_eq!(query(&client, &period("")).await, ["same"; 6].join("; "));
     let script = "CREATE OR REPLACE FUNCTION peek(p int) RETURNS text LANGUAGE sql \
-        AS 'UPDATE t SET v = upper(v) WHERE k = p RETURNING v'; CREATE INDEX ON t (k, v)";
+        AS 'UPDATE t SET v = CASE k WHEN 1 THEN upper(v) ELSE v END WHERE k = p RETURNING v'; \
+        CREATE INDEX ON t (k, v)";
     let differences =
         r#"changed public.peek w>W; row public.t {"k": 1, "v": "w"}>{"k": 1, "v": "W"}"#;
     let expected = format!("{}{differences}", "same; ".repeat(5));

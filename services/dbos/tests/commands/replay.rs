@@ -51,7 +51,7 @@ fn a_double_subscription_is_found_and_its_fix_is_proved() {
     let mut calls = Vec::new();
     while calls.len() < 4 {
         assert!(Instant::now() < deadline, "{calls:?}");
-        calls = json(url, &["replay", "calls"]);
+        calls = json(url, &["replay", "calls", "--from", "1h"]);
     }
     let results: Vec<_> = calls.iter().map(|call| text(call, "result")).collect();
     assert_eq!(results, ["f", "f", "t", "t"]);
@@ -99,7 +99,7 @@ fn a_double_subscription_is_found_and_its_fix_is_proved() {
         (
             &["replay", "record", "f; DROP TABLE subscription"],
             1,
-            "error",
+            "invalid name syntax",
         ),
         (&["replay", "--from", "-30 days"], 1, "snapshot too old"),
     ] {

@@ -6,7 +6,7 @@ SELECT e.position, coalesce((extract(epoch FROM e.at) * 1000000)::int8, 0),
             WHEN $4::bool THEN to_json(e)::text
             WHEN e.kind IN ('gap', 'expired')
                 THEN concat_ws('  ', e.at::text, e.kind, format('%s events of partition %s are missing', e.lost, e.partition_id))
-            ELSE concat_ws('  ', e.at::text, e.kind, e.table_name, e.key::text, 'user:' || e.user_name,
+            ELSE concat_ws('  ', e.at::text, e.kind, coalesce(e.table_name, e.procedure_name), e.key::text, 'user:' || e.user_name,
                            'job:' || nullif(e.job, ''), 'workflow:' || nullif(e.workflow, ''), 'mount:' || nullif(e.mount, ''),
                            'old ' || e.old_row::text, 'new ' || e.new_row::text) END
 FROM dbos_provenance_feed($1::int4, $2::int8, 500) e ORDER BY e.position
