@@ -162,11 +162,10 @@ async fn resume(global: &Global, admin: &mut Admin, has_failed: bool) -> Result<
     let last = admin.session.directory.clone();
     if has_failed || in_time(Session::read(admin.sql())).await?.directory != last {
         let mut fresh = Admin::connect(global).await?;
-        // A rollback has removed the directory's row.
-        if fresh.session.directory.is_none() {
-            fresh.session.directory = last;
-            fresh.attach(None, false).await?;
-        }
+        // A rollback may have removed the directory's row.
+        fresh.session.directory = fresh.session.directory.or(last);
+        // The last round may have registered an earlier directory's consumer again. This drops it.
+        fresh.attach(None, false).await?;
         *admin = fresh;
     }
     round(admin, &AtomicUsize::new(0)).await
