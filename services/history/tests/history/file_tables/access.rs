@@ -1,3 +1,5 @@
+use dbos_client::{Client, Target};
+
 use super::{Files, SELECT, add};
 
 fn by<'a>(url: &'a str, args: &[&'a str]) -> Vec<&'a str> {
@@ -8,7 +10,11 @@ fn by<'a>(url: &'a str, args: &[&'a str]) -> Vec<&'a str> {
 fn a_description_belongs_to_its_owner_and_grants_nothing() {
     let files = Files::start();
     let (cluster, home) = (&files.0, &files.0.home);
-    home.dbos(&["install", "--access-rules"]);
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = Client::connect(&Target::parse(&cluster.url).unwrap()).await;
+        dbfs::install_access(&client.unwrap()).await.unwrap();
+    });
+    cluster.kernel("ALTER TABLE localized_file SET (dbos.provenance = 'reads')");
     cluster.kernel("CREATE USER ann; CREATE USER bob");
     let [ann, bob] = &["ann@", "bob@"].map(|user| cluster.url.replace("dbos@", user));
     files.put_with("/t.csv", "word\nsesame\n", &["--target", ann]);

@@ -88,7 +88,7 @@ const DOUBTFUL: [[&str; 4]; 20] = [
     ["n\n1,5\n2,5", r#"line 2: "1 | 5" has more fields"#, "--delimiter ;", "2.5"],
     ["k;n,m\na;1,5", r#"line 1: "k;n,m" may be separated"#, "--delimiter ;", "a,1.5"],
     ["k,n\n\"a,1\nb,2", r#"line 2: the quotation mark before "a,1"#, "--no-quotes", "b,2"],
-    ["k,n\n\"a\" x,1\nb,2", r#"line 2: "x" follows"#, "--no-quotes", "b,2"],
+    ["k,n\n\"a\" x,1\nb,2", r#"line 2: " x" follows"#, "--no-quotes", "b,2"],
 ];
 
 #[test]
