@@ -93,6 +93,10 @@ fn a_double_subscription_is_found_and_its_fix_is_proved() {
     assert_eq!(json(url, &["replay", "functions"]).len(), 1);
     json(url, &["replay", "record", "subscribe(int, text)"]);
     assert_eq!(json(url, &["replay", "functions"]).len(), 2);
+    bad_requests_are_refused(url);
+}
+
+fn bad_requests_are_refused(url: &str) {
     for (args, code, message) in [
         (&["replay"][..], 2, "give one of"),
         (&["replay", "7"], 1, "has no recorded call"),
