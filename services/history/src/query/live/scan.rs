@@ -33,7 +33,7 @@ pub struct Scan {
     pub table: String,
     pub columns: Vec<LiveColumn>,
     pub schema: SchemaRef,
-    /// The quoted columns of the primary key, if there is one.
+    /// The quoted columns of the primary key. Empty for a scan with a cursor.
     pub key: Vec<String>,
     pub conditions: Vec<String>,
     pub limit: Option<usize>,
@@ -59,6 +59,26 @@ impl Scan {
             true => select,
             false => format!("{select} WHERE {}", conditions.join(" AND ")),
         }
+    }
+
+    /// Gives up the key if the kernel would read and sort all remaining rows for each page. It does
+    /// that for a filter on another index, and for a table with personal columns under a purpose.
+    pub async fn choose_paging(&mut self) -> Result<()> {
+        if self.key.is_empty() {
+            return Ok(());
+        }
+        let explain = format!("EXPLAIN {}", self.page(&[], PAGE_ROWS_MAX));
+        let plan = self.snapshot.read(&explain).await?;
+        let mut operators = plan.iter().filter_map(|line| line.get(0));
+        if operators.any(|operator| operator.trim_start().starts_with("Sort")) {
+            self.key.clear();
+        }
+        Ok(())
+    }
+
+    fn page(&self, after: &[String], count: usize) -> String {
+        let (select, order) = (self.select(after), self.key.join(", "));
+        format!("{select} ORDER BY {order} LIMIT {count}")
     }
 
     fn batch(&self, rows: &[SimpleQueryRow]) -> Result<RecordBatch> {
@@ -124,8 +144,7 @@ impl Pager {
     }
 
     async fn read_by_key(&mut self, count: usize) -> Result<Vec<SimpleQueryRow>> {
-        let (select, order) = (self.scan.select(&self.after), self.scan.key.join(", "));
-        let sql = format!("{select} ORDER BY {order} LIMIT {count}");
+        let sql = self.scan.page(&self.after, count);
         let rows = self.scan.snapshot.read(&sql).await?;
         if let Some(last) = rows.get(count - 1) {
             let key = (self.scan.columns.len()..last.len())

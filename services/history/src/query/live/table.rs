@@ -15,6 +15,7 @@ use postgres_protocol::escape::escape_identifier;
 use super::column::LiveColumn;
 use super::filter;
 use super::scan::Scan;
+use crate::error::external;
 use crate::query::snapshot::Snapshot;
 
 #[derive(Debug)]
@@ -98,7 +99,7 @@ impl TableProvider for LiveTable {
             filter::to_sql(expr, &self.columns).ok_or_else(lost)
         };
         let schema = schema_of(&columns);
-        let scan = Arc::new(Scan {
+        let mut scan = Scan {
             snapshot: self.snapshot.clone(),
             table: self.name.clone(),
             key: self.key.clone(),
@@ -106,10 +107,11 @@ impl TableProvider for LiveTable {
             schema: schema.clone(),
             columns,
             limit,
-        });
+        };
+        scan.choose_paging().await.map_err(external)?;
         Ok(Arc::new(StreamingTableExec::try_new(
             schema,
-            vec![scan],
+            vec![Arc::new(scan)],
             None,
             [],
             false,
