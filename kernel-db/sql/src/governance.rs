@@ -38,33 +38,45 @@ pub struct Erasure {
 pub struct MarkedTable {
     pub oid: u32,
     pub name: String,
-    /// The number of the subject column.
-    pub subject: u16,
-    /// The number and the name of each personal column.
-    pub columns: Vec<(u16, String)>,
+    pub subject: Column,
+    pub columns: Vec<Column>,
 }
+
+/// Its number and its name.
+pub type Column = (u16, String);
 
 impl Erasure {
     pub(crate) fn is_in(&self, database: u32) -> bool {
         self.database_oid == oid::object(&Meta::new(database, 0))
     }
 
-    /// A cluster and its restored copy can give one oid to different tables, so one of the names
-    /// must agree too.
-    pub(crate) fn marks_of(&self, table: &Table) -> Option<Personal> {
-        let marked = self
-            .tables
-            .iter()
-            .find(|own| own.oid == oid::table(table))?;
-        let has_column = |(number, name): &(u16, String)| {
-            (table.position_of(*number)).is_some_and(|at| table.columns[at].name == *name)
-        };
-        let is_same = marked.name == qualified(&table.schema, &table.name)
-            || marked.columns.iter().any(has_column);
-        is_same.then(|| Personal {
-            subject: marked.subject,
-            columns: marked.columns.iter().map(|(number, _)| *number).collect(),
-        })
+    /// The marks for a table of an older backup.
+    pub(crate) fn marks_of(&self, table: &Table) -> Vec<Personal> {
+        let (name, mut all) = (qualified(&table.schema, &table.name), Vec::new());
+        let number_of = |(_, name): &Column| Some(table.number_of(table.visible_column(name)?));
+        for marked in &self.tables {
+            let columns = marked.columns.iter();
+            // A cluster and its restored copy can give one oid to different tables, so one of the
+            // names must agree too.
+            let agrees = marked.name == name || columns.clone().any(|c| number_of(c) == Some(c.0));
+            if marked.oid == oid::table(table) && agrees {
+                let columns = columns.clone().map(|(number, _)| *number).collect();
+                all.push(Personal {
+                    subject: marked.subject.0,
+                    columns,
+                });
+            }
+            // A migration may have replaced the table or a column by another of the same name.
+            if marked.name == name
+                && let Some(subject) = number_of(&marked.subject)
+            {
+                all.push(Personal {
+                    subject,
+                    columns: columns.filter_map(number_of).collect(),
+                });
+            }
+        }
+        all
     }
 }
 
@@ -76,11 +88,13 @@ pub(crate) fn personal_tables(catalog: &Catalog) -> Result<Vec<Vec<Value>>> {
             continue;
         };
         let names = table.personal_columns().map(|(_, own)| own.name.as_str());
+        let former = table.former_columns.iter().map(String::as_str);
         rows.push(vec![
             Value::Oid(oid::table(table)),
             Value::text(qualified(&table.schema, &table.name).as_str()),
             Value::text(subject.name.as_str()),
             array::value(DataType::Text, names.map(Value::text).collect())?,
+            array::value(DataType::Text, former.map(Value::text).collect())?,
         ]);
     }
     Ok(rows)

@@ -20,6 +20,7 @@ pub const SERVICE: Service = Service {
 pub const ARCHIVE_REQUEST: &str = include_str!("../sql/governance/archive_request.sql");
 pub const BACKUPS: &str = include_str!("../sql/governance/backups.sql");
 pub const ERASED: &str = include_str!("../sql/governance/erased.sql");
+pub const HAS_ARCHIVE: &str = include_str!("../sql/governance/has_archive.sql");
 pub const MARK: &str = include_str!("../sql/governance/mark.sql");
 pub const PURPOSES: &str = include_str!("../sql/governance/purposes.sql");
 pub const REQUEST: &str = include_str!("../sql/governance/request.sql");

@@ -13,6 +13,8 @@ mod policy;
 mod sequence;
 mod trigger;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Meta, serial};
@@ -157,6 +159,10 @@ pub struct Table {
     /// None for a table without personal data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub personal: Option<Personal>,
+    /// The names that columns have lost while the table was captured or marked. In an event, such a
+    /// name may mean another column than today.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_columns: BTreeSet<String>,
     /// Object ids of the tables that have a foreign key to this one.
     pub referenced_by: Vec<u32>,
     /// The next id of an index or a foreign key.

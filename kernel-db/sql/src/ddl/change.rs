@@ -87,6 +87,7 @@ impl DdlPlan {
                 Syntax::Ddl(statement) => statement.apply(&mut change),
             }?;
             change.follow_changes(&before)?;
+            change.note_former_columns(&before);
             change.check_personal_tables()?;
             change.audit_access(&before, &self.text)?;
             change.report_temporary_schema();

@@ -1,9 +1,13 @@
-//! `dbos_erase_events(subject, partition_id, position)`: removes a person's values from a journal.
+//! `dbos_erase_events(subject, partition_id, position, linked)` removes a person's values from a journal.
 //!
 //! An event keeps its position, key and origin, so lineage stays whole. A recorded call loses all of
 //! its content, because nothing says whose values its arguments are.
+//!
+//! A row is **linked** if an update has given it the subject in place of NULL. Its events without a
+//! subject are that person's too. A call returns the linked rows that it has found, each as its table's
+//! oid and its key. The caller passes them back, and starts again.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use bytes::Bytes;
 
@@ -11,11 +15,11 @@ use super::record::{CALL, Event, Origin};
 use super::relations::{not_negative, number, partition_id, snapshot};
 use super::shape::Decoder;
 use crate::DataType::{self, Bool, Int4, Int8, Text};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, Meta, oid};
 use crate::exec::ExecCtx;
 use crate::functions::set::{Rows, SetFunction};
 use crate::introspect::cluster;
-use crate::{Value, codec, text};
+use crate::{Value, array, codec, text};
 use kernel_base::error::Result;
 use kernel_base::journal::{Action, Page, PageBuilder, Reader, Rewrite, RewrittenPage, damaged};
 
@@ -30,10 +34,11 @@ pub(super) fn function(args: &[DataType]) -> Option<SetFunction> {
         ("is_last", Bool),
         ("events", Int8),
         ("calls", Int8),
+        ("linked", Text.array_of()),
     ];
-    (args.len() == 3).then(|| SetFunction {
+    (args.len() == 4).then(|| SetFunction {
         name: "dbos_erase_events",
-        args: vec![Text, Int4, Int8],
+        args: vec![Text, Int4, Int8, Text.array_of()],
         columns: columns.map(|(name, of)| (name.to_string(), of)).into(),
         strict: true,
         rows: |_, args, ctx| step(args, ctx),
@@ -47,6 +52,10 @@ fn step(args: &[Value], ctx: &ExecCtx<'_>) -> Result<Rows> {
     let partition = partition_id(&args[1], ctx)?;
     let mut position = not_negative(&args[2], "position")?;
     let mut eraser = Eraser::new(&catalog, args[0].as_str().unwrap_or_default());
+    let known = array::items(&args[3]).map_or_else(Vec::new, |items| items.to_vec());
+    eraser.linked = known.iter().filter_map(text::to_text).collect();
+    // Keys are spelt as in the change feed.
+    let _style = crate::time::style::enter(None);
     let mut store = snapshot(ctx)?;
     let mut reader = Reader {
         store: &mut *store,
@@ -78,7 +87,21 @@ fn step(args: &[Value], ctx: &ExecCtx<'_>) -> Result<Rows> {
         cluster(ctx)?.change_journal(partition, Action::Rewrite(rewrite))?;
     }
     let (events, calls) = (number(eraser.events), number(eraser.calls));
-    let row = vec![number(position), Value::Bool(is_last), events, calls];
+    let linked = array::value(
+        Text,
+        eraser
+            .linked
+            .iter()
+            .map(|row| Value::text(row.as_str()))
+            .collect(),
+    )?;
+    let row = vec![
+        number(position),
+        Value::Bool(is_last),
+        events,
+        calls,
+        linked,
+    ];
     Ok(Box::new(std::iter::once(Ok(row))))
 }
 
@@ -96,6 +119,7 @@ struct Eraser<'a> {
     subject: &'a str,
     /// By the shape's id.
     rules: HashMap<u64, Rule>,
+    linked: BTreeSet<String>,
     events: u64,
     calls: u64,
 }
@@ -106,6 +130,7 @@ impl<'a> Eraser<'a> {
             catalog,
             subject,
             rules: HashMap::new(),
+            linked: BTreeSet::new(),
             events: 0,
             calls: 0,
         }
@@ -169,7 +194,7 @@ impl<'a> Eraser<'a> {
             let mut event = Event::take(&mut rest).ok_or_else(damaged)?;
             let rule = self.rules.get(&event.shape).ok_or_else(damaged)?;
             if !(rule.personal_fields.is_empty() || rule.is_dropped && is_foreign) {
-                self.events += u64::from(rule.erase(&mut event, self.subject)?);
+                self.events += u64::from(rule.erase(&mut event, self.subject, &mut self.linked)?);
             }
             event.put(&mut out);
         }
@@ -178,8 +203,21 @@ impl<'a> Eraser<'a> {
 }
 
 impl Rule {
+    fn row_name(&self, image: &Bytes) -> Result<String> {
+        let key = text::to_text(&self.decoder.row(image)?.0).unwrap_or_default();
+        Ok(format!(
+            "{} {key}",
+            oid::object(&Meta::new(self.decoder.oid, 0))
+        ))
+    }
+
     /// Returns true if the event held a personal value of `subject`.
-    fn erase(&self, event: &mut Event, subject: &str) -> Result<bool> {
+    fn erase(
+        &self,
+        event: &mut Event,
+        subject: &str,
+        linked: &mut BTreeSet<String>,
+    ) -> Result<bool> {
         let is_subject = |value: &Value| text::to_text(value).is_some_and(|own| own == subject);
         let (mut rows, mut is_own) = (Vec::new(), false);
         for image in event.old.iter_mut().chain(&mut event.new) {
@@ -189,6 +227,19 @@ impl Rule {
                 None => values.iter().any(is_subject),
             };
             rows.push((image, values));
+        }
+        let lacks_subject =
+            |values: &[Value]| self.subject_field.is_none_or(|at| values[at].is_null());
+        match &rows[..] {
+            [(image, old), _] if is_own && self.subject_field.is_some() && lacks_subject(old) => {
+                linked.insert(self.row_name(image)?);
+            }
+            [(image, _), ..]
+                if !linked.is_empty() && rows.iter().all(|row| lacks_subject(&row.1)) =>
+            {
+                is_own |= linked.contains(&self.row_name(image)?);
+            }
+            _ => {}
         }
         let mut is_changed = false;
         for (image, mut values) in rows.into_iter().filter(|_| is_own) {

@@ -40,7 +40,7 @@ pub(super) struct Events {
     start: Start,
     /// In microseconds since the epoch.
     pub period: Range<i64>,
-    /// The rows of tables with personal columns are withheld.
+    /// The rows of tables with personal columns, and of dropped tables, are withheld.
     pub has_purpose: bool,
     /// The last position that was decoded. None before the current partition's first page.
     after: Option<u64>,
@@ -242,7 +242,7 @@ impl Events {
             ]);
             let mut images = images(&event, decoder)?;
             let table = || self.catalog.table_by_oid(decoder.oid);
-            if self.has_purpose && table().is_some_and(|own| own.personal.is_some()) {
+            if self.has_purpose && table().is_none_or(|own| own.personal.is_some()) {
                 images[1..].fill(Value::Null);
             }
             row.extend(images);

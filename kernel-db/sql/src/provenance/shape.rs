@@ -164,7 +164,14 @@ impl Decoder {
         if table.is_some_and(|own| own.personal.is_none()) {
             return Vec::new();
         }
-        let is_marked = |name: &str| table.and_then(|own| Some(own.is_personal(own.column(name)?)));
+        let is_marked = |name: &str| {
+            let table = table?;
+            let position = table.column(name)?;
+            let is_known = table.is_personal(position)
+                || table.subject_column().is_some_and(|own| own.name == name)
+                || !table.former_columns.contains(name);
+            is_known.then(|| table.is_personal(position))
+        };
         let fields = self.names.iter().enumerate();
         let fields =
             fields.filter(|&(at, name)| is_marked(name).unwrap_or(!self.key.contains(&at)));

@@ -329,6 +329,22 @@ impl ClusterSpec {
         replace_file(&folder.join("cluster.toml"), &text)
     }
 
+    /// The history service's archives in their default places, `history` and `history-OID`.
+    pub fn archives(&self) -> Result<Vec<PathBuf>> {
+        let mut found = Vec::new();
+        for entry in fs::read_dir(&self.data)? {
+            let path = entry?.path();
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            let oid = name
+                .strip_prefix("history-")
+                .and_then(|oid| oid.parse::<u32>().ok());
+            if (name == "history" || oid.is_some()) && path.join("archive.lock").exists() {
+                found.push(path);
+            }
+        }
+        Ok(found)
+    }
+
     /// Removes the data of a node that is gone.
     pub fn remove_node(&self, node: u16) -> Result<()> {
         remove_dir(&self.node_dir(node))
@@ -343,6 +359,9 @@ impl ClusterSpec {
             }
             remove_dir(&self.data.join("logs"))?;
             remove_dir(&self.tls_dir())?;
+            self.archives()?
+                .iter()
+                .try_for_each(|path| remove_dir(path))?;
             // Only a cluster on several machines has this file.
             let _ = fs::remove_file(self.data.join(OTHERS));
             let _ = fs::remove_file(self.data.join(super::repartition::PARTITIONS_FILE));

@@ -6,7 +6,9 @@ use provenance::governance as sql;
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt;
 
+use super::events::Journals;
 use super::report::Report;
+use crate::cluster::ClusterSpec;
 use crate::exit::{Failure, Result};
 use crate::governance::Session;
 use crate::history;
@@ -17,12 +19,27 @@ struct Erased {
     events_erased: u64,
 }
 
-pub async fn erase(session: &mut Session<'_>, report: &mut Report) -> Result<()> {
-    if !session.has_relation("history.archive").await? {
+/// A rollback may have removed the table that names an archive.
+async fn may_exist(session: &mut Session<'_>) -> Result<bool> {
+    let mut is_local = false;
+    if session.target.target.is_none() {
+        let spec = ClusterSpec::existing(session.target.name.as_deref().unwrap_or("default"))?;
+        is_local = !spec.archives()?.is_empty();
+    }
+    Ok(is_local || session.value(sql::HAS_ARCHIVE, &[]).await?)
+}
+
+pub async fn erase(all: &[Journals], session: &mut Session<'_>, report: &mut Report) -> Result<()> {
+    if !may_exist(session).await? {
         return Ok(());
     }
-    for subject in &report.subjects {
-        let request: String = session.value(sql::ARCHIVE_REQUEST, &[subject]).await?;
+    for Journals {
+        subject, linked, ..
+    } in all
+    {
+        let request: String = session
+            .value(sql::ARCHIVE_REQUEST, &[subject, linked])
+            .await?;
         let erased = run(history::command(session.target)?, &request).await?;
         report.parquet_files += erased.files_rewritten;
         report.archived_events += erased.events_erased;

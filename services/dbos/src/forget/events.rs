@@ -10,36 +10,67 @@ use crate::exit::Result;
 use crate::governance::Session;
 
 const ENDS: &str = "SELECT partition_id, last_position FROM dbos.provenance_partitions ORDER BY 1";
-const STEP: &str = "SELECT * FROM dbos_erase_events($1, $2, $3)";
+const STEP: &str = "SELECT * FROM dbos_erase_events($1, $2, $3, $4)";
 /// The events of reads reach a journal a moment after their statement.
 const READ_DELAY: Duration = Duration::from_millis(500);
 
-/// The position up to which each partition is erased.
+/// The erasure of one subject.
 #[derive(Default)]
-pub struct Journals(HashMap<i32, i64>);
+pub struct Journals {
+    pub subject: String,
+    /// The rows that got the subject after they were inserted, as `dbos_erase_events` names them.
+    pub linked: Vec<String>,
+    /// The position up to which each partition is erased.
+    erased: HashMap<i32, i64>,
+}
+
+/// Handles the events that were added since the last call.
+pub async fn erase(
+    all: &mut [Journals],
+    session: &mut Session<'_>,
+    progress: &ProgressBar,
+    report: &mut Report,
+) -> Result<()> {
+    tokio::time::sleep(READ_DELAY).await;
+    for journals in all {
+        let known = journals.linked.len();
+        journals.advance(session, progress, report).await?;
+        if journals.linked.len() > known {
+            // The earlier events of those rows have no subject, so they were passed over.
+            journals.erased.clear();
+            journals.advance(session, progress, report).await?;
+        }
+    }
+    Ok(())
+}
 
 impl Journals {
-    /// Handles the events that were added since the last call.
-    pub async fn erase(
+    pub fn of(subject: String) -> Self {
+        Self {
+            subject,
+            ..Self::default()
+        }
+    }
+
+    async fn advance(
         &mut self,
         session: &mut Session<'_>,
         progress: &ProgressBar,
         report: &mut Report,
     ) -> Result<()> {
-        tokio::time::sleep(READ_DELAY).await;
         for row in session.query(ENDS, &[]).await? {
             let (partition, end): (i32, i64) = (row.get(0), row.get(1));
-            let start = self.0.insert(partition, end).unwrap_or_default();
-            for subject in &report.subjects {
-                let (mut position, mut is_last) = (start, false);
-                while position < end && !is_last {
-                    progress
-                        .set_message(format!("partition {partition}: event {position} of {end}"));
-                    let step = session.row(STEP, &[subject, &partition, &position]).await?;
-                    (position, is_last) = (step.get("position"), step.get("is_last"));
-                    report.events += step.get::<_, i64>("events");
-                    report.recorded_calls += step.get::<_, i64>("calls");
-                }
+            let mut position = self.erased.insert(partition, end).unwrap_or_default();
+            let mut is_last = false;
+            while position < end && !is_last {
+                progress.set_message(format!("partition {partition}: event {position} of {end}"));
+                let step = session
+                    .row(STEP, &[&self.subject, &partition, &position, &self.linked])
+                    .await?;
+                (position, is_last) = (step.get("position"), step.get("is_last"));
+                self.linked = step.get("linked");
+                report.events += step.get::<_, i64>("events");
+                report.recorded_calls += step.get::<_, i64>("calls");
             }
         }
         Ok(())

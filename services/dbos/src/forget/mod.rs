@@ -140,11 +140,12 @@ async fn erase_copies(
     progress: &ProgressBar,
     report: &mut Report,
 ) -> Result<()> {
-    let (started, mut journals) = (Instant::now(), Journals::default());
-    journals.erase(session, progress, report).await?;
+    let started = Instant::now();
+    let mut journals: Vec<_> = args.subjects.iter().cloned().map(Journals::of).collect();
+    events::erase(&mut journals, session, progress, report).await?;
     loop {
         progress.set_message("rewriting the history's Parquet files");
-        if let Err(failure) = archive::erase(session, report).await {
+        if let Err(failure) = archive::erase(&journals, session, report).await {
             report.obstacles.push(failure.message);
         }
         let left = args.timeout.saturating_sub(started.elapsed());
@@ -156,7 +157,7 @@ async fn erase_copies(
         }
         // A transaction with an older snapshot may have read the values meanwhile.
         let before = report.events;
-        journals.erase(session, progress, report).await?;
+        events::erase(&mut journals, session, progress, report).await?;
         if report.events == before {
             return Ok(());
         } else if started.elapsed() >= args.timeout {

@@ -109,7 +109,7 @@ impl<'a> Session<'a> {
             .await
     }
 
-    pub async fn has_relation(&mut self, name: &str) -> Result<bool> {
+    async fn has_relation(&mut self, name: &str) -> Result<bool> {
         self.value(HAS_RELATION, &[&name]).await
     }
 

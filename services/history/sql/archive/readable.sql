@@ -2,5 +2,4 @@
 SELECT c.oid::int8, n.nspname || '.' || c.relname, row_security_active(c.oid)
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind = 'r' AND n.nspname <> 'pg_catalog' AND has_table_privilege(c.oid, 'SELECT')
-  AND (n.nspname || '.' || c.relname NOT IN ('sched.job', 'sched.attempt')
-       OR n.nspname = 'sched' AND has_schema_privilege(n.oid, 'USAGE'))
+  AND has_schema_privilege(n.oid, 'USAGE')

@@ -41,6 +41,8 @@ pub struct Manifest {
     pub removed_until: Option<i64>,
     /// The events up to this time come from another cluster, whose oids may mean other tables.
     pub foreign_until: Option<i64>,
+    /// The archives that this one has replaced. An erasure covers those that still exist.
+    pub earlier_directories: BTreeSet<PathBuf>,
     pub segments: Vec<Segment>,
     /// When each segment was replaced whose files still exist, in seconds since 1970.
     replaced: BTreeMap<String, i64>,

@@ -9,23 +9,26 @@ use serde::{Deserialize, Serialize};
 use tokio::task::block_in_place;
 
 use super::columns::{Text, numbers, texts};
-use super::directory::Writer;
+use super::directory::{MANIFEST, Writer};
 use super::json::Fields;
 use super::segment::Segment;
-use super::setup::Admin;
+use super::setup::{Admin, not_ready};
 
 const IMAGES: [&str; 2] = ["old_row", "new_row"];
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub struct Request {
     database: String,
     subject: String,
+    /// The rows that got the subject in place of NULL, each as its table's oid and its key.
+    #[serde(default)]
+    linked: BTreeSet<String>,
     tables: Vec<PersonalTable>,
     /// The tables that exist and hold no personal data.
     other_oids: BTreeSet<i64>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 struct PersonalTable {
     oid: i64,
     subject_column: String,
@@ -38,7 +41,27 @@ pub struct Erased {
     pub events_erased: usize,
 }
 
+fn row_name(oid: i64, key: Option<&str>) -> String {
+    format!("{oid} {}", key.unwrap_or_default())
+}
+
 impl Request {
+    /// Adds the rows that these events link to the subject.
+    fn find_links(&mut self, events: &RecordBatch) {
+        let (oids, keys) = (numbers(events, "table_oid"), Text::of(events, "key"));
+        let [old, new] = IMAGES.map(|name| Text::of(events, name));
+        for row in (0..events.num_rows()).filter(|row| old.get(*row).is_some()) {
+            if let Some(table) = self.tables.iter().find(|table| table.oid == oids[row])
+                && Fields::parse(new.get(row)).is(&table.subject_column, &self.subject)
+                && Fields::parse(old.get(row))
+                    .get(&table.subject_column)
+                    .is_none()
+            {
+                self.linked.insert(row_name(oids[row], keys.get(row)));
+            }
+        }
+    }
+
     /// An event's new images, if they change.
     fn apply(
         &self,
@@ -56,7 +79,11 @@ impl Request {
             None => image.any_is(&self.subject),
         };
         let parsed = images.map(|image| image.map(|text| Fields::parse(Some(text))));
-        if !parsed.iter().flatten().any(names_subject) {
+        let lacks_subject =
+            |image: &Fields| table.is_none_or(|t| image.get(&t.subject_column).is_none());
+        let is_linked =
+            parsed.iter().flatten().all(lacks_subject) && self.linked.contains(&row_name(oid, key));
+        if !is_linked && !parsed.iter().flatten().any(names_subject) {
             return None;
         }
         let key = Fields::parse(key);
@@ -78,17 +105,36 @@ pub async fn erase(admin: &Admin, request: &Request, searched: &AtomicUsize) -> 
     let Some(root) = admin.find(None).await? else {
         return Ok(erased);
     };
+    let lost = not_ready(format!("the archive is not in {}", root.display())).hint(
+        "run this on its machine; if it was moved or deleted, run `dbos history enable --directory PATH`",
+    );
+    ensure!(root.join(MANIFEST).try_exists()?, lost);
     // H2: no drain or compaction holds events that it has read earlier.
-    let mut writer = Writer::open(&root, admin.session.database_oid).await?;
-    for segment in writer.manifest.segments.clone() {
-        let count = block_in_place(|| erase_segment(&mut writer, request, segment))?;
-        erased.events_erased += count;
-        erased.files_rewritten += usize::from(count > 0);
-        searched.fetch_add(1, Ordering::Relaxed);
-        tokio::task::yield_now().await;
+    let mut writers = vec![Writer::open(&root, admin.session.database_oid).await?];
+    let mut opened = BTreeSet::from([root.canonicalize()?]);
+    for earlier in writers[0].manifest.earlier_directories.clone() {
+        if earlier.join(MANIFEST).try_exists()? && opened.insert(earlier.canonicalize()?) {
+            writers.push(Writer::open(&earlier, admin.session.database_oid).await?);
+        }
     }
-    writer.end_grace();
-    writer.commit()?;
+    let mut request = request.clone();
+    for writer in &writers {
+        for segment in &writer.manifest.segments {
+            request.find_links(&block_in_place(|| segment.events(&writer.root))?);
+            tokio::task::yield_now().await;
+        }
+    }
+    for writer in &mut writers {
+        for segment in writer.manifest.segments.clone() {
+            let count = block_in_place(|| erase_segment(writer, &request, segment))?;
+            erased.events_erased += count;
+            erased.files_rewritten += usize::from(count > 0);
+            searched.fetch_add(1, Ordering::Relaxed);
+            tokio::task::yield_now().await;
+        }
+        writer.end_grace();
+        writer.commit()?;
+    }
     Ok(erased)
 }
 

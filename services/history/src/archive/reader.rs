@@ -75,8 +75,8 @@ pub(crate) struct Snapshot {
     pub manifest: Manifest,
     /// None for a superuser.
     rights: Option<Rights>,
-    /// The tables whose row images the session's purpose withholds.
-    pub withheld: BTreeSet<i64>,
+    /// If the session has a purpose, the only tables whose row images it sees.
+    pub unmarked: Option<BTreeSet<i64>>,
 }
 
 #[derive(Debug, Default)]
@@ -142,21 +142,19 @@ impl Snapshot {
         let session = Session::read(caller).await?;
         let root = session.root()?.to_owned();
         let manifest = Manifest::read(&root, session.database_oid)?;
-        let (mut rights, mut withheld) = (None, BTreeSet::new());
+        let (mut rights, mut unmarked) = (None, None);
         if !session.is_superuser {
             rights = Some(Rights::read(caller).await?);
         }
         if session.has_purpose {
-            withheld.extend(column::<i64>(
-                &caller.query(sql!("archive/personal"), &[]).await?,
-                0,
-            )?);
+            let rows = caller.query(sql!("archive/unmarked"), &[]).await?;
+            unmarked = Some(BTreeSet::from_iter(column::<i64>(&rows, 0)?));
         }
         Ok(Self {
             root,
             manifest,
             rights,
-            withheld,
+            unmarked,
         })
     }
 
@@ -192,9 +190,11 @@ impl Snapshot {
                 Table::Accesses | Table::Names => allowed,
             })?;
         }
-        if table == Table::Events && !self.withheld.is_empty() {
+        if table == Table::Events
+            && let Some(unmarked) = &self.unmarked
+        {
             for image in ["old_row", "new_row"] {
-                let shown = when(!is_of_tables(&self.withheld), col(image)).end()?;
+                let shown = when(is_of_tables(unmarked), col(image)).end()?;
                 rows = rows.with_column(image, shown)?;
             }
         }

@@ -197,6 +197,10 @@ impl Admin {
         let root = root.canonicalize()?;
         let may_enable = is_explicit || writer.manifest.consumer.is_none();
         let partitions = self.partitions(&writer.manifest).await?;
+        if is_explicit {
+            self.remember_earlier(&mut writer, &root, &partitions)
+                .await?;
+        }
         if may_enable || is_on(&partitions) {
             self.record(&root, is_explicit).await?;
         }
@@ -209,6 +213,30 @@ impl Admin {
             self.capture_jobs().await?;
         }
         self.session.directory = Some(root);
+        Ok(())
+    }
+
+    /// Notes the directory that `root` replaces, unless another cluster has filled it.
+    async fn remember_earlier(
+        &self,
+        writer: &mut Writer,
+        root: &Path,
+        partitions: &[Partition],
+    ) -> Result<()> {
+        let earlier = self
+            .session
+            .directory
+            .as_ref()
+            .or(self.default_directory.as_ref());
+        if let Some(earlier) = earlier.filter(|earlier| *earlier != root)
+            && let Ok(manifest) = Manifest::read(earlier, self.session.database_oid)
+            && self.has_cursors(&manifest, partitions).await?
+        {
+            let known = &mut writer.manifest.earlier_directories;
+            known.extend(manifest.earlier_directories);
+            known.insert(earlier.clone());
+            writer.commit()?;
+        }
         Ok(())
     }
 

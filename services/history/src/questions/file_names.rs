@@ -117,7 +117,7 @@ async fn each_name(
             let (oid, Reverse(at)) = (name.table_oid, name.named_at);
             if at >= scope.args.since
                 && scope.snapshot.may_see(oid, at)
-                && !scope.snapshot.withheld.contains(&oid)
+                && (scope.snapshot.unmarked.as_ref()).is_none_or(|own| own.contains(&oid))
             {
                 visit(name)?;
             }

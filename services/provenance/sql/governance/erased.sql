@@ -5,7 +5,7 @@ UPDATE governance.forgotten SET erasure = jsonb_build_object(
     'erased_at_us', (extract(epoch FROM clock_timestamp()) * 1000000)::int8,
     'tables', (
         SELECT coalesce(jsonb_agg(jsonb_build_object(
-            'oid', t.table_oid::int8, 'name', t.table_name, 'subject', s.attnum,
+            'oid', t.table_oid::int8, 'name', t.table_name, 'subject', jsonb_build_array(s.attnum, s.attname),
             'columns', (SELECT coalesce(jsonb_agg(jsonb_build_array(a.attnum, a.attname)), '[]')
                         FROM pg_attribute a
                         WHERE a.attrelid = t.table_oid AND a.attname::text = ANY (t.personal_columns)))), '[]')

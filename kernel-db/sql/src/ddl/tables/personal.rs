@@ -5,7 +5,7 @@
 use super::super::Change;
 use super::storage::{column_positions, option_name, option_value};
 use crate::DataType::{Int2, Int4, Int8, Text, Uuid, Varchar};
-use crate::catalog::{Personal, Table};
+use crate::catalog::{Catalog, Personal, Table};
 use kernel_base::error::{Error, Result};
 
 const SUBJECT: &str = "dbos.subject";
@@ -43,6 +43,25 @@ pub(super) fn reset_personal(table: &mut Table, options: &[String]) {
 }
 
 impl Change<'_> {
+    /// Maintains [`Table::former_columns`].
+    pub(in crate::ddl) fn note_former_columns(&mut self, before: &Catalog) {
+        for oid in self.catalog.changed().collect::<Vec<_>>() {
+            let old = before.table_by_oid(oid);
+            let old = old.filter(|old| old.capture.is_some() || old.personal.is_some());
+            let (Some(old), Some(new)) = (old, self.catalog.table_by_oid(oid)) else {
+                continue;
+            };
+            let mut new = Table::clone(new);
+            for (position, column) in old.visible_columns().iter().enumerate() {
+                let now = new.position_of(old.number_of(position));
+                if now.is_none_or(|at| new.columns[at].name != column.name) {
+                    new.former_columns.insert(column.name.clone());
+                }
+            }
+            self.catalog.put(new);
+        }
+    }
+
     /// Refuses any statement that leaves a table whose personal values could not be erased.
     pub(in crate::ddl) fn check_personal_tables(&self) -> Result<()> {
         let changed = self.catalog.changed();

@@ -15,7 +15,7 @@ fn files_with(site: &Site, directory: &str, marker: &str) -> String {
     String::from_utf8(grep.env("LC_ALL", "C").output().unwrap().stdout).unwrap()
 }
 
-/// The backup `old` is from before two of the tables were marked, and the third was dropped.
+/// The backup `old` is from before the tables were marked, rebuilt or dropped.
 fn started(shape: &str) -> Site {
     let site = Site::new(shape);
     std::fs::write(site.path("people.sql"), include_str!("people.sql")).unwrap();
@@ -25,6 +25,9 @@ fn started(shape: &str) -> Site {
         DEFAULT,
         "ALTER TABLE person ALTER mail DROP NOT NULL; DROP TABLE draft",
     );
+    let rebuild = "CREATE TABLE c AS SELECT number, id FROM card; DROP TABLE card; ALTER TABLE c RENAME TO card";
+    site.sql(DEFAULT, rebuild);
+    site.run("governance mark card --subject id --personal number");
     site.run("governance mark person --subject id --personal mail,photo");
     site.run("governance mark visit --subject visitor --personal place");
     site
@@ -52,7 +55,7 @@ fn a_forgotten_marker_is_in_no_file_of_any_node() {
     let report = site.json("forget 7 --yes --timeout 5m");
     assert_eq!(
         (&report["complete"], &report["rows"]),
-        (&true.into(), &2.into()),
+        (&true.into(), &4.into()),
         "{report}"
     );
     assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");

@@ -20,8 +20,13 @@ TRUNCATE visit;
 INSERT INTO visit VALUES ('7', 'f-FORGOTTEN'), ('7', 'g-FORGOTTEN'), ('8', 'park');
 DELETE FROM visit WHERE place LIKE 'f%';
 ALTER TABLE visit RENAME who TO visitor;
+INSERT INTO visit VALUES (NULL, 'i-FORGOTTEN');
+UPDATE visit SET visitor = '7' WHERE visitor IS NULL;
+CREATE TABLE card (id int PRIMARY KEY, number text);
+INSERT INTO card VALUES (7, 'j-FORGOTTEN');
 INSERT INTO draft VALUES (7, 'h-FORGOTTEN');
 ALTER TABLE person DROP fax;
+ALTER TABLE person ADD fax text;
 
 CREATE TABLE trail (mail text);
 CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS

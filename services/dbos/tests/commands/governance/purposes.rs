@@ -179,7 +179,7 @@ fn no_schema_change_makes_a_personal_column_impossible_to_erase() {
     site.sql(DEFAULT, "CREATE ROLE clerk");
     for sql in [
         "ERASE SUBJECT '1'",
-        "SELECT * FROM dbos_erase_events('1', 0, 0)",
+        "SELECT * FROM dbos_erase_events('1', 0, 0, '{}')",
     ] {
         site.sql_fails(DEFAULT, &format!("SET ROLE clerk; {sql}"), "superuser");
     }

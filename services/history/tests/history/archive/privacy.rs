@@ -17,6 +17,10 @@ fn a_role_sees_the_events_that_the_kernel_shows_it() {
         fixture.kernel(&format!("CREATE TABLE {table} (id int PRIMARY KEY) {CAPTURED}; INSERT INTO {table} VALUES (1), (2)"));
     }
     fixture.kernel("CREATE USER ann; GRANT SELECT ON open, guarded TO ann; ALTER TABLE guarded ENABLE ROW LEVEL SECURITY");
+    fixture.kernel(&format!(
+        "CREATE SCHEMA closed; CREATE TABLE closed.t (id int PRIMARY KEY) {CAPTURED};
+         INSERT INTO closed.t VALUES (1); GRANT SELECT ON closed.t TO ann"
+    ));
     fixture.history(&["drain"]);
     assert_eq!(assert_same_events(fixture, "ann"), 2);
     for query in [
@@ -56,8 +60,18 @@ fn a_purpose_withholds_the_rows_of_personal_tables() {
     fixture.history(&["drain"]);
     let shown = "SELECT table_name FROM history.events WHERE new_row IS NOT NULL";
     assert_eq!(fixture.query(shown).len(), 2);
-    let rows = fixture.history(&["sql", "--csv", "--purpose", "marketing", "-c", shown]);
-    assert_eq!(super::lines(&rows)[1..], ["public.thing"]);
+    for change in ["SELECT 1", "DROP TABLE person"] {
+        fixture.kernel(change);
+        let rows = fixture.history(&["sql", "--csv", "--purpose", "marketing", "-c", shown]);
+        assert_eq!(super::lines(&rows)[1..], ["public.thing"]);
+        assert_eq!(
+            value(
+                fixture,
+                "SET dbos.purpose = marketing; SELECT count(new_row) FROM dbos.provenance_events"
+            ),
+            "1"
+        );
+    }
 }
 
 #[test]
@@ -154,4 +168,46 @@ fn erasure_leaves_a_subjects_values_in_no_file() {
     ];
     assert_eq!(in_archive(fixture, "dbos", erased)[1..], expected);
     assert!(fixture.refused(&["erase"]).contains("not a request"));
+}
+
+#[test]
+fn forget_reaches_linked_rows_and_replaced_directories_after_a_rollback() {
+    let fixture = &Fixture::start();
+    fixture.kernel(&format!(
+        "CREATE TABLE sale (id int PRIMARY KEY, who int, place text) {CAPTURED};
+         ALTER TABLE sale SET (dbos.subject = who, dbos.personal = place);
+         INSERT INTO sale VALUES (1, NULL, 'SEVEN'), (2, NULL, 'GUEST'), (3, 8, 'EIGHT');
+         ALTER TABLE sale RENAME place TO old_place; ALTER TABLE sale ADD place text"
+    ));
+    let before = value(fixture, "SELECT clock_timestamp()");
+    fixture.history(&["drain"]);
+    let first = root(fixture);
+    let left = || {
+        let text = pretty_format_batches(&decode(&first.join("events")))
+            .unwrap()
+            .to_string();
+        ["SEVEN", "EIGHT", "GUEST"].map(|marker| text.contains(marker))
+    };
+    let forget = |subject| {
+        let history = std::path::Path::new(env!("CARGO_BIN_EXE_dbos-history"));
+        let mut command = fixture.home.command(&["forget", subject, "--yes"]);
+        let ended = command
+            .env("PATH", history.parent().unwrap())
+            .output()
+            .unwrap();
+        assert!(ended.status.success(), "{ended:?}");
+    };
+    fixture
+        .home
+        .dbos(&["cluster", "rollback", "--to", &before, "--yes"]);
+    fixture.kernel("UPDATE sale SET who = 7 WHERE id = 1");
+    forget("7");
+    assert_eq!(left(), [false, true, true]);
+
+    let second = fixture.home.path().join("second");
+    fixture.history(&["enable", "--directory", second.to_str().unwrap()]);
+    forget("8");
+    assert_eq!(left(), [false, false, true]);
+    fixture.home.dbos(&["cluster", "destroy", "--yes"]);
+    assert!(!first.exists() && second.exists());
 }

@@ -1,1 +1,0 @@
-SELECT table_oid::int8 FROM dbos.personal_tables
