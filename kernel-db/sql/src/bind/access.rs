@@ -167,7 +167,9 @@ impl Binder<'_> {
                 Source::Query(inner) => {
                     let of = match inner.locked_as.as_deref() {
                         Some("") => of,
-                        Some(name) if of.is_none_or(|of| of == name) => None,
+                        Some(name) if of.is_none_or(|of| of == name) => {
+                            super::purpose::locked_part(inner)
+                        }
                         _ => continue,
                     };
                     let view = inner.view.and_then(|(oid, reader)| {

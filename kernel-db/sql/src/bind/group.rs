@@ -21,8 +21,8 @@ impl Binder<'_> {
         let mut found = Vec::new();
         for step in steps {
             let primary_key = match &step.source {
-                Source::Table { table, .. } => &table.primary_key,
-                Source::Query(query) => &query.primary_key,
+                Source::Table { table, .. } => &table.primary_key[..],
+                Source::Query(query) => query.table_key.as_deref().unwrap_or_default(),
                 _ => continue,
             };
             let is_key = |c: &usize| {

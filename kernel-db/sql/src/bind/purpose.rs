@@ -46,9 +46,10 @@ impl Binder<'_> {
             |authority| authority.is_withholding = true,
             |binder| binder.isolated(reader, true, |binder| binder.query(&parsed)),
         )?;
-        if !table.hidden_row_id {
-            query.primary_key.clone_from(&table.primary_key);
-        }
+        query.table_key = Some(match table.hidden_row_id {
+            true => Vec::new(),
+            false => table.primary_key.clone(),
+        });
         Ok(query)
     }
 
@@ -81,14 +82,17 @@ impl Binder<'_> {
     }
 }
 
+/// What a locking clause that covers `query` means inside it. It must not lock the opt-outs.
+pub(super) fn locked_part(query: &Query) -> Option<&'static str> {
+    query.table_key.is_some().then_some("t")
+}
+
 fn text(table: &Table, purpose: &str) -> Result<String> {
     let subject = table.subject_column();
     let subject = subject.ok_or_else(|| Error::internal("personal columns without a subject"))?;
     let (subject, purpose) = (quoted_identifier(&subject.name), quoted_literal(purpose));
-    let is_permitted = format!(
-        "(SELECT {SCHEMA}.require_purpose({purpose})) AND NOT EXISTS (SELECT 1 \
-         FROM {SCHEMA}.opt_out o WHERE o.purpose = {purpose} AND o.subject = t.{subject}::text)"
-    );
+    let is_permitted =
+        format!("(SELECT {SCHEMA}.require_purpose({purpose})) AND o.subject IS NULL");
     let mut columns = Vec::new();
     for (position, column) in table.visible_columns().iter().enumerate() {
         let name = quoted_identifier(&column.name);
@@ -98,5 +102,10 @@ fn text(table: &Table, purpose: &str) -> Result<String> {
         });
     }
     let name = qualified(&table.schema, &table.name);
-    Ok(format!("SELECT {} FROM {name} t", columns.join(", ")))
+    // Unlike EXISTS, a join changes from lookups to hashing when it meets many rows.
+    Ok(format!(
+        "SELECT {} FROM {name} t LEFT JOIN {SCHEMA}.opt_out o \
+         ON o.purpose = {purpose} AND o.subject = t.{subject}::text",
+        columns.join(", ")
+    ))
 }

@@ -242,7 +242,7 @@ fn step_locks(step: &mut Step, of: Option<&str>, lock: RowLock) -> Option<Vec<Ta
     };
     let of = match inner.locked_as.as_deref()? {
         "" => of,
-        name if of.is_none_or(|of| of == name) => None,
+        name if of.is_none_or(|of| of == name) => super::purpose::locked_part(inner),
         _ => return None,
     };
     // The rows of a subquery that groups are not those of its tables.

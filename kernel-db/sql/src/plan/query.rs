@@ -44,8 +44,8 @@ pub struct Query {
     pub unplanned: Option<Arc<super::Unplanned>>,
     /// Of a view: its oid, and the role that reads it.
     pub view: Option<(u32, u32)>,
-    /// Of a query that stands for a table: the positions of that table's primary key.
-    pub primary_key: Vec<usize>,
+    /// Of a query that stands for a table: the positions of that table's primary key, if it has one.
+    pub table_key: Option<Vec<usize>>,
 }
 
 /// A table of FROM whose rows are locked before they are shown.
@@ -153,7 +153,7 @@ impl Query {
             shared: None,
             matches: None,
             view: None,
-            primary_key: Vec::new(),
+            table_key: None,
             locked_as: None,
             unplanned: None,
         }
