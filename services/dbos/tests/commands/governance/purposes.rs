@@ -81,6 +81,14 @@ fn no_query_with_a_purpose_sees_a_withheld_value() {
     ] {
         assert_eq!(rows(&site, DEFAULT, sql), "null", "{sql}");
     }
+}
+
+#[test]
+fn opt_outs_are_private_and_refuse_a_misspelling() {
+    let site = started();
+    let locking = "GRANT UPDATE ON person TO analyst; SET ROLE analyst; \
+                   SELECT mail FROM person ORDER BY id FOR UPDATE";
+    assert_eq!(rows(&site, DEFAULT, &for_ads(locking)), "a;null");
     for (sql, cause) in [
         (
             "SET ROLE outsider; SELECT id FROM person",
