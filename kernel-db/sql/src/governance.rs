@@ -42,7 +42,7 @@ pub struct MarkedTable {
     pub columns: Vec<Column>,
 }
 
-/// Its number and its name.
+/// Its number and its name. The name of a dropped column is empty.
 pub type Column = (u16, String);
 
 impl Erasure {
@@ -89,12 +89,15 @@ pub(crate) fn personal_tables(catalog: &Catalog) -> Result<Vec<Vec<Value>>> {
         };
         let names = table.personal_columns().map(|(_, own)| own.name.as_str());
         let former = table.former_columns.iter().map(String::as_str);
+        let numbers = table.personal.iter().flat_map(|marks| &marks.columns);
+        let numbers = numbers.map(|number| Value::Int2(number.cast_signed()));
         rows.push(vec![
             Value::Oid(oid::table(table)),
             Value::text(qualified(&table.schema, &table.name).as_str()),
             Value::text(subject.name.as_str()),
             array::value(DataType::Text, names.map(Value::text).collect())?,
             array::value(DataType::Text, former.map(Value::text).collect())?,
+            array::value(DataType::Int2, numbers.collect())?,
         ]);
     }
     Ok(rows)

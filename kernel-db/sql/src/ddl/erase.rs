@@ -1,23 +1,20 @@
-//! Sets people's personal values to NULL: `ERASE SUBJECT 'id'`, and the same within a restore.
+//! Sets people's personal values to NULL: `ERASE SUBJECT 'id'`.
 //!
 //! Unlike UPDATE, an erasure fires no trigger and leaves no event. Both could copy the old values.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::{Change, DdlStatement, Parse};
-use crate::catalog::{Actor, Key, NameScope, Personal, Table};
+use crate::catalog::{Actor, Catalog, Key, NameScope, Table};
 use crate::functions::{quoted_identifier, quoted_literal};
-use crate::governance::{Erasure, spelling};
+use crate::governance::spelling;
 use crate::prepare::prepare;
 use crate::provenance::qualified;
 use crate::schema::{Lock, Mode};
 use kernel_base::error::{Error, Result};
-
-const SUBJECTS_AT_ONCE: usize = 1_000;
 
 #[derive(Debug)]
 struct EraseSubject(String);
@@ -58,68 +55,32 @@ impl DdlStatement for EraseSubject {
 }
 
 impl Change<'_> {
-    /// Repeats erasures on the tables of an older backup. Both the marks that the backup has and
-    /// those of an erasure's time apply.
-    pub(super) fn repeat_erasures(&mut self, erasures: &[Erasure]) -> Result<()> {
-        let mut tables: Vec<Arc<Table>> = self.catalog.all_tables().cloned().collect();
-        tables.sort_by_key(|table| !table.referenced_by.is_empty());
-        for table in tables {
-            let database = self.database_of(&table)?;
-            let mut subjects: BTreeMap<Personal, BTreeSet<&str>> = BTreeMap::new();
-            for erasure in erasures.iter().filter(|own| own.is_in(database)) {
-                for marks in erasure
-                    .marks_of(&table)
-                    .into_iter()
-                    .chain(table.personal.clone())
-                {
-                    subjects.entry(marks).or_default().insert(&erasure.subject);
-                }
-            }
-            for (marks, subjects) in subjects {
-                let mut marked = self.allow_nulls(table.meta.oid, &marks)?;
-                marked.personal = Some(marks);
-                for some in Vec::from_iter(subjects).chunks(SUBJECTS_AT_ONCE) {
-                    self.erase_rows(marked.clone(), some)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// A column may have been NOT NULL before it was marked.
-    fn allow_nulls(&mut self, oid: u32, marks: &Personal) -> Result<Table> {
-        let table = self.catalog.table_by_oid(oid);
-        let mut table = Table::clone(table.ok_or_else(|| Error::internal("a table has gone"))?);
-        for number in &marks.columns {
-            let position = table.position_of(*number);
-            if let Some(at) = position.filter(|at| !table.primary_key.contains(at)) {
-                table.columns[at].not_null = false;
-            }
-        }
-        self.catalog.put(table.clone());
-        Ok(table)
-    }
-
-    fn database_of(&self, table: &Table) -> Result<u32> {
+    pub(super) fn database_of(&self, table: &Table) -> Result<u32> {
         let schema = self.catalog.object(table.meta.parent);
         let database = schema.map(|schema| schema.meta().parent);
         database.ok_or_else(|| Error::internal("a table without a schema"))
     }
 
-    /// Returns the number of the subjects' rows.
-    fn erase_rows(&mut self, mut table: Table, subjects: &[&str]) -> Result<u64> {
-        let Some(sql) = update(&table, subjects) else {
-            return Ok(0);
-        };
+    /// The catalogue as the table's owner sees it in the table's database.
+    pub(super) fn catalog_of_owner(&self, table: &Table) -> Result<Catalog> {
         let mut catalog = self.catalog.clone();
         catalog.set_scope(Arc::new(NameScope {
-            database: self.database_of(&table)?,
+            database: self.database_of(table)?,
             actor: Actor {
                 exempt: Some(table.meta.oid),
                 ..Actor::definer(table.meta.owner)
             },
             ..NameScope::default()
         }));
+        Ok(catalog)
+    }
+
+    /// Returns the number of the subjects' rows.
+    pub(super) fn erase_rows(&mut self, mut table: Table, subjects: &[&str]) -> Result<u64> {
+        let Some(sql) = statement(&table, subjects) else {
+            return Ok(0);
+        };
+        let mut catalog = self.catalog_of_owner(&table)?;
         (table.triggers, table.capture) = (Vec::new(), None);
         catalog.install(table.into());
         let catalog = Arc::new(catalog);
@@ -129,8 +90,13 @@ impl Change<'_> {
     }
 }
 
+/// True only in a backup from before the table was marked. Such rows cannot stay.
+pub(super) fn has_personal_key(table: &Table) -> bool {
+    table.primary_key.iter().any(|at| table.is_personal(*at))
+}
+
 /// None if the subject column can hold none of the subjects.
-fn update(table: &Table, subjects: &[&str]) -> Option<String> {
+fn statement(table: &Table, subjects: &[&str]) -> Option<String> {
     let column = table.subject_column()?;
     let fits = |own: &&&str| spelling(own, column.data_type).as_deref() == Some(**own);
     let subjects = subjects.iter().filter(fits);
@@ -148,14 +114,10 @@ fn update(table: &Table, subjects: &[&str]) -> Option<String> {
         let name = quoted_identifier(&plain.unwrap_or(column).name);
         assignments.push(format!("{name} = {name}"));
     }
-    (!subjects.is_empty()).then(|| {
-        let (name, set) = (
-            qualified(&table.schema, &table.name),
-            assignments.join(", "),
-        );
-        format!(
-            "UPDATE {name} SET {set} WHERE {key} IN ({})",
-            subjects.join(", ")
-        )
-    })
+    let name = qualified(&table.schema, &table.name);
+    let action = match has_personal_key(table) {
+        true => format!("DELETE FROM {name}"),
+        false => format!("UPDATE {name} SET {}", assignments.join(", ")),
+    };
+    (!subjects.is_empty()).then(|| format!("{action} WHERE {key} IN ({})", subjects.join(", ")))
 }

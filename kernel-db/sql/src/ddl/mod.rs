@@ -9,6 +9,7 @@ mod change;
 mod dependents;
 mod enums;
 mod erase;
+mod erase_restored;
 mod function;
 mod grammar;
 mod lock_table;

@@ -1,6 +1,6 @@
 //! `dbos forget`: erases people's values from the cluster and from its copies.
 //!
-//! Each step removes a source of the later ones: rows, events, the archive, and last the nodes' files.
+//! Each step removes a source of the later ones: rows, events, the nodes' files, and last the archive.
 //! Every step may be repeated, so a command that was killed is simply run again.
 
 mod archive;
@@ -143,30 +143,31 @@ async fn erase_copies(
     let started = Instant::now();
     let mut journals: Vec<_> = args.subjects.iter().cloned().map(Journals::of).collect();
     events::erase(&mut journals, session, progress, report).await?;
-    loop {
-        progress.set_message("rewriting the history's Parquet files");
-        if let Err(failure) = archive::erase(&journals, session, report).await {
-            report.obstacles.push(failure.message);
-        }
+    for round in 0.. {
         let left = args.timeout.saturating_sub(started.elapsed());
         let purged = purge_nodes(session, left, progress).await?;
         report.obstacles.extend(purged.obstacle());
         report.nodes = purged.nodes;
         if !report.obstacles.is_empty() {
-            return Ok(());
+            break;
         }
-        // A transaction with an older snapshot may have read the values meanwhile.
-        let before = report.events;
+        // A transaction with an older snapshot may have read the values meanwhile. The first purge
+        // ends such snapshots, so the calls that are recorded after it need no further round.
+        let (events, calls) = (report.events, report.recorded_calls);
         events::erase(&mut journals, session, progress, report).await?;
-        if report.events == before {
-            return Ok(());
+        if report.events == events && (round > 0 || report.recorded_calls == calls) {
+            break;
         } else if started.elapsed() >= args.timeout {
-            report
-                .obstacles
-                .push("the values are still being written".into());
-            return Ok(());
+            let obstacle = "the values are still being written";
+            report.obstacles.push(obstacle.into());
+            break;
         }
     }
+    progress.set_message("rewriting the history's Parquet files");
+    if let Err(failure) = archive::erase(&journals, session, report).await {
+        report.obstacles.push(failure.message);
+    }
+    Ok(())
 }
 
 /// Starts over on another node if the connection is lost.

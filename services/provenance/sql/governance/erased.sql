@@ -6,9 +6,10 @@ UPDATE governance.forgotten SET erasure = jsonb_build_object(
     'tables', (
         SELECT coalesce(jsonb_agg(jsonb_build_object(
             'oid', t.table_oid::int8, 'name', t.table_name, 'subject', jsonb_build_array(s.attnum, s.attname),
-            'columns', (SELECT coalesce(jsonb_agg(jsonb_build_array(a.attnum, a.attname)), '[]')
-                        FROM pg_attribute a
-                        WHERE a.attrelid = t.table_oid AND a.attname::text = ANY (t.personal_columns)))), '[]')
+            'columns', (SELECT coalesce(jsonb_agg(jsonb_build_array(n.number, coalesce(a.attname::text, ''))), '[]')
+                        FROM unnest(t.personal_numbers) n (number)
+                        LEFT JOIN pg_attribute a
+                            ON a.attrelid = t.table_oid AND a.attnum = n.number AND NOT a.attisdropped))), '[]')
         FROM dbos.personal_tables t
         JOIN pg_attribute s ON s.attrelid = t.table_oid AND s.attname::text = t.subject_column))
 WHERE subject = $1

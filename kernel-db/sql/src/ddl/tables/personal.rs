@@ -27,11 +27,17 @@ pub(super) fn set_personal(table: &mut Table, options: &[String]) -> Result<()> 
     };
     let old = table.personal.as_ref();
     let subject: Vec<u16> = numbers(SUBJECT, old.map(|old| vec![old.subject]))?;
-    let columns = numbers(PERSONAL, old.map(|old| old.columns.clone()))?;
+    let mut columns = numbers(PERSONAL, old.map(|old| old.columns.clone()))?;
     let (&[subject], false) = (&subject[..], columns.is_empty()) else {
         let message = format!("{SUBJECT} must name one column, and {PERSONAL} at least one");
         return Err(Error::new("22023", message));
     };
+    // A new list cannot name the dropped columns, whose values older backups still hold.
+    for number in old.iter().flat_map(|old| &old.columns) {
+        if table.position_of(*number).is_none() && !columns.contains(number) {
+            columns.push(*number);
+        }
+    }
     table.personal = Some(Personal { subject, columns });
     Ok(())
 }

@@ -1,6 +1,8 @@
 //! A forgotten value is in no file of any node, and nothing brings it back.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
+
+use testkit::wait_until;
 
 use super::{DEFAULT, rows};
 use crate::site::{Site, tree};
@@ -108,4 +110,60 @@ fn the_restore_of_an_older_backup_repeats_the_erasure() {
 
     std::fs::write(&tree(&site.path("moved/forgotten"))[0], "{}").unwrap();
     site.refused("backup verify moved", 1, "checksum");
+}
+
+#[test]
+fn a_restore_erases_in_spite_of_old_constraints_and_dropped_columns() {
+    let site = Site::new("--nodes 1 --partitions 2");
+    std::fs::write(site.path("old.sql"), include_str!("constrained.sql")).unwrap();
+    site.run("sql -f old.sql");
+    site.run("backup create old --pace 100");
+    site.sql(
+        DEFAULT,
+        "ALTER TABLE person DROP CONSTRAINT has_mail; DROP TABLE letter, attempt;
+         ALTER TABLE login DROP CONSTRAINT login_pkey; ALTER TABLE login ALTER name DROP NOT NULL",
+    );
+    site.run("governance mark login --subject who --personal name");
+    site.run("governance mark person --subject id --personal mail,phone");
+    site.sql(DEFAULT, "ALTER TABLE person DROP phone, DROP age");
+    site.run("governance mark person --subject id --personal mail");
+    site.run("forget 7 --yes --timeout 5m");
+
+    site.run("cluster up --name copy --nodes 1 --partitions 2");
+    site.run("backup restore old --name copy");
+    let people = "SELECT age, id, mail, phone FROM person ORDER BY id";
+    assert_eq!(rows(&site, "copy", people), "70,7,null,null;80,8,m8,p8");
+    assert_eq!(rows(&site, "copy", "SELECT * FROM login"), "n8,8");
+    let suspended = "SELECT conname FROM pg_constraint WHERE NOT convalidated ORDER BY 1";
+    assert_eq!(
+        rows(&site, "copy", suspended),
+        "has_login;has_mail;has_receiver"
+    );
+    site.sql_fails("copy", "INSERT INTO person (id) VALUES (9)", "has_mail");
+    assert_eq!(files_with(&site, "dbos/copy", "FORGOTTEN"), "");
+}
+
+#[test]
+fn a_call_that_reads_an_older_snapshot_during_the_erasure_leaves_no_copy() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    site.run("governance purpose none");
+    site.sql(
+        DEFAULT,
+        "CREATE TABLE person (id int PRIMARY KEY, mail text) WITH (dbos.subject = id, dbos.personal = mail);
+         INSERT INTO person VALUES (7, 'FORGOTTEN');
+         CREATE FUNCTION mail_of(p_id int) RETURNS text LANGUAGE plpgsql AS
+             $$ BEGIN RETURN (SELECT mail FROM person WHERE id = p_id); END $$;
+         ALTER FUNCTION mail_of SET dbos.record = on",
+    );
+    let late = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM person;
+                SELECT pg_sleep(4); SELECT mail_of(7); COMMIT";
+    let mut reader = site.0.command(&["sql", "--autocommit", "-c", late]);
+    let mut reader = reader.stdout(Stdio::null()).spawn().unwrap();
+    let sleeping = "SELECT query FROM pg_stat_activity WHERE query LIKE 'SELECT pg_sleep%'";
+    wait_until("the reader's snapshot", || {
+        !rows(&site, DEFAULT, sleeping).is_empty() || reader.try_wait().unwrap().is_some()
+    });
+    site.run("forget 7 --yes --timeout 5m");
+    reader.wait().unwrap();
+    assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
 }
