@@ -25,7 +25,12 @@ BEGIN
             THEN 'its rows are not captured'
         WHEN NOT EXISTS (SELECT 1 FROM provenance.columns(relation) c WHERE c.key_position IS NOT NULL)
             THEN 'it has no primary key'
-        WHEN row_security_active(relation) THEN 'row-level security hides its events from you' END;
+        WHEN row_security_active(relation) THEN 'row-level security hides its events from you'
+        -- A rollback leaves no events. It does no harm to a moment before the time that it restored.
+        ELSE (SELECT 'the cluster was rolled back at ' || e.at FROM dbos.events e
+              WHERE e.kind = 'rollback' AND e.at > moment
+                AND substring(e.detail FROM 'stamp ([0-9]+)')::int8 < extract(epoch FROM moment) * 1000000
+              LIMIT 1) END;
 END
 $$;
 

@@ -53,7 +53,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// The detail of its row in `dbos.events`.
+    /// The detail of its row in `dbos.events`. `provenance.obstacle` reads the stamp from it.
     fn summary(&self) -> String {
         let restored: u64 = self.tables.iter().map(|table| table.restored).sum();
         let removed: u64 = self.tables.iter().map(|table| table.removed).sum();

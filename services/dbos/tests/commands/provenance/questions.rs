@@ -282,6 +282,29 @@ fn the_past(shell: &Shell, before: &str) {
 }
 
 #[test]
+fn a_time_that_a_rollback_has_undone_is_refused() {
+    let shell = &up();
+    sql(
+        shell,
+        "CREATE TABLE t (id int PRIMARY KEY) WITH (dbos.provenance = 'write_data')",
+    );
+    let [first, second, third] = [1, 2, 3].map(|id| {
+        sql(shell, &format!("INSERT INTO t VALUES ({id})"));
+        now(shell)
+    });
+    shell.ok(&format!(
+        "dbos cluster rollback --to '{second}' --table t --yes"
+    ));
+    let as_of = |moment: &str| {
+        format!("SELECT key->>'id' FROM provenance.table_as_of('t', '{moment}') ORDER BY 1")
+    };
+    check(shell, &as_of(&first), &["1"]);
+    check(shell, &as_of(&second), &["1", "2"]);
+    refused(shell, &as_of(&third), "the cluster was rolled back");
+    check(shell, &as_of(&now(shell)), &["1", "2"]);
+}
+
+#[test]
 fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files() {
     let shell = &up();
     shell.ok("echo classified > secret; dbos fs put secret /secret; dbos fs mkdir /old");
