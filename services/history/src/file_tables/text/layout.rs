@@ -169,5 +169,16 @@ fn find_header(records: &[Record]) -> Result<usize> {
             HEADER_HINT,
         ));
     }
+    if let [header, next, third, ..] = &records[index..]
+        && !header.is_followed_by(next)
+        && next.is_followed_by(third)
+        && !next.values().any(is_number_or_date)
+    {
+        let message = format!(
+            "line {line}: an empty row follows {}, so it may be a title or the header",
+            header.excerpt()
+        );
+        return Err(bad_file(message, HEADER_HINT));
+    }
     Ok(index)
 }

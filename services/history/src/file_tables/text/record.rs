@@ -54,6 +54,11 @@ impl Record {
         self.fields().filter(|field| !field.is_empty())
     }
 
+    /// Whether no empty row lies between the two.
+    pub fn is_followed_by(&self, next: &Self) -> bool {
+        next.line <= self.line + 1 + self.text.matches('\n').count() as u64
+    }
+
     pub fn excerpt(&self) -> String {
         excerpt(&self.fields().collect::<Vec<_>>().join(" | "))
     }

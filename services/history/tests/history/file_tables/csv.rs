@@ -68,7 +68,7 @@ fn other_spellings_give_the_same_table() {
 
 /// The file, the start of its error, the options that resolve it, and the last row then.
 #[rustfmt::skip]
-const DOUBTFUL: [[&str; 4]; 20] = [
+const DOUBTFUL: [[&str; 4]; 22] = [
     ["d\n01/02/2024", r#"line 2, column "d": "01/02/2024" is ambiguous"#, "--date-order mdy", "2024-01-02"],
     ["d\n31/01/24", r#"line 2, column "d": "31/01/24""#, "--date-format %d/%m/%y", "2024-01-31"],
     ["d\n31/01/2024\n01/31/2024", r#"line 3, column "d": "01/31/2024""#, "--column d:text", "31/01/2024"],
@@ -84,6 +84,8 @@ const DOUBTFUL: [[&str; 4]; 20] = [
     ["k,n\nA,1\nTotal,1", r#"line 3: "Total | 1""#, "--footer-rows 0", "Total,1"],
     ["b,1\na,2", r#"line 1: "1" looks like data"#, "--names k,n", "b,1"],
     ["k,2024\na,2", r#"line 1: "2024" looks like data"#, "--header-line 1", "a,2"],
+    ["Staff, all\n\nk,n\na,x", "line 1: an empty row follows", "--header-line 3", "a,x"],
+    ["k,n\n\nb,y\na,x", "line 1: an empty row follows", "--header-line 1", "a,x"],
     ["k,n\n\"a\na\",1\nb", r#"line 4: expected 2 fields, but "b" has 1"#, "--fill-missing", "b,"],
     ["n\n1,5\n2,5", r#"line 2: "1 | 5" has more fields"#, "--delimiter ;", "2.5"],
     ["k;n,m\na;1,5", r#"line 1: "k;n,m" may be separated"#, "--delimiter ;", "a,1.5"],
