@@ -58,6 +58,8 @@ TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 HISTORY_TARGET = $(CARGO_TARGET_DIR)/history
 HISTORY_MANIFEST = --manifest-path services/history/Cargo.toml
 HISTORY_CRATE = $(HISTORY_MANIFEST) --locked --target-dir "$(HISTORY_TARGET)"
+HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../release/dbos "$(HISTORY_TARGET)/debug/dbos" && \
+  $(CARGO) test $(HISTORY_CRATE)
 PACKAGED = build $(if $(NO_HISTORY),,history)
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
@@ -133,8 +135,7 @@ quick: rocksdb
 
 test: setup-test rocksdb
 	$(TEST) --release
-	@mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../release/dbos "$(HISTORY_TARGET)/debug/dbos"
-	$(CARGO) test $(HISTORY_CRATE)
+	$(HISTORY_TEST)
 	$(TEST) --release $(SIMULATOR)
 
 test-long: setup-long torture
@@ -143,6 +144,7 @@ test-long: setup-long torture
 	$(CARGO) build --release --locked --workspace --all-targets
 	$(TEST) --release $(SIMULATOR) -- --ignored long_
 	$(TEST) --release --tests -- --ignored long_
+	$(HISTORY_TEST) -- --ignored long_
 
 torture: rocksdb
 	TORTURE_MINUTES=$(MINUTES) $(TEST) --release --test torture -- --nocapture

@@ -95,11 +95,13 @@ pub async fn run(command: Command, global: &Global) -> Result<()> {
             print(json, &json!({"events": count()}), text())
         }
         Command::Compact => {
+            admin.require_own_archive().await?;
             let text = || format!("segments merged or removed: {}", count());
             with_progress(text, maintain(admin, Effort::Full, counter)).await?;
             print(json, &json!({"segments_replaced": count()}), text())
         }
         Command::Retention { period } => {
+            admin.require_own_archive().await?;
             let mut writer = admin.writer().await?;
             writer.manifest.retention_s = period.0;
             writer.commit()?;

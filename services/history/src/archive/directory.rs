@@ -29,13 +29,19 @@ pub struct Cursor {
     pub at: i64,
 }
 
+/// By partition.
+pub type Cursors = BTreeMap<i32, Cursor>;
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Manifest {
     format: u32,
     pub database_oid: i64,
     /// Only the cluster that has this consumer of the change feed may append.
     pub consumer: Option<String>,
-    pub cursors: BTreeMap<i32, Cursor>,
+    pub cursors: Cursors,
+    /// Those of the clusters that have fed the archive before. One of them may take it back.
+    #[serde(default)]
+    pub earlier_cursors: Vec<Cursors>,
     pub retention_s: Option<u32>,
     /// Retention has removed events up to this time.
     pub removed_until: Option<i64>,

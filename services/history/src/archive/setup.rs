@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use tokio_postgres::Client;
 
 use super::SERVICE;
-use super::directory::{MANIFEST, Manifest, Writer};
+use super::directory::{Cursors, MANIFEST, Manifest, Writer};
 use super::fetch::column;
 use crate::cli::Global;
 use crate::error::{SqlError, SqlState};
@@ -111,6 +111,20 @@ impl Admin {
 
     pub async fn writer(&self) -> Result<Writer> {
         Writer::open(self.session.root()?, self.session.database_oid).await
+    }
+
+    /// Refuses a restored copy, which would otherwise remove the events of its original.
+    pub async fn require_own_archive(&self) -> Result<()> {
+        let manifest = Manifest::read(self.session.root()?, self.session.database_oid)?;
+        let partitions = self.partitions(&manifest).await?;
+        let foreign = not_ready("another cluster feeds this archive").hint(
+            "run the command there, or start an archive with `dbos history enable --directory NEW`",
+        );
+        ensure!(
+            is_on(&partitions) || self.has_cursors(&manifest.cursors, &partitions).await?,
+            foreign
+        );
+        Ok(())
     }
 
     pub async fn partitions(&self, manifest: &Manifest) -> Result<Vec<Partition>> {
@@ -230,7 +244,7 @@ impl Admin {
             .or(self.default_directory.as_ref());
         if let Some(earlier) = earlier.filter(|earlier| *earlier != root)
             && let Ok(manifest) = Manifest::read(earlier, self.session.database_oid)
-            && self.has_cursors(&manifest, partitions).await?
+            && self.has_cursors(&manifest.cursors, partitions).await?
         {
             let known = &mut writer.manifest.earlier_directories;
             known.extend(manifest.earlier_directories);
@@ -257,8 +271,18 @@ impl Admin {
     /// Registers a new consumer, which turns the archive off for any other cluster.
     async fn register(&self, writer: &mut Writer, partitions: &[Partition]) -> Result<()> {
         let manifest = &mut writer.manifest;
-        if !self.has_cursors(manifest, partitions).await? {
-            manifest.cursors.clear();
+        if manifest.cursors.is_empty() || !self.has_cursors(&manifest.cursors, partitions).await? {
+            let mut own = Cursors::new();
+            for (index, earlier) in manifest.earlier_cursors.iter().enumerate().rev() {
+                if self.has_cursors(earlier, partitions).await? {
+                    own = manifest.earlier_cursors.remove(index);
+                    break;
+                }
+            }
+            let replaced = std::mem::replace(&mut manifest.cursors, own);
+            if !replaced.is_empty() {
+                manifest.earlier_cursors.push(replaced);
+            }
             manifest.foreign_until = manifest.segments.iter().map(|s| s.last_at).max();
         }
         let name = format!(
@@ -271,9 +295,9 @@ impl Admin {
         writer.commit()
     }
 
-    /// False if the manifest's positions belong to the journals of another cluster.
-    async fn has_cursors(&self, manifest: &Manifest, partitions: &[Partition]) -> Result<bool> {
-        for (id, cursor) in &manifest.cursors {
+    /// False if the positions belong to the journals of another cluster.
+    async fn has_cursors(&self, cursors: &Cursors, partitions: &[Partition]) -> Result<bool> {
+        for (id, cursor) in cursors {
             if !partitions.iter().any(|partition| partition.id == *id) {
                 return Ok(false);
             }

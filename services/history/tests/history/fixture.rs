@@ -1,5 +1,6 @@
 //! A cluster of one node, and the commands that tests run against it.
 
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -74,4 +75,12 @@ impl Fixture {
             .map(|line| serde_json::from_str(line).unwrap())
             .collect()
     }
+}
+
+/// Runs a script in the environment that `make setup-test` installs.
+pub fn python(script: &str) -> Command {
+    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../../clients/python/bin/python");
+    let mut command = Command::new(program);
+    command.args(["-c", script]);
+    command
 }

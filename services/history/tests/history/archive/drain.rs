@@ -8,7 +8,7 @@ use std::time::Duration;
 use testkit::wait_until;
 
 use super::{assert_same_events, decode, files, in_archive, root, status, value};
-use crate::fixture::Fixture;
+use crate::fixture::{Fixture, python};
 
 const INSERT: &str = "INSERT INTO t (note) SELECT repeat('x', 200) FROM generate_series(1, 50)";
 
@@ -97,7 +97,7 @@ fn two_drains_that_are_killed_archive_each_event_once() {
 }
 
 #[test]
-fn a_rollback_and_a_restore_lose_and_repeat_nothing() {
+fn a_rollback_and_a_pause_lose_and_repeat_nothing() {
     let fixture = &start();
     let before = value(fixture, "SELECT clock_timestamp()");
     assert!(fixture.refused(&["status"]).contains("has no archive"));
@@ -126,26 +126,37 @@ fn a_rollback_and_a_restore_lose_and_repeat_nothing() {
         "0"
     );
     assert!(fixture.refused(&["drain"]).contains("the archive is off"));
+    fixture.history(&["compact"]);
     fixture.kernel(INSERT);
     fixture.history(&["enable"]);
     assert_complete(fixture, 200);
+}
 
-    let (backup, copy) = (format!("{home}/backup"), &Fixture::start());
+#[test]
+fn only_one_cluster_changes_the_archive_and_a_takeover_repeats_nothing() {
+    let (fixture, copy) = (&start(), &Fixture::start());
+    assert_complete(fixture, 50);
+    let backup = format!("{}/backup", fixture.home.path().display());
     fixture.home.dbos(&["backup", "create", &backup]);
     copy.home.dbos(&["backup", "restore", &backup]);
     copy.kernel(&[INSERT; 6].join(";"));
-    assert!(
-        copy.refused(&["drain"])
-            .contains("another cluster feeds it")
-    );
-    copy.history(&["enable"]);
-    copy.history(&["drain"]);
-    assert_eq!(status(copy)["events"], 500);
-    assert!(
-        fixture
-            .refused(&["drain"])
-            .contains("another cluster feeds it")
-    );
+    let assert_foreign = |other: &Fixture| {
+        for command in [&["drain"][..], &["compact"], &["retention", "1s"]] {
+            assert!(other.refused(command).contains("another cluster feeds"));
+        }
+    };
+    assert_foreign(copy);
+    for (own, other, events) in [
+        (copy, fixture, 350),
+        (fixture, copy, 400),
+        (copy, fixture, 450),
+    ] {
+        own.history(&["enable"]);
+        own.history(&["drain"]);
+        assert_eq!(status(own)["events"], events);
+        assert_foreign(other);
+        other.kernel(INSERT);
+    }
 
     fs::remove_file(root(fixture).join("manifest.json")).unwrap();
     let directory = root(fixture).display().to_string();
@@ -205,6 +216,15 @@ fn lost_events_are_recorded_and_retention_removes_old_ones() {
         "0"
     );
     assert!(fixture.refused(&past).contains("events were removed"));
+}
+
+#[test]
+#[ignore = "needs DuckDB and pandas, which `make test-long` installs"]
+fn long_duckdb_and_pandas_read_the_files() {
+    let fixture = &start();
+    assert_complete(fixture, 50);
+    let mut check = python(include_str!("check_readers.py"));
+    assert!(check.arg(root(fixture)).status().unwrap().success());
 }
 
 struct Server(Child);

@@ -1,6 +1,5 @@
 //! Drivers against the port.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use testkit::sql::{connect, query, state, try_connect};
 use tokio_postgres::{Client, NoTls};
 
 use super::{SERVE, Server, with_tables};
+use crate::fixture::python;
 
 const ENDLESS: &str = "SELECT sum(value % 7) FROM range(1000000000000000)";
 
@@ -27,14 +27,8 @@ fn psql_and_psycopg_work() {
         String::from_utf8(output.stdout).unwrap()
     };
     assert_eq!(psql(&server.url("dbos")), psql(&fixture.url));
-    let python = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../../clients/python/bin/python");
-    let args = ["-c", include_str!("check_psycopg.py"), &server.url("dbos")];
-    let status = Command::new(python).args(args).status();
-    assert!(
-        status
-            .expect("`make setup-test` installs Python's clients")
-            .success()
-    );
+    let mut check = python(include_str!("check_psycopg.py"));
+    assert!(check.arg(server.url("dbos")).status().unwrap().success());
 }
 
 #[tokio::test]
