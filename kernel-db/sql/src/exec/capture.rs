@@ -12,6 +12,7 @@ use std::hash::{BuildHasher, RandomState};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::arena::Pooled;
 use super::{ExecCtx, keys};
 use crate::Value;
 use crate::catalog::{Capture, CaptureLevel, Object, Table};
@@ -22,8 +23,6 @@ use kernel_base::transaction::Slot;
 
 /// A record ends with the event that exceeds this size.
 const RECORD_BYTES: usize = 256 << 10;
-/// Room for the events of a short transaction.
-const RESERVED_BYTES: usize = 256;
 
 /// What a transaction's records share from statement to statement.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,8 +67,8 @@ pub(super) struct Pending {
 struct Draft {
     partition: u32,
     procedure: u32,
-    shapes: Vec<Bytes>,
-    body: Vec<u8>,
+    shapes: Pooled<Bytes>,
+    body: Pooled<u8>,
     events: u32,
 }
 
@@ -91,12 +90,12 @@ impl Draft {
             procedure,
             acts_for: ACTS_FOR.map(setting),
         };
-        let mut body = Vec::with_capacity(RESERVED_BYTES);
+        let mut body = Pooled::new();
         origin.put(&mut body);
         Self {
             partition,
             procedure: ctx.procedure,
-            shapes: Vec::new(),
+            shapes: Pooled::new(),
             body,
             events: 0,
         }
