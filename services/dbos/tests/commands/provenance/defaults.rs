@@ -93,7 +93,9 @@ fn a_benchmark_runs_at_the_given_level_and_restores_the_earlier_one() {
         assert_eq!(system.sql(&has_data), expected, "{kind}");
         assert_eq!(system.sql(TABLES), DEFAULTS, "{kind}");
     }
-    let called = "SELECT DISTINCT procedure_name FROM dbos_recorded_calls('-infinity', 'infinity')";
+    // The cluster's worker may have polled during the run.
+    let called = "SELECT DISTINCT procedure_name FROM dbos_recorded_calls('-infinity', 'infinity') \
+                  WHERE procedure_name <> 'public.sched_pull'";
     assert_eq!(system.sql(called), ["public.sched_fifo"]);
     assert!(
         system
