@@ -22,6 +22,8 @@ pub(crate) struct Journal {
     pub writes: PageBuilder,
     /// The events of reads. They are never undone.
     reads: PageBuilder,
+    /// The time of the running transaction. No sealed entry is later.
+    pub now_ts: u64,
     /// The offsets in `writes` of the records that the last transaction took from the inbox.
     pub received: Vec<usize>,
     /// Events that the next page reports as a gap.

@@ -44,6 +44,22 @@ async fn the_rows_that_meet_a_statements_conditions_are_recorded_on_every_path()
 }
 
 #[tokio::test]
+async fn a_read_precedes_the_clients_next_write_in_another_partition() {
+    let (_cluster, client) = started("reads", |_| {}).await;
+    query(&client, "INSERT INTO t VALUES (1, 'a')").await;
+    let mut expected = vec!["insert"];
+    for key in (2..=20).step_by(2) {
+        query(&client, "SELECT v FROM t WHERE k = 1").await;
+        query(&client, &format!("INSERT INTO t VALUES ({key}, 'a')")).await;
+        expected.extend(["read", "insert"]);
+    }
+    let count = "SELECT count(*) FROM dbos.provenance_events";
+    eventually(&client, count, |found| found == "21").await;
+    let order = query(&client, &listing("kind", "true")).await;
+    assert_eq!(order, expected.join("; "));
+}
+
+#[tokio::test]
 async fn a_role_sees_only_the_events_of_tables_that_it_may_read_whole() {
     let (cluster, admin) = started("write_data", |_| {}).await;
     query(&admin, "CREATE USER ann; INSERT INTO t VALUES (1, 'a')").await;

@@ -44,6 +44,7 @@ impl<S: StateStore> Executor<S> {
         let seed = self.next_seed(config);
         let (waited_us, mut noted) = (request.waited.us, txn.may_wait());
         let mut pass = Pass::default();
+        self.tip.journal.now_ts = self.clock.last().max(now.wall_us.unsigned_abs());
         loop {
             let mut env = environment(config, now, seed, waited_us, &pass);
             let locks = (!self.locks.is_empty()).then_some(&self.locks);

@@ -223,6 +223,16 @@ impl<S: StateStore> Tip<S> {
         self.records.is_empty() && self.ranges.is_empty()
     }
 
+    /// Reads of an open batch's rows get its timestamp, and their response waits for it. Other reads
+    /// are answered at once and logged later, so they need their own time to precede the client's
+    /// next write.
+    pub(crate) fn journal_reads(&mut self, mut entry: kernel_base::journal::Entry<'_>) {
+        if self.batch_is_empty() {
+            entry.ts = self.journal.now_ts;
+        }
+        self.journal.add_reads(entry);
+    }
+
     /// The state store has applied every entry up to `index`: their rows are clean, their tombstones go, and so do tables that they
     /// dropped.
     pub fn applied(&mut self, index: u64) {

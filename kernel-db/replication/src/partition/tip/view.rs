@@ -494,7 +494,7 @@ impl<S: StateStore> Store for TxnView<'_, S> {
 
     fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
         if self.blocked.is_none() {
-            self.tip.journal.add_reads(entry);
+            self.tip.journal_reads(entry);
         }
         true
     }
