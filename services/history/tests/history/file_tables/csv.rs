@@ -85,7 +85,7 @@ const DOUBTFUL: [[&str; 4]; 22] = [
     ["b,1\na,2", r#"line 1: "1" looks like data"#, "--names k,n", "b,1"],
     ["k,2024\na,2", r#"line 1: "2024" looks like data"#, "--header-line 1", "a,2"],
     ["Staff, all\n\nk,n\na,x", "line 1: an empty row follows", "--header-line 3", "a,x"],
-    ["k,n\n\nb,y\na,x", "line 1: an empty row follows", "--header-line 1", "a,x"],
+    ["k,n\n\na,x\nb,y", "line 1: an empty row follows", "--header-line 1", "b,y"],
     ["k,n\n\"a\na\",1\nb", r#"line 4: expected 2 fields, but "b" has 1"#, "--fill-missing", "b,"],
     ["n\n1,5\n2,5", r#"line 2: "1 | 5" has more fields"#, "--delimiter ;", "2.5"],
     ["k;n,m\na;1,5", r#"line 1: "k;n,m" may be separated"#, "--delimiter ;", "a,1.5"],
