@@ -134,7 +134,9 @@ quick: rocksdb
 	$(TEST) --profile quick $(SIMULATOR) -- --quiet quick_
 
 test: setup-test rocksdb
-	$(TEST) --release
+	$(TEST) --release --no-run
+	scripts/overlap.sh '$(CARGO) test $(HISTORY_CRATE) --no-run; $(TEST) --release $(SIMULATOR) --no-run' \
+	  $(TEST) --release
 	$(HISTORY_TEST)
 	$(TEST) --release $(SIMULATOR)
 
@@ -163,6 +165,7 @@ repro: setup-test build
 repro-publish:
 	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish
 
+# With --examples, rustdoc's dependencies get the features of clippy's, and are not checked again.
 check: setup-check rocksdb
 	$(CARGO) fmt --all --check
 	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows scripts/mount-bench ipc/examples
@@ -179,7 +182,7 @@ check: setup-check rocksdb
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items
 	$(CARGO) fmt $(HISTORY_MANIFEST) --check
 	$(CARGO) clippy $(HISTORY_CRATE) --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc $(HISTORY_CRATE) --lib --no-deps --document-private-items
+	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc $(HISTORY_CRATE) --lib --examples --no-deps --document-private-items
 	$(CARGO) test --release --locked -p tidy
 
 fuzz: setup
