@@ -14,6 +14,7 @@ mod table;
 use std::time::SystemTime;
 
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
 
 use change::{Change, State};
 pub use report::Report;
@@ -21,6 +22,9 @@ use table::Table;
 
 /// The events that one undo reverts at most.
 pub const CHANGES_MAX: i64 = 100_000;
+
+/// A change of leader or a deadlock aborts the reverting transaction.
+const ATTEMPTS_MAX: usize = 5;
 
 const SUMMARY: &str = include_str!("../../sql/undo/summary.sql");
 const CHANGES: &str = include_str!("../../sql/undo/changes.sql");
@@ -38,6 +42,18 @@ pub enum Error {
     Database(tokio_postgres::Error),
     /// The commit failed. Without a response from the server, its outcome is unknown.
     Commit(tokio_postgres::Error),
+}
+
+impl Error {
+    fn may_be_retried(&self) -> bool {
+        let (Self::Database(error) | Self::Commit(error)) = self else {
+            return false;
+        };
+        matches!(
+            error.code(),
+            Some(&SqlState::T_R_SERIALIZATION_FAILURE | &SqlState::T_R_DEADLOCK_DETECTED)
+        )
+    }
 }
 
 impl From<tokio_postgres::Error> for Error {
@@ -199,6 +215,16 @@ impl Undo {
 
     /// Reverts the changes in one transaction, unless the report has an obstacle.
     pub async fn revert(&self, client: &Client) -> Result<Report> {
+        let mut attempts = 1;
+        loop {
+            match self.revert_once(client).await {
+                Err(error) if error.may_be_retried() && attempts < ATTEMPTS_MAX => attempts += 1,
+                result => return result,
+            }
+        }
+    }
+
+    async fn revert_once(&self, client: &Client) -> Result<Report> {
         client.batch_execute("BEGIN").await?;
         let report = self.revert_in_transaction(client).await;
         if report.as_ref().is_ok_and(|report| report.committed) {

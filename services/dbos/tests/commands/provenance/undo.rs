@@ -185,3 +185,21 @@ fn undo_reverts_the_writes_of_a_recorded_call() {
     db.undo("--user mallory --yes");
     assert_eq!(db.dump("t"), before);
 }
+
+#[test]
+fn an_aborted_undo_is_tried_again_a_few_times() {
+    let db = Database::new("CREATE TABLE t (id int PRIMARY KEY)", "t");
+    db.sql("mallory", "INSERT INTO t VALUES (1)");
+    db.sql(
+        "dbos",
+        "CREATE SEQUENCE attempt;
+         CREATE FUNCTION abort() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+             IF nextval('attempt') <= 7 THEN RAISE 'aborted' USING ERRCODE = '40001'; END IF;
+             RETURN OLD;
+         END $$;
+         CREATE TRIGGER abort BEFORE DELETE ON t FOR EACH ROW EXECUTE FUNCTION abort()",
+    );
+    db.refuses("--user mallory --yes", "40001");
+    assert_eq!(db.undo("--user mallory --yes")["reverts"], 1);
+    assert_eq!(db.sql("dbos", "SELECT count(*) FROM t"), "count\n0\n");
+}
