@@ -46,6 +46,7 @@ fn bytes_max() -> Result<usize> {
 }
 
 /// The index of each wanted segment of the question's period, with the segment's number.
+/// The newest comes first.
 pub fn indexes<T: Index>(
     scope: &Scope,
     is_wanted: impl Fn(&Segment) -> bool,
@@ -56,7 +57,9 @@ pub fn indexes<T: Index>(
             loads.push(async move { Ok((number, load(scope, segment).await?)) });
         }
     }
-    futures::stream::iter(loads).buffered(LOADS_AT_ONCE).boxed()
+    futures::stream::iter(loads.into_iter().rev())
+        .buffered(LOADS_AT_ONCE)
+        .boxed()
 }
 
 async fn load<T: Index>(scope: &Scope, segment: &Segment) -> Result<Arc<T>> {

@@ -1,12 +1,14 @@
 //! Translates between the inodes and the paths of files, as `provenance.file_names` does.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Result;
 use datafusion::arrow::array::{Array, AsArray, RecordBatch, StringViewArray};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::HashMap;
+use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::logical_expr::ScalarUDF;
 use futures::TryStreamExt;
 
@@ -32,6 +34,16 @@ struct Name {
     node: Arc<str>,
     identity: Arc<str>,
     table_oid: i64,
+}
+
+impl Name {
+    /// No name from before this time can be shown instead.
+    fn cutoff(&self) -> i64 {
+        match self.is_hidden {
+            true => i64::MIN,
+            false => self.named_at.0,
+        }
+    }
 }
 
 fn names(rows: &RecordBatch) -> impl Iterator<Item = Name> {
@@ -62,6 +74,7 @@ fn names(rows: &RecordBatch) -> impl Iterator<Item = Name> {
 struct NameIndex {
     names: Vec<Name>,
     by_key: HashMap<Arc<str>, Vec<usize>>,
+    last_named_at: i64,
 }
 
 impl Index for NameIndex {
@@ -75,7 +88,12 @@ impl Index for NameIndex {
                 by_key.entry(key.clone()).or_default().push(number);
             }
         }
-        Self { names, by_key }
+        let last_named_at = names.iter().map(|name| name.named_at.0).max();
+        Self {
+            names,
+            by_key,
+            last_named_at: last_named_at.unwrap_or(i64::MIN),
+        }
     }
 
     fn bytes(&self) -> usize {
@@ -86,55 +104,38 @@ impl Index for NameIndex {
     }
 }
 
-/// Visits the names that the caller may see: all, or those whose identity or node is in `keys`.
-async fn each_name(
-    scope: &Scope,
-    keys: Option<&[String]>,
-    mut visit: impl FnMut(&Name) -> Result<()> + Send,
-) -> Result<()> {
-    if keys.is_some_and(<[_]>::is_empty) {
-        return Ok(());
+impl NameIndex {
+    /// The names with this identity or node.
+    fn find(&self, key: &str) -> impl Iterator<Item = &Name> {
+        let numbers = self.by_key.get(key).into_iter().flatten();
+        numbers.map(|number| &self.names[*number])
     }
-    let columns = Table::Names.columns();
-    for rows in scope
-        .fetch(&columns, sql!("questions/kernel/files"), &[&keys])
-        .await?
-    {
-        names(&rows).try_for_each(|name| visit(&name))?;
-    }
-    let mut segments = indexes::<NameIndex>(scope, |_| true);
-    while let Some((_, index)) = segments.try_next().await? {
-        let numbers: Vec<usize> = match keys {
-            Some(keys) => keys
-                .iter()
-                .filter_map(|key| index.by_key.get(key.as_str()))
-                .flatten()
-                .copied()
-                .collect(),
-            None => (0..index.names.len()).collect(),
-        };
-        for name in numbers.into_iter().map(|number| &index.names[number]) {
-            let (oid, Reverse(at)) = (name.table_oid, name.named_at);
-            if at >= scope.args.since
-                && scope.snapshot.may_see(oid, at)
-                && (scope.snapshot.unmarked.as_ref()).is_none_or(|own| own.contains(&oid))
-            {
-                visit(name)?;
-            }
-        }
-    }
-    Ok(())
+}
+
+/// Whether the caller may see a name of the archive.
+fn is_visible(scope: &Scope, name: &Name) -> bool {
+    let (oid, Reverse(at)) = (name.table_oid, name.named_at);
+    at >= scope.args.since
+        && scope.snapshot.may_see(oid, at)
+        && (scope.snapshot.unmarked.as_ref()).is_none_or(|own| own.contains(&oid))
+}
+
+/// The rows of the names that exist: all, or those whose identity or node is in `keys`.
+async fn live_names(scope: &Scope, keys: Option<&[String]>) -> Result<Vec<RecordBatch>> {
+    let (columns, query) = (Table::Names.columns(), sql!("questions/kernel/files"));
+    scope.fetch(&columns, query, &[&keys]).await
 }
 
 /// Every file that has had a name such as `file:USER:/PATH`.
 pub async fn identities(scope: &Scope, node: &str) -> Result<Vec<String>> {
-    let mut found = std::collections::BTreeSet::new();
-    let add = |name: &Name| {
-        found.insert(name.identity.to_string());
-        Ok(())
-    };
-    each_name(scope, Some(&[node.to_owned()]), add).await?;
-    Ok(found.into_iter().collect())
+    let live = live_names(scope, Some(&[node.to_owned()])).await?;
+    let mut found = BTreeSet::from_iter(live.iter().flat_map(names).map(|name| name.identity));
+    let mut segments = indexes::<NameIndex>(scope, |_| true);
+    while let Some((_, index)) = segments.try_next().await? {
+        let visible = index.find(node).filter(|name| is_visible(scope, name));
+        found.extend(visible.map(|name| name.identity.clone()));
+    }
+    Ok(found.iter().map(ToString::to_string).collect())
 }
 
 pub fn is_file(object: &str) -> bool {
@@ -145,22 +146,60 @@ pub fn is_file(object: &str) -> bool {
 pub struct FileNames(HashMap<Arc<str>, Name>);
 
 impl FileNames {
-    /// For the given identities, or else for all.
-    pub async fn load(scope: &Scope, identities: Option<&[String]>) -> Result<Self> {
-        let (mut shown, memory) = (HashMap::<_, Name>::new(), scope.reserve("file names"));
-        let choose = |name: &Name| {
-            match shown.get_mut(&name.identity) {
-                Some(best) if name < best => *best = name.clone(),
-                Some(_) => {}
-                None => {
-                    memory.try_grow(NAME_BYTES + name.node.len())?;
-                    shown.insert(name.identity.clone(), name.clone());
+    pub async fn all(scope: &Scope) -> Result<Self> {
+        let (mut shown, memory) = (Self(HashMap::new()), scope.reserve("file names"));
+        for name in live_names(scope, None).await?.iter().flat_map(names) {
+            shown.offer(&name, &memory)?;
+        }
+        let mut segments = indexes::<NameIndex>(scope, |_| true);
+        while let Some((_, index)) = segments.try_next().await? {
+            for name in index.names.iter().filter(|name| is_visible(scope, name)) {
+                shown.offer(name, &memory)?;
+            }
+        }
+        Ok(shown)
+    }
+
+    pub async fn of(scope: &Scope, identities: &[String]) -> Result<Self> {
+        let (mut shown, memory) = (Self(HashMap::new()), scope.reserve("file names"));
+        if identities.is_empty() {
+            return Ok(shown);
+        }
+        for rows in live_names(scope, Some(identities)).await? {
+            names(&rows).try_for_each(|name| shown.offer(&name, &memory))?;
+        }
+        let cutoff = |identity: &String| {
+            shown
+                .0
+                .get(identity.as_str())
+                .map_or(i64::MIN, Name::cutoff)
+        };
+        let mut cutoffs = Vec::from_iter(identities.iter().map(cutoff));
+        let mut segments = indexes::<NameIndex>(scope, |_| true);
+        while let Some((_, index)) = segments.try_next().await? {
+            for (identity, cutoff) in identities.iter().zip(&mut cutoffs) {
+                if index.last_named_at < *cutoff {
+                    continue;
+                }
+                for name in index.find(identity).filter(|name| is_visible(scope, name)) {
+                    shown.offer(name, &memory)?;
+                    *cutoff = name.cutoff().max(*cutoff);
                 }
             }
-            Ok(())
-        };
-        each_name(scope, identities, choose).await?;
-        Ok(Self(shown))
+        }
+        Ok(shown)
+    }
+
+    fn offer(&mut self, name: &Name, memory: &MemoryReservation) -> Result<()> {
+        match self.0.get_mut(&name.identity) {
+            Some(best) if name < best => *best = name.clone(),
+            Some(_) => {}
+            None => {
+                memory.try_grow(NAME_BYTES + name.node.len())?;
+                self.0.insert(name.identity.clone(), name.clone());
+            }
+        }
+        Ok(())
     }
 
     /// Returns any object but a known file as it is.

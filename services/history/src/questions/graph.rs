@@ -65,16 +65,18 @@ fn list(node: Id, reads: bool) -> usize {
 }
 
 impl Graph {
+    pub fn id(&self, name: &str) -> Option<Id> {
+        self.ids.get(name).copied()
+    }
+
     pub fn name(&self, id: Id) -> &Arc<str> {
         &self.names[id as usize]
     }
 
     /// The numbers of the reads or of the other edges of an actor or identity, in the order of time.
-    pub fn edges_of(&self, node: &str, reads: bool) -> &[u32] {
-        self.ids.get(node).map_or(&[], |id| {
-            let list = list(*id, reads);
-            &self.members[self.starts[list] as usize..self.starts[list + 1] as usize]
-        })
+    pub fn edges_of(&self, node: Id, reads: bool) -> &[u32] {
+        let list = list(node, reads);
+        &self.members[self.starts[list] as usize..self.starts[list + 1] as usize]
     }
 
     /// The numbers of a subject's reads, or of its other edges.
@@ -89,6 +91,7 @@ impl Graph {
                 return subject
                     .values
                     .iter()
+                    .filter_map(|name| self.id(name))
                     .flat_map(|node| self.edges_of(node, reads))
                     .copied()
                     .collect();

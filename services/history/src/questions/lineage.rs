@@ -48,6 +48,16 @@ struct Step {
 /// The clock and the transaction of each arrival at a node, in order.
 type Arrivals = Vec<(i64, i64)>;
 
+/// A node of the frontier.
+struct Node<'a> {
+    name: &'a str,
+    arrivals: &'a Arrivals,
+    window: i64,
+    /// The period in which an edge may leave it.
+    from: i64,
+    to: i64,
+}
+
 struct Search<'a> {
     scope: &'a Scope,
     direction: Direction,
@@ -56,8 +66,8 @@ struct Search<'a> {
     goal: Option<Subject>,
     /// Whether the edges of the current level leave objects.
     leaves_objects: bool,
-    /// The numbers of a segment and of an edge.
-    visited: HashSet<(usize, u32)>,
+    /// The numbers of the edges, by segment.
+    visited: HashMap<usize, HashSet<u32>>,
     steps: Vec<Step>,
     memory: MemoryReservation,
 }
@@ -77,7 +87,7 @@ impl<'a> Search<'a> {
             usual_window,
             goal,
             leaves_objects: start.is_object(),
-            visited: HashSet::new(),
+            visited: HashMap::new(),
             steps: Vec::new(),
             memory: scope.reserve("lineage search"),
         };
@@ -146,37 +156,64 @@ impl<'a> Search<'a> {
     }
 
     async fn expand(&mut self, depth: i32, frontier: &HashMap<Arc<str>, Arrivals>) -> Result<()> {
-        let mut nodes = Vec::new();
+        // Every segment looks these names up, which is faster if they lie together.
+        let names: String = frontier.keys().map(|name| &**name).collect();
+        let (mut nodes, mut rest) = (Vec::new(), names.as_str());
         for (node, arrivals) in frontier {
-            let window = self.window(node);
+            let (name, window) = (&rest[..node.len()], self.window(node));
+            rest = &rest[node.len()..];
             let [a, b] =
                 [arrivals[0].0, arrivals[arrivals.len() - 1].0 + window].map(|c| self.clock(c));
-            nodes.push((node, arrivals, window, a.min(b), a.max(b)));
+            nodes.push(Node {
+                name,
+                arrivals,
+                window,
+                from: a.min(b),
+                to: a.max(b),
+            });
         }
         let overlaps = |s: &Segment| {
             nodes
                 .iter()
-                .any(|&(.., from, to)| from <= s.last_at && to >= s.first_at)
+                .any(|n| n.from <= s.last_at && n.to >= s.first_at)
         };
         let mut graphs = indexes::<Graph>(self.scope, overlaps);
         while let Some((segment, graph)) = graphs.try_next().await? {
-            let (Some(first), Some(last)) = (graph.edges.first(), graph.edges.last()) else {
-                continue;
-            };
-            let (edge, mut found) = (|number: u32| &graph.edges[number as usize], Vec::new());
-            for &(node, arrivals, window, from, to) in &nodes {
-                if from <= last.at && to >= first.at {
-                    let all = graph.edges_of(node, self.reads());
-                    let later = all[all.partition_point(|n| edge(*n).at < from)..]
-                        .iter()
-                        .copied();
-                    let timely = later.take_while(|n| edge(*n).at <= to);
-                    found.extend(timely.filter(|n| self.follows(edge(*n), arrivals, window)));
-                }
-            }
+            let found = self.edges_from(&nodes, &graph);
             self.take(depth, segment, &graph, found)?;
         }
         Ok(())
+    }
+
+    /// Nearly every lookup misses the processor's cache. Short passes let these misses overlap.
+    fn edges_from(&self, nodes: &[Node<'_>], graph: &Graph) -> Vec<u32> {
+        let (Some(first), Some(last)) = (graph.edges.first(), graph.edges.last()) else {
+            return Vec::new();
+        };
+        let timely = nodes
+            .iter()
+            .filter(|n| n.from <= last.at && n.to >= first.at);
+        let ids: Vec<_> = timely
+            .filter_map(|n| Some((n, graph.id(n.name)?)))
+            .collect();
+        let lists = ids
+            .iter()
+            .map(|&(n, id)| (n, graph.edges_of(id, self.reads())));
+        let lists: Vec<_> = lists.collect();
+        let (edge, mut candidates) = (|number: u32| &graph.edges[number as usize], Vec::new());
+        for (node, mut list) in lists {
+            if node.from > first.at {
+                list = &list[list.partition_point(|n| edge(*n).at < node.from)..];
+            }
+            if node.to < last.at {
+                list = &list[..list.partition_point(|n| edge(*n).at <= node.to)];
+            }
+            candidates.extend(list.iter().map(|number| (*number, node)));
+        }
+        // The edges are then read in the order in which they are stored.
+        candidates.sort_unstable_by_key(|(number, _)| *number);
+        candidates.retain(|(number, node)| self.follows(edge(*number), node.arrivals, node.window));
+        candidates.into_iter().map(|(number, _)| number).collect()
     }
 
     fn follows(&self, edge: &Edge, arrivals: &Arrivals, window: i64) -> bool {
@@ -206,11 +243,12 @@ impl<'a> Search<'a> {
         let goals = goal
             .map(|goal| graph.edges_of_subject(goal, self.reads()))
             .unwrap_or_default();
+        let visited = self.visited.entry(segment).or_default();
         for number in numbers {
             let edge = &graph.edges[number as usize];
             if edge.at >= self.scope.args.since
                 && self.scope.snapshot.may_see(edge.table_oid, edge.at)
-                && self.visited.insert((segment, number))
+                && visited.insert(number)
             {
                 self.steps.push(Step {
                     depth,
@@ -276,7 +314,7 @@ fn files_of(steps: &[&Step]) -> Vec<String> {
 }
 
 async fn to_rows(scope: &Scope, steps: &[&Step]) -> Result<DataFrame> {
-    let names = FileNames::load(scope, Some(&files_of(steps))).await?;
+    let names = FileNames::of(scope, &files_of(steps)).await?;
     let ends = |is_source: bool| {
         texts(
             steps

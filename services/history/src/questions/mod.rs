@@ -9,6 +9,7 @@ pub mod bench;
 mod cache;
 mod catalog;
 mod file_names;
+mod first_actor;
 mod functions;
 mod graph;
 mod lineage;

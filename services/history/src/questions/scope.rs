@@ -17,7 +17,7 @@ use super::file_names::FileNames;
 use super::functions::{defined_score, parse, plan};
 use super::lineage::{self, Direction};
 use super::subject::Subject;
-use super::{past, reachable};
+use super::{first_actor, past, reachable};
 use crate::archive::columns::{raw_bytes, schema};
 use crate::archive::fetch::to_batch;
 use crate::archive::reader::Snapshot;
@@ -51,7 +51,10 @@ impl Scope {
             }
             if text.contains("file_name(") {
                 self.context
-                    .register_udf(FileNames::load(self, None).await?.into_function());
+                    .register_udf(FileNames::all(self).await?.into_function());
+            }
+            for aggregate in first_actor::aggregates() {
+                self.context.register_udaf(aggregate);
             }
             let rows = plan(&self.context, statement).await?;
             Ok(rows.with_param_values(self.args.values.clone())?)
