@@ -12,8 +12,8 @@
 #
 #   make check       format, clippy, rustdoc, ruff, mypy, ESLint, tsc, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
-#   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug
-#   make test-long   seed searches, torture, all clients, file system suites, the dashboard in Chromium and the report's smoke run [MINUTES=10]
+#   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
+#   make test-long   all tests on the release build, seed searches, torture, all clients, file system suites, the dashboard in Chromium and the report's smoke run [MINUTES=10]
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -31,6 +31,7 @@ CARGO ?= cargo
 MINUTES ?= 10
 FUZZ_SECONDS ?= 60
 PREFIX ?= /usr/local
+TEST_PROFILE ?= ci
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
 export CARGO_TARGET_DIR
@@ -43,7 +44,9 @@ unexport PROTOC
 
 # Every command selects the whole workspace: with -p, dependencies get other features and are compiled again.
 TEST = $(CARGO) test --locked --workspace
-# The simulator has a build of its own, so that all other tests run the binary that is shipped.
+# Checks use the tests' profile, so that build scripts and macros are compiled once.
+PROFILE_FLAG = --profile $(TEST_PROFILE)
+# The simulator has a build of its own, so that no other test runs code with injected bugs.
 SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 # The Python environment and the Node.js packages of the client suite.
 CLIENTS = $(CARGO_TARGET_DIR)/clients
@@ -58,7 +61,7 @@ TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 HISTORY_TARGET = $(CARGO_TARGET_DIR)/history
 HISTORY_MANIFEST = --manifest-path services/history/Cargo.toml
 HISTORY_CRATE = $(HISTORY_MANIFEST) --locked --target-dir "$(HISTORY_TARGET)"
-HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../release/dbos "$(HISTORY_TARGET)/debug/dbos" && \
+HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../$(TEST_PROFILE)/dbos "$(HISTORY_TARGET)/debug/dbos" && \
   $(CARGO) test $(HISTORY_CRATE)
 PACKAGED = build $(if $(NO_HISTORY),,history)
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
@@ -134,13 +137,15 @@ quick: rocksdb
 	$(TEST) --profile quick $(SIMULATOR) -- --quiet quick_
 
 test: setup-test rocksdb
-	$(TEST) --release --no-run
-	scripts/overlap.sh '$(CARGO) test $(HISTORY_CRATE) --no-run; $(TEST) --release $(SIMULATOR) --no-run' \
-	  $(TEST) --release
+	$(TEST) $(PROFILE_FLAG) --no-run
+	scripts/overlap.sh '$(CARGO) test $(HISTORY_CRATE) --no-run; $(TEST) $(PROFILE_FLAG) $(SIMULATOR) --no-run' \
+	  $(TEST) $(PROFILE_FLAG)
 	$(HISTORY_TEST)
-	$(TEST) --release $(SIMULATOR)
+	$(TEST) $(PROFILE_FLAG) $(SIMULATOR)
 
+test-long: override TEST_PROFILE = release
 test-long: setup-long torture
+	$(MAKE) test TEST_PROFILE=release
 	$(CARGO) build --release --locked --workspace --features kernel-node/next-version --bin dbos
 	cp "$(CARGO_TARGET_DIR)/release/dbos" "$(CARGO_TARGET_DIR)/release/dbos-next-version"
 	$(CARGO) build --release --locked --workspace --all-targets
@@ -177,13 +182,13 @@ check: setup-check rocksdb
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
 	if [ "$$(rustc --version | cut -d. -f2)" -ge 95 ]; then $(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings; \
 	  else echo "check: clippy skips transact_rust, which needs Rust 1.95" >&2; fi
-	$(CARGO) clippy --release --locked --workspace --all-targets -- -D warnings
-	$(CARGO) clippy --release --locked --workspace $(SIMULATOR) -- -D warnings
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc --release --locked --workspace --no-deps --document-private-items
+	$(CARGO) clippy $(PROFILE_FLAG) --locked --workspace --all-targets -- -D warnings
+	$(CARGO) clippy $(PROFILE_FLAG) --locked --workspace $(SIMULATOR) -- -D warnings
+	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc $(PROFILE_FLAG) --locked --workspace --no-deps --document-private-items
 	$(CARGO) fmt $(HISTORY_MANIFEST) --check
 	$(CARGO) clippy $(HISTORY_CRATE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc $(HISTORY_CRATE) --lib --examples --no-deps --document-private-items
-	$(CARGO) test --release --locked -p tidy
+	$(CARGO) test $(PROFILE_FLAG) --locked -p tidy
 
 fuzz: setup
 	@CARGO="$(CARGO)" scripts/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)

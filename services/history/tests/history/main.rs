@@ -1,5 +1,5 @@
 //! Runs `dbos-history` against real clusters. The tests need `dbos` beside `dbos-history` in the
-//! target directory; `make test` links the release build there.
+//! target directory; `make test` links it there.
 
 mod archive;
 mod file_tables;
