@@ -138,15 +138,17 @@ impl Database {
                 None => self.connect(scope, purpose).await?,
             };
             let running = Running::on(&connection.client);
+            // A busy node can seem silent too, so the last attempt gets its whole time limit.
+            let is_last = attempts == ATTEMPTS_MAX;
             let result = tokio::select! {
                 result = work(&connection.client) => result,
-                () = silence(&connection.url) => Err(Error::unavailable("the node does not respond")),
+                () = silence(&connection.url), if !is_last => Err(no_response()),
                 () = sleep(purpose.time_limit() + GRACE) => return Err(no_response()),
             };
             match result {
                 Err(error) if error.is_unavailable() => {
                     self.forget(&connection.url);
-                    if attempts == ATTEMPTS_MAX {
+                    if is_last {
                         return Err(error);
                     }
                 }

@@ -1,10 +1,11 @@
 //! The server's life, its guards, and its failover between nodes.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::net::TcpStream;
+use std::io::{self, BufRead, BufReader};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
+use std::thread;
 
 use serde_json::{Value, json};
 use testkit::{Home, wait_until};
@@ -191,4 +192,37 @@ fn panels_keep_working_while_the_buttons_kill_and_pause_their_node() {
     dashboard
         .post("panels/cluster/nodes", json!({}))
         .fails(503, "no node");
+}
+
+/// Forwards one connection at a time to a port. Returns its own port.
+fn serial_relay(port: u16) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let own = listener.local_addr().unwrap().port();
+    let pump = |mut from: &TcpStream, mut to: &TcpStream| {
+        let _ = io::copy(&mut from, &mut to);
+        let _ = to.shutdown(Shutdown::Both);
+    };
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let Ok(server) = TcpStream::connect(("127.0.0.1", port)) else {
+                return;
+            };
+            thread::scope(|scope| {
+                scope.spawn(|| pump(&server, &client));
+                pump(&client, &server);
+            });
+        }
+    });
+    own
+}
+
+#[test]
+fn a_slow_query_ends_on_a_server_that_is_too_busy_for_new_connections() {
+    let (home, postgres) = (Home::new(), testkit::postgres(&[]));
+    let port = serial_relay(postgres.port());
+    let url = format!("postgresql://postgres@127.0.0.1:{port}/postgres");
+    let server = Foreground::start(&home, &["--target", &url]);
+    let query = json!({"sql": "SELECT 'do' || 'ne' FROM pg_sleep(3)"});
+    let result = server.dashboard.post("console", query).ok();
+    assert!(result.to_string().contains("done"), "{result}");
 }
