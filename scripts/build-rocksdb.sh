@@ -30,10 +30,6 @@ case $(uname -m) in
   aarch64) flags+=(-march=armv8-a+crc+crypto) ;;
 esac
 
-# GCC is faster with fewer garbage collections and with huge pages. Neither changes its output.
-flags+=(--param ggc-min-heapsize=1000000)
-export GLIBC_TUNABLES=${GLIBC_TUNABLES-glibc.malloc.hugetlb=1}
-
 # The library depends on the crate's version, the flags and this script, and on nothing else.
 stamp=$({ basename "$src"; printf '%s ' "${flags[@]//$src/}"; "${CXX:-g++}" -dumpfullversion; cat "$0"; } | sha256sum | cut -c1-32)
 if [ -f "$out/librocksdb.a" ] && [ "$(cat "$out/stamp" 2>/dev/null)" = "$stamp" ]; then
