@@ -14,14 +14,13 @@
 //! # Internal
 //!
 //! The other paths serve this repository's tests and benchmarks, and may change in any release:
-//! [`storage`], [`raft`], [`partition`], [`txn`], [`sql`], [`wire`], [`sim`], [`node::protocol`]
+//! [`storage`], [`raft`], [`partition`], [`txn`], [`sql`], [`wire`], [`node::protocol`]
 //! and [`node::threads`].
 
 pub use kernel_base::error;
 pub use kernel_base::{Class, Error, Result};
 pub use kernel_node as node;
 pub use kernel_replication::{partition, raft, txn};
-pub use kernel_sim as sim;
 pub use kernel_sql as sql;
 pub use kernel_storage as storage;
 
