@@ -251,8 +251,21 @@ impl FunctionDef {
         Ok(Some(catalog.callable(def.ok_or_else(dropped)?)))
     }
 
-    /// True while this thread compiles this function: a recursive call has no known partition yet.
+    /// Compiles the body only to find its errors. The functions and triggers that it calls are
+    /// not compiled, so the cost follows the length of this body alone.
+    pub fn check_alone(&self, catalog: &Catalog) -> Result<()> {
+        // The result knows nothing of its callees, so it goes into a cache that is thrown away.
+        let catalog = Arc::new(catalog.clone());
+        let def = catalog.callable(self);
+        compiling::without_callees(|| def.compiled(&catalog).map(drop))
+    }
+
+    /// True if the caller must do without this function's compiled body, and so does not know its
+    /// partition: the call is recursive, or the caller is only being checked.
     pub fn compiling(&self) -> bool {
+        if compiling::skips_callees() {
+            return true;
+        }
         let is_compiling = compiling::contains(self.id);
         if is_compiling && !compiling::is_innermost(self.id) {
             // The caller cannot inherit dependencies that are still being collected.
@@ -272,6 +285,23 @@ mod compiling {
         /// Functions that are being compiled, each because the one before it calls it.
         static STACK: RefCell<Vec<u32>> = const { RefCell::new(Vec::new()) };
         static TOO_DEEP: Cell<bool> = const { Cell::new(false) };
+        static SKIPS_CALLEES: Cell<bool> = const { Cell::new(false) };
+    }
+
+    pub fn without_callees<T>(compile: impl FnOnce() -> T) -> T {
+        /// Restores the flag, also after a panic.
+        struct Restore(bool);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                SKIPS_CALLEES.set(self.0);
+            }
+        }
+        let _restore = Restore(SKIPS_CALLEES.replace(true));
+        compile()
+    }
+
+    pub fn skips_callees() -> bool {
+        SKIPS_CALLEES.get()
     }
 
     /// For one function: its expressions may nest as deep as any.

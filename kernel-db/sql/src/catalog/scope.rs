@@ -3,12 +3,13 @@
 //! What a function compiles to depends on the objects and on the scope. So each handle has its own
 //! callable copy of a function, and a change of the catalogue starts with an empty cache.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use super::{Actor, Catalog, DEFAULT_DATABASE, FunctionDef, PUBLIC};
+use super::{Actor, Catalog, DEFAULT_DATABASE, FunctionDef, PUBLIC, TriggerCall, TriggerEvent};
 use crate::governance;
 use crate::introspect::oid::PartOids;
+use crate::plan::BoundTrigger;
 use crate::settings::{parse_clause, schema_path};
 use kernel_base::transaction::DEFAULT_USER;
 
@@ -75,6 +76,8 @@ impl Default for NameScope {
 #[derive(Default)]
 struct Derived {
     functions: HashMap<u32, Arc<FunctionDef>>,
+    /// By the table's oid, the trigger's name and the event.
+    triggers: BTreeMap<(u32, String, TriggerEvent), Arc<BoundTrigger>>,
     scopes: HashMap<Arc<NameScope>, Arc<Catalog>>,
 }
 
@@ -83,6 +86,9 @@ struct Derived {
 pub(super) struct Cache {
     _owned: Option<Arc<Mutex<Derived>>>,
     shared: Weak<Mutex<Derived>>,
+    /// The cache of the handle that this one was scoped from. It lists the scopes of all handles,
+    /// so functions that call each other across scopes are compiled once for each scope.
+    root: Weak<Mutex<Derived>>,
     part_oids: OnceLock<PartOids>,
     omitting: OnceLock<Vec<u32>>,
 }
@@ -92,6 +98,7 @@ impl Default for Cache {
         let owned = Arc::default();
         Self {
             shared: Arc::downgrade(&owned),
+            root: Weak::new(),
             _owned: Some(owned),
             omitting: OnceLock::new(),
             part_oids: OnceLock::new(),
@@ -131,8 +138,10 @@ impl Catalog {
         if self.scope == *scope {
             return Arc::clone(self);
         }
-        let derived = self.cache.shared.upgrade().unwrap_or_default();
-        let mut derived = lock(&derived);
+        let root = self.cache.root.upgrade();
+        let root = root.or_else(|| self.cache.shared.upgrade());
+        let root = root.unwrap_or_default();
+        let mut derived = lock(&root);
         if let Some(found) = derived.scopes.get(scope) {
             return Arc::clone(found);
         }
@@ -141,6 +150,10 @@ impl Catalog {
         }
         let handle = Arc::new(Self {
             scope: Arc::clone(scope),
+            cache: Cache {
+                root: Arc::downgrade(&root),
+                ..Cache::default()
+            },
             ..Self::clone(self)
         });
         derived
@@ -155,6 +168,25 @@ impl Catalog {
         let mut derived = lock(&derived);
         let copy = derived.functions.entry(def.meta.oid);
         Arc::clone(copy.or_insert_with(|| Arc::new(def.under(&self.scope))))
+    }
+
+    /// This handle's copy of a trigger for one event, which caches the code compiled for this
+    /// scope. A table that differs from the catalogue's gets a copy of its own.
+    pub(crate) fn bound_trigger(
+        &self,
+        call: &TriggerCall,
+        bind: impl FnOnce() -> BoundTrigger,
+    ) -> Arc<BoundTrigger> {
+        let oid = call.table.meta.oid;
+        let stored = self.objects.get(&oid).and_then(super::Object::as_table);
+        if !stored.is_some_and(|stored| Arc::ptr_eq(stored, &call.table)) {
+            return Arc::new(bind());
+        }
+        let derived = self.cache.shared.upgrade().unwrap_or_default();
+        let mut derived = lock(&derived);
+        let key = (oid, call.trigger.name.clone(), call.event);
+        let entry = derived.triggers.entry(key);
+        Arc::clone(entry.or_insert_with(|| Arc::new(bind())))
     }
 
     /// The oids of indexes, constraints and other parts of objects, computed on first use.
@@ -179,6 +211,7 @@ impl Catalog {
             omitting: OnceLock::new(),
             part_oids: OnceLock::new(),
             shared: Weak::clone(&self.cache.shared),
+            root: Weak::clone(&self.cache.root),
         };
         Arc::new(Self {
             cache,

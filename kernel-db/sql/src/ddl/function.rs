@@ -139,6 +139,10 @@ impl Change<'_> {
             let checked = crate::plpgsql::check_syntax(&def.body);
             return checked.map_err(|e| parse::position_in(text, &def.body, e));
         }
+        if def.check_alone(&self.catalog).is_ok() {
+            return Ok(());
+        }
+        // An error is not certain if a callee runs DDL, and only the callees' code tells.
         let catalog = self.shared();
         let def = catalog.callable(def);
         match def.compiled(&catalog) {

@@ -55,6 +55,13 @@ fn arguments(trigger: &BoundTrigger, old: Row<'_>, new: Row<'_>) -> Vec<Value> {
     [fields(new), fields(old)].concat()
 }
 
+/// Calls the trigger's function.
+fn run(trigger: &BoundTrigger, arguments: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+    let shared = trigger.shared_copy(ctx.catalog())?;
+    let function = &shared.as_deref().unwrap_or(trigger).function;
+    call(function, arguments, ctx)
+}
+
 fn call(def: &Arc<FunctionDef>, arguments: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     let returned = eval::call_function(def, arguments, ctx);
     match returned.map_err(crate::bind::parse::without_position)? {
@@ -116,7 +123,7 @@ fn run_before_row(
         let Some(arguments) = if_due(trigger, old, new.as_deref(), ctx)? else {
             continue;
         };
-        let Value::Record(returned) = call(&trigger.function, arguments, ctx)? else {
+        let Value::Record(returned) = run(trigger, arguments, ctx)? else {
             return Ok(false);
         };
         if let Some(new) = &mut new {
@@ -248,7 +255,7 @@ pub(super) fn begin_statement(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result
         .filter(|trigger| trigger.is(true, false))
     {
         if let Some(arguments) = if_due(trigger, None, None, ctx)? {
-            call(&trigger.function, arguments, ctx)?;
+            run(trigger, arguments, ctx)?;
         }
     }
     // An upsert fires its INSERT triggers first and last, as in PostgreSQL.
@@ -278,7 +285,7 @@ pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
 fn call_all(mut queued: Vec<Queued>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     queued.sort_by_key(|entry| !entry.trigger.call.trigger.is_per_row);
     for entry in queued {
-        call(&entry.trigger.function, entry.arguments, ctx)?;
+        run(&entry.trigger, entry.arguments, ctx)?;
     }
     Ok(())
 }

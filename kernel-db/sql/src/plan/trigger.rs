@@ -1,11 +1,18 @@
 //! A table's triggers, prepared for the statements that fire them.
+//!
+//! A trigger's function is compiled once for each table, event and scope, and all statements share
+//! that copy. Planning a write therefore takes time in proportion to the triggers that it can reach.
+//! A statement inside the function may fire the same function again. Such a recursive use looks up
+//! the shared copy when it fires, because holding it would be a reference cycle.
 
 use std::sync::Arc;
 
 use super::Routing;
 use super::sites::Found;
 use crate::DataType;
-use crate::catalog::{Catalog, FunctionDef, Object, Table, Trigger, TriggerCall, TriggerEvent};
+use crate::catalog::{
+    Catalog, FunctionDef, NameScope, Object, Table, Trigger, TriggerCall, TriggerEvent,
+};
 use kernel_base::error::{Error, Result};
 
 /// One trigger for one event. Its functions take the fields of NEW, then those of OLD.
@@ -15,38 +22,46 @@ pub struct BoundTrigger {
     pub function: Arc<FunctionDef>,
     /// WHEN, as a function that returns a boolean.
     pub condition: Option<Arc<FunctionDef>>,
+    /// The scope of a recursive use.
+    recursive_in: Option<Arc<NameScope>>,
 }
 
 impl BoundTrigger {
-    pub fn new(
-        catalog: &Catalog,
-        table: &Arc<Table>,
-        trigger: &Trigger,
-        event: TriggerEvent,
-    ) -> Result<Self> {
-        let def = catalog
-            .object(trigger.function)
-            .and_then(Object::as_function);
+    fn of(catalog: &Catalog, call: TriggerCall) -> Result<Arc<Self>> {
+        let def = catalog.object(call.trigger.function);
+        let def = def.and_then(Object::as_function);
         let def = def.ok_or_else(|| Error::internal("the function of a trigger does not exist"))?;
-        let call = Arc::new(TriggerCall {
-            table: Arc::clone(table),
-            trigger: trigger.clone(),
-            event,
-        });
-        let function = def.for_trigger(catalog, &call, DataType::Record);
-        let condition = trigger.condition.as_ref().map(|text| {
+        let call = Arc::new(call);
+        if def.compiling() {
+            return Ok(Arc::new(Self {
+                recursive_in: Some(Arc::clone(catalog.scope())),
+                ..Self::new(catalog, def, &call)
+            }));
+        }
+        Ok(catalog.bound_trigger(&call, || Self::new(catalog, def, &call)))
+    }
+
+    fn new(catalog: &Catalog, def: &FunctionDef, call: &Arc<TriggerCall>) -> Self {
+        let condition = call.trigger.condition.as_ref().map(|text| {
             // The trigger's author wrote the condition, so the function's options do not apply.
             let mut test = FunctionDef::clone(def);
             test.body = format!("BEGIN RETURN ({text}); END");
             test.options.settings.clear();
             test.options.security_definer = false;
-            Arc::new(test.for_trigger(catalog, &call, DataType::Bool))
+            Arc::new(test.for_trigger(catalog, call, DataType::Bool))
         });
-        Ok(Self {
-            call,
-            function: Arc::new(function),
+        Self {
+            call: Arc::clone(call),
+            function: Arc::new(def.for_trigger(catalog, call, DataType::Record)),
             condition,
-        })
+            recursive_in: None,
+        }
+    }
+
+    /// The shared copy to call instead of this one, if this one is a recursive use.
+    pub fn shared_copy(&self, catalog: &Arc<Catalog>) -> Result<Option<Arc<Self>>> {
+        let find = |scope| Self::of(&catalog.scoped(scope), TriggerCall::clone(&self.call));
+        self.recursive_in.as_ref().map(find).transpose()
     }
 
     /// The triggers of an event in the order of their names. `is_assigned` takes a column's position.
@@ -61,7 +76,14 @@ impl BoundTrigger {
             let any_column = event != TriggerEvent::Update || trigger.columns.is_empty();
             trigger.events.contains(&event) && (any_column || positions.any(&is_assigned))
         };
-        let bind = |trigger| Self::new(catalog, table, trigger, event).map(Arc::new);
+        let bind = |trigger: &Trigger| {
+            let call = TriggerCall {
+                table: Arc::clone(table),
+                trigger: trigger.clone(),
+                event,
+            };
+            Self::of(catalog, call)
+        };
         table.triggers.iter().filter(fires).map(bind).collect()
     }
 

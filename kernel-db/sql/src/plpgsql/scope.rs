@@ -310,16 +310,17 @@ impl Scopes {
         prefix: String,
         variable: Variable,
     ) {
+        // An inner variable hides a record or a label of the same name, with all its fields.
+        let is_label = |level: &Level| level.label.as_ref() == Some(&prefix);
+        if names.contains_key(&prefix) || self.levels.iter().any(is_label) {
+            let fields = format!("{prefix}.");
+            names.retain(|n, _| !n.starts_with(&fields));
+        }
         match variable {
             Variable::Scalar(slot) => {
-                // An inner variable hides a record of the same name with all its fields.
-                let fields = format!("{prefix}.");
-                names.retain(|n, _| !n.starts_with(&fields));
                 names.insert(prefix, prepare::Name::Slot(slot));
             }
             Variable::Record(record) => {
-                let fields = format!("{prefix}.");
-                names.retain(|n, _| !n.starts_with(&fields));
                 for (field, slot) in &self.records[record].shape {
                     let name = format!("{prefix}.{field}");
                     names.insert(name, prepare::Name::Slot(*slot));

@@ -2,6 +2,7 @@
 
 mod audit;
 mod catalogue;
+mod compilation;
 mod explain;
 mod limits;
 mod lookups;

@@ -430,6 +430,7 @@ fn functions_of_functions_neither_double_without_end_nor_nest_too_deep() {
     }
     assert_eq!(db.show("SELECT h63(1)"), ["2"]);
     // One more than may call each other; those before it are as they were.
-    assert_eq!(chain(&mut db, 64..=64), ["54001"]);
+    assert_eq!(chain(&mut db, 64..=64), [""; 0]);
+    assert_eq!(db.run("SELECT g64(1)").unwrap_err().sqlstate(), "54001");
     assert_eq!(db.show("SELECT g63(1), g1(1)"), ["65|3"]);
 }

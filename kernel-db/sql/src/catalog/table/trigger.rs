@@ -46,7 +46,7 @@ impl Trigger {
 }
 
 /// The trigger and the event that a copy of a function is compiled for.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct TriggerCall {
     pub table: std::sync::Arc<super::Table>,
     pub trigger: Trigger,
