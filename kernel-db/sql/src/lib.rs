@@ -39,6 +39,7 @@ pub mod transaction;
 pub mod types;
 pub mod value;
 mod variants;
+mod walk;
 
 pub use types::{Category, DataType};
 pub use value::Value;

@@ -9,6 +9,7 @@ use super::aggregate::AGGREGATE_PLACES;
 use super::set_call::SET_PLACES;
 use super::{Binder, ident};
 use crate::plan::{Expr, Source, Step, SubqueryKind};
+use crate::walk;
 use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
@@ -42,7 +43,7 @@ impl Binder<'_> {
             return error;
         }
         let mut span = Span::empty();
-        let _ = ast::visit_expressions(&select.projection, |e| {
+        let _ = walk::expressions(&select.projection, |e| {
             let last = match e {
                 ast::Expr::Identifier(id) => Some(id),
                 ast::Expr::CompoundIdentifier(parts) => parts.last(),

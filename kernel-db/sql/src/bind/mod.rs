@@ -75,6 +75,7 @@ use super::plan::{AggregateCall, Expr, Plan, WindowCall, sites};
 use super::prepare::{Column, Kind, Name, ParamScope, Prepared, PreparedExpr};
 use super::variants::Variants;
 use super::{DataType, Value};
+use crate::walk;
 pub use as_of::{moment, stamp};
 use kernel_base::error::{Error, Result};
 use named_windows::NamedWindows;
@@ -427,7 +428,7 @@ impl<'a> Binder<'a> {
 
 /// 0A000 if the statement names a relation of another database.
 fn check_databases(catalog: &Catalog, statement: &Statement) -> Result<()> {
-    let found = ast::visit_relations(statement, |name| {
+    let found = walk::relations(statement, |name| {
         let database = name.0.iter().rev().nth(2).and_then(|part| part.as_ident());
         match database.map(|database| catalog.check_database(&ident(database))) {
             Some(Err(error)) => ControlFlow::Break(error),

@@ -5,7 +5,8 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{BinaryOperator, Expr, Visit, Visitor};
+use crate::walk;
+use sqlparser::ast::{BinaryOperator, Expr, Visitor};
 use sqlparser::parser::ParserError;
 
 /// Enough for the longest chain that reaches the parser. Linux maps only the pages that are used.
@@ -14,7 +15,7 @@ const STACK_BYTES: usize = 64 << 20;
 const DEPTH_MAX: usize = 512;
 
 pub(super) fn copy(operand: &Expr) -> Result<Box<Expr>, ParserError> {
-    stacker::grow(STACK_BYTES, || match operand.visit(&mut Depth(0)) {
+    stacker::grow(STACK_BYTES, || match walk::read(operand, &mut Depth(0)) {
         ControlFlow::Continue(()) => Ok(Box::new(operand.clone())),
         ControlFlow::Break(()) => Err(ParserError::RecursionLimitExceeded),
     })

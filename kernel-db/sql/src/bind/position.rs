@@ -8,6 +8,7 @@ use sqlparser::tokenizer::Span;
 
 use super::rows::unnested;
 use super::{Binder, name_span, object_name, parse};
+use crate::walk;
 use kernel_base::error::Error;
 
 impl Binder<'_> {
@@ -56,7 +57,7 @@ impl Binder<'_> {
         }
         let quoted = |name: &str| error.message().contains(&format!("\"{name}\""));
         let mut literals = Vec::new();
-        let found = ast::visit_expressions(node, |e| {
+        let found = walk::expressions(node, |e| {
             let span = match e {
                 ast::Expr::Value(value) if is_literal => {
                     let string = value.value.clone().into_string();

@@ -13,6 +13,7 @@ use super::with_writes::written;
 use super::{Binder, ident, object_name};
 use crate::DataType;
 use crate::plan::{JoinKind, Part, Query, QueryBody, Recursive, Source, Step, sites};
+use crate::walk;
 use kernel_base::error::{Error, Result};
 
 /// A name that FROM can use beside the tables.
@@ -48,7 +49,7 @@ pub enum CteOf {
 /// How often each name stands for a table in a query.
 fn uses_of(query: &ast::Query) -> HashMap<String, usize> {
     let mut uses = HashMap::new();
-    let _ = ast::visit_relations(query, |relation| {
+    let _ = walk::relations(query, |relation| {
         if let Ok((_, name)) = object_name(relation) {
             *uses.entry(name).or_default() += 1;
         }

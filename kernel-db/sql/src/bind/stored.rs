@@ -13,6 +13,7 @@ use super::{ident, object_name, parse};
 use crate::catalog::{Catalog, PG_TEMP, Relation};
 use crate::functions::{is_function, quoted_identifier};
 use crate::settings::identifier_list;
+use crate::walk;
 use kernel_base::error::{Error, Result};
 
 /// The text to store for an expression, and the oids of the objects that it names.
@@ -125,7 +126,7 @@ impl<'a> Renamer<'a> {
     }
 
     fn run(mut self, node: &mut impl VisitMut) -> Vec<u32> {
-        let _ = node.visit(&mut self);
+        let _ = walk::edit(node, &mut self);
         self.named.sort_unstable();
         self.named.dedup();
         self.named
@@ -256,7 +257,7 @@ impl VisitorMut for Renamer<'_> {
                 self.ctes.extend(names);
             }
             for cte in &mut with.cte_tables {
-                VisitMut::visit(&mut cte.query, self)?;
+                walk::edit(&mut cte.query, self)?;
                 self.ctes.push(ident(&cte.alias.name));
             }
         }

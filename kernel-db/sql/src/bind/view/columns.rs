@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor, VisitMut, VisitorMut};
+use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor, VisitorMut};
 
 use super::freeze::star_of;
 use crate::bind::stored::{OutputNames, identifier, parse_query};
 use crate::bind::{ident, object_name};
 use crate::catalog::{Catalog, Relation, View};
+use crate::walk;
 use kernel_base::error::Result;
 
 /// How a view uses a column.
@@ -43,7 +44,7 @@ pub fn rename_column(
         outputs: OutputNames::default(),
         found: ColumnUse::None,
     };
-    let _ = query.visit(&mut finder);
+    let _ = walk::edit(&mut query, &mut finder);
     Ok((query.to_string(), finder.found))
 }
 

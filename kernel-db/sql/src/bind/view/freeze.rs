@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use sqlparser::ast::{self, JoinConstraint, SelectItem, SetExpr, VisitMut, VisitorMut};
+use sqlparser::ast::{self, JoinConstraint, SelectItem, SetExpr, VisitorMut};
 use sqlparser::tokenizer::Location;
 
 use super::NO_VARIABLES;
@@ -18,6 +18,7 @@ use crate::bind::stored::{identifier, parse_query, qualify_query};
 use crate::bind::{Binder, ident, object_name};
 use crate::catalog::{Catalog, ColumnDef};
 use crate::prepare::Prepared;
+use crate::walk;
 use kernel_base::error::{Error, Result};
 
 /// What the catalogue stores of a view's query.
@@ -56,7 +57,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
     // Parsed again, so that no two names share a position.
     let mut query = parse_query(&text)?;
     let mut survey = Survey::default();
-    if let ControlFlow::Break(error) = query.visit(&mut survey) {
+    if let ControlFlow::Break(error) = walk::edit(&mut query, &mut survey) {
         return Err(error);
     }
     let mut binder = Binder::new(catalog, Vec::new(), &NO_VARIABLES, Vec::new());
@@ -66,7 +67,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
         ..Resolved::default()
     }));
     binder.query(&query)?;
-    let _ = query.visit(&mut *binder.resolved.take().unwrap_or_default());
+    let _ = walk::edit(&mut query, &mut *binder.resolved.take().unwrap_or_default());
     let depends = qualify_query(catalog, &mut query, &binder.uses);
     let is_renamed = prepared
         .columns

@@ -5,9 +5,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{
-    self, ObjectName, SelectItem, SetExpr, Statement, TableFactor, VisitMut, VisitorMut,
-};
+use sqlparser::ast::{self, ObjectName, SelectItem, SetExpr, Statement, TableFactor, VisitorMut};
 
 use super::Resolved;
 use super::columns::aliases;
@@ -16,6 +14,7 @@ use crate::bind::stored::{OutputNames, identifier, parse_query, table_alias};
 use crate::bind::{Binder, ident, object_name};
 use crate::catalog::{Privileges, Relation, View};
 use crate::plan::QueryBody;
+use crate::walk;
 use kernel_base::error::{Error, Result};
 
 /// A view that selects from one relation. Its expressions call that relation `alias`.
@@ -106,7 +105,7 @@ impl Binder<'_> {
     /// owner. That is refused where it could give another result.
     fn check_subqueries(&self, simple: &Simple, view: &View) -> Result<()> {
         let exprs = simple.columns.iter().map(|(_, expr)| expr);
-        let reads_others = |expr| ast::visit_relations(expr, |_| ControlFlow::Break(())).is_break();
+        let reads_others = |expr| walk::relations(expr, |_| ControlFlow::Break(())).is_break();
         let (role, owner) = (self.catalog.current_role(), view.meta.owner);
         let is_same = role == owner
             || [role, owner]
@@ -271,7 +270,7 @@ impl Binder<'_> {
         let bound = self.tentatively(|binder| binder.query(&probe));
         let mut resolved = self.resolved.take().unwrap_or_default();
         bound?;
-        let _ = probe.visit(&mut *resolved);
+        let _ = walk::edit(&mut probe, &mut *resolved);
         let select = select_of(&mut probe)?;
         select.from.remove(0);
         let reads = Substitution::run(select, alias, &simple.columns, &simple.base_columns)?;
@@ -420,7 +419,7 @@ impl<'a> Substitution<'a> {
             outputs: OutputNames::default(),
             has_replaced: false,
         };
-        match select.visit(&mut substitution) {
+        match walk::edit(select, &mut substitution) {
             ControlFlow::Continue(()) => Ok(substitution.has_replaced),
             ControlFlow::Break(name) => {
                 let what = format!("the unqualified name \"{name}\" in a write to a view");

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use sqlparser::ast::{DataType, Expr, Query, Value, visit_expressions_mut};
+use sqlparser::ast::{DataType, Expr, Query, Value};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
@@ -12,6 +12,7 @@ use super::{Action, CreateView, SettingValue, Statement};
 use crate::bind::ident;
 use crate::ddl::access::RoleSpec;
 use crate::ddl::{DdlStatement, Parse};
+use crate::walk;
 
 pub(in crate::ddl) type Parsed<T> = Result<T, ParserError>;
 
@@ -155,7 +156,7 @@ fn create(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
 
 /// Turns `- -x` into `-(-x)`, because it would be stored as `--x`, which starts a comment.
 fn separate_signs(query: &mut Query) {
-    let _ = visit_expressions_mut(query, |expr| {
+    let _ = walk::expressions_mut(query, |expr| {
         if let Expr::UnaryOp { expr: operand, .. } = expr
             && matches!(**operand, Expr::UnaryOp { .. })
         {

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use sqlparser::ast::{self, Expr};
+use sqlparser::ast::Expr;
 
 use super::super::Change;
 use crate::DataType;
@@ -13,6 +13,7 @@ use crate::catalog::{
     Catalog, ColumnDef, Index, Object, PG_TEMP, Policy, Sequence, Table, Trigger,
 };
 use crate::functions::quoted_identifier;
+use crate::walk;
 use kernel_base::error::{Error, Result};
 
 /// The columns and the objects that some text refers to.
@@ -158,7 +159,7 @@ pub(super) fn put_with_renamed_identifier(
     let mut table = Object::from(table);
     for text in table.texts_mut() {
         let mut expr = parse::parse_expression(text)?;
-        let _ = ast::visit_expressions_mut(&mut expr, |node| {
+        let _ = walk::expressions_mut(&mut expr, |node| {
             if let Expr::CompoundIdentifier(parts) = node
                 && let Some(last) = parts.pop()
             {

@@ -10,6 +10,7 @@ use super::super::grammar::syntax::{CreateTrigger, DropTrigger, Name};
 use super::{Target, column_of};
 use crate::bind::{ident, parse, stored};
 use crate::catalog::{Privileges, Relation, Table, Trigger, TriggerEvent};
+use crate::walk;
 use kernel_base::error::{Error, Result};
 
 impl Change<'_> {
@@ -81,7 +82,7 @@ impl Change<'_> {
             }
         }
         let mut rows = Vec::new();
-        let _ = ast::visit_expressions_mut(&mut flat, |node| {
+        let _ = walk::expressions_mut(&mut flat, |node| {
             let (row, replacement) = match &*node {
                 Expr::CompoundIdentifier(parts) if parts.len() == 2 => {
                     let name = format!("{}.{}", ident(&parts[0]), ident(&parts[1]));
@@ -139,7 +140,7 @@ impl Change<'_> {
 /// Writes `OLD.*` as `OLD`, which is the same row.
 fn without_stars(condition: &Expr) -> Expr {
     let mut condition = condition.clone();
-    let _ = ast::visit_expressions_mut(&mut condition, |node| {
+    let _ = walk::expressions_mut(&mut condition, |node| {
         if let Expr::QualifiedWildcard(name, _) = node
             && let [ast::ObjectNamePart::Identifier(row)] = &name.0[..]
         {
@@ -167,7 +168,7 @@ fn check_rows(trigger: &Trigger, rows: &[String]) -> Result<()> {
 /// Calls `visit` with the name of each column that WHEN reads, and returns the text that results.
 fn visit_columns(condition: &str, mut visit: impl FnMut(&mut ast::Ident)) -> Result<String> {
     let mut expr = parse::parse_expression(condition)?;
-    let _ = ast::visit_expressions_mut(&mut expr, |node| {
+    let _ = walk::expressions_mut(&mut expr, |node| {
         if let Expr::CompoundIdentifier(parts) = node
             && let [_, column] = &mut parts[..]
         {

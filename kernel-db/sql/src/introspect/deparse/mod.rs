@@ -20,6 +20,7 @@ use crate::DataType;
 use crate::bind::parse::parse_expression;
 use crate::bind::{ident, object_name};
 use crate::catalog::{Catalog, ColumnDef, Relation, Table};
+use crate::walk;
 pub(super) use query::view;
 
 /// The functions whose first argument names a sequence.
@@ -125,7 +126,7 @@ pub(super) fn typed(catalog: &Catalog, text: &str, to: DataType) -> String {
 
 fn visit(text: &str, mut each: impl FnMut(&Expr)) {
     if let Ok(parsed) = parse_expression(text) {
-        let _ = ast::visit_expressions(&parsed, |e| {
+        let _ = walk::expressions(&parsed, |e| {
             each(e);
             ControlFlow::<()>::Continue(())
         });

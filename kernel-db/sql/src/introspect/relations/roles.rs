@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Expr};
+use sqlparser::ast::Expr;
 
 use super::super::oid::{self, Part};
 use super::super::privileges::acl_items;
@@ -14,6 +14,7 @@ use crate::bind::{ident, policy_condition};
 use crate::catalog::{
     AclKind, BOOTSTRAP_ROLE, Catalog, PUBLIC_ROLE, Policy, PolicyCommand, Role, Table,
 };
+use crate::walk;
 use kernel_base::context::Context;
 
 const HIDDEN_PASSWORD: &str = "********";
@@ -145,8 +146,8 @@ fn command(policy: &Policy) -> (&'static str, &'static str) {
 /// if the condition reads other relations.
 fn condition(table: &Table, text: Option<&String>) -> Option<String> {
     let (alias, mut condition) = policy_condition(text?).ok()?;
-    let reads_others = ast::visit_relations(&condition, |_| ControlFlow::Break(())).is_break();
-    let _ = ast::visit_expressions_mut(&mut condition, |expr| {
+    let reads_others = walk::relations(&condition, |_| ControlFlow::Break(())).is_break();
+    let _ = walk::expressions_mut(&mut condition, |expr| {
         if let Expr::CompoundIdentifier(parts) = expr
             && let [own, column] = &mut parts[..]
             && ident(own) == alias
