@@ -280,7 +280,8 @@ impl Driver {
                     effects.push(Effect::ReadConfirmed(u64::from_be_bytes(round)));
                 }
             }
-            let messages = ready.take_messages();
+            let mut messages = ready.take_messages();
+            messages.retain(inputs::is_well_formed);
             if !messages.is_empty() {
                 effects.push(Effect::Send(messages));
             }

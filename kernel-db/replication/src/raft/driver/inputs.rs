@@ -1,6 +1,6 @@
 //! Time, ticks and messages: which of them reach raft-rs, and when this member may campaign.
 
-use kernel_base::error::Result;
+use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use raft::eraftpb::{Message, MessageType};
 
 use super::super::member_id::node_of;
@@ -28,7 +28,7 @@ impl Driver {
 
     /// A message from another member. `silent`: this voter just booted, and takes no part in elections. An error must stop the node.
     pub fn receive(&mut self, mut message: Message, silent: bool) -> Result<()> {
-        if !self.is_for(&message) || !self.promise_admits(&message) {
+        if !self.is_for(&message) || !is_well_formed(&message) || !self.promise_admits(&message) {
             return Ok(());
         }
         // From here on it is this member, and holds nothing that it has acknowledged as such.
@@ -52,6 +52,7 @@ impl Driver {
                 return Ok(());
             }
             MessageType::MsgHeartbeat if self.commits_nothing() => message.commit = 0,
+            MessageType::MsgHeartbeat => self.check_log_is_current(&message)?,
             // I1: proposals come from this node's executor only; transfers from its shell only.
             MessageType::MsgPropose
             | MessageType::MsgTransferLeader
@@ -105,6 +106,23 @@ impl Driver {
         }
     }
 
+    /// A heartbeat commits only entries that this replica has acknowledged. If its log lacks one,
+    /// the node was started from an older copy of its directory.
+    fn check_log_is_current(&self, heartbeat: &Message) -> Result<()> {
+        let (raft, group) = (&self.node.raft, self.config.group);
+        let (last, acknowledged) = (raft.raft_log.last_index(), heartbeat.commit);
+        if heartbeat.term < raft.term || acknowledged <= last {
+            return Ok(());
+        }
+        let message = format!(
+            "this node's data is older than the cluster knows: it has acknowledged entry \
+             {acknowledged} of group {group}, but its log ends at entry {last}"
+        );
+        Err(Error::new("XX001", message)
+            .detail("The data directory may be an older copy, or its disk has lost synced writes.")
+            .hint(REPLACE_NODE_HINT))
+    }
+
     fn step(&mut self, message: Message) {
         if message.get_msg_type() == MessageType::MsgHeartbeatResponse {
             return self.step_heartbeat_response(message);
@@ -126,4 +144,13 @@ impl Driver {
         let promised = self.promise.holds(self.now_us) && !self.is_leader() && !self.is_alone();
         promised || self.takes_a_checkpoint() || self.would_lead_early()
     }
+}
+
+/// False for an append whose entries do not follow its index. With `batch_append`, raft-rs adds
+/// entries to a queued empty append without that check, and a follower would acknowledge entries
+/// that it lacks. Both ends drop such a message, which Raft treats like any other lost one.
+pub(super) fn is_well_formed(message: &Message) -> bool {
+    let first = message.get_entries().first();
+    message.get_msg_type() != MessageType::MsgAppend
+        || first.is_none_or(|entry| entry.index == message.index + 1)
 }

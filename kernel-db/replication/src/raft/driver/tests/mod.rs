@@ -5,6 +5,7 @@ use super::*;
 use kernel_storage::memory::MemLog;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, HardState};
 
+mod bad_messages;
 mod log_reads;
 mod pacing;
 mod promise;
