@@ -29,6 +29,7 @@ mod disks;
 mod event_loop;
 mod gateway;
 mod group_commit;
+mod handback;
 mod holds;
 mod huge_pages;
 mod logging;

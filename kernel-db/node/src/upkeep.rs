@@ -15,6 +15,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::clock::wall_us;
 use super::core::Core;
+use super::handback::Handback;
 use super::peers::Peers;
 use super::placement::Placement;
 use super::{Durability, NodeConfig, datadir};
@@ -24,9 +25,6 @@ use kernel_storage::StateStore;
 
 /// How often everything but ticks is looked at.
 const LOOK: Duration = Duration::from_millis(500);
-/// A leader stays this long before it hands over to the preferred node: a node that comes and goes must not move it
-/// every time.
-const SETTLED: Duration = Duration::from_secs(3);
 /// Entries that the preferred node may be behind when it is given the leadership.
 const TRANSFER_LAG_MAX: u64 = 64;
 /// History is dropped this many times per window: each time by deleting ranges.
@@ -46,6 +44,7 @@ pub struct Upkeep {
     flushed: RefCell<BTreeMap<u32, (Instant, u64)>>,
     /// Since when each group is led from here.
     leading: RefCell<BTreeMap<u32, Instant>>,
+    handbacks: RefCell<BTreeMap<u32, Handback>>,
     /// Since when each group has offered a checkpoint that no member fetches.
     offered: RefCell<BTreeMap<u32, Instant>>,
     /// Groups whose damaged leader here was asked to hand over at the last check.
@@ -61,6 +60,7 @@ impl Upkeep {
             peers,
             flushed: RefCell::default(),
             leading: RefCell::default(),
+            handbacks: RefCell::default(),
             offered: RefCell::default(),
             retiring: RefCell::default(),
         })
@@ -157,17 +157,19 @@ impl Upkeep {
     /// Gives leaderships back to their preferred nodes.
     fn drift(&self) {
         let mut leading = self.leading.borrow_mut();
+        let mut handbacks = self.handbacks.borrow_mut();
         for &group in self.core.groups().keys() {
+            let preferred = self.placement.preferred_leader(group);
+            let connected = self.peers.connected(preferred);
+            let leader = self.core.role(group).and_then(|role| role.leader);
+            let handback = handbacks.entry(group).or_default();
+            handback.observe(preferred, leader, connected, Instant::now().into_std());
             if !self.core.role(group).is_some_and(|r| r.open) {
                 leading.remove(&group);
                 continue;
             }
             let since = *leading.entry(group).or_insert_with(Instant::now);
-            let preferred = self.placement.preferred_leader(group);
-            if preferred == self.config.node_id
-                || since.elapsed() < SETTLED
-                || !self.peers.connected(preferred)
-            {
+            if preferred == self.config.node_id || since.elapsed() < handback.wait() || !connected {
                 continue;
             }
             // A rollback locks every table in every partition: it would fail with one of its leaders.

@@ -26,6 +26,10 @@ use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgo
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use kernel_base::pushdown::RowBatch;
 
+/// For a client whose read has met damage.
+const REBUILD_HINT: &str = "try again in a few seconds: a partition with three or more replicas \
+    changes its leader and rebuilds the damaged replica. With fewer, restore a backup";
+
 const CURRENT: &str = "CURRENT";
 const FIRST: &str = "rocksdb";
 /// An unfinished checkpoint while it is being deleted. A start removes it like an old database.
@@ -61,10 +65,12 @@ struct Held {
 impl Held {
     /// What a read gave.
     fn noted<T>(&self, read: Result<T>) -> Result<T> {
-        read.inspect_err(|error| {
-            if error.sqlstate() == "XX001" {
-                let _ = self.damage.set(error.clone());
+        read.map_err(|error| {
+            if error.sqlstate() != "XX001" {
+                return error;
             }
+            let _ = self.damage.set(error.clone());
+            error.hint(REBUILD_HINT)
         })
     }
 }
