@@ -8,9 +8,11 @@
 //! Version 1 is the schema that a cluster may have without any record. It creates only what is
 //! missing, and so keeps a procedure that the user has replaced.
 
+use std::time::{Duration, Instant};
+
 use crate::client::{Client, WAIT_FOR_CHANGE};
 use crate::cluster::ServerKind;
-use crate::error::{Error, Result};
+use crate::error::{Class, Error, Result};
 use crate::rows::{field, first_field};
 
 /// The name and the text of an SQL file.
@@ -30,6 +32,9 @@ const PROCEDURES: &str = "SELECT proname::text FROM pg_proc \
 const UNDEFINED_COLUMN: &str = "42703";
 /// Failed attempts in a row that may be due to another installer.
 const CONFLICTS_MAX: u32 = 5;
+/// How long one migration is repeated while leaders change or its statements time out.
+const PATIENCE: Duration = Duration::from_secs(300);
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// The SQL of one service.
 #[derive(Clone, Copy, Debug)]
@@ -63,13 +68,24 @@ impl Service {
     /// was up to date. Fails with 55000 if a newer program has migrated the service.
     pub async fn migrate(&self, client: &Client) -> Result<bool> {
         let (mut changed, mut conflicts) = (false, 0);
+        let mut progress = Instant::now();
         loop {
             let Some((file, sql)) = self.next_step(&self.inspect(client).await?)? else {
                 return Ok(changed);
             };
             match client.script(&sql).await {
-                Ok(()) => (changed, conflicts) = (true, 0),
+                Ok(()) => (changed, conflicts, progress) = (true, 0, Instant::now()),
                 Err(error) if is_conflict(&error) && conflicts < CONFLICTS_MAX => conflicts += 1,
+                Err(error) if is_transient(&error) && progress.elapsed() < PATIENCE => {
+                    tracing::warn!("{file} is repeated: {error}");
+                    tokio::time::sleep(PAUSE).await;
+                }
+                Err(error) if is_transient(&error) => {
+                    return Err(error.in_file(file).hint(
+                        "the cluster is too slow or lacks a majority; `dbos up` or `dbos install` \
+                         continues the installation",
+                    ));
+                }
                 Err(error) if error.sqlstate() == Some(UNDEFINED_COLUMN) => {
                     return Err(error.in_file(file).hint(format!(
                         "the {} service needs the table names {}; if one of your tables has such \
@@ -201,4 +217,16 @@ fn is_conflict(error: &Error) -> bool {
     error
         .sqlstate()
         .is_some_and(|code| conflicts.contains(&code))
+}
+
+/// True if a slow or failing machine can cause the error. An unknown outcome is safe too, because
+/// the next attempt first reads which migrations have committed.
+fn is_transient(error: &Error) -> bool {
+    const STATEMENT_TIMEOUT: &str = "57014";
+    const LIMIT_REACHED: &str = "53400";
+    match error.sqlstate() {
+        Some(STATEMENT_TIMEOUT) => true,
+        Some(LIMIT_REACHED) => false,
+        _ => matches!(error.class(), Class::Retry | Class::Unknown),
+    }
 }
