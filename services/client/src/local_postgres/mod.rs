@@ -96,8 +96,8 @@ impl LocalPostgres {
         Self::start_with(settings, &initdb)
     }
 
-    /// As [`Self::start`], for a process that starts many servers. Only the first one runs `initdb`.
-    /// The others begin with a copy of its result, which the process keeps in memory.
+    /// As [`Self::start`], for tests, which start many servers. Only the first one runs `initdb`.
+    /// The others begin with a copy of its result, which stays in the user's cache directory.
     pub fn start_from_template(settings: &Settings) -> Result<Self> {
         Self::start_with(settings, &template::initdb_once)
     }

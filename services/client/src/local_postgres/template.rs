@@ -1,63 +1,58 @@
-//! The result of one `initdb`, kept in memory and copied for each new server.
+//! The result of one `initdb`, copied for each new server.
 //!
-//! `initdb` takes about a second of processor time, and a copy a small part of that. A template in
-//! memory (some 40 MB) leaves no files behind and cannot outlive an upgrade of PostgreSQL.
+//! `initdb` takes about a second of processor time, and a copy a small part of that. The template
+//! (some 40 MB) is in `~/.cache/dbos/initdb`, where all test processes find it. Its name changes
+//! with the server's program, so it cannot outlive an upgrade of PostgreSQL.
 
-use std::fs::{self, DirBuilder};
+use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, chown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock, PoisonError};
 
 use super::{Owner, failed, initdb};
 use crate::error::Result;
 
-/// Paths relative to the data directory, each directory before its contents. A directory has no
-/// bytes.
-type Template = Vec<(PathBuf, Option<Vec<u8>>)>;
-
-/// Makes the data directory `dir/data`. Only the first call in a process runs `initdb`.
+/// Makes the data directory `dir/data`. Without a usable cache directory, each call runs `initdb`.
 pub(super) fn initdb_once(bin: &Path, dir: &Path, owner: Option<Owner>) -> Result<()> {
-    static TEMPLATE: OnceLock<Template> = OnceLock::new();
-    static BUILDING: Mutex<()> = Mutex::new(());
+    let Some((template, lock)) = lock_template(bin) else {
+        return initdb(bin, dir, owner);
+    };
     let data = dir.join("data");
-    let building = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(template) = TEMPLATE.get() {
-        drop(building);
-        return write(template, &data, owner).map_err(|e| failed("copying the data directory", e));
+    if template.exists() {
+        drop(lock);
+        return copy(&template, &data, owner).map_err(|e| failed("copying the data directory", e));
     }
     initdb(bin, dir, owner)?;
-    let mut template = Template::new();
-    read(&data, Path::new(""), &mut template)
-        .map_err(|e| failed("reading the data directory", e))?;
-    TEMPLATE.get_or_init(|| template);
-    Ok(())
+    // The rename comes last, so a killed process leaves no partial template.
+    let partial = template.with_extension("partial");
+    let _ = fs::remove_dir_all(&partial);
+    let stored = copy(&data, &partial, None).and_then(|()| fs::rename(&partial, &template));
+    stored.map_err(|e| failed("storing the template of the data directory", e))
 }
 
-fn read(data: &Path, directory: &Path, template: &mut Template) -> io::Result<()> {
-    template.push((directory.to_owned(), None));
-    for entry in fs::read_dir(data.join(directory))? {
-        let entry = entry?;
-        let path = directory.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => read(data, &path, template)?,
-            false => template.push((path, Some(fs::read(entry.path())?))),
-        }
-    }
-    Ok(())
+/// The template's path for the programs in `bin`, and an exclusive lock on it.
+fn lock_template(bin: &Path) -> Option<(PathBuf, File)> {
+    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache")))?;
+    let folder = cache.join("dbos/initdb");
+    fs::create_dir_all(&folder).ok()?;
+    let server = fs::metadata(bin.join("postgres")).ok()?;
+    let template = folder.join(format!("{}-{}", server.size(), server.mtime()));
+    let lock = File::create(template.with_extension("lock")).ok()?;
+    lock.lock().ok()?;
+    Some((template, lock))
 }
 
-fn write(template: &Template, data: &Path, owner: Option<Owner>) -> io::Result<()> {
-    for (path, bytes) in template {
-        let path = data.join(path);
-        match bytes {
-            Some(bytes) => fs::write(&path, bytes)?,
-            // PostgreSQL refuses a data directory that other users can open.
-            None => DirBuilder::new().mode(0o700).create(&path)?,
+fn copy(from: &Path, to: &Path, owner: Option<Owner>) -> io::Result<()> {
+    if from.is_dir() {
+        // PostgreSQL refuses a data directory that other users can open.
+        DirBuilder::new().mode(0o700).create(to)?;
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            copy(&entry.path(), &to.join(entry.file_name()), owner)?;
         }
-        if let Some(owner) = owner {
-            chown(&path, Some(owner.uid), Some(owner.gid))?;
-        }
+    } else {
+        fs::copy(from, to)?;
     }
-    Ok(())
+    owner.map_or(Ok(()), |owner| chown(to, Some(owner.uid), Some(owner.gid)))
 }
