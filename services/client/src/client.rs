@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::sync::Semaphore;
 use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;
@@ -111,6 +112,15 @@ impl Client {
 
     /// Connects, and learns whether the target is a kernel cluster and who leads there.
     pub async fn connect_with(target: &Target, options: Options) -> Result<Self> {
+        Self::connect_boxed(target, options).await
+    }
+
+    /// The future is large. Behind `dyn`, its code is compiled here and not in each caller.
+    fn connect_boxed(target: &Target, options: Options) -> BoxFuture<'_, Result<Self>> {
+        Box::pin(Self::open(target, options))
+    }
+
+    async fn open(target: &Target, options: Options) -> Result<Self> {
         let seeds = target.endpoints(&options.application_name, options.connect_timeout);
         let cluster = Cluster::discover(seeds).await?;
         let topology = cluster.topology();

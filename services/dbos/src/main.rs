@@ -114,6 +114,11 @@ fn run(command: Command) -> Result<()> {
 
 /// Commands need one thread: what they wait for is elsewhere.
 fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
+    block_on_boxed(Box::pin(command))
+}
+
+/// Not generic, so the runtime's code is compiled once for all commands.
+fn block_on_boxed(command: futures::future::LocalBoxFuture<'_, Result<()>>) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -167,6 +167,15 @@ impl Login {
     /// The class is `Request` if another attempt would fail too: the login was refused (28000 or
     /// 28P01), or TLS could not be set up as demanded (08001).
     pub async fn connect(&self) -> Result<(Client, Driver)> {
+        self.connect_boxed().await
+    }
+
+    /// The future is large. Behind `dyn`, its code is compiled here and not in each caller.
+    fn connect_boxed(&self) -> futures::future::BoxFuture<'_, Result<(Client, Driver)>> {
+        Box::pin(self.connect_attributed())
+    }
+
+    async fn connect_attributed(&self) -> Result<(Client, Driver)> {
         match self.connect_as(&self.attributed()).await {
             // A node without provenance refuses the attribution's settings.
             Err(error) if !self.attribution.is_empty() && error.sqlstate() == Some("42704") => {
