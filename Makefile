@@ -10,10 +10,11 @@
 #   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/boot.md)
 #   make boot        start a cluster of three QEMU guests from that image [PORT=6440]; make boot-down stops them
 #
-#   make check       format, clippy, rustdoc, ruff, mypy, ESLint, tsc, licences and repository rules
-#   make quick       unit, SQL-logic and golden tests and a few seeds, compiled incrementally
+#   make check       format, clippy, ruff, mypy, ESLint, tsc, licences and repository rules
+#   make quick       unit, SQL-logic and golden tests and a few seeds
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
-#   make test-long   all tests on the release build, seed searches, torture, all clients, file system suites, the dashboard in Chromium and the report's smoke run [MINUTES=10]
+#   make test-long   the long tier on the release build, in parts [MINUTES=10]
+#                    [PARTS='lint release simulator torture kernel clients transact mount services upgrade boot report']
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -35,17 +36,24 @@ TEST_PROFILE ?= ci
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
 export CARGO_TARGET_DIR
-export ROCKSDB_LIB_DIR = $(CARGO_TARGET_DIR)/rocksdb
+export ROCKSDB_LIB_DIR = $(shell scripts/build-rocksdb.sh --where)
 export ROCKSDB_STATIC = 1
 # Most tests wait for a cluster instead of computing, so two run per processor.
 export RUST_TEST_THREADS ?= $(shell expr 2 \* $$(nproc))
+export NEXTEST_TEST_THREADS ?= $(RUST_TEST_THREADS)
 # raft-proto's build script panics on a PROTOC that is newer than 3.x. Without one it uses its own.
 unexport PROTOC
 
 # Every command selects the whole workspace: with -p, dependencies get other features and are compiled again.
 TEST = $(CARGO) test --locked --workspace
-# Checks use the tests' profile, so that build scripts and macros are compiled once.
-PROFILE_FLAG = --profile $(TEST_PROFILE)
+CI_CARGO = CARGO="$(CARGO)" scripts/ci-cargo.sh
+CI_TEST = $(CI_CARGO) test --locked --workspace --profile ci
+TEST_CARGO = $(if $(filter ci,$(TEST_PROFILE)),$(CI_CARGO),$(CARGO))
+BUILD_TESTS = $(TEST_CARGO) test --locked --workspace --profile $(TEST_PROFILE) --no-run
+# cargo-nextest runs the tests of all binaries in one pool. Without it, cargo runs one binary at a time.
+RUNNER = $(if $(shell $(CARGO) nextest --version 2>/dev/null),nextest run --cargo-profile,test --profile)
+RUN_TESTS = $(TEST_CARGO) $(RUNNER) $(TEST_PROFILE) --locked --workspace --no-fail-fast
+NO_WARNINGS = scripts/no-warnings.sh env
 # The simulator has a build of its own, so that no other test runs code with injected bugs.
 SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 # The Python environment and the Node.js packages of the client suite.
@@ -61,8 +69,9 @@ TRANSACT_CRATE = $(TRANSACT_MANIFEST) --locked --target-dir "$(CLIENTS)/rust"
 HISTORY_TARGET = $(CARGO_TARGET_DIR)/history
 HISTORY_MANIFEST = --manifest-path services/history/Cargo.toml
 HISTORY_CRATE = $(HISTORY_MANIFEST) --locked --target-dir "$(HISTORY_TARGET)"
+HISTORY_CARGO_TEST = RUSTC_WORKSPACE_WRAPPER=clippy-driver $(CARGO) test $(HISTORY_CRATE)
 HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../$(TEST_PROFILE)/dbos "$(HISTORY_TARGET)/debug/dbos" && \
-  $(CARGO) test $(HISTORY_CRATE)
+  $(HISTORY_CARGO_TEST)
 PACKAGED = build $(if $(NO_HISTORY),,history)
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
@@ -89,7 +98,7 @@ setup-long:
 	$(CARGO) build $(TRANSACT_CRATE)
 
 rocksdb: setup
-	@scripts/build-rocksdb.sh "$(ROCKSDB_LIB_DIR)"
+	@scripts/build-rocksdb.sh
 
 build: rocksdb
 	$(CARGO) build --release --locked --bin dbos
@@ -131,27 +140,73 @@ boot-down:
 	@scripts/boot.sh down target/boot
 
 # The skipped tests start nodes, or take tens of seconds without optimisation. `make test` runs them.
-quick: rocksdb
-	$(TEST) --profile quick --lib --bins --test sql --test wire_pg --test golden -- --quiet \
+quick: setup
+	$(CI_TEST) --lib --bins --test sql --test wire_pg --test golden -- --quiet \
 	  --skip shell_tests:: --skip state_store_and_twin_agree --skip what_a_query_keeps_is_bounded_in_bytes
-	$(TEST) --profile quick $(SIMULATOR) -- --quiet quick_
+	$(CI_TEST) $(SIMULATOR) -- --quiet quick_
 
-test: setup-test rocksdb
-	$(TEST) $(PROFILE_FLAG) --no-run
-	scripts/overlap.sh '$(CARGO) test $(HISTORY_CRATE) --no-run; $(TEST) $(PROFILE_FLAG) $(SIMULATOR) --no-run' \
-	  $(TEST) $(PROFILE_FLAG)
+# The history service and the simulator are built while the other tests run, and are linted here.
+test: setup-test $(if $(filter ci,$(TEST_PROFILE)),,rocksdb)
+	$(BUILD_TESTS)
+	scripts/overlap.sh '$(HISTORY_CARGO_TEST) --no-run; $(BUILD_TESTS) $(SIMULATOR)' env $(RUN_TESTS)
+	$(NO_WARNINGS) $(HISTORY_CARGO_TEST) --no-run
 	$(HISTORY_TEST)
-	$(TEST) $(PROFILE_FLAG) $(SIMULATOR)
+	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
+	$(RUN_TESTS) $(SIMULATOR)
 
-test-long: override TEST_PROFILE = release
-test-long: setup-long torture
+LONG_PARTS = lint release simulator torture kernel clients transact mount services upgrade boot report
+PARTS ?= $(LONG_PARTS)
+LONG = $(TEST) --release --no-fail-fast
+RUSTDOC = RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CI_CARGO) doc --no-deps --document-private-items
+.PHONY: $(LONG_PARTS:%=long-%) long-build
+test-long: $(PARTS:%=long-%)
+
+# Tests of one crate run the binaries of others.
+long-build: setup-long rocksdb
+	$(CARGO) build --release --locked --workspace --all-targets
+
+long-lint: setup
+	$(RUSTDOC) --profile ci --locked --workspace
+	$(RUSTDOC) $(HISTORY_CRATE) --lib --examples
+	$(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings
+
+long-release:
 	$(MAKE) test TEST_PROFILE=release
+
+long-simulator: rocksdb
+	$(LONG) $(SIMULATOR) -- --ignored long_
+
+long-torture: long-build torture
+	$(LONG) --test torture -- --ignored long_
+
+long-kernel: long-build
+	$(LONG) --test node_cluster --test differential -- --ignored long_
+
+long-clients: long-build
+	$(LONG) --test clients -- --ignored long_ --skip long_transact_python_suite
+
+long-transact: long-build
+	$(LONG) --test clients -- --ignored long_transact_python_suite
+
+long-mount: long-build
+	$(LONG) --test mount -- --ignored long_
+
+long-services: override TEST_PROFILE = release
+long-services: long-build
+	$(LONG) --test commands --test scheduler --test dbfs --test ipc -- --ignored long_ \
+	  --skip live_upgrade::long_ --skip boot::long_
+	$(HISTORY_TEST) -- --ignored long_
+
+long-upgrade: setup-long rocksdb
 	$(CARGO) build --release --locked --workspace --features kernel-node/next-version --bin dbos
 	cp "$(CARGO_TARGET_DIR)/release/dbos" "$(CARGO_TARGET_DIR)/release/dbos-next-version"
-	$(CARGO) build --release --locked --workspace --all-targets
-	$(TEST) --release $(SIMULATOR) -- --ignored long_
-	$(TEST) --release --tests -- --ignored long_
-	$(HISTORY_TEST) -- --ignored long_
+	$(LONG) --test commands -- --ignored live_upgrade::long_
+
+long-boot: long-build
+	$(LONG) --test commands -- --ignored boot::long_
+
+long-report: long-build
+	$(LONG) --test smoke -- --ignored long_
 
 torture: rocksdb
 	TORTURE_MINUTES=$(MINUTES) $(TEST) --release --test torture -- --nocapture
@@ -170,8 +225,7 @@ repro: setup-test build
 repro-publish:
 	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish
 
-# With --examples, rustdoc's dependencies get the features of clippy's, and are not checked again.
-check: setup-check rocksdb
+check: setup-check
 	$(CARGO) fmt --all --check
 	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows scripts/mount-bench ipc/examples
 	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows scripts/mount-bench ipc/examples
@@ -180,15 +234,10 @@ check: setup-check rocksdb
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
 	rustfmt --edition 2024 --check kernel-db/fuzz/build.rs kernel-db/fuzz/src/main.rs
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
-	if [ "$$(rustc --version | cut -d. -f2)" -ge 95 ]; then $(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings; \
-	  else echo "check: clippy skips transact_rust, which needs Rust 1.95" >&2; fi
-	$(CARGO) clippy $(PROFILE_FLAG) --locked --workspace --all-targets -- -D warnings
-	$(CARGO) clippy $(PROFILE_FLAG) --locked --workspace $(SIMULATOR) -- -D warnings
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc $(PROFILE_FLAG) --locked --workspace --no-deps --document-private-items
 	$(CARGO) fmt $(HISTORY_MANIFEST) --check
-	$(CARGO) clippy $(HISTORY_CRATE) --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CARGO) doc $(HISTORY_CRATE) --lib --examples --no-deps --document-private-items
-	$(CARGO) test $(PROFILE_FLAG) --locked -p tidy
+	$(NO_WARNINGS) $(CI_TEST) --no-run
+	$(NO_WARNINGS) $(CI_TEST) --no-run --benches
+	$(CI_TEST) --test docs --test licences --test rules
 
 fuzz: setup
 	@CARGO="$(CARGO)" scripts/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)

@@ -4,12 +4,30 @@
 # the crate's own build script needs. The crate links the result when
 # ROCKSDB_LIB_DIR and ROCKSDB_STATIC are set (the Makefile sets them).
 #
-# usage: build-rocksdb.sh OUT_DIR
+# The library is built once for all checkouts, into ~/.cache/dbos/rocksdb. With --where, the script
+# only prints its directory.
+#
+# usage: build-rocksdb.sh [--where]
 set -euo pipefail
-out=${1:?usage: build-rocksdb.sh OUT_DIR}
 here=$(cd "$(dirname "$0")/.." && pwd)
 jobs=${JOBS:-$(nproc)}
 files_per_unit=10
+
+# The library depends on the crate's version, the processor, the compiler and this script.
+stamp=$({
+  grep -A1 '^name = "librocksdb-sys"' "$here/Cargo.lock"
+  uname -m
+  "${CXX:-g++}" -dumpfullversion 2>/dev/null || true
+  cat "$0"
+} | sha256sum | cut -c1-32)
+out=${XDG_CACHE_HOME:-$HOME/.cache}/dbos/rocksdb/$stamp
+[ "${1:-}" != --where ] || { echo "$out"; exit 0; }
+
+# Another checkout may be building it now.
+mkdir -p "$(dirname "$out")"
+exec 9>"$out.lock"
+flock 9
+[ ! -f "$out/librocksdb.a" ] || exit 0
 
 echo "rocksdb: fetching sources" >&2
 cargo fetch --locked --manifest-path "$here/Cargo.toml" >&2
@@ -30,12 +48,6 @@ case $(uname -m) in
   aarch64) flags+=(-march=armv8-a+crc+crypto) ;;
 esac
 
-# The library depends on the crate's version, the flags and this script, and on nothing else.
-stamp=$({ basename "$src"; printf '%s ' "${flags[@]//$src/}"; "${CXX:-g++}" -dumpfullversion; cat "$0"; } | sha256sum | cut -c1-32)
-if [ -f "$out/librocksdb.a" ] && [ "$(cat "$out/stamp" 2>/dev/null)" = "$stamp" ]; then
-  exit 0
-fi
-
 rm -rf "$out.tmp"
 mkdir -p "$out.tmp"
 { grep -v '^util/build_version.cc$' "$src/rocksdb_lib_sources.txt" | sed "s#^#$src/rocksdb/#"; echo "$src/build_version.cc"; } |
@@ -48,6 +60,5 @@ ls "$out.tmp"/unit*.cc | xargs -P "$jobs" -I{} sh -c \
   '"$CXX" @"$1/flags" -c "$2" -o "$2.o" && echo "rocksdb: $(ls "$1" | grep -c "\.o$") of '"$units"'" >&2' sh "$out.tmp" {}
 ar crs "$out.tmp/librocksdb.a" "$out.tmp"/unit*.o
 rm -f "$out.tmp"/unit*
-echo "$stamp" > "$out.tmp/stamp"
 rm -rf "$out"
 mv "$out.tmp" "$out"

@@ -48,9 +48,11 @@ has_libclang || missing+=(libclang-dev)
 [[ $goal == @(build|dist|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The checks run ESLint and tsc.
 [[ $goal != @(check|long) ]] || command -v npm >/dev/null || missing+=(npm)
+# .ci/run copies the clone with rsync.
+[[ $goal != @(check|long) ]] || command -v rsync >/dev/null || missing+=(rsync)
 if [ "$goal" = long ]; then
   # The mount's long tests run these programs, and pjdfstest links libacl.
-  for program in git rsync sqlite3; do
+  for program in git sqlite3; do
     command -v $program >/dev/null || missing+=("$program")
   done
   # The dashboard's tests run a browser. DBOS_CHROMIUM names one that is installed elsewhere.

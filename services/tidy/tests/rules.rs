@@ -67,6 +67,26 @@ fn files_and_functions_fit_in_the_head() {
 }
 
 #[test]
+fn every_long_test_belongs_to_a_part_of_the_long_tier() {
+    let makefile = std::fs::read_to_string(root().join("Makefile")).expect("the Makefile");
+    let is_long = |line: &&str| line.starts_with("\t$(LONG) ");
+    let commands: Vec<&str> = makefile.lines().filter(is_long).collect();
+    let commands = commands
+        .join("\n")
+        .replace("$(SIMULATOR)", "--test simulator");
+    for source in rust_sources() {
+        let has_long_test = source.text.contains(concat!("fn ", "long_"));
+        if !has_long_test || !source.text.contains("#[ignore") || source.path.starts_with(HISTORY) {
+            continue;
+        }
+        let (_, rest) = source.path.split_once("/tests/").unwrap_or_default();
+        let target = rest.split(['/', '.']).next().unwrap_or_default();
+        let is_run = commands.contains(&format!("--test {target} "));
+        assert!(is_run, "no part runs the long tests of {}", source.path);
+    }
+}
+
+#[test]
 fn nothing_is_left_over() {
     let words = [
         concat!("to", "do!("),

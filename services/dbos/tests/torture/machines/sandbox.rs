@@ -43,7 +43,9 @@ pub fn run(test: &str, body: impl FnOnce(&Sandbox)) {
     }
     let may_unshare = unshared(Path::new("true")).status();
     if !may_unshare.is_ok_and(|ended| ended.success()) {
-        return eprintln!("SKIPPED: this user may not create namespaces");
+        let reason = "this user may not create namespaces";
+        assert!(std::env::var("CI").as_deref() != Ok("true"), "{reason}");
+        return eprintln!("SKIPPED: {reason}");
     }
     let directory = tempfile::Builder::new().prefix("dbos-machines-").tempdir();
     let directory = directory.unwrap();
