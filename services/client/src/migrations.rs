@@ -69,11 +69,16 @@ impl Service {
     pub async fn migrate(&self, client: &Client) -> Result<bool> {
         let (mut changed, mut conflicts) = (false, 0);
         let mut progress = Instant::now();
+        let mut found = self.inspect(client).await?;
+        // An inspection reads the whole catalogue. If all migrations run in a row, one is enough.
+        let mut runs_all = found.version == 0;
         loop {
-            let Some((file, sql)) = self.next_step(&self.inspect(client).await?)? else {
+            let Some((file, sql)) = self.next_step(&found)? else {
                 return Ok(changed);
             };
-            match client.script(&sql).await {
+            let result = client.script(&sql).await;
+            runs_all &= result.is_ok();
+            match result {
                 Ok(()) => (changed, conflicts, progress) = (true, 0, Instant::now()),
                 Err(error) if is_conflict(&error) && conflicts < CONFLICTS_MAX => conflicts += 1,
                 Err(error) if is_transient(&error) && progress.elapsed() < PATIENCE => {
@@ -95,6 +100,13 @@ impl Service {
                     )));
                 }
                 Err(error) => return Err(error.in_file(file)),
+            }
+            if !runs_all {
+                found = self.inspect(client).await?;
+            } else if found.version + 1 < self.migrations.len() {
+                found.version += 1;
+            } else {
+                return Ok(true);
             }
         }
     }

@@ -44,6 +44,12 @@ pub fn parse_request(text: &str) -> Result<Vec<Parsed>> {
 
 /// Applies the lexical checks of [`parse_request`] to the body of a new function.
 pub fn check_body(body: &str) -> Result<()> {
+    // Most bodies have no digit with a word behind it, and need not be tokenised for this.
+    let is_word = |c: char| !c.is_ascii() || c.is_ascii_alphabetic() || "_$".contains(c);
+    let mut after_digits = body.split(|c: char| c.is_ascii_digit()).skip(1);
+    if !after_digits.any(|rest| rest.strip_prefix('.').unwrap_or(rest).starts_with(is_word)) {
+        return Ok(());
+    }
     // Compiling the body reports other lexical errors.
     tokens_of(body).map_or(Ok(()), |tokens| check_numbers(body, &tokens))
 }
