@@ -245,9 +245,11 @@ pub struct Admission {
     pub warnings: Vec<Notice>,
 }
 
-/// Isolation of a transaction block, as PostgreSQL's levels promise at least. READ UNCOMMITTED is READ COMMITTED.
+/// Isolation of a transaction block, as PostgreSQL's levels promise at least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
+    /// Behaves as `ReadCommitted`.
+    ReadUncommitted,
     /// Every statement sees what was committed before it began.
     ReadCommitted,
     /// Every statement sees what was committed before the first one.
@@ -261,13 +263,15 @@ impl Isolation {
         Some(match name.to_ascii_lowercase().as_str() {
             "serializable" => Self::Serializable,
             "repeatable read" => Self::RepeatableRead,
-            "read committed" | "read uncommitted" => Self::ReadCommitted,
+            "read committed" => Self::ReadCommitted,
+            "read uncommitted" => Self::ReadUncommitted,
             _ => return None,
         })
     }
 
     pub fn name(self) -> &'static str {
         match self {
+            Self::ReadUncommitted => "read uncommitted",
             Self::ReadCommitted => "read committed",
             Self::RepeatableRead => "repeatable read",
             Self::Serializable => "serializable",
@@ -280,6 +284,8 @@ impl Isolation {
 pub struct BlockMode {
     pub isolation: Isolation,
     pub read_only: bool,
+    /// It is only shown: no transaction waits for a safe snapshot.
+    pub deferrable: bool,
 }
 
 /// An open transaction block. One call at a time; dropping it rolls it back.

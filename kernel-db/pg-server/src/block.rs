@@ -22,6 +22,7 @@ const SAVEPOINTS_MAX: usize = 10_000;
 pub struct Modes {
     pub isolation: Option<Isolation>,
     pub read_only: Option<bool>,
+    pub deferrable: Option<bool>,
 }
 
 /// A statement about the transaction block.
@@ -140,9 +141,11 @@ pub(super) fn modes(words: &mut Words<'_>, next: Option<String>) -> Result<Modes
                     None => return Err(end()),
                 });
             }
-            // Every transaction may be cancelled by a conflict; waiting for a safe moment would only be slower.
-            "DEFERRABLE" => {}
-            "NOT" => words.expect("DEFERRABLE")?,
+            "DEFERRABLE" => modes.deferrable = Some(true),
+            "NOT" => {
+                words.expect("DEFERRABLE")?;
+                modes.deferrable = Some(false);
+            }
             "SNAPSHOT" => return Err(Error::unsupported("SET TRANSACTION SNAPSHOT")),
             word => return Err(syntax(word)),
         }
@@ -284,6 +287,7 @@ impl OpenBlock {
             }
             mode.read_only = read_only;
         }
+        mode.deferrable = modes.deferrable.unwrap_or(mode.deferrable);
         self.mode = mode;
         self.block.set_mode(mode);
         Ok(())

@@ -130,6 +130,7 @@ impl Reader {
         let mut mode = self.default_mode()?;
         mode.isolation = modes.isolation.unwrap_or(mode.isolation);
         mode.read_only = modes.read_only.unwrap_or(mode.read_only);
+        mode.deferrable = modes.deferrable.unwrap_or(mode.deferrable);
         let queue = self.queue.clone();
         wait(|| queue.is_idle()).await;
         self.open(mode)?;
@@ -143,6 +144,7 @@ impl Reader {
         Ok(BlockMode {
             isolation: Isolation::from_name(isolation).unwrap_or(Isolation::Serializable),
             read_only: self.is_read_only_by_default(),
+            deferrable: self.setting_is("default_transaction_deferrable", "on"),
         })
     }
 

@@ -17,6 +17,13 @@ use kernel_sql::time::style;
 /// SET LOCAL where there is nothing that could end.
 const NO_LOCAL: (&str, &str) = ("25P01", "SET LOCAL can only be used in transaction blocks");
 
+/// Setting one of these means SET TRANSACTION.
+const TRANSACTION_MODES: [&str; 3] = [
+    "transaction_isolation",
+    "transaction_read_only",
+    "transaction_deferrable",
+];
+
 impl Reader {
     /// Takes effect at once, before anything that comes later on the connection is submitted.
     pub(super) async fn command(&mut self, command: &Command) -> Result<Outcome> {
@@ -47,9 +54,7 @@ impl Reader {
                         .hint("set it in the startup options: -c dbos.session=<32 hex digits>"),
                 );
             }
-            Command::Set { name, value, .. }
-                if name == "transaction_isolation" || name == "transaction_read_only" =>
-            {
+            Command::Set { name, value, .. } if TRANSACTION_MODES.contains(&name.as_str()) => {
                 let modes = transaction_modes(name, value.as_deref())?;
                 return self
                     .block_command(&BlockCommand::SetTransaction(modes))
@@ -69,6 +74,7 @@ impl Reader {
                 self.reset_all();
             }
             Command::DiscardTemp => self.discard_temporary().await?,
+            Command::DiscardSequences => self.discard_sequences().await?,
             Command::Show { name } => rows.push(vec![self.show(name)?]),
             Command::Listen { channel } => self.listen(channel).await?,
             Command::Unlisten { channel } => self.unlisten(channel.as_deref())?,
@@ -93,6 +99,7 @@ impl Reader {
             return Err(Error::new("25001", message));
         }
         self.discard_temporary().await?;
+        self.discard_sequences().await?;
         self.set_identity(SESSION_AUTHORIZATION, None, false)
             .await?;
         self.reset_all();
@@ -184,6 +191,10 @@ impl Reader {
             "transaction_read_only" if self.block.is_some() => {
                 if self.read_only() { "on" } else { "off" }.to_owned()
             }
+            "transaction_deferrable" if self.block.is_some() => {
+                let is_on = self.block.as_ref().is_some_and(|open| open.mode.deferrable);
+                if is_on { "on" } else { "off" }.to_owned()
+            }
             name => shown(Some(&self.info.context()), name).ok_or_else(|| unrecognized(name))?,
         };
         Ok(Value::Text(value.into()))
@@ -198,6 +209,10 @@ impl Reader {
         if let Some(read_only) = modes.read_only {
             let value = if read_only { "on" } else { "off" };
             self.set("default_transaction_read_only", Some(value), false)?;
+        }
+        if let Some(deferrable) = modes.deferrable {
+            let value = if deferrable { "on" } else { "off" };
+            self.set("default_transaction_deferrable", Some(value), false)?;
         }
         match modes.isolation {
             Some(isolation) => {
@@ -262,19 +277,18 @@ impl Reader {
     }
 }
 
-/// `SET transaction_isolation` and `SET transaction_read_only` mean SET TRANSACTION.
+/// The SET TRANSACTION that an assignment to one of [`TRANSACTION_MODES`] means.
 fn transaction_modes(name: &str, value: Option<&str>) -> Result<Modes> {
     let value = check(&format!("default_{name}"), value)?;
-    Ok(match name {
-        "transaction_isolation" => Modes {
-            isolation: value.as_deref().and_then(Isolation::from_name),
-            read_only: None,
-        },
-        _ => Modes {
-            isolation: None,
-            read_only: value.map(|value| value == "on"),
-        },
-    })
+    let mut modes = Modes::default();
+    match name {
+        "transaction_isolation" => {
+            modes.isolation = value.as_deref().and_then(Isolation::from_name)
+        }
+        "transaction_read_only" => modes.read_only = value.map(|value| value == "on"),
+        _ => modes.deferrable = value.map(|value| value == "on"),
+    }
+    Ok(modes)
 }
 
 /// What another node has shown by SHOW dbos.seen.

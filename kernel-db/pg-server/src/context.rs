@@ -16,7 +16,7 @@ use kernel_base::sequence::Drawn;
 use kernel_sql::settings::{AS_OF, COMMIT_ACTIONS, DISCARD_TEMP, TEMPORARY, WITH_COMMIT_ACTIONS};
 
 impl Reader {
-    fn setting_is(&self, name: &str, value: &str) -> bool {
+    pub(super) fn setting_is(&self, name: &str, value: &str) -> bool {
         let own = self.settings.values().get(name);
         own.is_some_and(|own| own == value)
     }
@@ -99,6 +99,8 @@ impl Reader {
         if let Some(open) = &self.block {
             let read_only = if open.mode.read_only { "on" } else { "off" };
             context.put("transaction_read_only", Some(read_only.to_owned()));
+            let deferrable = if open.mode.deferrable { "on" } else { "off" };
+            context.put("transaction_deferrable", Some(deferrable.to_owned()));
             context.put("transaction_isolation", Some(self.isolation().to_owned()));
         }
         self.queue.sequences.borrow().describe(&mut context);
@@ -119,6 +121,18 @@ impl Reader {
                 },
             }
         }
+        Ok(())
+    }
+
+    /// DISCARD SEQUENCES: `currval` and `lastval` have no value any more.
+    pub(super) async fn discard_sequences(&mut self) -> Result<()> {
+        self.run_under_this_context().await?;
+        if self.block.is_none() {
+            // A transaction that is still running reports its values when it ends.
+            let queue = self.queue.clone();
+            wait(|| queue.is_idle()).await;
+        }
+        self.queue.sequences.take();
         Ok(())
     }
 

@@ -39,6 +39,7 @@ pub enum Command {
     ResetAll,
     DiscardAll,
     DiscardTemp,
+    DiscardSequences,
     Listen {
         channel: String,
     },
@@ -81,6 +82,7 @@ impl Command {
             Command::Reset { .. } | Command::ResetAll => "RESET",
             Command::DiscardAll => "DISCARD ALL",
             Command::DiscardTemp => "DISCARD TEMP",
+            Command::DiscardSequences => "DISCARD SEQUENCES",
             Command::Listen { .. } => "LISTEN",
             Command::Unlisten { .. } => "UNLISTEN",
             Command::DiscardNothing { tag } => tag,
@@ -127,6 +129,10 @@ fn set(words: &mut Words<'_>) -> Result<Command> {
     let local = name == "local";
     if name == "session" || local {
         name = words.name()?;
+        if name == "session" {
+            words.expect("AUTHORIZATION")?;
+            name = "authorization".to_owned();
+        }
         if name == "characteristics" && !local {
             words.expect("AS")?;
             words.expect("TRANSACTION")?;
@@ -229,9 +235,7 @@ fn discard(words: &mut Words<'_>) -> Result<Command> {
         "plans" => Command::DiscardNothing {
             tag: "DISCARD PLANS",
         },
-        "sequences" => Command::DiscardNothing {
-            tag: "DISCARD SEQUENCES",
-        },
+        "sequences" => Command::DiscardSequences,
         "temp" | "temporary" => Command::DiscardTemp,
         other => return Err(syntax(other)),
     })
@@ -372,7 +376,7 @@ mod tests {
                 .unwrap(),
             Some(Command::Characteristics(Modes {
                 isolation: Some(Isolation::ReadCommitted),
-                read_only: None,
+                ..Modes::default()
             }))
         );
         assert_eq!(
@@ -413,6 +417,7 @@ mod tests {
             let modes = Modes {
                 isolation,
                 read_only,
+                deferrable: None,
             };
             BlockCommand::Begin { modes, tag }
         };
@@ -421,13 +426,13 @@ mod tests {
             ("begin", begin(None, None, "BEGIN")),
             ("BEGIN WORK;", begin(None, None, "BEGIN")),
             (
-                "begin isolation level serializable, read only, not deferrable",
+                "begin isolation level serializable, read only",
                 begin(serializable, Some(true), "BEGIN"),
             ),
             (
                 "START TRANSACTION READ WRITE ISOLATION LEVEL READ UNCOMMITTED",
                 begin(
-                    Some(Isolation::ReadCommitted),
+                    Some(Isolation::ReadUncommitted),
                     Some(false),
                     "START TRANSACTION",
                 ),

@@ -3,12 +3,12 @@
 //! [`kernel_sql::settings`] defines them. A change belongs to its transaction: `restore` takes it
 //! back, and `end_local` ends what SET LOCAL did.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel_base::error::Result;
 use kernel_sql::settings::{
-    DEFINITIONS, Definition, IS_SUPERUSER, LISTENING, ROLE, SESSION_AUTHORIZATION, SETTINGS_MAX,
-    TEMPORARY, check, definition, is_custom, too_many, unrecognized,
+    Definition, IS_SUPERUSER, LISTENING, ROLE, SESSION_AUTHORIZATION, SETTINGS_MAX, TEMPORARY,
+    check, definition, definitions, is_custom, too_many, unrecognized,
 };
 pub use kernel_sql::settings::{SERVER_VERSION, severity_rank};
 
@@ -126,13 +126,12 @@ impl Settings {
         for name in before.keys().filter(|name| is_custom(name)) {
             self.values.entry(name.clone()).or_default();
         }
-        let differs = |d: &&Definition| {
-            let key = d.name.to_ascii_lowercase();
-            before.get(&key) != self.values.get(&key)
-        };
-        DEFINITIONS
-            .iter()
-            .filter(differs)
+        let names = BTreeSet::from_iter(before.keys().chain(self.values.keys()));
+        let differing = names
+            .into_iter()
+            .filter(|name| before.get(*name) != self.values.get(*name));
+        differing
+            .filter_map(|name| definition(name))
             .map(Changed::from)
             .collect()
     }
@@ -164,7 +163,7 @@ impl Settings {
 
     /// All names and values as SHOW prints them; `reported`: only those told to the client at start.
     pub fn all(&self, reported: bool) -> impl Iterator<Item = (&'static str, String)> {
-        let wanted = DEFINITIONS.iter().filter(move |d| d.reported || !reported);
+        let wanted = definitions().filter(move |d| d.reported || !reported);
         wanted.map(|d| (d.name, self.shown(d.name).unwrap_or_default()))
     }
 }

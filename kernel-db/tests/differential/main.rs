@@ -18,6 +18,7 @@ mod postgres;
 mod random;
 mod script;
 mod server;
+mod session;
 mod utility;
 
 use kernel::Kernel;

@@ -30,9 +30,10 @@ use super::submit::{Txn, in_order};
 use crate::clock::wall_us;
 use crate::protocol::{SnapshotAt, SnapshotTs, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_pg_server::Outcome;
 use kernel_replication::gateway::{Far, Source};
-use kernel_replication::partition::{Budget, Scan, Slot, Store};
+use kernel_replication::partition::{Budget, Scan, Slot, Store, TOO_LONG};
 use kernel_sql::Value;
 use kernel_sql::prepare::Prepared;
 use kernel_sql::schema::stored_version;
@@ -40,7 +41,10 @@ use kernel_sql::transaction::schema_changed;
 use kernel_storage::StateStore;
 
 /// The store of a statement that touches no table.
-pub(super) struct EmptyStore;
+pub(super) struct EmptyStore {
+    /// None on an event loop, which must not wait for the disk.
+    pub scratch: Option<Scratch>,
+}
 
 impl Store for EmptyStore {
     fn get(&mut self, _key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
@@ -49,6 +53,12 @@ impl Store for EmptyStore {
 
     fn scan(&mut self, _scan: Scan<'_>, _out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
         Ok(())
+    }
+
+    fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
+        let on_thread = || Error::retry(TOO_LONG, "the statement needs a temporary file");
+        let create = self.scratch.as_ref().ok_or_else(on_thread)?;
+        create().map(Some)
     }
 }
 

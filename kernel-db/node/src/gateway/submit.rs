@@ -22,6 +22,7 @@ use super::txn::{cancelled, cancelled_by, is_too_long};
 use super::{Gateway, lock_wait};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result, caught};
+use kernel_base::scratch::Scratch;
 use kernel_pg_server::{Access, Bound, ConnInfo, Failed, Lane, Outcome};
 use kernel_replication::gateway::Bounds;
 use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
@@ -361,14 +362,15 @@ impl Gateway {
     /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
     fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
         let mut env = self.env(Some(txn.context()));
-        match run_nowhere(&txn.work, env.clone(), &self.peers.unsent, &self.view) {
+        match run_nowhere(&txn.work, env.clone(), &self.peers.unsent, &self.view, None) {
             Err(error) if is_too_long(&error) => {
                 env.budget = Budget::until(Arc::clone(&txn.cancel))
                     .with_results(self.config.result_bytes_max);
                 let (work, unsent) = (Arc::clone(&txn.work), Arc::clone(&self.peers.unsent));
                 let view = Arc::clone(&self.view);
-                let run =
-                    tokio::task::spawn_blocking(move || run_nowhere(&work, env, &unsent, &view));
+                let scratch = Some(crate::scratch::for_reads(&self.config));
+                let run = move || run_nowhere(&work, env, &unsent, &view, scratch);
+                let run = tokio::task::spawn_blocking(run);
                 async move { run.await.unwrap_or_else(|_| Err(gone())) }.boxed_local()
             }
             done => std::future::ready(done).boxed_local(),
@@ -471,8 +473,9 @@ fn run_nowhere(
     mut env: TxnEnv,
     unsent: &Arc<Unsent>,
     view: &ClusterView,
+    scratch: Option<Scratch>,
 ) -> Result<Vec<Outcome>> {
-    let mut store = EmptyStore;
+    let mut store = EmptyStore { scratch };
     in_order(&work.statements, unsent, |prepared, params| {
         // The time makes no difference, but it must be one.
         prepared.read_time(params, env.wall_us)?;

@@ -6,7 +6,7 @@
 
 use std::any::TypeId;
 
-use sqlparser::ast::{CastKind, Expr, Ident, TrimWhereField, UnaryOperator};
+use sqlparser::ast::{BinaryOperator, CastKind, Expr, Ident, TrimWhereField, UnaryOperator};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -63,6 +63,17 @@ impl Dialect for Grammar {
     fn is_reserved_for_identifier(&self, keyword: Keyword) -> bool {
         matches!(keyword, Keyword::CASE | Keyword::CAST | Keyword::NOT)
             || POSTGRES.is_reserved_for_identifier(keyword)
+    }
+
+    /// A select list without FROM may be followed by ON CONFLICT, a locking clause or WINDOW.
+    fn is_column_alias(&self, keyword: &Keyword, parser: &mut Parser) -> bool {
+        let is_next = |n, words: &[Keyword]| is_one_of(&parser.peek_nth_token_ref(n).token, words);
+        match keyword {
+            Keyword::ON => !is_next(0, &[Keyword::CONFLICT]),
+            Keyword::FOR => !is_next(0, &[Keyword::UPDATE, Keyword::SHARE]),
+            Keyword::WINDOW => !is_next(1, &[Keyword::AS]),
+            _ => POSTGRES.is_column_alias(keyword, parser),
+        }
     }
 
     /// A sign or a comment is no part of the operator before it: `a>-1` compares.
@@ -167,6 +178,9 @@ impl Dialect for Grammar {
             parser.next_token();
             return Some(left().map(Expr::IsNull));
         }
+        if let Some(quantified) = quantified_operator(parser, expr) {
+            return Some(quantified);
+        }
         // sqlparser accepts COLLATE only after a primary expression, not after a cast or subscript.
         if parser.parse_keyword(Keyword::COLLATE) {
             let collation = parser.parse_object_name(false);
@@ -203,6 +217,56 @@ impl Dialect for Grammar {
             false => Ok(Expr::IsDistinctFrom(left()?, right)),
         }))
     }
+}
+
+fn is_one_of(token: &Token, words: &[Keyword]) -> bool {
+    matches!(token, Token::Word(word) if words.contains(&word.keyword))
+}
+
+/// `OPERATOR(pg_catalog.=) ANY (...)`. The result has the plain operator, so that its text parses
+/// without this rule, and parentheses, because that operator binds less tightly.
+fn quantified_operator(parser: &mut Parser, left: &Expr) -> Option<Result<Expr, ParserError>> {
+    use Keyword::{ALL, ANY, OPERATOR, SELECT, SOME, VALUES, WITH};
+    let token = |n| &parser.peek_nth_token_ref(n).token;
+    if !parser.peek_keyword(OPERATOR) || *token(1) != Token::LParen {
+        return None;
+    }
+    let close = if *token(3) == Token::Period { 5 } else { 3 };
+    if *token(close) != Token::RParen || !is_one_of(token(close + 1), &[ANY, SOME, ALL]) {
+        return None;
+    }
+    let path: Vec<String> = (2..close)
+        .step_by(2)
+        .map(|n| token(n).to_string())
+        .collect();
+    let all = is_one_of(token(close + 1), &[ALL]);
+    let is_query = is_one_of(token(close + 3), &[SELECT, VALUES, WITH]);
+    let plain = super::system::named_operator(&path).ok();
+    let compare_op = plain.unwrap_or(BinaryOperator::PGCustomBinaryOperator(path));
+    (0..close + 2).for_each(|_| parser.advance_token());
+    Some(parser.expect_token(&Token::LParen).and_then(|_| {
+        let right = Box::new(if is_query {
+            Expr::Subquery(parser.parse_query()?)
+        } else {
+            parser.parse_expr()?
+        });
+        parser.expect_token(&Token::RParen)?;
+        let left = operand::copy(left)?;
+        Ok(Expr::Nested(Box::new(if all {
+            Expr::AllOp {
+                left,
+                compare_op,
+                right,
+            }
+        } else {
+            Expr::AnyOp {
+                left,
+                compare_op,
+                right,
+                is_some: false,
+            }
+        })))
+    }))
 }
 
 /// Marks a BETWEEN as SYMMETRIC, so that its text says so again.
@@ -260,8 +324,7 @@ fn query(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
         let found = parser.peek_keyword(VALUES) && opens(1);
         return found.then(|| parser.parse_query().map(Expr::Subquery));
     }
-    let is = |token: &Token, words: [Keyword; 3]| matches!(token, Token::Word(word) if words.contains(&word.keyword));
-    if !opens(1) || !is(&parser.peek_nth_token_ref(2).token, [SELECT, VALUES, WITH]) {
+    if !opens(1) || !is_one_of(&parser.peek_nth_token_ref(2).token, &[SELECT, VALUES, WITH]) {
         return None;
     }
     let tokens = (parser.index()..).map(|at| &parser.token_at(at).token);
@@ -274,7 +337,7 @@ fn query(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
         depth += i32::from(**token == Token::LParen) - i32::from(**token == Token::RParen);
         depth == 0
     })?;
-    is(tokens.next()?, [UNION, INTERSECT, EXCEPT]).then(|| {
+    is_one_of(tokens.next()?, &[UNION, INTERSECT, EXCEPT]).then(|| {
         parser.next_token();
         let query = parser.parse_query()?;
         parser.expect_token(&Token::RParen)?;

@@ -31,6 +31,8 @@ pub(super) struct Factor {
     visible: usize,
     /// A function with one column, for which its alias stands too.
     pub(super) is_scalar: bool,
+    /// The field names of its whole row, if column aliases hide them.
+    row_names: Option<Vec<String>>,
 }
 
 impl Factor {
@@ -48,7 +50,17 @@ impl Factor {
             visible: columns.len(),
             columns,
             is_scalar: false,
+            row_names: None,
         }
+    }
+
+    /// As `rename`, for rows of a table's or a view's type. Their fields keep their names.
+    pub(super) fn rename_typed(&mut self, alias: Option<&ast::TableAlias>) -> Result<()> {
+        if alias.is_some_and(|alias| !alias.columns.is_empty()) {
+            let visible = self.columns[..self.visible].iter();
+            self.row_names = Some(visible.map(|(name, _)| name.clone()).collect());
+        }
+        self.rename(alias)
     }
 
     pub(super) fn rename(&mut self, alias: Option<&ast::TableAlias>) -> Result<()> {
@@ -138,6 +150,8 @@ impl Binder<'_> {
             }
         }
         scope.scalars.extend(factor.is_scalar.then_some(offset));
+        let row_names = factor.row_names.map(|names| (factor.alias.clone(), names));
+        scope.row_names.extend(row_names);
         scope.add(ScopeTable {
             alias: factor.alias,
             columns: factor.columns,
@@ -157,7 +171,11 @@ impl Binder<'_> {
             let message = format!("more than {TABLES_MAX} tables in one FROM");
             return Err(Error::new("54000", message));
         }
-        if self.scope()?.tables.iter().any(|t| t.alias == alias) {
+        self.check_new_alias(alias)
+    }
+
+    pub(super) fn check_new_alias(&mut self, alias: &str) -> Result<()> {
+        if self.scope()?.has_alias(alias) {
             let message = format!("table name \"{alias}\" specified more than once");
             return Err(Error::new("42712", message));
         }
@@ -263,13 +281,10 @@ impl Binder<'_> {
             }
         };
         let mut factor = Factor {
-            source,
-            alias: plain,
-            columns,
             visible,
-            is_scalar: false,
+            ..Factor::new(source, plain, columns)
         };
-        factor.rename(alias)?;
+        factor.rename_typed(alias)?;
         Ok(factor)
     }
 
@@ -282,7 +297,7 @@ impl Binder<'_> {
     ) -> Result<Factor> {
         let mut factor = self.derived_by(false, None, bind)?;
         factor.alias = name;
-        factor.rename(alias)?;
+        factor.rename_typed(alias)?;
         Ok(factor)
     }
 
@@ -385,15 +400,8 @@ impl Binder<'_> {
             .iter()
             .map(|c| (c.name.clone(), c.data_type))
             .collect();
-        let visible = columns.len();
         let unnamed = format!("*SELECT* {}", self.scope()?.tables.len());
-        let mut factor = Factor {
-            source: Source::Query(Box::new(query)),
-            alias: unnamed,
-            columns,
-            visible,
-            is_scalar: false,
-        };
+        let mut factor = Factor::new(Source::Query(Box::new(query)), unnamed, columns);
         factor.rename(alias)?;
         Ok(factor)
     }

@@ -26,6 +26,8 @@ type Sets = Vec<Vec<usize>>;
 pub(super) struct GroupBy {
     /// The distinct keys of all sets.
     pub keys: Vec<Expr>,
+    /// For each key, the entry of the select list that it stands for.
+    entries: Vec<Option<usize>>,
     /// None without GROUP BY.
     sets: Sets,
 }
@@ -33,6 +35,16 @@ pub(super) struct GroupBy {
 impl GroupBy {
     pub fn is_empty(&self) -> bool {
         self.sets.is_empty()
+    }
+
+    /// The entries of the select list that a set may leave out, each with the index of its key.
+    /// Comparing expressions does not find them: an entry may be a constant, or equal to another.
+    pub fn nullable_entries(&self) -> Vec<(usize, usize)> {
+        let entries = self.entries.iter().enumerate();
+        let entries = entries.filter(|_| self.sets.len() > 1);
+        entries
+            .filter_map(|(key, entry)| entry.map(|entry| (entry, key)))
+            .collect()
     }
 
     /// The keys that are in every set.
@@ -79,6 +91,23 @@ fn position(keys: &[Expr], key: &Expr) -> Option<usize> {
 struct Keys<'s> {
     selected: &'s Selected,
     list: Vec<Expr>,
+    entries: Vec<Option<usize>>,
+}
+
+impl Keys<'_> {
+    /// The index of a key, which is added if it is new. As in PostgreSQL, two entries of the select
+    /// list are different keys even if their expressions are equal.
+    fn index_of(&mut self, key: Expr, entry: Option<usize>) -> usize {
+        let found = match entry {
+            Some(_) => self.entries.iter().position(|other| *other == entry),
+            None => position(&self.list, &key),
+        };
+        found.unwrap_or_else(|| {
+            self.list.push(key);
+            self.entries.push(entry);
+            self.list.len() - 1
+        })
+    }
 }
 
 impl Binder<'_> {
@@ -94,8 +123,12 @@ impl Binder<'_> {
         if items.is_empty() {
             return Ok(GroupBy::default());
         }
-        let list = Vec::new();
-        let (mut keys, mut sets) = (Keys { selected, list }, vec![Vec::new()]);
+        let mut keys = Keys {
+            selected,
+            list: Vec::new(),
+            entries: Vec::new(),
+        };
+        let mut sets = vec![Vec::new()];
         for item in items {
             let own = self.grouping_item(item, &mut keys)?;
             check_sets(sets.len() * own.len())?;
@@ -106,8 +139,11 @@ impl Binder<'_> {
             };
             sets = sets.iter().flat_map(product).collect();
         }
-        let keys = keys.list;
-        Ok(GroupBy { keys, sets })
+        Ok(GroupBy {
+            keys: keys.list,
+            entries: keys.entries,
+            sets,
+        })
     }
 
     fn grouping_item(&mut self, item: &ast::Expr, keys: &mut Keys<'_>) -> Result<Sets> {
@@ -160,18 +196,16 @@ impl Binder<'_> {
                 indexes.extend(self.group_keys(inner, keys)?);
                 continue;
             }
-            let key = self.group_key(e, keys.selected)?;
+            let (key, entry) = self.group_key(e, keys.selected)?;
             check_key(&key)?;
-            indexes.push(position(&keys.list, &key).unwrap_or_else(|| {
-                keys.list.push(key);
-                keys.list.len() - 1
-            }));
+            indexes.push(keys.index_of(key, entry));
         }
         Ok(indexes)
     }
 
     /// A position in the select list, a column, the name of an output column, or an expression.
-    fn group_key(&mut self, e: &ast::Expr, selected: &Selected) -> Result<Expr> {
+    /// Returns the key and its entry in the select list.
+    fn group_key(&mut self, e: &ast::Expr, selected: &Selected) -> Result<(Expr, Option<usize>)> {
         let e = unnested(e);
         let position = ordinal(e, selected.columns.len()).map_err(|_| {
             let message = format!("GROUP BY position {e} is not in select list");
@@ -179,7 +213,7 @@ impl Binder<'_> {
         })?;
         if let Some(position) = position {
             selected.check_comparable(position)?;
-            return Ok(selected.project[position].clone());
+            return Ok((selected.project[position].clone(), Some(position)));
         }
         if let ast::Expr::Identifier(id) = e {
             let name = ident(id);
@@ -187,11 +221,13 @@ impl Binder<'_> {
             let alias = selected.columns.iter().position(|c| c.name == name);
             if let (false, Some(position)) = (is_column, alias) {
                 selected.check_comparable(position)?;
-                return Ok(selected.project[position].clone());
+                return Ok((selected.project[position].clone(), Some(position)));
             }
         }
         let bound = self.expr(e)?;
-        self.key(bound)
+        let key = self.key(bound)?;
+        let entry = self::position(&selected.project, &key);
+        Ok((key, entry))
     }
 
     /// `GROUPING(a, b)`: a bit for each argument, set if the row's grouping set lacks it.

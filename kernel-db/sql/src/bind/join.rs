@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, JoinConstraint, JoinOperator};
 
 use super::from::From;
+use super::query_syntax::JOIN_ALIAS;
 use super::scope::ScopeColumn;
 use super::{Binder, object_name};
 use crate::cast::common_type;
@@ -28,8 +29,15 @@ impl Binder<'_> {
                 self.condition(bound, "JOIN/ON")?
             }
             JoinConstraint::Using(names) => {
-                let names = names.iter().map(|name| Ok(object_name(name)?.1));
-                self.using(&names.collect::<Result<Vec<_>>>()?, kind, left, right)?
+                let (names, alias) = using_list(names)?;
+                let condition = self.using(&names, kind, left, right)?;
+                if let Some(alias) = alias {
+                    self.check_new_alias(&alias)?;
+                    let scope = self.scope()?;
+                    let merged = scope.columns[left..left + names.len()].to_vec();
+                    scope.join_aliases.push((alias, merged));
+                }
+                condition
             }
             JoinConstraint::Natural => {
                 let columns = &self.scope()?.columns;
@@ -77,6 +85,18 @@ impl Binder<'_> {
         self.scope()?.columns.extend(left.into_iter().chain(right));
         Ok(Expr::all(equalities).unwrap_or(Expr::TRUE))
     }
+}
+
+/// The columns of USING, and the alias that the parser has read as a last column.
+fn using_list(list: &[ast::ObjectName]) -> Result<(Vec<String>, Option<String>)> {
+    let (mut names, mut alias) = (Vec::with_capacity(list.len()), None);
+    for name in list {
+        match object_name(name)? {
+            (Some(mark), name) if mark == JOIN_ALIAS => alias = Some(name),
+            (_, name) => names.push(name),
+        }
+    }
+    Ok((names, alias))
 }
 
 fn kind_of(join: &ast::Join) -> Result<(JoinKind, &JoinConstraint)> {

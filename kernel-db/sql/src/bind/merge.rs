@@ -8,6 +8,7 @@ use sqlparser::ast::{
 use sqlparser::parser::Parser;
 
 use super::Binder;
+use super::insert_syntax::overriding;
 use super::parse::DIALECT;
 use super::query_syntax::DO_NOTHING;
 use super::recursive::{Cte, CteOf};
@@ -227,7 +228,8 @@ impl Merge<'_> {
         Ok(rows)
     }
 
-    /// The columns and values of an INSERT action, without those that are DEFAULT.
+    /// The columns and values of an INSERT action, without those that are DEFAULT. An OVERRIDING
+    /// clause stays in front of the columns.
     fn inserted(&self, action: &ast::MergeInsertExpr) -> Result<(Vec<ast::ObjectName>, Vec<Expr>)> {
         let values = match &action.kind {
             ast::MergeInsertKind::Values(values) if values.rows.len() == 1 => &values.rows[0],
@@ -238,7 +240,9 @@ impl Merge<'_> {
                 ));
             }
         };
-        let mut columns = action.columns.clone();
+        let (_, named) = overriding(&action.columns);
+        let clause = &action.columns[..action.columns.len() - named.len()];
+        let mut columns = named.to_vec();
         if columns.is_empty() {
             let all = self.table.visible_columns().iter().take(values.len());
             columns = all
@@ -251,7 +255,8 @@ impl Merge<'_> {
         }
         let is_default = |e: &Expr| matches!(e, Expr::Identifier(id) if id.quote_style.is_none() && id.value.eq_ignore_ascii_case("default"));
         let pairs = columns.into_iter().zip(values.iter().cloned());
-        Ok(pairs.filter(|(_, value)| !is_default(value)).unzip())
+        let (columns, values): (Vec<_>, _) = pairs.filter(|(_, value)| !is_default(value)).unzip();
+        Ok(([clause, &columns].concat(), values))
     }
 }
 

@@ -7,6 +7,7 @@ mod access;
 mod aggregate;
 mod arguments;
 mod array;
+mod array_types;
 mod as_of;
 mod assignments;
 mod between;
@@ -395,6 +396,7 @@ impl<'a> Binder<'a> {
         let text = self.text.filter(|_| self.growable);
         let (routing, writes) = found.finish();
         plan.fold();
+        plan.skip_unused_columns();
         plan.note_wanted();
         let writes =
             writes || self.writes || matches!(kind, Kind::Insert | Kind::Update | Kind::Delete);

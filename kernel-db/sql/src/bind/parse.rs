@@ -174,7 +174,7 @@ fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
         return Err(Error::new("42601", format!("syntax error: {}", error.message)).at(start));
     }
     super::long_chains::check(&tokens)?;
-    Ok(strings_joined(tokens))
+    Ok(super::array_types::rewrite(strings_joined(tokens)))
 }
 
 /// Strings with nothing but blanks and the end of a line between them are one. The parser knows that of plain ones without a comment
@@ -228,6 +228,11 @@ pub fn parse_expression(text: &str) -> Result<sqlparser::ast::Expr> {
     } else {
         Err(near(text, &next.token.to_string(), Some(next.span.start)))
     }
+}
+
+/// The type name at the start of `text`.
+pub fn parse_type(text: &str) -> Option<sqlparser::ast::DataType> {
+    parser_of(tokens_of(text).ok()?).parse_data_type().ok()
 }
 
 /// sqlparser's message ends in "found: X at Line: l, Column: c".

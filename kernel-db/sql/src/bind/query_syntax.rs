@@ -6,6 +6,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::rewrite::{is_word, keyword, solid};
 use super::row_locks::{KEY, NO_KEY};
+use kernel_base::error::{Error, Result};
 
 /// `ROWS FROM (...)` becomes a call of a function with this name.
 pub(super) const ROWS_FROM: &str = "\0rows from";
@@ -17,6 +18,9 @@ pub(super) const ALL_FIELDS: &str = "\0*";
 pub(super) const DO_NOTHING: &str = "\0nothing";
 /// A frame's EXCLUDE clause becomes a last ORDER BY key, named by this and the next word.
 pub(super) const EXCLUDE: &str = "\0exclude ";
+/// The alias behind `USING (...)` becomes a last column of the list, qualified by this name. The
+/// catalogue never stores it: see [`check_storable`].
+pub(super) const JOIN_ALIAS: &str = "\0alias";
 
 /// Bounds each search for the other end of a clause, so that the rewrite takes linear time.
 const CLAUSE_TOKENS_MAX: usize = 1_000;
@@ -67,6 +71,21 @@ pub(super) fn rewrite(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         }
     }
     out
+}
+
+/// 0A000 for a join alias in a statement whose queries the catalogue stores.
+pub(super) fn check_storable(tokens: &[TokenWithSpan]) -> Result<()> {
+    let first: Vec<Keyword> = tokens.iter().filter_map(keyword).take(4).collect();
+    let stores = matches!(first.first(), Some(Keyword::CREATE | Keyword::ALTER))
+        && !first.contains(&Keyword::TABLE);
+    let is_alias = |t: &TokenWithSpan| matches!(&t.token, Token::Word(w) if w.value == JOIN_ALIAS);
+    if stores && tokens.iter().any(is_alias) {
+        return Err(
+            Error::unsupported("an alias of JOIN ... USING in a stored query")
+                .hint("name the joined columns without the alias"),
+        );
+    }
+    Ok(())
 }
 
 /// The printed form of a syntax tree, with PostgreSQL's syntax in the place of the marks.
@@ -159,8 +178,72 @@ impl Words<'_> {
             Keyword::THEN => self.merge_action(at + 1),
             Keyword::FETCH => self.fetch(at),
             Keyword::EXCLUDE => self.exclude(at),
+            Keyword::USING => self.sort_operator(at).or_else(|| self.join_alias(at)),
+            Keyword::PRECEDING | Keyword::FOLLOWING => self.frame_offset(at),
             _ => None,
         }
+    }
+
+    /// `USING <` is ASC and `USING >` is DESC, also if the operator is named with its schema.
+    fn sort_operator(&self, at: usize) -> Option<Vec<Edit>> {
+        let is_named = self.is_word(at + 1, "operator") && self.is(at + 2, &Token::LParen);
+        let (symbol, length) = if !is_named {
+            (at + 1, 2)
+        } else if self.is_word(at + 3, "pg_catalog") {
+            (at + 5, 7)
+        } else {
+            (at + 3, 5)
+        };
+        let direction = match self.0.get(symbol)?.token {
+            Token::Lt => "ASC",
+            Token::Gt => "DESC",
+            _ => return None,
+        };
+        (!is_named || self.is(symbol + 1, &Token::RParen))
+            .then(|| vec![edit(at, length, vec![Token::make_keyword(direction)])])
+    }
+
+    /// `USING (a, b) AS alias`.
+    fn join_alias(&self, at: usize) -> Option<Vec<Edit>> {
+        self.is(at + 1, &Token::LParen).then_some(())?;
+        let mut names = (at + 2..).step_by(2).take_while(|i| self.is_name(*i));
+        let close = names.find(|i| !self.is(i + 1, &Token::Comma))? + 1;
+        let found = self.is(close, &Token::RParen)
+            && self.keyword(close + 1) == Some(Keyword::AS)
+            && self.is_name(close + 2);
+        found.then(|| {
+            let alias = self.0[close + 2].token.clone();
+            let last = vec![
+                Token::Comma,
+                mark(JOIN_ALIAS),
+                Token::Period,
+                alias,
+                Token::RParen,
+            ];
+            vec![edit(close, 3, last)]
+        })
+    }
+
+    /// The parser takes a frame offset that begins with a string for an interval literal. One that
+    /// goes on, as in `'1 year'::interval`, is put in parentheses.
+    fn frame_offset(&self, end: usize) -> Option<Vec<Edit>> {
+        use Keyword::{AND, BETWEEN, GROUPS, RANGE, ROWS};
+        let mut depth = 0_usize;
+        for i in (0..end).rev().take(CLAUSE_TOKENS_MAX) {
+            match (&self.0[i].token, depth, self.keyword(i)) {
+                (Token::LParen | Token::Comma, 0, _) => return None,
+                (Token::LParen, ..) => depth -= 1,
+                (Token::RParen, ..) => depth += 1,
+                (_, 0, Some(AND | BETWEEN | GROUPS | RANGE | ROWS)) => {
+                    let found = matches!(self.0[i + 1].token, Token::SingleQuotedString(_))
+                        && !self.is_name(i + 2);
+                    let (open, close) = (vec![Token::LParen], vec![Token::RParen]);
+                    return found.then(|| vec![edit(i + 1, 0, open), edit(end, 0, close)]);
+                }
+                _ => {}
+            }
+        }
+        None
     }
 
     /// There is no inheritance, so `ONLY t` and `ONLY (t)` are `t`.

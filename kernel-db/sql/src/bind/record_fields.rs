@@ -63,8 +63,7 @@ impl Binder<'_> {
 fn of_routine(expr: &Expr) -> Option<Columns> {
     match expr {
         Expr::Routine(call) if call.def.returns.columns.len() > 1 => {
-            let columns = call.def.returns.columns.iter();
-            Some(columns.map(|(name, t)| (name.clone(), t.0)).collect())
+            Some(call.def.result_columns())
         }
         _ => None,
     }

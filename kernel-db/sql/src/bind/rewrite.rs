@@ -24,6 +24,7 @@ pub fn rewrite(tokens: &[TokenWithSpan]) -> Result<Rewritten> {
     let as_of = take_as_of(&mut tokens)?;
     super::insert_syntax::rewrite(&mut tokens);
     let tokens = super::query_syntax::rewrite(tables(tokens));
+    super::query_syntax::check_storable(&tokens)?;
     let tokens = super::element_assignment::rewrite(tokens);
     let tokens = routine_options(tokens)?;
     let tokens = do_block::rewrite(tokens);
@@ -104,7 +105,7 @@ fn tables(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         |t: &TokenWithSpan| matches!(t.token, Token::Word(_)) && keyword(t) != Some(Keyword::FROM);
     for (at, token) in tokens.iter().cloned().enumerate() {
         if keyword(&token) == Some(Keyword::TABLE)
-            && begins_query(out.iter().rev().find(|t| !is_blank(t)))
+            && (begins_query(out.iter().rev().find(|t| !is_blank(t))) || awaits_query(&out))
             && tokens[at + 1..]
                 .iter()
                 .find(|t| !is_blank(t))
@@ -128,6 +129,30 @@ fn tables(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         }
     }
     out
+}
+
+/// Whether `before` ends with `INSERT INTO name [AS alias]`, or with EXPLAIN and its options.
+fn awaits_query(before: &[TokenWithSpan]) -> bool {
+    use Keyword::{ANALYZE, EXPLAIN, INSERT, INTO, VERBOSE};
+    let mut last = before.iter().rev().filter(|t| !is_blank(t));
+    let mut words = last.clone().map(keyword);
+    if words.find(|word| !matches!(word, Some(ANALYZE | VERBOSE))) == Some(Some(EXPLAIN)) {
+        return true;
+    }
+    // Backwards through the target: its names alternate with periods and AS.
+    while last
+        .next()
+        .is_some_and(|t| matches!(t.token, Token::Word(_)))
+    {
+        match last.next() {
+            Some(t) if t.token == Token::Period || keyword(t) == Some(Keyword::AS) => {}
+            Some(t) if keyword(t) == Some(INTO) => {
+                return last.next().and_then(keyword) == Some(INSERT);
+            }
+            _ => break,
+        }
+    }
+    false
 }
 
 /// Names under which COST and ROWS of CREATE FUNCTION become SET clauses. No text can contain them.

@@ -254,13 +254,8 @@ fn is_whole_row(expr: &Expr) -> bool {
 pub(super) fn with_result_names(arg: Typed) -> Typed {
     match &arg.expr {
         Expr::Routine(call) if call.def.returns.columns.len() > 1 => {
-            let names = call
-                .def
-                .returns
-                .columns
-                .iter()
-                .map(|column| column.0.clone())
-                .collect();
+            let columns = call.def.result_columns().into_iter();
+            let names = columns.map(|(name, _)| name).collect();
             with_names(arg.expr, names, false)
         }
         _ => arg,

@@ -77,6 +77,10 @@ pub struct Scope {
     pub records: Vec<(usize, Columns)>,
     /// First places of the functions in FROM whose alias stands for their only column.
     pub scalars: Vec<usize>,
+    /// By alias, the field names of a table's whole row, where they differ from its column aliases.
+    pub row_names: Vec<(String, Vec<String>)>,
+    /// The aliases of `JOIN ... USING (...) AS alias`, each with the merged columns.
+    pub join_aliases: Vec<(String, Vec<ScopeColumn>)>,
 }
 
 impl Scope {
@@ -105,7 +109,8 @@ impl Scope {
     /// Adds the names of `other`, whose row continues this one. Returns the place where it begins.
     pub fn append(&mut self, mut other: Scope) -> usize {
         let offset = self.width();
-        let columns = other.columns.iter_mut();
+        let merged = other.join_aliases.iter_mut().flat_map(|(_, merged)| merged);
+        let columns = other.columns.iter_mut().chain(merged);
         let columns = columns.flat_map(|c| c.fallbacks.iter_mut().chain([&mut c.place]));
         let places = columns.chain(other.tables.iter_mut().map(|table| &mut table.offset));
         let places = places.chain(other.records.iter_mut().map(|(place, _)| place));
@@ -116,7 +121,15 @@ impl Scope {
         self.columns.extend(other.columns);
         self.records.extend(other.records);
         self.scalars.extend(other.scalars);
+        self.row_names.extend(other.row_names);
+        self.join_aliases.extend(other.join_aliases);
         offset
+    }
+
+    /// Whether a table or a join has this alias.
+    pub fn has_alias(&self, alias: &str) -> bool {
+        self.tables.iter().any(|table| table.alias == alias)
+            || self.join_aliases.iter().any(|(name, _)| name == alias)
     }
 
     pub fn width(&self) -> usize {
@@ -240,23 +253,57 @@ impl Binder<'_> {
             scope.tables.len() > 1 && scope.tables.iter().any(|table| table.alias == name)
         };
         let is_joined = self.scopes.iter().any(is_joined);
+        if let Some(merged) = self.merged_columns(name) {
+            let fields = merged.into_iter().map(|(name, value)| (name, value.expr));
+            let (names, fields) = fields.unzip();
+            return Ok(Some(with_names(Expr::Row(fields), names, false)));
+        }
         let found = self
             .nearest_table(name)?
             .map(|(depth, table)| (depth, table.clone()));
         Ok(found.map(|(depth, table)| {
-            if self.scopes[self.scopes.len() - 1 - depth]
-                .scalars
-                .contains(&table.offset)
-            {
+            let scope = &self.scopes[self.scopes.len() - 1 - depth];
+            if scope.scalars.contains(&table.offset) {
                 return Self::place(depth, table.offset, table.columns[0].1);
             }
-            let names = table.columns[..table.visible]
-                .iter()
-                .map(|column| column.0.clone());
+            let names = match scope.row_names.iter().find(|(alias, _)| alias == name) {
+                Some((_, names)) => names.clone(),
+                None => {
+                    let visible = table.columns[..table.visible].iter();
+                    visible.map(|column| column.0.clone()).collect()
+                }
+            };
             let fields = (0..table.visible)
                 .map(|i| Self::place(depth, table.offset + i, table.columns[i].1).expr);
-            with_names(Expr::Row(fields.collect()), names.collect(), is_joined)
+            with_names(Expr::Row(fields.collect()), names, is_joined)
         }))
+    }
+
+    /// The columns of `alias.*`, from the nearest level that has the alias.
+    pub(super) fn columns_of_alias(&mut self, alias: &str) -> Result<Option<Vec<(String, Typed)>>> {
+        if let Some(merged) = self.merged_columns(alias) {
+            return Ok(Some(merged));
+        }
+        Ok(self.nearest_table(alias)?.map(|(depth, table)| {
+            let visible = table.columns[..table.visible].iter().zip(table.offset..);
+            visible
+                .map(|((name, of), place)| (name.clone(), Self::place(depth, place, *of)))
+                .collect()
+        }))
+    }
+
+    /// The columns of USING, if the nearest use of this alias names a join.
+    fn merged_columns(&mut self, alias: &str) -> Option<Vec<(String, Typed)>> {
+        let mut levels = self.scopes.iter_mut().rev().enumerate();
+        let (depth, scope) = levels.find(|(_, scope)| scope.has_alias(alias))?;
+        let (_, merged) = scope.join_aliases.iter().find(|(name, _)| name == alias)?;
+        scope.references += 1;
+        Some(
+            merged
+                .iter()
+                .map(|c| (c.name.clone(), c.value(depth)))
+                .collect(),
+        )
     }
 
     /// The nearest table with this alias, and how many levels further out it is.
@@ -307,6 +354,10 @@ impl Binder<'_> {
 
     /// The column of the nearest table of that name: none without such a table, none in it without such a column.
     fn column_of(&mut self, table: &str, column: &str) -> Result<Option<Option<Typed>>> {
+        if let Some(merged) = self.merged_columns(table) {
+            let found = merged.into_iter().find(|(name, _)| name == column);
+            return Ok(Some(found.map(|(_, value)| value)));
+        }
         Ok(self.nearest_table(table)?.map(|(depth, found)| {
             let at = found.columns.iter().position(|(n, _)| n == column);
             at.map(|i| Self::place(depth, found.offset + i, found.columns[i].1))

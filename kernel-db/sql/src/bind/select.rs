@@ -81,6 +81,12 @@ impl Binder<'_> {
         self.allow_set_calls(Allowed::InKeys);
         self.forbid(Some("GROUP BY"));
         let group_by = self.group_by(select, &selected)?;
+        for (entry, _) in group_by.nullable_entries() {
+            // A literal that becomes a key can no longer take its type from the statement around it.
+            let column = &mut selected.columns[entry];
+            let key = Typed::new(selected.project[entry].clone(), column.data_type);
+            column.data_type = self.settle(key)?.data_type;
+        }
         self.forbid(None);
         self.forbid_windows(Some("window functions are not allowed in HAVING"));
         let having = match &select.having {
@@ -207,32 +213,22 @@ impl Binder<'_> {
         Ok((selected.project, selected.columns))
     }
 
+    /// The columns of `*`, or of `table.*`.
     fn wildcard(&mut self, table: Option<&str>) -> Result<Selected> {
-        let scope = self.scope()?;
-        let mut selected = Selected {
-            project: Vec::new(),
-            columns: Vec::new(),
+        let named = if let Some(alias) = table {
+            let Some(named) = self.columns_of_alias(alias)? else {
+                let message = format!("missing FROM-clause entry for table \"{alias}\"");
+                return Err(Error::new("42P01", message));
+            };
+            self.check_is_no_record(alias)?;
+            named
+        } else {
+            let visible = self.scope()?.columns.iter().filter(|c| c.visible);
+            visible.map(|c| (c.name.clone(), c.value(0))).collect()
         };
-        let mut add = |name: &str, value: Typed| {
-            selected.project.push(value.expr);
-            selected.columns.push(Column {
-                name: name.to_string(),
-                data_type: value.data_type,
-            });
-        };
-        let Some(alias) = table else {
-            let visible = scope.columns.iter().filter(|c| c.visible);
-            visible.for_each(|column| add(&column.name, column.value(0)));
-            return Ok(selected);
-        };
-        let Some(table) = scope.tables.iter().find(|t| t.alias == alias) else {
-            let message = format!("missing FROM-clause entry for table \"{alias}\"");
-            return Err(Error::new("42P01", message));
-        };
-        for (i, (name, data_type)) in table.columns[..table.visible].iter().enumerate() {
-            add(name, Typed::new(Expr::Column(table.offset + i), *data_type));
-        }
-        self.check_is_no_record(alias).map(|()| selected)
+        let split = |(name, Typed { expr, data_type })| (expr, Column { name, data_type });
+        let (project, columns) = named.into_iter().map(split).unzip();
+        Ok(Selected { project, columns })
     }
 
     /// Sort keys as places of the projected row; expressions that are not selected become hidden columns.

@@ -162,6 +162,9 @@ impl Binder<'_> {
         let masks = (GROUPING_PLACES..).zip(first..).take(level.groupings.len());
         let places = Places(masks.collect());
         all.into_iter().for_each(|expr| places.apply(expr));
+        for (entry, key) in group_by.nullable_entries() {
+            bound.selected.project[entry] = Expr::Column(key);
+        }
         Ok(Grouping {
             sets: group_by.planned_sets(written, &level.groupings)?,
             keys: group_by.keys,

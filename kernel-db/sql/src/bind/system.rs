@@ -36,6 +36,8 @@ pub fn named_operator(path: &[String]) -> Result<BinaryOperator> {
         "!~*" => BinaryOperator::PGRegexNotIMatch,
         "~~" => BinaryOperator::PGLikeMatch,
         "!~~" => BinaryOperator::PGNotLikeMatch,
+        "~~*" => BinaryOperator::PGILikeMatch,
+        "!~~*" => BinaryOperator::PGNotILikeMatch,
         "||" => BinaryOperator::StringConcat,
         "+" => BinaryOperator::Plus,
         "-" => BinaryOperator::Minus,

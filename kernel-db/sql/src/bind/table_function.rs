@@ -64,9 +64,14 @@ impl Binder<'_> {
         if ordinality {
             columns.push(("ordinality".to_string(), DataType::Int8));
         }
+        let is_typed = !ordinality && returns_table_rows(&calls);
         let source = Source::Functions { calls, ordinality };
         let mut factor = Factor::new(source, String::new(), columns);
-        factor.rename(alias)?;
+        if is_typed {
+            factor.rename_typed(alias)?;
+        } else {
+            factor.rename(alias)?;
+        }
         factor.alias = alias_name;
         factor.is_scalar = is_scalar && !is_defined;
         Ok(factor)
@@ -122,10 +127,7 @@ impl Binder<'_> {
 /// columns yet.
 pub(super) fn expression_call(name: &str, expr: Expr, data_type: DataType) -> RowsCall {
     let columns = match &expr {
-        Expr::Routine(call) if !call.def.returns.columns.is_empty() => {
-            let columns = call.def.returns.columns.iter();
-            columns.map(|(name, t)| (name.clone(), t.0)).collect()
-        }
+        Expr::Routine(call) if !call.def.returns.columns.is_empty() => call.def.result_columns(),
         _ if data_type == DataType::Record => Vec::new(),
         _ => vec![(name.to_string(), data_type)],
     };
@@ -136,6 +138,13 @@ pub(super) fn expression_call(name: &str, expr: Expr, data_type: DataType) -> Ro
         columns,
         as_record: false,
     }
+}
+
+/// Whether `calls` is one function that is declared to return the rows of a table.
+fn returns_table_rows(calls: &[RowsCall]) -> bool {
+    let [call] = calls else { return false };
+    matches!(call.args.as_slice(), [Expr::Routine(routine)] if routine.def.has_row_type())
+        && matches!(call.function, RowsFunction::Expression)
 }
 
 fn define_columns(calls: &mut [RowsCall], columns: Columns, ordinality: bool) -> Result<()> {

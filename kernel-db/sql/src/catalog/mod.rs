@@ -21,6 +21,7 @@ mod options;
 mod past;
 mod resolve;
 mod restore;
+mod result;
 mod role;
 mod scope;
 mod serial;

@@ -76,6 +76,10 @@ impl Change<'_> {
         let checks = settings::shown(self.env.context.as_deref(), "check_function_bodies");
         if checks.as_deref() != Some("off") {
             self.check_body(&def, text)?;
+            if def.language == Language::Plpgsql && def.name != DO_BLOCK {
+                let warnings = crate::plpgsql::check_shadowing(&def, self.env.context.as_deref())?;
+                self.notices.extend(warnings);
+            }
         }
         Ok(())
     }

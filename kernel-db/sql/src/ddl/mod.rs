@@ -13,6 +13,7 @@ mod erase_restored;
 mod function;
 mod grammar;
 mod lock_table;
+mod missing;
 mod namespace;
 mod options;
 mod overloads;
@@ -42,6 +43,7 @@ const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
     erase::try_parse,
     lock_table::try_parse,
     grammar::try_parse,
+    missing::try_parse,
 ];
 
 /// True for the statements of `sqlparser` that change the catalogue.

@@ -103,7 +103,7 @@ impl Writer<'_> {
     #[inline]
     fn put_one(&mut self, mut row: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let rules = &self.insert.rules;
-        generate(rules, &mut row, ctx)?;
+        triggers::generate_early(rules, &mut row, ctx)?;
         if !triggers::before_row(rules, None, Some(&mut row), ctx)? {
             return Ok(());
         }

@@ -92,6 +92,19 @@ fn row_triggers(
     triggers.filter(move |trigger| trigger.is(is_before, true) && trigger.call.event == event)
 }
 
+/// Computes the generated columns of a new row, unless [`before_row`] does so after the triggers.
+#[inline]
+pub(super) fn generate_early(
+    rules: &RowRules,
+    row: &mut [Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if rules.has_before_row_trigger() {
+        return Ok(());
+    }
+    write::generate(rules, row, ctx)
+}
+
 /// Runs the BEFORE triggers of one row, which may change `new`. False: the row is to be skipped.
 #[inline]
 pub(super) fn before_row(
@@ -113,15 +126,25 @@ fn run_before_row(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<bool> {
     for trigger in row_triggers(rules, true, (old.is_some(), new.is_some())) {
-        let Some(arguments) = if_due(trigger, old, new.as_deref(), ctx)? else {
+        let Some(mut arguments) = if_due(trigger, old, new.as_deref(), ctx)? else {
             continue;
         };
+        // The fields of NEW come first. Its generated columns have no value yet.
+        for generated in &rules.generated {
+            arguments[generated.column] = Value::Null;
+        }
         let Value::Record(returned) = call(&trigger.function, arguments, ctx)? else {
             return Ok(false);
         };
         if let Some(new) = &mut new {
             adopt(rules, &returned, new, ctx)?;
         }
+    }
+    if let Some(new) = &mut new
+        && !rules.generated.is_empty()
+        && rules.has_before_row_trigger()
+    {
+        change_row(rules, new, ctx, |row, ctx| write::generate(rules, row, ctx))?;
     }
     if let (Some(old), Some(new)) = (old, new) {
         lock_if_key_changes(rules, old, new, ctx)?;
@@ -158,12 +181,28 @@ fn adopt(
         let message = "returned row structure does not match the structure of the triggering table";
         return Err(Error::new("42804", message));
     }
+    change_row(rules, row, ctx, |row, _| {
+        for (position, column) in columns.iter().enumerate() {
+            if column.generated.is_none() {
+                row[position].clone_from(&returned[position]);
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Changes a row that is about to be written, and leaves the partition if a key has changed.
+fn change_row(
+    rules: &RowRules,
+    row: &mut [Value],
+    ctx: &mut ExecCtx<'_>,
+    change: impl FnOnce(&mut [Value], &mut ExecCtx<'_>) -> Result<()>,
+) -> Result<()> {
     let links = rules.parents.iter().map(|link| &link.child);
     let keys = links.flat_map(|side| side.columns.iter().copied());
     let keys = keys.chain(rules.table.partition_column());
     let routed: Vec<_> = keys.map(|key| (key, row[key].clone())).collect();
-    row[..returned.len()].clone_from_slice(returned);
-    write::generate(rules, row, ctx)?;
+    change(row, ctx)?;
     // The statement was routed by the keys that it assigns itself.
     match routed.iter().all(|(key, value)| row[*key] == *value) {
         true => Ok(()),

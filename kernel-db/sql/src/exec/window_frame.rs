@@ -62,6 +62,7 @@ impl Bounds {
             match eval(offset, frame, ctx)? {
                 Value::Null => refused("22004", "null"),
                 by if compare(&by, &zero).is_lt() => refused("22013", "negative"),
+                by if is_nan(&by) => refused("22013", "NaN"),
                 by => Ok(Edge::Offset { by, preceding }),
             }
         };
@@ -142,10 +143,25 @@ impl Partition<'_> {
             &shift.subtract
         };
         let operands = [self.rows[i].order[0].clone(), by.clone()];
-        let limit = eval(shifted, &Frame::new(&[]).with_row(&operands), ctx)?;
+        let frame = Frame::new(&[]);
+        let mut limit = eval(shifted, &frame.with_row(&operands), ctx)?;
+        if is_nan(&limit) && !is_nan(&operands[0]) {
+            // An infinite offset from an infinite key. As in PostgreSQL, no number is beyond it.
+            let from_zero = [eval(&shift.zero, &frame, ctx)?, by.clone()];
+            let outwards = if is_end == *desc {
+                &shift.subtract
+            } else {
+                &shift.add
+            };
+            limit = eval(outwards, &frame.with_row(&from_zero), ctx)?;
+        }
         Ok(self.rows.partition_point(|row| {
             let order = compare_key(&row.order[0], &limit, *desc, *nulls_first);
             order.is_lt() || is_end && order.is_eq()
         }))
     }
+}
+
+fn is_nan(value: &Value) -> bool {
+    matches!(value, Value::Float8(number) | Value::NonFinite(number) if number.is_nan())
 }

@@ -258,7 +258,7 @@ pub(super) fn assigned(
             };
         }
     }
-    generate(rules, &mut new, ctx)?;
+    triggers::generate_early(rules, &mut new, ctx)?;
     Ok(new)
 }
 

@@ -2,7 +2,7 @@
 
 use super::overload::{ANY, ANY_ELEMENT, Overload, f};
 use super::{Args, FnCtx};
-use crate::DataType::Text;
+use crate::DataType::{Int4, Text};
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
 
@@ -217,7 +217,8 @@ fn quote_ident(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(identifier(args.text(0)?).into())
 }
 
-/// format(template, any...) with %s, %I, %L and %%, positions (`%2$s`) and widths (`%-10s`).
+/// format(template, any...) with %s, %I, %L and %%, positions (`%2$s`) and widths (`%-10s`,
+/// `%*s`, `%*2$s`).
 fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     if args[0].is_null() {
         return Ok(Value::Null);
@@ -234,21 +235,21 @@ fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             out.push('%');
             continue;
         }
-        let mut number = take_number(&mut chars)?;
-        if number.is_some() && chars.next_if_eq(&'$').is_some() {
-            next = number.take().unwrap_or(0);
-            if next == 0 {
-                return Err(Error::new(
-                    "22023",
-                    "format specifies argument 0, but arguments are numbered from 1",
-                ));
-            }
+        let position = take_position(&mut chars)?;
+        let mut left = false;
+        while chars.next_if_eq(&'-').is_some() {
+            left = true;
         }
-        let left = number.is_none() && chars.next_if_eq(&'-').is_some();
-        let width = match number {
-            Some(width) => width,
-            None => take_number(&mut chars)?.unwrap_or(0),
+        let width = if chars.next_if_eq(&'*').is_some() {
+            next = take_position(&mut chars)?.unwrap_or(next);
+            let width = width_of(args.get(next).ok_or_else(too_few)?)?;
+            next += 1;
+            left |= width < 0;
+            width.unsigned_abs() as usize
+        } else {
+            take_number(&mut chars)?.unwrap_or(0)
         };
+        next = position.unwrap_or(next);
         super::check_size(width.saturating_add(out.len()))?;
         let kind = chars.next().ok_or_else(|| {
             Error::new("22023", "unterminated format() type specifier")
@@ -274,7 +275,7 @@ fn convert(kind: char, argument: Option<&Value>) -> Result<String> {
         let message = format!("unrecognized format() type specifier \"{kind}\"");
         return Err(Error::new("22023", message).hint("For a single \"%\" use \"%%\"."));
     }
-    let argument = argument.ok_or_else(|| Error::new("22023", "too few arguments for format()"))?;
+    let argument = argument.ok_or_else(too_few)?;
     match (kind, text::to_text(argument)) {
         ('s', shown) => Ok(shown.unwrap_or_default()),
         ('L', None) => Ok("NULL".to_string()),
@@ -287,7 +288,39 @@ fn convert(kind: char, argument: Option<&Value>) -> Result<String> {
     }
 }
 
-fn take_number(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<Option<usize>> {
+fn too_few() -> Error {
+    Error::new("22023", "too few arguments for format()")
+}
+
+/// The width that an argument gives. NULL means no padding.
+fn width_of(argument: &Value) -> Result<i64> {
+    let shown = text::to_text(argument);
+    let width = shown
+        .map(|shown| text::from_text(&shown, Int4))
+        .transpose()?;
+    match width.and_then(|width| width.as_int()).unwrap_or(0) {
+        width if width == i64::from(i32::MIN) => Err(Error::new("22003", "number is out of range")),
+        width => Ok(width),
+    }
+}
+
+type Template<'t> = std::iter::Peekable<std::str::Chars<'t>>;
+
+/// Takes `n$`, if that comes next.
+fn take_position(chars: &mut Template<'_>) -> Result<Option<usize>> {
+    let mut ahead = chars.clone();
+    let position = take_number(&mut ahead)?.filter(|_| ahead.next() == Some('$'));
+    if position == Some(0) {
+        let message = "format specifies argument 0, but arguments are numbered from 1";
+        return Err(Error::new("22023", message));
+    }
+    if position.is_some() {
+        *chars = ahead;
+    }
+    Ok(position)
+}
+
+fn take_number(chars: &mut Template<'_>) -> Result<Option<usize>> {
     let mut number = None;
     while let Some(digit) = chars.peek().and_then(|c| c.to_digit(10)) {
         chars.next();

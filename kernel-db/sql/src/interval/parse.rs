@@ -241,15 +241,42 @@ impl Sum {
         Ok(())
     }
 
-    /// Reads the alternative format of ISO 8601: `0001-02-03`, or `04:05:06` after the T.
+    /// Reads the alternative format of ISO 8601: `0001-02-03`, or `04:05:06` after the T. The
+    /// separators may be left out, and so may the last fields.
     fn read_positional(&mut self, text: &str, is_date: bool) -> Parsed<()> {
         let (separator, units) = match is_date {
             true => ('-', [Unit::Year, Unit::Month, Unit::Day]),
             false => (':', [Unit::Hour, Unit::Minute, Unit::Second]),
         };
         let fields: Vec<&str> = text.split(separator).take(4).collect();
-        if !(2..=3).contains(&fields.len()) {
+        if fields.len() > 3 {
             return Err(Invalid::Syntax);
+        }
+        let digits = signed(text)
+            .1
+            .bytes()
+            .take_while(u8::is_ascii_digit)
+            .count();
+        if fields.len() == 1 && digits == if is_date { 8 } else { 6 } {
+            let Number { whole, fraction } = Number::parse(text)?;
+            let parts = [whole / 10_000, whole / 100 % 100, whole % 100];
+            for (whole, unit) in parts.into_iter().zip(units) {
+                self.add(
+                    Number {
+                        whole,
+                        fraction: 0.0,
+                    },
+                    unit,
+                );
+            }
+            // PostgreSQL 15 takes a fraction of the time for microseconds.
+            let unit = if is_date {
+                Unit::Day
+            } else {
+                Unit::Microsecond
+            };
+            self.add(Number { whole: 0, fraction }, unit);
+            return Ok(());
         }
         for (field, unit) in fields.into_iter().zip(units) {
             self.add(Number::parse(field)?, unit);

@@ -5,7 +5,7 @@ use super::model::{Class, object_by_oid};
 use super::rows::Cell;
 use super::{reg, sizes};
 use crate::DataType::{self, Bool, Bytea, Int4, Int8, Name, Oid, Regclass, Text, Void};
-use crate::catalog::{BOOTSTRAP_ROLE, denied};
+use crate::catalog::{BOOTSTRAP_ROLE, Privileges, denied};
 use crate::exec::{ExecCtx, Notice, advisory, notify};
 use crate::{Value, array, provenance};
 use kernel_base::error::{Error, Result};
@@ -234,6 +234,7 @@ impl Lookup {
                 };
                 let name = || crate::text::to_text(&args[0]).unwrap_or_default();
                 let found = found.ok_or_else(|| reg::missing("3D000", "database", &name()))?;
+                catalog.require_of(ctx.role(), found.secured(), Privileges::CONNECT)?;
                 return Ok(sizes::database(ctx, found.meta.oid)?.value());
             }
             Self::ForkSize => match args[1].as_str() {

@@ -200,21 +200,12 @@ pub(super) fn arguments(catalog: &Catalog, def: &FunctionDef, with_defaults: boo
     ))
 }
 
-/// The function was declared to return rows of a table.
-fn has_row_type(def: &FunctionDef) -> bool {
-    !def.returns.columns.is_empty() && def.args.iter().all(|arg| arg.mode == ArgMode::In)
-}
-
 /// A function stores the columns that it returns, so any table with these columns stands for them.
 pub(super) fn returned_table<'a>(catalog: &'a Catalog, def: &FunctionDef) -> Option<&'a Table> {
-    if !has_row_type(def) {
+    if !def.has_row_type() {
         return None;
     }
-    let found = catalog.tables().find(|table| {
-        let own = table.visible_columns().iter();
-        let returned = def.returns.columns.iter().map(|(name, t)| (name, t.0));
-        own.map(|c| (&c.name, c.data_type)).eq(returned)
-    });
+    let found = catalog.tables().find(|table| def.returns_columns_of(table));
     found.map(|table| &**table)
 }
 
@@ -231,7 +222,7 @@ pub(super) fn result(catalog: &Catalog, def: &FunctionDef) -> String {
     if let Some(table) = returned_table(catalog, def) {
         return format!("{set}{}", table_name(catalog, table));
     }
-    if has_row_type(def) {
+    if def.has_row_type() {
         // The table has changed since, and the function still returns its earlier columns.
         let columns = def.returns.columns.iter().map(|(name, data_type)| {
             let type_name = reg::type_name(catalog, data_type.0);

@@ -73,11 +73,16 @@ pub(crate) static FUNCTIONS: &[Overload] = &[
     stable("pg_opfamily_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_operator_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_conversion_is_visible", &[Oid], Bool, no_such_object),
+    stable("pg_ts_config_is_visible", &[Oid], Bool, no_such_object),
+    stable("pg_ts_dict_is_visible", &[Oid], Bool, no_such_object),
+    stable("pg_ts_parser_is_visible", &[Oid], Bool, no_such_object),
+    stable("pg_ts_template_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_statistics_obj_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_is_other_temp_schema", &[Oid], Bool, is_other_temp_schema),
     stable("pg_my_temp_schema", &[], Oid, own_temp_schema),
     stable("pg_relation_is_publishable", &[Regclass], Bool, is_publishable),
     stable("pg_tablespace_location", &[Oid], Text, |_, _| Ok("".value())),
+    stable("pg_char_to_encoding", &[Name], Int4, encoding_number),
     stable("pg_encoding_to_char", &[Int4], Name, encoding_name),
     stable("pg_is_in_recovery", &[], Bool, |_, _| Ok(Value::Bool(false))),
     stable("to_regclass", &[Text], Regclass, find),
@@ -299,6 +304,14 @@ fn is_publishable(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     };
     let found = Class::by_oid(ctx.catalog, oid_of(&args[0]));
     Ok(found.map(is_logged).value())
+}
+
+fn encoding_number(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let name = text(&args[0]);
+    if !name.replace('-', "").eq_ignore_ascii_case("UTF8") {
+        return Err(kernel_base::Error::unsupported(format!("encoding {name}")));
+    }
+    Ok(Value::Int4(UTF8 as i32))
 }
 
 fn encoding_name(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {

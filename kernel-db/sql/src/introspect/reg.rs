@@ -38,6 +38,7 @@ pub(crate) fn value(catalog: &Catalog, kind: DataType, oid: u32) -> Value {
     let name = match kind {
         _ if oid == 0 => Some("-".to_string()),
         DataType::Regclass => Class::by_oid(catalog, oid).map(|class| class.shown_name(catalog)),
+        DataType::Regtype if oid == oid::TRIGGER => Some("trigger".to_string()),
         DataType::Regtype => type_by_oid(catalog, oid).map(|found| type_name(catalog, found)),
         DataType::Regnamespace => schema_by_oid(catalog, oid).map(quoted_identifier),
         DataType::Regrole => role_name(catalog, None, oid).map(quoted_identifier),
@@ -51,6 +52,7 @@ pub(crate) fn value(catalog: &Catalog, kind: DataType, oid: u32) -> Value {
 pub(super) fn find(catalog: &Catalog, kind: DataType, text: &str) -> Result<u32> {
     match kind {
         DataType::Regclass => Ok(relation(catalog, text)?.oid),
+        DataType::Regtype if names_trigger(text) => Ok(oid::TRIGGER),
         DataType::Regtype => Ok(parse_type(catalog, text)?.oid()),
         DataType::Regnamespace => {
             let name = single_name(text)?;
@@ -116,6 +118,12 @@ pub(super) fn relation<'a>(catalog: &'a Catalog, text: &str) -> Result<Class<'a>
         missing("42P01", "relation", &shown)
     })?;
     Ok(Class::of(catalog, found))
+}
+
+/// `trigger` is the result type of trigger functions, but no value has it.
+fn names_trigger(text: &str) -> bool {
+    let parts = identifier_list(text, '.').unwrap_or_default();
+    parts == ["trigger"] || parts == [PG_CATALOG, "trigger"]
 }
 
 fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {

@@ -24,6 +24,7 @@ mod semi_join;
 pub mod sites;
 mod step;
 mod trigger;
+mod unused;
 mod wanted;
 mod window;
 mod with;

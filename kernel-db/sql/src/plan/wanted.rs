@@ -63,7 +63,7 @@ impl Query {
     }
 
     /// Places of the row of FROM that anything reads.
-    fn places_read(&self) -> BTreeSet<usize> {
+    pub(super) fn places_read(&self) -> BTreeSet<usize> {
         let mut read = BTreeSet::new();
         let mut note = |e: &Expr| e.columns(&mut |place| read.extend([place]));
         self.expressions_below(&mut note);

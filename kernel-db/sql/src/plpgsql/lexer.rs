@@ -3,6 +3,7 @@
 //! Only as much is understood as it takes to find where statements and SQL fragments begin and end; the fragments
 //! themselves go to the SQL parser as text. Tokens carry byte offsets into the body.
 
+use super::escapes::{checked, unescape};
 use kernel_base::error::{Error, Result};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +158,7 @@ impl Lexer<'_> {
 
     fn string(&mut self, start: usize, escapes: bool) -> Result<Kind> {
         self.pos += 1;
-        let mut value = String::new();
+        let mut value = Vec::new();
         loop {
             let Some(c) = self.peek() else {
                 return Err(self.error(start, "unterminated quoted string"));
@@ -166,20 +167,11 @@ impl Lexer<'_> {
             match c {
                 '\'' if self.peek() == Some('\'') => {
                     self.pos += 1;
-                    value.push('\'');
+                    value.push(b'\'');
                 }
-                '\'' => return Ok(Kind::Str(value)),
-                '\\' if escapes => {
-                    let escaped = self.peek().unwrap_or('\\');
-                    self.pos += escaped.len_utf8();
-                    value.push(match escaped {
-                        'n' => '\n',
-                        't' => '\t',
-                        'r' => '\r',
-                        other => other,
-                    });
-                }
-                c => value.push(c),
+                '\'' => return checked(value).map(Kind::Str),
+                '\\' if escapes => self.pos += unescape(self.rest(), &mut value)?,
+                c => value.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
             }
         }
     }

@@ -12,6 +12,8 @@ mod ast;
 mod code;
 mod compile;
 mod conditions;
+mod escapes;
+mod extra_checks;
 mod lexer;
 mod parse;
 mod run;
@@ -20,6 +22,7 @@ mod scope;
 use std::sync::Arc;
 
 use super::catalog::{Catalog, FunctionDef, Procedure};
+pub use extra_checks::check_shadowing;
 use kernel_base::error::Result;
 
 /// Compiles the body of `def` against `catalog`. Positions of syntax errors count characters of the body.

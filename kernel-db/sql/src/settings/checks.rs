@@ -1,5 +1,7 @@
 //! Checks that make the value of a setting canonical.
 
+use std::ops::RangeInclusive;
+
 use super::identifier_list;
 use kernel_base::error::{Error, Result};
 
@@ -151,6 +153,50 @@ pub(super) fn positive_real(value: &str) -> Result<String> {
         Ok(number) if number >= 0.0 && number.is_finite() => Ok(number.to_string()),
         _ => Err(bad("use a number that is not negative")),
     }
+}
+
+pub(super) fn real_in(value: &str, range: RangeInclusive<f64>) -> Result<String> {
+    let number = value.trim().parse().ok().filter(|n| range.contains(n));
+    number.map(|number: f64| number.to_string()).ok_or_else(|| {
+        let (min, max) = range.into_inner();
+        if max < f64::MAX {
+            bad(format!("use a number from {min} to {max}"))
+        } else {
+            bad(format!("use a number of at least {min}"))
+        }
+    })
+}
+
+/// A whole number of `unit`. The value may name another unit of the same kind.
+pub(super) fn integer_in(
+    value: &str,
+    unit: Option<&str>,
+    range: RangeInclusive<i32>,
+) -> Result<String> {
+    let number = match (value.trim().parse::<i32>(), unit) {
+        (Ok(number), _) => Some(number),
+        (_, Some("ms")) => milliseconds(value)?.parse().ok(),
+        (_, Some("8kB")) => kilobytes(value)?.parse().ok().map(|kb: i32| kb / 8),
+        (_, Some(_)) => kilobytes(value)?.parse().ok(),
+        (_, None) => None,
+    };
+    let (min, max) = (range.start(), range.end());
+    let number = number.filter(|number| range.contains(number));
+    let number = number.ok_or_else(|| bad(format!("use a whole number from {min} to {max}")))?;
+    Ok(number.to_string())
+}
+
+/// `none`, `all`, or a list of PL/pgSQL's extra checks.
+pub(super) fn extra_checks(value: &str) -> Result<String> {
+    let checks = [
+        "shadowed_variables",
+        "strict_multi_assignment",
+        "too_many_rows",
+    ];
+    one_of(value, &["all", "none"]).or_else(|_| {
+        let names = value.split(',').map(|name| one_of(name.trim(), &checks));
+        Ok(names.collect::<Result<Vec<_>>>()?.join(", "))
+    })
 }
 
 /// A time with PostgreSQL's units; canonical in milliseconds.

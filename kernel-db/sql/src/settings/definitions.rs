@@ -19,7 +19,7 @@ const fn fixed(name: &'static str, default: &'static str, kind: &'static str) ->
     }
 }
 
-const fn free(
+pub(super) const fn free(
     name: &'static str,
     default: &'static str,
     kind: &'static str,
@@ -31,7 +31,7 @@ const fn free(
     }
 }
 
-const fn flag(name: &'static str, default: &'static str) -> Definition {
+pub(super) const fn flag(name: &'static str, default: &'static str) -> Definition {
     free(name, default, "bool", |v| boolean(v, None))
 }
 
@@ -70,7 +70,7 @@ const fn reported(definition: Definition) -> Definition {
 
 /// In the order of their names. Settings that only tune PostgreSQL's planner, memory or logging are
 /// stored and have no effect.
-pub static DEFINITIONS: &[Definition] = &[
+pub(super) static GENERAL: &[Definition] = &[
     reported(free("application_name", "", "string", any)),
     always_on("array_nulls"),
     fixed("block_size", "8192", "integer"),
@@ -152,6 +152,18 @@ pub static DEFINITIONS: &[Definition] = &[
     free("plan_cache_mode", "auto", "enum", |v| {
         one_of(v, &["auto", "force_generic_plan", "force_custom_plan"])
     }),
+    free(
+        super::EXTRA_ERRORS,
+        "none",
+        "string",
+        super::checks::extra_checks,
+    ),
+    free(
+        super::EXTRA_WARNINGS,
+        "none",
+        "string",
+        super::checks::extra_checks,
+    ),
     always_off("quote_all_identifiers"),
     free("random_page_cost", "4", "real", positive_real),
     free("role", "none", "string", any),

@@ -9,8 +9,9 @@ mod checks;
 mod definitions;
 mod function;
 mod path;
+mod tuning;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use crate::functions::quoted_identifier;
 use kernel_base::context::Context;
@@ -20,7 +21,6 @@ use kernel_base::transaction::DEFAULT_USER;
 pub use crate::ddl::{COMMIT_ACTIONS, DISCARD_TEMP};
 pub use as_of::{AS_OF, as_of_stamp, refuse_as_of, write_in_the_past};
 pub use checks::severity_rank;
-pub use definitions::DEFINITIONS;
 pub use function::{Overridden, clause, parse_clause};
 pub use path::{DEFAULT_PATH, identifier_list, name_scope, schema_path};
 
@@ -35,6 +35,10 @@ pub const WITH_COMMIT_ACTIONS: &str = "commit actions";
 
 /// A hidden setting: the channels that the connection listens to.
 pub const LISTENING: &str = "dbos.listening";
+
+/// The extra checks of PL/pgSQL that fail, and those that warn.
+pub const EXTRA_ERRORS: &str = "plpgsql.extra_errors";
+pub const EXTRA_WARNINGS: &str = "plpgsql.extra_warnings";
 
 /// The setting of SET ROLE.
 pub const ROLE: &str = "role";
@@ -62,7 +66,7 @@ pub struct Definition {
     pub default: &'static str,
     /// `pg_settings.vartype`: `bool`, `integer`, `real`, `enum` or `string`.
     pub kind: &'static str,
-    /// The unit of the stored value: `ms` or `kB`.
+    /// The unit of the stored value: `ms`, `kB` or `8kB`.
     pub unit: Option<&'static str>,
     /// The client is sent a ParameterStatus when the value changes.
     pub reported: bool,
@@ -77,7 +81,8 @@ impl Definition {
 
     /// A stored value as SHOW prints it: in the largest unit that it is a whole number of.
     pub fn shown(&self, value: &str) -> String {
-        match (self.unit, value.parse()) {
+        match (self.unit, value.parse::<u64>()) {
+            (Some("8kB"), Ok(pages)) => checks::in_units(8 * pages, "kB"),
             (Some(unit), Ok(number)) => checks::in_units(number, unit),
             _ => value.to_owned(),
         }
@@ -89,7 +94,10 @@ impl Definition {
         match (own, self.name) {
             (Some(own), _) => own,
             (None, "session_authorization") => context.map_or(self.default, |c| &c.user),
-            (None, "transaction_isolation" | "transaction_read_only") => {
+            (
+                None,
+                "transaction_deferrable" | "transaction_isolation" | "transaction_read_only",
+            ) => {
                 let inherited = context.and_then(|c| c.setting(&format!("default_{}", self.name)));
                 inherited.unwrap_or(self.default)
             }
@@ -98,10 +106,19 @@ impl Definition {
     }
 }
 
+/// All settings, in the order of their names.
+pub fn definitions() -> impl Iterator<Item = &'static Definition> {
+    static SORTED: LazyLock<Vec<&Definition>> = LazyLock::new(|| {
+        let mut all: Vec<_> = definitions::GENERAL.iter().chain(tuning::TUNING).collect();
+        all.sort_by_cached_key(|d| d.name.to_ascii_lowercase());
+        all
+    });
+    SORTED.iter().copied()
+}
+
 pub fn definition(name: &str) -> Option<&'static Definition> {
-    DEFINITIONS
-        .iter()
-        .find(|d| d.name.eq_ignore_ascii_case(name))
+    let mut all = definitions::GENERAL.iter().chain(tuning::TUNING);
+    all.find(|d| d.name.eq_ignore_ascii_case(name))
 }
 
 pub fn is_custom(name: &str) -> bool {
@@ -112,7 +129,11 @@ pub fn is_custom(name: &str) -> bool {
                 .all(|c| c.is_alphanumeric() || "_$".contains(c))
     };
     let reserved = |(prefix, _): (&str, &str)| prefix.eq_ignore_ascii_case("dbos");
-    name.split_once('.').is_some_and(|parts| !reserved(parts)) && name.split('.').all(is_word)
+    name.split_once('.').is_some_and(|parts| !reserved(parts))
+        && name.split('.').all(is_word)
+        && ![EXTRA_ERRORS, EXTRA_WARNINGS]
+            .iter()
+            .any(|own| own.eq_ignore_ascii_case(name))
 }
 
 /// 42704.

@@ -377,7 +377,7 @@ fn what_a_query_keeps_is_bounded_in_bytes() {
         format!("SELECT count(*) FROM (SELECT t FROM ({rows}) q UNION SELECT '') r"),
         format!("SELECT count(*) FROM (SELECT '' EXCEPT SELECT t FROM ({rows}) q) r"),
         format!("SELECT count(*) FROM (SELECT t FROM ({rows}) q EXCEPT SELECT '') r"),
-        format!("SELECT count(*) FROM generate_series(1, 300) m JOIN ({rows}) q ON q.n = m"),
+        format!("SELECT count(t) FROM generate_series(1, 300) m JOIN ({rows}) q ON q.n = m"),
         "WITH RECURSIVE r(n, t) AS (SELECT 1, '' UNION SELECT n + 1, repeat('x', 1000000) || n FROM r WHERE n < 300) \
              SELECT count(*) FROM r"
             .to_string(),

@@ -19,9 +19,18 @@ CONTENTS = [
 ]
 
 
-def schema(url):
+SELECTIONS = [
+    "--table=customer",
+    "--table=audit.* --exclude-table=*.event",
+    "--table=(spending|purchase) --exclude-table-data=p*",
+    "--schema=a* --strict-names",
+    "--exclude-schema=audit",
+]
+
+
+def schema(url, *options):
     """The statements of a dump, without comments and psql's random \\restrict keys."""
-    lines = run("pg_dump", "--schema-only", url).stdout.splitlines()
+    lines = run("pg_dump", "--schema-only", *options, url).stdout.splitlines()
     return "\n".join(line for line in lines if line and not line.startswith(("--", "\\")))
 
 
@@ -57,6 +66,12 @@ class Dump(Case):
     def test_the_schema_is_dumped_as_postgresql_dumps_it(self):
         self.assertIn("CREATE VIEW audit.big_spender", schema(self.oracle))
         self.assertEqual(schema(self.url), schema(self.oracle))
+
+    def test_patterns_select_what_they_select_on_postgresql(self):
+        for selection in SELECTIONS:
+            with self.subTest(selection):
+                options = selection.split()
+                self.assertEqual(schema(self.url, *options), schema(self.oracle, *options))
 
     def test_a_plain_dump_loads_in_postgresql(self):
         target = self.new_database(oracle=True)

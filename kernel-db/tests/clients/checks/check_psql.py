@@ -16,6 +16,11 @@ DESCRIBE = r"""
 \dn
 \df
 \df audit.*
+\dfn audit.*
+\dft
+\dF cust*
+\dO cust*
+\dconfig+ enable_memoize
 \dT
 \dT+ mood
 \d customer

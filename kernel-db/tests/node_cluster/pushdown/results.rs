@@ -75,6 +75,11 @@ async fn pushed_queries_agree_with_unpushed_ones_and_with_postgresql() {
 async fn queries_that_spill_agree_with_postgresql() {
     let (_cluster, client) = cluster(|config| config.result_bytes_max = 1 << 20).await;
     compare(&client, include_str!("spills.sql"), false).await;
+    let wide = "SELECT repeat(md5(g::text), 100) FROM generate_series(1, 1200) g";
+    for (clause, count) in [("ORDER BY 1 OFFSET 1", "1199"), ("GROUP BY 1", "1200")] {
+        let without_table = format!("SELECT count(*) FROM ({wide} {clause}) t");
+        assert_eq!(query(&client, &without_table).await, count);
+    }
     for bounded_by_memory in [
         "SELECT count(*) FROM (SELECT DISTINCT pad FROM o) t",
         "SELECT count(*) FROM (SELECT pad FROM o UNION SELECT region FROM c) t",

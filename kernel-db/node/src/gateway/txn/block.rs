@@ -98,7 +98,9 @@ impl Gateway {
             params: params.into(),
             system,
             isolation: match mode.isolation {
-                Isolation::ReadCommitted => gateway::Isolation::ReadCommitted,
+                Isolation::ReadUncommitted | Isolation::ReadCommitted => {
+                    gateway::Isolation::ReadCommitted
+                }
                 Isolation::RepeatableRead => gateway::Isolation::RepeatableRead,
                 Isolation::Serializable => gateway::Isolation::Serializable,
             },

@@ -5,9 +5,11 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableFactor, VisitMut, VisitorMut};
 
 use super::freeze::star_of;
+use crate::bind::query_syntax::ALL_FIELDS;
+use crate::bind::rows::unnested;
 use crate::bind::stored::{OutputNames, identifier, parse_query};
 use crate::bind::{ident, object_name};
-use crate::catalog::{Catalog, Relation, View};
+use crate::catalog::{Catalog, Object, Relation, Table, View};
 use kernel_base::error::Result;
 
 /// How a view uses a column.
@@ -20,9 +22,29 @@ pub enum ColumnUse {
     Fixed,
 }
 
-/// How `view` uses the column `name` of the relation `oid`.
+/// How `view` uses the column `name` of the relation `oid`, or of that function's result.
 pub fn column_use(catalog: &Catalog, view: &View, oid: u32, name: &str) -> Result<ColumnUse> {
     Ok(rename_column(catalog, &view.query, oid, name, name)?.1)
+}
+
+/// The views that read a column of `table` from a function that returns the table's rows.
+pub fn readers_through_functions(
+    catalog: &Catalog,
+    table: &Table,
+    name: &str,
+) -> Result<Vec<Object>> {
+    let mut readers: Vec<Object> = Vec::new();
+    for function in catalog.functions_returning(table) {
+        for user in catalog.dependents(function) {
+            if let Some(view) = user.as_view()
+                && readers.iter().all(|other| other.oid() != user.oid())
+                && column_use(catalog, view, function, name)? != ColumnUse::None
+            {
+                readers.push(user.clone());
+            }
+        }
+    }
+    Ok(readers)
 }
 
 /// A view's text after the rename of a column, and how it used the column.
@@ -132,13 +154,23 @@ impl Finder<'_> {
         found.and_then(Relation::oid) == Some(self.oid)
     }
 
+    fn names_function(&self, name: &ast::ObjectName) -> bool {
+        object_name(name).is_ok_and(|(schema, name)| {
+            let overloads = self.catalog.functions_in(schema.as_deref(), &name);
+            overloads.iter().any(|def| def.id == self.oid)
+        })
+    }
+
     fn enter(&mut self, select: &ast::Select) {
         let mut level = Vec::new();
         let mut has_named_join = false;
         for (name, factor) in aliases(select) {
             let mut is_relation = false;
             match factor {
-                TableFactor::Table { name, alias, .. } if self.names_relation(name) => {
+                TableFactor::Table { name, alias, .. }
+                | TableFactor::Function { name, alias, .. }
+                    if self.names_relation(name) || self.names_function(name) =>
+                {
                     is_relation = true;
                     // A list of column aliases depends on the positions of all columns.
                     if alias
@@ -206,6 +238,16 @@ impl VisitorMut for Finder<'_> {
             }
             ast::Expr::Identifier(name) if self.is_relation(&ident(name)) => {
                 self.note(ColumnUse::Fixed);
+            }
+            ast::Expr::CompoundFieldAccess { root, access_chain } => {
+                if let ast::Expr::Function(call) = unnested(root)
+                    && let Some(ast::AccessExpr::Dot(ast::Expr::Identifier(field))) =
+                        access_chain.first()
+                    && (field.value == ALL_FIELDS || ident(field) == self.old)
+                    && self.names_function(&call.name)
+                {
+                    self.note(ColumnUse::Fixed);
+                }
             }
             _ => {}
         }

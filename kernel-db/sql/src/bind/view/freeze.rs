@@ -255,11 +255,13 @@ impl Binder<'_> {
                 let alias = object_name(name)
                     .map(|(_, alias)| alias)
                     .unwrap_or_default();
-                let table = scope.tables.iter().find(|table| table.alias == alias);
-                table.and_then(|table| {
+                let found = self.scopes.iter().rev().find_map(|level| {
+                    Some((level, level.tables.iter().find(|t| t.alias == alias)?))
+                });
+                found.and_then(|(level, table)| {
                     let visible = table.columns[..table.visible].iter().enumerate();
                     visible
-                        .map(|(i, (name, _))| qualified(table.offset + i, name))
+                        .map(|(i, (name, _))| Some(reference(level, table.offset + i, name)?.1))
                         .collect()
                 })
             }

@@ -12,7 +12,7 @@ use super::stored::parse_query;
 use crate::catalog::View;
 use crate::plan::Query;
 use crate::prepare::Name;
-pub use columns::{ColumnUse, column_use, rename_column};
+pub use columns::{ColumnUse, column_use, readers_through_functions, rename_column};
 pub(super) use freeze::Resolved;
 pub use freeze::{Definition, define, objects_used};
 use kernel_base::error::{Error, Result};

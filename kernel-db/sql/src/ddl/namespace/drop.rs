@@ -1,10 +1,11 @@
 //! DROP SCHEMA and DROP VIEW, and the views that go with a dropped object.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::target::{Target, describe, is_missing};
-use crate::bind::view::{ColumnUse, column_use};
-use crate::catalog::Object;
+use crate::bind::view::{ColumnUse, check, column_use, readers_through_functions};
+use crate::catalog::{Catalog, Object, Table, View};
 use crate::ddl::Change;
 use crate::exec::Notice;
 use kernel_base::error::{Error, Result};
@@ -86,8 +87,47 @@ impl Change<'_> {
                 dependents.push((Object::View(view.clone()), what.clone()));
             }
         }
+        if let Some((table, column)) = object.as_table().zip(column) {
+            for view in readers_through_functions(&self.catalog, table, column)? {
+                if dependents
+                    .iter()
+                    .all(|(other, _)| other.oid() != view.oid())
+                {
+                    dependents.push((view, what.clone()));
+                }
+            }
+        }
+        self.drop_views(&what, dependents, cascade)
+    }
+
+    /// As [`Self::drop_views_on`], for the primary key `what`. A view needs it if it groups by the
+    /// key and selects other columns. `keyless` is the table without the key.
+    pub fn drop_views_grouping_by_key(
+        &mut self,
+        keyless: &Table,
+        what: &str,
+        cascade: bool,
+    ) -> Result<()> {
+        let mut without = Catalog::clone(&self.shared());
+        without.put(keyless.clone());
+        let without = Arc::new(without);
+        let is_ungrouped =
+            |view: &View| check(&without, view).is_err_and(|e| e.sqlstate() == "42803");
+        let users = self.catalog.dependents(keyless.meta.oid);
+        let views = users.filter(|user| user.as_view().is_some_and(|view| is_ungrouped(view)));
+        let dependents = views.map(|view| (view.clone(), what.to_string())).collect();
+        self.drop_views(what, dependents, cascade)
+    }
+
+    /// Drops the views that need `what`, and those that need them. 2BP01 without `cascade`.
+    fn drop_views(
+        &mut self,
+        what: &str,
+        mut dependents: Vec<Dependent>,
+        cascade: bool,
+    ) -> Result<()> {
         self.add_views(&[], &mut dependents);
-        self.report(&what, &dependents, cascade)?;
+        self.report(what, &dependents, cascade)?;
         for (view, _) in dependents {
             self.release_policies(&view, cascade)?;
             self.catalog.remove(view.oid());

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use super::target::describe;
 use crate::bind::stored::renamed;
-use crate::bind::view::{ColumnUse, column_use, rename_column};
-use crate::catalog::{Catalog, ColumnDef, Object, Privileges, View};
+use crate::bind::view::{ColumnUse, column_use, readers_through_functions, rename_column};
+use crate::catalog::{Catalog, ColumnDef, Object, Privileges, Table, View};
 use crate::ddl::Change;
 use kernel_base::error::{Error, Result};
 
@@ -70,6 +70,29 @@ impl Change<'_> {
         Err(in_use(&describe(before, dropped), &describe(before, view)))
     }
 
+    /// Refuses to drop or retype a column that a remaining view reads from a function's rows.
+    fn check_no_reader_through_function(
+        &self,
+        before: &Catalog,
+        table: &Table,
+        column: &str,
+        is_retyped: bool,
+    ) -> Result<()> {
+        let readers = readers_through_functions(before, table, column)?;
+        let Some(view) = readers
+            .iter()
+            .find(|view| self.catalog.object(view.oid()).is_some())
+        else {
+            return Ok(());
+        };
+        let user = describe(before, view);
+        Err(if is_retyped {
+            type_in_use(column, &user)
+        } else {
+            in_use(&format!("column {column} of table {}", table.name), &user)
+        })
+    }
+
     fn follow_columns(&mut self, before: &Catalog, old: &Object, new: &Object) -> Result<()> {
         for (old_column, new_column) in column_pairs(old, new) {
             let is_retyped = |new: &ColumnDef| {
@@ -78,6 +101,14 @@ impl Change<'_> {
             };
             if new_column.is_some_and(|new| new.name == old_column.name && !is_retyped(new)) {
                 continue;
+            }
+            if let Some(table) = old.as_table().filter(|_| new_column.is_none_or(is_retyped)) {
+                self.check_no_reader_through_function(
+                    before,
+                    table,
+                    &old_column.name,
+                    new_column.is_some(),
+                )?;
             }
             let views = self
                 .catalog
@@ -92,11 +123,7 @@ impl Change<'_> {
                         let what = format!("column {name} of {}", describe(before, old));
                         return Err(in_use(&what, &user));
                     }
-                    (_, Some(new)) if is_retyped(new) => {
-                        let message = "cannot alter type of a column used by a view or rule";
-                        let detail = format!("{user} depends on column \"{name}\"");
-                        return Err(Error::new("0A000", message).detail(detail));
-                    }
+                    (_, Some(new)) if is_retyped(new) => return Err(type_in_use(name, &user)),
                     (ColumnUse::Renamable, Some(new)) => {
                         view.query = rename_column(before, &view.query, oid, name, &new.name)?.0;
                         self.catalog.put(view);
@@ -132,6 +159,14 @@ pub(in crate::ddl) fn column_pairs<'a>(
             .collect(),
         _ => Vec::new(),
     }
+}
+
+fn type_in_use(column: &str, user: &str) -> Error {
+    Error::new(
+        "0A000",
+        "cannot alter type of a column used by a view or rule",
+    )
+    .detail(format!("{user} depends on column \"{column}\""))
 }
 
 fn in_use(what: &str, user: &str) -> Error {

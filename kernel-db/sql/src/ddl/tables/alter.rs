@@ -8,6 +8,7 @@ use super::super::grammar::syntax::{
 };
 use super::capture::{reset_capture, set_capture};
 use super::personal::{reset_personal, set_personal};
+use super::retype::is_conversion_input;
 use super::storage::{reset_options, set_options};
 use super::{Target, system_table, wrong_kind};
 use crate::catalog::{Relation, Sequence, Table};
@@ -26,6 +27,8 @@ pub(super) enum Subject {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pass {
     Drop,
+    /// Drops the columns that a change of type has read.
+    DropConverted,
     AddColumn,
     NotNull,
     AddKey,
@@ -40,11 +43,15 @@ fn pass_of_constraint(constraint: &ConstraintSpec) -> Pass {
     }
 }
 
-fn pass_of(action: &Action) -> Pass {
+/// `actions` are all actions of the statement.
+fn pass_of(action: &Action, actions: &[Action]) -> Pass {
     use ColumnAction::{
         AddIdentity, DropDefault, DropExpression, DropIdentity, DropNotNull, SetDefault, SetNotNull,
     };
     match action {
+        Action::DropColumn(column) if is_conversion_input(&column.name, actions) => {
+            Pass::DropConverted
+        }
         Action::DropColumn(_) | Action::DropConstraint(_) => Pass::Drop,
         Action::AddColumn { .. } => Pass::AddColumn,
         Action::AddConstraint(constraint) => pass_of_constraint(constraint),
@@ -143,6 +150,7 @@ impl Change<'_> {
         let mut implied: Vec<&ConstraintSpec> = Vec::new();
         for pass in [
             Pass::Drop,
+            Pass::DropConverted,
             Pass::AddColumn,
             Pass::NotNull,
             Pass::AddKey,
@@ -152,7 +160,10 @@ impl Change<'_> {
             for constraint in implied.iter().filter(|c| pass_of_constraint(c) == pass) {
                 self.add_constraint(target, constraint)?;
             }
-            for action in actions.iter().filter(|action| pass_of(action) == pass) {
+            for action in actions
+                .iter()
+                .filter(|action| pass_of(action, actions) == pass)
+            {
                 implied.extend(self.run_action(target, action)?);
             }
             if pass == Pass::Drop {

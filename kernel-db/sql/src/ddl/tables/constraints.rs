@@ -290,6 +290,7 @@ impl Change<'_> {
         table.primary_key_include.clear();
         (table.primary_key_comment, table.primary_index_comment) = (None, None);
         add_row_id(&mut table);
+        self.drop_views_grouping_by_key(&table, what, cascade)?;
         let values = same_columns(&table);
         self.rewrite(target, table, &values)
     }

@@ -1,5 +1,7 @@
 //! ALTER COLUMN TYPE. All changes of one statement see the old row, and share one rewrite.
 
+use std::ops::ControlFlow;
+
 use sqlparser::ast;
 
 use super::super::Change;
@@ -51,6 +53,29 @@ fn keeps_value(conversion: &Expr, old: &Table, position: usize) -> bool {
         }
         _ => false,
     }
+}
+
+/// Whether the USING clause of another column among `actions` names `column`.
+pub(super) fn is_conversion_input(column: &str, actions: &[Action]) -> bool {
+    let find = |e: &ast::Expr| {
+        let name = match e {
+            ast::Expr::Identifier(name) => Some(name),
+            ast::Expr::CompoundIdentifier(parts) => parts.last(),
+            _ => None,
+        };
+        if name.is_some_and(|name| bind::ident(name) == column) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    };
+    actions.iter().any(|action| match action {
+        Action::AlterColumn(name, action) if name != column => match &**action {
+            ColumnAction::SetType(_, Some(using)) => ast::visit_expressions(using, find).is_break(),
+            _ => false,
+        },
+        _ => false,
+    })
 }
 
 fn cannot_cast(what: &str, column: &ColumnDef) -> Error {

@@ -11,7 +11,7 @@ use super::super::{model, oid};
 use crate::Value;
 use crate::catalog::Privileges;
 use crate::exec::{ExecCtx, advisory};
-use crate::settings::DEFINITIONS;
+use crate::settings::definitions;
 use kernel_base::error::Result;
 
 /// The columns that follow the pid, the database and the role in a row of [`ACTIVITY`].
@@ -127,7 +127,7 @@ pub(super) fn locks(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> {
 
 pub(super) fn settings(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) {
     let context = ctx.env.context.as_deref();
-    for setting in DEFINITIONS {
+    for setting in definitions() {
         let own = context.and_then(|c| c.setting(&setting.name.to_ascii_lowercase()));
         row!(rows;
             name = setting.name,

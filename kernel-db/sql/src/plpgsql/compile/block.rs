@@ -1,10 +1,8 @@
 //! Blocks: declarations and exception handlers.
 
-use sqlparser::parser::Parser;
-
 use super::{Compiler, Enclosing};
 use crate::DataType;
-use crate::bind::parse::DIALECT;
+use crate::bind::parse::parse_type;
 use crate::plpgsql::ast::{Block, Declaration, DeclarationKind, Fragment, Handler, Name, TypeName};
 use crate::plpgsql::code::{BlockCode, Code, HandlerCode, Place, Value1};
 use crate::plpgsql::scope::Variable;
@@ -171,10 +169,7 @@ impl Compiler<'_> {
             }
         }
         let unknown = || Error::new("42704", format!("type \"{text}\" does not exist"));
-        let mut parser = Parser::new(&DIALECT)
-            .try_with_sql(text)
-            .map_err(|_| unknown())?;
-        let parsed = parser.parse_data_type().map_err(|_| unknown())?;
+        let parsed = parse_type(text).ok_or_else(unknown)?;
         let (data_type, max_len) = self.catalog.data_type(&parsed)?;
         Ok(Declared::Scalar(data_type, max_len))
     }

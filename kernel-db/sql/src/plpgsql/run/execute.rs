@@ -64,7 +64,7 @@ impl<'p> Run<'p> {
                 }
                 let places = self.places(targets, &columns)?;
                 let mut first = rows.into_iter().next().unwrap_or_default();
-                self.store_row(&places, &mut first)?;
+                self.store_result(ctx, &places, &mut first)?;
             }
             Destination::Loop {
                 targets,

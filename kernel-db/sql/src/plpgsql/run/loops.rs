@@ -141,7 +141,7 @@ impl Run<'_> {
         }
         let mut flow = Flow::Next;
         for n in 0..rows.len() {
-            self.store_row(into, rows.row(n))?;
+            self.store_result(ctx, into, rows.row(n))?;
             if let Some(end) = self.round(ctx, target, body)? {
                 flow = end;
                 break;

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use super::code::{Code, IntoCode, Item, NextRow, Place, Program, ResultShape, Target, Value1};
 use super::compile::LateCompiler;
+use super::extra_checks::Severity;
 use crate::cast::{self, CastContext};
 use crate::catalog::{Procedure, Returned};
 use crate::exec::arena::Pooled;
@@ -268,6 +269,27 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// As `store_row`, for a row of a query. It is empty if the query has returned none.
+    #[inline]
+    fn store_result(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        places: &[Place],
+        row: &mut [Value],
+    ) -> Result<()> {
+        if row.len() != places.len()
+            && !row.is_empty()
+            && let Some(severity) =
+                Severity::of("strict_multi_assignment", ctx.env.context.as_deref())
+        {
+            let message = "number of source and target fields in assignment does not match";
+            let error = Error::new("42804", message)
+                .hint("Make sure the query returns the exact list of columns.");
+            ctx.notify(severity.report(error)?)?;
+        }
+        self.store_row(places, row)
+    }
+
     fn set_found(&mut self, found: bool) {
         self.frame[self.program.found] = Value::Bool(found);
     }
@@ -279,7 +301,15 @@ impl Run<'_> {
         into: Option<&IntoCode>,
     ) -> Result<()> {
         // A second row is an error if there must be one only.
-        let rows_max = into.map_or(usize::MAX, |into| 1 + usize::from(into.strict));
+        let too_many = into.and_then(|into| {
+            if into.strict || into.single {
+                return Some(Severity::Error);
+            }
+            Severity::of("too_many_rows", ctx.env.context.as_deref())
+        });
+        let rows_max = into.map_or(usize::MAX, |into| {
+            1 + usize::from(into.strict || !into.single && too_many.is_some())
+        });
         let mut outcome: Rows = statement.run_first(rows_max, ctx, &self.frame)?;
         let returned = outcome.len();
         self.row_count = match statement.kind {
@@ -287,9 +317,10 @@ impl Run<'_> {
             _ => i64::try_from(outcome.count).unwrap_or(i64::MAX),
         };
         if let Some(into) = into {
-            if returned > 1 && (into.strict || into.single) {
+            if let (2.., Some(severity)) = (returned, too_many) {
                 let error = Error::new("P0003", "query returned more than one row");
-                return Err(error.hint("Make sure the query returns a single row, or use LIMIT 1."));
+                let error = error.hint("Make sure the query returns a single row, or use LIMIT 1.");
+                ctx.notify(severity.report(error)?)?;
             }
             if returned == 0 && into.strict {
                 return Err(Error::new("P0002", "query returned no rows"));
@@ -297,7 +328,7 @@ impl Run<'_> {
             if !into.single {
                 self.row_count = self.row_count.min(1);
             }
-            self.store_row(&into.places, outcome.first())?;
+            self.store_result(ctx, &into.places, outcome.first())?;
         }
         if !matches!(statement.kind, Kind::Ddl(_) | Kind::Do) {
             self.set_found(self.row_count > 0);

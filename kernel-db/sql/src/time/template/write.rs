@@ -179,7 +179,9 @@ impl Subject {
             };
             let _ = write!(out, "{name:width$}");
         };
-        let month = (date.month - i64::from(date.month >= 0)).rem_euclid(12) as usize;
+        // The months of a negative interval count back from December. Whole years end at January.
+        let is_negative = date.month < 0 || date.month == 0 && date.year < 0;
+        let month = (date.month - i64::from(!is_negative)).rem_euclid(12) as usize;
         let (sign, offset) = (if self.offset < 0 { '-' } else { '+' }, self.offset.abs());
         match pattern.key {
             Era(dots) => name(

@@ -1,0 +1,15 @@
+//! Statements that depend on their connection's state give the same replies as on PostgreSQL,
+//! warnings included. The scripts are in `session/`.
+
+use crate::script;
+use crate::utility::Servers;
+
+#[test]
+fn session_scripts_end_as_on_postgresql() {
+    let mut both = Servers::start();
+    for script in script::all("session") {
+        for statement in &script.statements {
+            both.results(&statement.sql.replace('\n', " "));
+        }
+    }
+}
