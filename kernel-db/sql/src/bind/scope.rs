@@ -23,6 +23,17 @@ pub struct ScopeTable {
     pub offset: usize,
 }
 
+impl ScopeTable {
+    fn position(&self, column: &str) -> Option<usize> {
+        let mut names = self.columns.iter().map(|(name, _)| name).enumerate();
+        if !column.is_empty() {
+            return names.position(|(_, name)| name == column);
+        }
+        // Views of release ee1f47e2 name a function's unnamed OUT argument with the empty name.
+        names.position(|(i, name)| *name == format!("column{}", i + 1) || *name == self.alias)
+    }
+}
+
 /// A column that an unqualified name or `*` can refer to.
 #[derive(Clone, Debug)]
 pub struct ScopeColumn {
@@ -359,7 +370,7 @@ impl Binder<'_> {
             return Ok(Some(found.map(|(_, value)| value)));
         }
         Ok(self.nearest_table(table)?.map(|(depth, found)| {
-            let at = found.columns.iter().position(|(n, _)| n == column);
+            let at = found.position(column);
             at.map(|i| Self::place(depth, found.offset + i, found.columns[i].1))
         }))
     }

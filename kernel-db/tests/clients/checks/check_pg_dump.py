@@ -18,7 +18,6 @@ CONTENTS = [
     "SELECT last_value, is_called FROM audit.ticket",
 ]
 
-
 SELECTIONS = [
     "--table=customer",
     "--table=audit.* --exclude-table=*.event",
