@@ -38,7 +38,7 @@ const BUILT_IN: &[(&str, &str)] = &[
 /// Built-in functions whose last parameter is VARIADIC.
 const VARIADIC_BUILT_IN: &str = "concat concat_ws format num_nulls num_nonnulls \
     json_build_array json_build_object json_extract_path json_extract_path_text \
-    jsonb_build_array jsonb_build_object jsonb_extract_path jsonb_extract_path_text";
+    jsonb_build_array jsonb_build_object jsonb_delete jsonb_extract_path jsonb_extract_path_text";
 
 impl<'a> Call<'a> {
     pub(super) fn add_argument(&mut self, arg: &'a FunctionArg) -> Result<()> {

@@ -248,26 +248,15 @@ impl Sum {
             true => ('-', [Unit::Year, Unit::Month, Unit::Day]),
             false => (':', [Unit::Hour, Unit::Minute, Unit::Second]),
         };
-        let fields: Vec<&str> = text.split(separator).take(4).collect();
-        if fields.len() > 3 {
-            return Err(Invalid::Syntax);
-        }
-        let digits = signed(text)
-            .1
-            .bytes()
-            .take_while(u8::is_ascii_digit)
-            .count();
-        if fields.len() == 1 && digits == if is_date { 8 } else { 6 } {
+        let unsigned = signed(text).1;
+        let digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
+        let packed_digits = if is_date { 8 } else { 6 };
+        if digits == packed_digits && !unsigned.contains(separator) {
             let Number { whole, fraction } = Number::parse(text)?;
             let parts = [whole / 10_000, whole / 100 % 100, whole % 100];
             for (whole, unit) in parts.into_iter().zip(units) {
-                self.add(
-                    Number {
-                        whole,
-                        fraction: 0.0,
-                    },
-                    unit,
-                );
+                let fraction = 0.0;
+                self.add(Number { whole, fraction }, unit);
             }
             // PostgreSQL 15 takes a fraction of the time for microseconds.
             let unit = if is_date {
@@ -277,6 +266,10 @@ impl Sum {
             };
             self.add(Number { whole: 0, fraction }, unit);
             return Ok(());
+        }
+        let fields: Vec<&str> = text.split(separator).take(4).collect();
+        if fields.len() > 3 {
+            return Err(Invalid::Syntax);
         }
         for (field, unit) in fields.into_iter().zip(units) {
             self.add(Number::parse(field)?, unit);

@@ -15,7 +15,7 @@ CREATE FUNCTION apart() RETURNS void LANGUAGE plpgsql AS $$ BEGIN DECLARE x int;
 SET plpgsql.extra_errors = 'everything';
 RESET plpgsql.extra_errors; SHOW plpgsql.extra_errors;
 SET plpgsql.extra_warnings = 'all';
-DO $$ BEGIN PERFORM first_of_two(), too_wide(); END $$;
+DO $$ DECLARE x int; BEGIN SELECT g INTO x FROM generate_series(1, 2) g; SELECT 1, 2 INTO x; END $$;
 CREATE FUNCTION shadows() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE x int; BEGIN FOR i IN 1..2 LOOP IF true THEN DECLARE i int; x int; y int; BEGIN END; END IF; END LOOP; END $$;
 RESET plpgsql.extra_warnings;

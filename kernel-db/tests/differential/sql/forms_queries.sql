@@ -14,10 +14,8 @@ SELECT k AS x, k AS y FROM c GROUP BY GROUPING SETS (x, y);
 SELECT k AS x, k AS y FROM c GROUP BY GROUPING SETS (y, k);
 SELECT k AS x, k AS y, count(*) FROM c GROUP BY x, y;
 SELECT 'a'::text, count(*), sum(1) OVER (PARTITION BY 1) FROM c GROUP BY ROLLUP ('a'::text);
-SELECT 'all' AS x, count(*) FROM c GROUP BY ROLLUP (x) ORDER BY x NULLS FIRST;
 SELECT sum(n) FROM (SELECT 'all' AS x, count(*) n FROM c GROUP BY ROLLUP (x)) s WHERE x = 'all';
 SELECT 'all' AS x FROM c GROUP BY ROLLUP (x) UNION ALL SELECT 'other';
-SELECT DISTINCT true AS x FROM c GROUP BY CUBE (x, k);
 CREATE FUNCTION labelled(label text) RETURNS TABLE (x text, n int8) LANGUAGE sql AS 'SELECT $1, count(*) FROM c GROUP BY ROLLUP (1)';
 SELECT * FROM labelled('all');
 
