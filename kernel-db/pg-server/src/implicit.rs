@@ -234,7 +234,7 @@ impl Reader {
         self.submit_behind(part, txn, lane);
     }
 
-    async fn end_implicit(&mut self) {
+    pub(super) async fn end_implicit(&mut self) {
         let Some(open) = self.block.take_if(|open| open.implicit) else {
             return;
         };

@@ -38,14 +38,27 @@ impl Reader {
     /// Continues a query after its COPY FROM has ended with `result`.
     pub(super) async fn resume(&mut self, query: Suspended, result: Result<()>) {
         self.offset = query.offset;
+        let statements = split::statements(&query.text);
         let result = match result {
-            Ok(()) => {
-                self.run_all(&query.text, &split::statements(&query.text))
-                    .await
+            Ok(()) if statements.is_empty() => {
+                self.commit_copy().await;
+                Ok(())
             }
+            Ok(()) => self.run_all(&query.text, &statements).await,
             failed => failed,
         };
         self.end_query(result).await;
+    }
+
+    /// Commits the implicit transaction of a query that ends with COPY. As in PostgreSQL, a failed
+    /// commit takes the place of the command tag.
+    async fn commit_copy(&mut self) {
+        let tag = self.part.replies.len().saturating_sub(1);
+        self.end_implicit().await;
+        let replies = &mut self.part.replies;
+        if let [Reply::Result { .. }, .., Reply::Error(_)] = &replies[tag..] {
+            replies.remove(tag);
+        }
     }
 
     async fn end_query(&mut self, result: Result<()>) {

@@ -129,7 +129,6 @@ impl Reader {
                 Err(error) => return Err(error.context(load.context(batch.lines[next]))),
             }
         }
-        load.rows_inserted += next as u64;
         Ok(())
     }
 
@@ -150,7 +149,11 @@ impl Reader {
             params: values.to_vec(),
         };
         let text = format!("COPY {} FROM STDIN", load.table.join("."));
-        load.keep_notices(self.in_block_run(bound, text.into()).await?.notices);
+        let outcome = self.in_block_run(bound, text.into()).await?;
+        // A trigger may have skipped rows.
+        let count = outcome.tag.rsplit(' ').next();
+        load.rows_inserted += count.and_then(|n| n.parse().ok()).unwrap_or(rows as u64);
+        load.keep_notices(outcome.notices);
         Ok(())
     }
 
