@@ -332,7 +332,7 @@ impl<S: StateStore> Executor<S> {
             let mode = self.locks.mode_of(txn, &write.key);
             let mode = mode.filter(|mode| mode.is_exclusive());
             let waits = part.waits_for_readers && mode.is_some();
-            let mode = mode.unwrap_or(LockMode::Update);
+            let mode = mode.unwrap_or_else(|| self.range_write_mode(txn, &span));
             let met = self.locks.conflicts(Some(txn), &span, mode);
             let passes = |c: &Conflict| self.leases.is_lease(c.txn) || (waits && c.prepared);
             refuse(!met.iter().all(passes))?;
@@ -354,6 +354,17 @@ impl<S: StateStore> Executor<S> {
             self.check_unchanged(span, since)?;
         }
         Ok(holder)
+    }
+
+    /// The mode of a write whose key has no lock of its own. An update under a range lock leaves
+    /// FOR KEY SHARE alone, because a delete or a change of a key takes a stronger lock first.
+    fn range_write_mode(&self, txn: TxnId, key: &Span) -> LockMode {
+        let covers = |mode| self.locks.covers(txn, key, mode);
+        if covers(LockMode::NoKeyUpdate) && !covers(LockMode::Update) {
+            LockMode::NoKeyUpdate
+        } else {
+            LockMode::Update
+        }
     }
 
     /// What was read may be locked by somebody who has not prepared: the first to commit wins, and that one is refused when
