@@ -1,12 +1,21 @@
 //! Requests for sequence values and row ids.
 
+use std::rc::Rc;
+
 use bytes::Bytes;
 
+use super::fetch::lock_request;
 use super::holds::Holds;
 use super::known::Known;
 use super::{Bounds, TxnManager, unexpected};
-use crate::txn::messages::{Answer, Counted, Counter, CounterOp, ReturnValues, Work};
+use crate::txn::messages::{
+    Answer, Counted, Counter, CounterOp, Lock, LockMode, ReturnValues, WaitPolicy, Work,
+};
 use kernel_base::error::{Class, Result};
+use kernel_base::transaction::RowLock;
+
+/// A leader's response while another transaction is altering the sequence.
+const LOCKED: &str = "55P03";
 
 /// One step on a counter.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +30,7 @@ pub(super) struct CounterRequest {
 
 impl TxnManager {
     pub(super) async fn count(
-        &self,
+        self: &Rc<Self>,
         holds: &Holds,
         request: &CounterRequest,
         bounds: &Bounds,
@@ -36,7 +45,19 @@ impl TxnManager {
             holds.ask(group);
         }
         let work = counter(holds, key, request.op);
-        let counted = self.count_once(group, work, bounds).await?;
+        let counted = loop {
+            match self.count_once(group, work.clone(), bounds).await {
+                Err(error) if error.is_retry(LOCKED) => {
+                    let (mode, wait) = (LockMode::KeyShare, WaitPolicy::Wait);
+                    let lock = Lock {
+                        keys: vec![key.clone()],
+                        ..lock_request(holds, RowLock { mode, wait })
+                    };
+                    self.lock(holds, group, lock, bounds).await?;
+                }
+                counted => break counted?,
+            }
+        };
         if row_ids {
             holds.given(group, (counted.term, counted.stay))?;
         }
@@ -49,6 +70,7 @@ impl TxnManager {
             match self.env.call(group, work.clone()).await {
                 Ok(Answer::Counted(counted)) => return Ok(counted),
                 Ok(_) => return Err(unexpected(group)),
+                Err(error) if error.is_retry(LOCKED) => return Err(error),
                 Err(error) if error.class() == Class::Request || self.is_over(bounds) => {
                     return Err(error);
                 }

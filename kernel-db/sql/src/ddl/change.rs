@@ -7,7 +7,7 @@ use sqlparser::ast::Statement;
 use super::Syntax;
 use crate::Value;
 use crate::catalog::{
-    Actor, Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Table,
+    Actor, Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Sequence, Table,
 };
 use crate::exec::{self, Done, ExecCtx, NoStore, Notice, SystemTables, TxnState};
 use crate::prepare::{self, ParamScope, Prepared};
@@ -339,6 +339,14 @@ impl Change<'_> {
             for &used in meta.depends.iter().chain([&meta.parent]) {
                 self.access
                     .want(Lock::Catalog(Key::object(used)), Mode::Use);
+            }
+        }
+        if let Some(old) = old.and_then(Object::as_sequence) {
+            // `nextval` waits, because a value of the old series could repeat in the new one.
+            let series = |own: &Sequence| (own.id, own.increment, own.min, own.max, own.cycle);
+            let new = new.as_ref().and_then(Object::as_sequence);
+            if new.is_none_or(|new| series(new) != series(old)) {
+                self.access.want(Lock::Sequence(old.id), Mode::Exclusive);
             }
         }
         match old

@@ -21,6 +21,8 @@ pub enum Lock {
     Catalog(Key),
     /// The rows under a storage id, in the partitions.
     Table(u32),
+    /// The counter of a sequence, by its storage id.
+    Sequence(u32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,7 +94,7 @@ impl SchemaAccess {
     pub(crate) fn want(&mut self, lock: Lock, mode: Mode) -> bool {
         let id = match lock {
             Lock::Catalog(key) => key.oid(),
-            Lock::Table(id) => Some(id),
+            Lock::Table(id) | Lock::Sequence(id) => Some(id),
         };
         let is_held = self.held.get(&lock).is_some_and(|held| *held >= mode);
         if is_held || self.is_single_user || id.is_some_and(|id| self.owns(id)) {

@@ -24,6 +24,7 @@ use kernel_replication::txn::two_phase::Ended;
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::exec::advisory::{Answers, SessionCall};
+use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
 use kernel_sql::exec::{ExecCtx, Outcome, TxnState};
 use kernel_sql::introspect::SystemTables;
 use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key};
@@ -198,6 +199,7 @@ impl OpenTxn {
         let wanted = std::mem::take(&mut self.access.wanted);
         let mut names: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
         let mut tables: BTreeMap<LockMode, Vec<u32>> = BTreeMap::new();
+        let mut sequences = Vec::new();
         for (lock, mode) in &wanted {
             let mode = match mode {
                 Mode::Use => LockMode::KeyShare,
@@ -207,6 +209,7 @@ impl OpenTxn {
             match *lock {
                 Lock::Catalog(key) => names.entry(mode).or_default().push(catalog_lock_key(key)),
                 Lock::Table(id) => tables.entry(mode).or_default().push(id),
+                Lock::Sequence(id) => sequences.push(sequence_key(id)),
             }
         }
         for (mode, keys) in names.into_iter().rev() {
@@ -216,6 +219,11 @@ impl OpenTxn {
         for (&mode, ids) in tables.iter().rev() {
             let lock = RowLock { mode, wait };
             self.txn.lock_tables(ids, lock, bounds).await?;
+        }
+        if !sequences.is_empty() {
+            let (group, mode) = (u32::from(SEQUENCE_SLOT) + 1, LockMode::Update);
+            let lock = RowLock { mode, wait };
+            (self.txn.lock(group, sequences, Vec::new(), lock, bounds)).await?;
         }
         self.access.held.extend(wanted);
         Ok(tables.remove(&LockMode::Update).unwrap_or_default())

@@ -6,7 +6,8 @@ use super::Executor;
 use super::work::Step;
 use crate::partition::Store;
 use crate::partition::replica::Now;
-use crate::txn::messages::{Answer, Counted, Counter, CounterOp, TxnId};
+use crate::partition::tip::view::lock_not_available;
+use crate::txn::messages::{Answer, Counted, Counter, CounterOp, LockMode, Span, TxnId};
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Run, SequenceRow, count_of};
 use kernel_storage::StateStore;
@@ -14,6 +15,14 @@ use kernel_storage::StateStore;
 impl<S: StateStore> Executor<S> {
     pub(super) fn counter(&mut self, now: Now, counter: &Counter) -> Result<Step> {
         let key = Bytes::copy_from_slice(&counter.key);
+        if matches!(counter.op, Some(CounterOp::Next(_) | CounterOp::Set(_))) {
+            // A transaction that alters the sequence holds its key. The gateway waits for that lock.
+            let (txn, span) = (Some(counter.txn), Span::key(key.clone()));
+            let holders = self.locks.conflicts(txn, &span, LockMode::KeyShare);
+            if holders.iter().any(|holder| holder.on_row) {
+                return Err(lock_not_available());
+            }
+        }
         let row = self.tip.begin().get(&key, None)?;
         let before = || SequenceRow::from_bytes(row.as_ref());
         let mut counted = Counted::default();
