@@ -87,6 +87,14 @@ pub trait Store {
     fn delete_at(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<()> {
         self.delete(key)
     }
+    /// As `get`, for a read that the replay of a recorded call does not repeat.
+    fn get_unrecorded(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.get(key, slot)
+    }
+    /// True if the key is among the reads that the transaction's commit will validate.
+    fn has_read(&self, _key: &[u8], _slot: Option<Slot>) -> bool {
+        false
+    }
     /// As `get`, for a key that is about to be written: its newest row, which stays the newest until this transaction ends.
     fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.get(key, slot)

@@ -16,7 +16,7 @@ use super::catalog::{Catalog, Dependencies, Flag, Key};
 use super::ddl::DdlPlan;
 use super::exec::compiled::{self, Rows};
 use super::exec::{self, Done, ExecCtx, Notice, Outcome, SystemTables};
-use super::plan::{Expr, Origin, Plan, Routing};
+use super::plan::{Expr, Origin, Plan, Routing, Tables};
 use super::{DataType, Value};
 use kernel_base::context::SettingChange;
 use kernel_base::error::{Error, Result};
@@ -151,6 +151,8 @@ pub struct Prepared {
     pub(super) plan: Plan,
     /// Made at the first run. None if `plan` has no compiled form.
     pub(super) code: OnceLock<Option<Box<compiled::Statement>>>,
+    /// The tables that it may read after a write to them. None if it needs no snapshot.
+    pub(super) snapshot: Option<Tables>,
     pub(super) variants: Option<Box<crate::variants::Variants>>,
     pub(super) routing: Routing,
     pub(super) writes: bool,
@@ -282,9 +284,10 @@ impl Prepared {
         }
     }
 
-    /// True for an INSERT that fires a trigger.
+    /// True for an INSERT that fires a trigger or has a snapshot. The batches of a COPY share both.
     pub fn inserts_with_triggers(&self) -> bool {
-        matches!(&self.plan, Plan::Insert(insert) if !insert.rules.triggers.is_empty())
+        matches!(&self.plan, Plan::Insert(insert)
+            if !insert.rules.triggers.is_empty() || self.snapshot.is_some())
     }
 
     /// True if a run may find that it needs a partition beyond its route.
@@ -408,7 +411,11 @@ impl Prepared {
     fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
         let variant = (self.variants.as_ref()).and_then(|all| all.plan(self, params));
         let done = match variant {
-            Some(plan) => exec::run_plan(&plan, ctx, params, usize::MAX).map_err(|e| self.shown(e)),
+            Some(plan) => {
+                let run = |ctx: &mut ExecCtx<'_>| exec::run_plan(&plan, ctx, params, usize::MAX);
+                let done = ctx.with_snapshot(self.snapshot.as_ref(), plan.changes_rows(), run);
+                done.map_err(|error| self.shown(error))
+            }
             None => self.run_either(usize::MAX, ctx, params),
         };
         done.map(Done::into_outcome)
@@ -448,9 +455,24 @@ impl Prepared {
         self.check_target(ctx).map(|()| done)
     }
 
-    /// Runs the compiled form if it can run here, and otherwise the plan.
+    /// As `run_code`, with the snapshot that the statement needs.
     #[inline]
     fn run_either<T: From<Rows> + From<Done>>(
+        &self,
+        rows_max: usize,
+        ctx: &mut ExecCtx<'_>,
+        params: &[Value],
+    ) -> Result<T> {
+        if self.snapshot.is_none() && !ctx.has_snapshots() {
+            return self.run_code(rows_max, ctx, params);
+        }
+        let run = |ctx: &mut ExecCtx<'_>| self.run_code(rows_max, ctx, params);
+        ctx.with_snapshot(self.snapshot.as_ref(), self.plan.changes_rows(), run)
+    }
+
+    /// Runs the compiled form if it can run here, and otherwise the plan.
+    #[inline]
+    fn run_code<T: From<Rows> + From<Done>>(
         &self,
         rows_max: usize,
         ctx: &mut ExecCtx<'_>,

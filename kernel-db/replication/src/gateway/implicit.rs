@@ -179,6 +179,10 @@ impl TxnManager {
         };
         let ran = match ran {
             Ok(output) => Ok(output),
+            // The body has met a row that its snapshot lacks.
+            Err(Failure::Body(error)) if strategy.on_snapshot && error.is_retry("40001") => {
+                return Err(Failed::Conflict(error));
+            }
             Err(Failure::Body(error)) => Err(error),
             Err(Failure::Fetch(error)) => return Err(error.into()),
         };

@@ -119,6 +119,10 @@ impl Rows for OwnedRows<'_> {
         self.rows.are_of_one_moment()
     }
 
+    fn has_read(&self, group: u32, key: &[u8]) -> bool {
+        self.rows.has_read(group, key)
+    }
+
     fn lock(&mut self, keys: &[Key], lock: RowLock) -> Result<Vec<bool>> {
         self.lock_shared(keys, |rows, keys| rows.lock(keys, lock))
     }

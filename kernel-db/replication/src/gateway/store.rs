@@ -54,6 +54,10 @@ pub(super) trait Rows {
     fn are_of_one_moment(&self) -> bool {
         false
     }
+    /// As `Store::has_read`.
+    fn has_read(&self, _group: u32, _key: &[u8]) -> bool {
+        false
+    }
     /// One answer for each key: false, leave the row out.
     fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
     /// As `lock`, for keys that the transaction has written, perhaps under a weaker lock.
@@ -147,10 +151,10 @@ impl<'a> TxnStore<'a> {
             let mut stored: Vec<Row> = parts.into_iter().flatten().filter(in_part).collect();
             stored.sort_by(|a, b| in_order(&a.0, &b.0, scan.reverse));
             let own = self.buffer.range(&part_from, &part_to, scan.reverse);
-            let own = own.filter(|own| {
-                own.as_ref()
-                    .map_or(true, |(_, w)| groups.contains(&w.group))
-            });
+            // A row without a primary key is written in the transaction's home partition, which
+            // need not be in the statement's scope.
+            let is_wanted = |w: &Written| scan.slot.is_none() || groups.contains(&w.group);
+            let own = own.filter(|own| own.as_ref().map_or(true, |(_, w)| is_wanted(w)));
             merge(stored, own, scan.reverse, end, out)?;
             match scan.reverse {
                 true => to = part_from,
@@ -327,6 +331,11 @@ impl Store for TxnStore<'_> {
 
     fn sees_one_moment(&self) -> bool {
         self.rows.are_of_one_moment()
+    }
+
+    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
+        let mut groups = self.groups(slot).into_iter();
+        groups.any(|group| self.rows.has_read(group, key))
     }
 
     fn takes_locks(&self) -> bool {

@@ -391,6 +391,7 @@ impl<'a> Binder<'a> {
         let mut found = sites::Found::new(self.catalog);
         found.plan(&plan);
         let calls = found.calls;
+        let snapshot = plan.plan_visibility(&found, self.catalog);
         let decisive = std::mem::take(&mut found.decisive);
         let text = self.text.filter(|_| self.growable);
         let (routing, writes) = found.finish();
@@ -410,6 +411,7 @@ impl<'a> Binder<'a> {
             catalog: Arc::clone(self.catalog),
             plan,
             code: OnceLock::new(),
+            snapshot,
             variants: text.and_then(|text| Variants::of(text, decisive)),
             routing,
             writes,

@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::functions::Volatility;
 
-/// Only `security_definer`, `variadic`, `is_trigger` and `is_recorded` change how a function is called. The rest is kept for `pg_proc` and
-/// `pg_get_functiondef`. A function stored without options has the defaults.
+/// Only `volatility`, `security_definer`, `variadic`, `is_trigger` and `is_recorded` change how a
+/// function is called. The rest is kept for `pg_proc` and `pg_get_functiondef`. A function stored
+/// without options has the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FunctionOptions {

@@ -177,6 +177,31 @@ pub(super) fn rival_row(
     })
 }
 
+/// 40001 if the transaction has looked where the stored row `rival` is now, and did not see it.
+/// No serial order gives a unique violation after such a read.
+pub(super) fn check_rival_unread(
+    rules: &RowRules,
+    rival: &Bytes,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if !ctx.store.takes_locks() {
+        return Ok(());
+    }
+    let (table, row) = (&rules.table, rules.decode(rival)?);
+    let (key, slot) = (keys::row_key(table, &row), keys::slot_of(table, &row));
+    let mut has_read = ctx.store.has_read(&key, slot);
+    for index in table.all_indexes() {
+        if let Some(entry) = Entry::compute(rules, index, &row, ctx)? {
+            has_read |= ctx.store.has_read(&entry.key, entry.slot);
+        }
+    }
+    if !has_read || ctx.store.get_unrecorded(&key, slot)?.as_ref() == Some(rival) {
+        return Ok(());
+    }
+    let message = "could not serialize access due to read/write dependencies among transactions";
+    Err(Error::retry("40001", message).hint("run the transaction again"))
+}
+
 /// Announces calls of [`Entry::rival`] for all of `rows`, so that the store can batch them.
 pub(super) fn expect_rivals<'a>(
     rules: &RowRules,
@@ -239,8 +264,14 @@ pub(super) fn replace(
     reach(rules, index, ctx)?;
     if before.as_ref().map(Entry::prefix) != after.as_ref().map(Entry::prefix) {
         if let Some(after) = &after
-            && after.rival(ctx.store)?.is_some()
+            && let Some((key, value)) = after.rival(ctx.store)?
         {
+            let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
+            let slot = keys::slot_of_key(&rules.table, &row_key);
+            if ctx.store.has_read(&key, after.slot) || ctx.store.has_read(&row_key, slot) {
+                let rival = ctx.store.get_to_write(&row_key, slot)?;
+                rival.map_or(Ok(()), |rival| check_rival_unread(rules, &rival, ctx))?;
+            }
             return Err(unique_key(rules, index, new, ctx)?.already_exists());
         }
         if let Some(before) = &before {

@@ -10,7 +10,7 @@ use crate::bind::parse;
 use crate::cast::{self, CastContext};
 use crate::catalog::{FunctionDef, Procedure, Returned};
 use crate::compare::{compare, sql_compare};
-use crate::functions::Function;
+use crate::functions::{Function, Volatility};
 use crate::plan::{Expr, Query, RoutineCall, SubqueryKind};
 use crate::settings::Overridden;
 use crate::{DataType, Value, array, codec};
@@ -461,8 +461,14 @@ pub(super) fn invoke(
     let clauses = &def.options.settings;
     let overridden =
         (!clauses.is_empty()).then(|| Overridden::enter(&mut ctx.env.context, clauses));
+    // Only a stable function shares the snapshot of the statement that calls it.
+    let view = ctx.snapshots.view;
+    if def.options.volatility == Volatility::Volatile {
+        ctx.snapshots.view = None;
+    }
     let call = || compiled.call(ctx, args);
     let returned = stacker::maybe_grow(CALL_STACK_BYTES, 4 * CALL_STACK_BYTES, call);
+    ctx.snapshots.view = view;
     if let Some(overridden) = overridden {
         overridden.leave(&mut ctx.env.context);
     }

@@ -1,7 +1,7 @@
 //! INSERT: rows of VALUES or of a query, and ON CONFLICT.
 //!
 //! As in UPDATE, a subquery sees its tables as they were before the statement: with one in it, all rows are evaluated before
-//! the first is written.
+//! the first is written. Under `RowRules::in_order`, each row is written as soon as it is computed.
 
 use std::collections::HashSet;
 
@@ -35,7 +35,8 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         count: 0,
     };
     // Beside other transactions each key is locked, at another node perhaps: all of them at once.
-    let together = insert.subqueries || ctx.store.takes_locks();
+    let in_order = insert.rules.in_order;
+    let together = insert.subqueries || ctx.store.takes_locks() && !in_order;
     match &insert.source {
         InsertSource::Values(rows) if insert.subqueries || rows.len() > 1 && together => {
             let made: Result<Vec<_>> = rows.iter().map(|e| eval_all(e, &frame, ctx)).collect();
@@ -49,6 +50,13 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
                 let row = eval_all(exprs, &frame, ctx)?;
                 writer.put_one(row, ctx)?;
             }
+        }
+        InsertSource::Query { query, columns } if in_order => {
+            triggers::begin_statement(&insert.rules, ctx)?;
+            query::run(query, &frame, ctx, &mut |ctx, row| {
+                let row = eval_all(columns, &frame.with_row(&row), ctx)?;
+                writer.put_one(row, ctx).map(|()| true)
+            })?;
         }
         InsertSource::Query { query, columns } => {
             // The query is read to its end before the first row is written.
@@ -289,7 +297,10 @@ impl Writer<'_> {
         let rules = &self.insert.rules;
         let table = &rules.table;
         let (assignments, filter) = match self.action(target) {
-            None => return Err(duplicate(rules, target, &row, ctx)),
+            None => {
+                entries::check_rival_unread(rules, existing, ctx)?;
+                return Err(duplicate(rules, target, &row, ctx));
+            }
             Some(ConflictAction::Nothing) => {
                 return self.must_be_seen(existing, ctx).map(|()| None);
             }

@@ -36,6 +36,7 @@ mod row_locks;
 mod rows_call;
 mod scan;
 pub mod sequences;
+mod snapshot;
 mod source;
 mod spill;
 mod spool;
@@ -126,6 +127,7 @@ pub struct ExecCtx<'a> {
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
     statement: Option<Box<statement::StatementState>>,
+    snapshots: snapshot::Snapshots,
     /// The `Meta::oid` of the outermost function being called, or 0.
     procedure: u32,
     captured: Option<Box<capture::Pending>>,
@@ -166,6 +168,7 @@ impl<'a> ExecCtx<'a> {
             answers: advisory::Answers::default(),
             working: Vec::new(),
             statement: None,
+            snapshots: snapshot::Snapshots::default(),
             procedure: 0,
             captured: None,
             trace: None,

@@ -7,7 +7,6 @@ use std::rc::Rc;
 use super::ExecCtx;
 use super::hashed::Cached;
 use super::spill::DiskTable;
-use super::with::Snapshot;
 use crate::explain::{Actuals, Operator};
 
 #[derive(Default)]
@@ -18,7 +17,6 @@ pub(super) struct StatementState {
     pub in_sets: HashMap<usize, Rc<DiskTable>>,
     /// Present under EXPLAIN ANALYZE.
     pub actuals: Option<Actuals>,
-    pub snapshot: Snapshot,
 }
 
 impl ExecCtx<'_> {

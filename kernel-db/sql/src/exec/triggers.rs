@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::snapshot::Snapshot;
 use super::{ExecCtx, eval, keys, row_bytes, write};
 use crate::Value;
 use crate::catalog::{FunctionDef, Returned, TriggerEvent};
@@ -20,13 +21,14 @@ pub(super) struct Queued {
     bytes: u64,
 }
 
-/// COPY inserts in several statements, which are one statement for the triggers.
+/// COPY inserts in several statements, which are one statement for triggers and stable functions.
 #[derive(Clone, Debug, Default)]
 pub struct Copying {
     /// The statement's triggers have been handled.
     has_begun: bool,
     queued: rpds::VectorSync<Queued>,
     bytes: u64,
+    pub(super) snapshot: Snapshot,
 }
 
 /// `SET CONSTRAINTS pg_catalog.copy_triggers`: DEFERRED before a COPY, and IMMEDIATE after it.
@@ -42,7 +44,7 @@ pub fn set_copying(is_copying: bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
 }
 
 /// The COPY that the running statement is a part of.
-fn copying<'c>(ctx: &'c mut ExecCtx<'_>) -> Option<&'c mut Copying> {
+pub(super) fn copying<'c>(ctx: &'c mut ExecCtx<'_>) -> Option<&'c mut Copying> {
     ctx.state.copying.as_deref_mut().filter(|_| ctx.depth == 0)
 }
 
@@ -171,7 +173,7 @@ fn adopt(
     }
 }
 
-/// 27000 if a BEFORE trigger has changed a row that its statement is about to change.
+/// 27000 if a BEFORE trigger or a function has changed a row that its statement is about to change.
 #[inline]
 pub(super) fn check_untouched(
     rules: &RowRules,
@@ -179,7 +181,9 @@ pub(super) fn check_untouched(
     verb: &str,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    if !rules.triggers.iter().any(|own| own.call.trigger.is_before) {
+    let may_have_changed = rules.triggers.iter().any(|own| own.call.trigger.is_before)
+        || ctx.has_earlier_writes() && ctx.was_written_by_callee(&keys::row_key(&rules.table, old));
+    if !may_have_changed {
         return Ok(());
     }
     let (key, slot) = (

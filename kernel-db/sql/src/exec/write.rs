@@ -4,7 +4,8 @@
 //! is written only if it changes.
 //!
 //! A subquery sees its tables as they were before the statement: with one in it, everything is evaluated before the first
-//! write. Without one, row after row.
+//! write. Without one, row after row. Under `RowRules::in_order`, each row is written as soon as it
+//! is found, and the search reads the statement's snapshot.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -22,7 +23,7 @@ use super::{Done, ExecCtx, Frame, capture, cost, foreign_keys, keys, steps, trig
 use crate::Value;
 use crate::catalog::{ColumnDef, Table};
 use crate::codec;
-use crate::plan::{Assignment, Conflict, ConflictTarget, Delete, RowRules, Step, Update};
+use crate::plan::{Assignment, Conflict, ConflictTarget, Delete, Expr, RowRules, Step, Update};
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::shared;
@@ -178,7 +179,7 @@ pub(super) fn put_row(
     put_entries(rules, row, ctx)
 }
 
-/// As `put_row`, unless the key is taken: then it returns false. Not for a part of WITH.
+/// As `put_row`, unless the key is taken: then it returns false.
 pub(super) fn insert_row(
     rules: &RowRules,
     row: &[Value],
@@ -187,7 +188,7 @@ pub(super) fn insert_row(
 ) -> Result<bool> {
     let value = row_value(&rules.table, row)?;
     ctx.steps(1 + cost::of_row(value.len()))?;
-    if !(ctx.store).insert(key, value, keys::slot_of(&rules.table, row))? {
+    if !ctx.insert(key, value, keys::slot_of(&rules.table, row))? {
         return Ok(false);
     }
     put_entries(rules, row, ctx).map(|()| true)
@@ -278,7 +279,8 @@ pub(super) fn replace_row(
     let key = keys::pooled_row_key(table, new);
     let (slot_before, slot) = (keys::slot_of(table, old), keys::slot_of(table, new));
     let moved = moved && *key != keys::row_key(table, old);
-    if moved && ctx.store.get_to_write(&key, slot)?.is_some() {
+    if moved && let Some(rival) = ctx.store.get_to_write(&key, slot)? {
+        entries::check_rival_unread(rules, &rival, ctx)?;
         return Err(UniqueKey::primary(table, new).already_exists());
     }
     foreign_keys::note(rules, Some(old), Some(new), ctx);
@@ -313,43 +315,89 @@ pub(super) fn lock_of(table: &Table, row: &[Value]) -> (Bytes, Option<Slot>) {
     (keys::row_key(table, row).into(), keys::slot_of(table, row))
 }
 
-/// Rows that a statement writes to, each with the rows of FROM beside it; each row of the table once.
-fn targets(
-    rules: &RowRules,
-    steps: &[Step],
-    filter: Option<&crate::plan::Expr>,
+/// The search of an UPDATE or a DELETE.
+struct Search<'p> {
+    rules: &'p RowRules,
+    steps: &'p [Step],
+    filter: Option<&'p Expr>,
     lock: RowLock,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<Spool> {
-    let mut found = Spool::default();
-    if let Some(filter) = filter
-        && truth(filter, frame, ctx)? != Some(true)
-    {
-        return Ok(found);
-    }
-    let joined = steps.len() > 1;
-    let mut seen: HashSet<Vec<u8>> = HashSet::new();
-    // The tables of FROM are only read.
-    let outer = ctx.store.will_lock((!joined).then_some(lock));
-    let run = steps::run(steps, frame, ctx, &mut |ctx, row| {
-        let key = |row: &[Value]| keys::row_key(&rules.table, row);
-        // As in PostgreSQL, a row that another part of the statement has changed is left alone.
-        if ctx.has_earlier_writes() && ctx.was_written(&key(row)) {
-            return Ok(ControlFlow::Continue(()));
-        }
-        if !joined {
-            found.push(std::mem::take(row), ctx)?;
-        } else if seen.insert(key(row)) {
-            found.push(row.clone(), ctx)?;
-        }
-        Ok(ControlFlow::Continue(()))
-    });
-    ctx.store.will_lock(outer);
-    run.map(|_| found)
 }
 
-/// Locks the next batch of the rows that `targets` has found.
+/// Receives a row to write, with the rows of FROM beside it.
+type Visitor<'v> = dyn FnMut(&mut ExecCtx<'_>, Vec<Value>) -> Result<()> + 'v;
+
+impl Search<'_> {
+    /// Visits each row of the table once.
+    fn run(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>, visit: &mut Visitor<'_>) -> Result<()> {
+        if let Some(filter) = self.filter
+            && truth(filter, frame, ctx)? != Some(true)
+        {
+            return Ok(());
+        }
+        let joined = self.steps.len() > 1;
+        let mut seen: HashSet<Vec<u8>> = HashSet::new();
+        // The tables of FROM are only read.
+        let outer = ctx.store.will_lock((!joined).then_some(self.lock));
+        let run = steps::run(self.steps, frame, ctx, &mut |ctx, row| {
+            let key = |row: &[Value]| keys::row_key(&self.rules.table, row);
+            // As in PostgreSQL, a row that another part of the statement has changed is left alone.
+            if ctx.has_earlier_writes() && ctx.was_written(&key(row)) {
+                return Ok(ControlFlow::Continue(()));
+            }
+            if !joined {
+                visit(ctx, std::mem::take(row))?;
+            } else if seen.insert(key(row)) {
+                visit(ctx, row.clone())?;
+            }
+            Ok(ControlFlow::Continue(()))
+        });
+        ctx.store.will_lock(outer);
+        run.map(drop)
+    }
+
+    /// All rows, before the first is written.
+    fn collect(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Spool> {
+        let mut found = Spool::default();
+        self.run(frame, ctx, &mut |ctx, row| found.push(row, ctx))?;
+        Ok(found)
+    }
+
+    /// Locks and writes the collected rows, batch by batch.
+    fn write_all(
+        &self,
+        found: Spool,
+        ctx: &mut ExecCtx<'_>,
+        write: &mut Visitor<'_>,
+    ) -> Result<()> {
+        triggers::begin_statement(self.rules, ctx)?;
+        for batch in found.batches() {
+            for row in locked(self.rules, batch, self.lock, ctx)? {
+                write(ctx, row)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Locks and writes each row before the search goes on.
+    fn stream(
+        &self,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        write: &mut Visitor<'_>,
+    ) -> Result<()> {
+        triggers::begin_statement(self.rules, ctx)?;
+        self.run(frame, ctx, &mut |ctx, row| {
+            let intent = ctx.store.will_lock(None);
+            for row in locked(self.rules, Ok(vec![row]), self.lock, ctx)? {
+                write(ctx, row)?;
+            }
+            ctx.store.will_lock(intent);
+            Ok(())
+        })
+    }
+}
+
+/// Locks the next batch of the rows that a search has found.
 fn locked(
     rules: &RowRules,
     batch: Result<Vec<Vec<Value>>>,
@@ -382,7 +430,7 @@ fn new_row(
     )
 }
 
-/// Appends its new row to each row that `targets` has found.
+/// Appends its new row to each row that a search has found.
 fn with_new_rows(
     update: &Update,
     found: Spool,
@@ -403,38 +451,47 @@ pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let frame = Frame::new(params);
     let rules = &update.rules;
     let width = rules.table.columns.len();
-    let filter = update.filter.as_ref();
-    let lock = update_lock(rules);
-    let mut found = targets(rules, &update.steps, filter, lock, &frame, ctx)?;
+    let search = Search {
+        rules,
+        steps: &update.steps,
+        filter: update.filter.as_ref(),
+        lock: update_lock(rules),
+    };
     // A subquery must not see what the triggers write, so the new rows are computed first.
     let is_computed = update.subqueries && !rules.triggers.is_empty();
-    if is_computed {
-        found = with_new_rows(update, found, &frame, ctx)?;
-    }
-    triggers::begin_statement(rules, ctx)?;
     // A subquery must not see the statement's writes, so these wait: each old row with its new one.
     let mut postponed = Spool::default();
     let (mut returned, mut count) = (Vec::new(), 0);
-    for batch in found.batches() {
-        for mut row in locked(rules, batch, lock, ctx)? {
-            let mut new = match is_computed {
-                true => row.split_off(row.len() - width),
-                false => new_row(update, &row, &frame, ctx)?,
-            };
-            let old = &row[..width];
-            if !triggers::before_row(rules, Some(old), Some(&mut new), ctx)? {
-                continue;
-            }
-            match update.subqueries {
-                true => postponed.push([old, &new].concat(), ctx)?,
-                false => replace_row(rules, old, &new, &frame, ctx)?,
-            }
-            count += 1;
-            if let Some(returning) = &update.returning {
-                row.splice(..width, new);
-                returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
-            }
+    let mut write = |ctx: &mut ExecCtx<'_>, mut row: Vec<Value>| -> Result<()> {
+        let mut new = if is_computed {
+            row.split_off(row.len() - width)
+        } else {
+            new_row(update, &row, &frame, ctx)?
+        };
+        let old = &row[..width];
+        if !triggers::before_row(rules, Some(old), Some(&mut new), ctx)? {
+            return Ok(());
         }
+        if update.subqueries {
+            postponed.push([old, &new].concat(), ctx)?;
+        } else {
+            replace_row(rules, old, &new, &frame, ctx)?;
+        }
+        count += 1;
+        if let Some(returning) = &update.returning {
+            row.splice(..width, new);
+            returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
+        }
+        Ok(())
+    };
+    if rules.in_order {
+        search.stream(&frame, ctx, &mut write)?;
+    } else {
+        let mut found = search.collect(&frame, ctx)?;
+        if is_computed {
+            found = with_new_rows(update, found, &frame, ctx)?;
+        }
+        search.write_all(found, ctx, &mut write)?;
     }
     if update.subqueries {
         for batch in postponed.batches() {
@@ -450,27 +507,36 @@ pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let frame = Frame::new(params);
     let rules = &delete.rules;
     let width = rules.table.columns.len();
-    let filter = delete.filter.as_ref();
-    let found = targets(rules, &delete.steps, filter, WRITE_LOCK, &frame, ctx)?;
-    triggers::begin_statement(rules, ctx)?;
+    let search = Search {
+        rules,
+        steps: &delete.steps,
+        filter: delete.filter.as_ref(),
+        lock: WRITE_LOCK,
+    };
     // A subquery of RETURNING must not see the statement's writes.
     let postpones = delete.subqueries && delete.returning.is_some();
     let mut postponed = Spool::default();
     let (mut returned, mut count) = (Vec::new(), 0);
-    for batch in found.batches() {
-        for row in locked(rules, batch, WRITE_LOCK, ctx)? {
-            if !triggers::before_row(rules, Some(&row[..width]), None, ctx)? {
-                continue;
-            }
-            match postpones {
-                true => postponed.push(row[..width].to_vec(), ctx)?,
-                false => remove_row(rules, &row[..width], ctx)?,
-            }
-            count += 1;
-            if let Some(returning) = &delete.returning {
-                returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
-            }
+    let mut write = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| -> Result<()> {
+        if !triggers::before_row(rules, Some(&row[..width]), None, ctx)? {
+            return Ok(());
         }
+        if postpones {
+            postponed.push(row[..width].to_vec(), ctx)?;
+        } else {
+            remove_row(rules, &row[..width], ctx)?;
+        }
+        count += 1;
+        if let Some(returning) = &delete.returning {
+            returned.push(eval_all(returning, &frame.with_row(&row), ctx)?);
+        }
+        Ok(())
+    };
+    if rules.in_order {
+        search.stream(&frame, ctx, &mut write)?;
+    } else {
+        let found = search.collect(&frame, ctx)?;
+        search.write_all(found, ctx, &mut write)?;
     }
     for batch in postponed.batches() {
         batch?

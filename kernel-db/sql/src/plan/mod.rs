@@ -24,6 +24,7 @@ mod semi_join;
 pub mod sites;
 mod step;
 mod trigger;
+mod visibility;
 mod wanted;
 mod window;
 mod with;
@@ -40,6 +41,7 @@ pub use rows_call::{RowsCall, RowsFunction};
 pub use semi_join::Matches;
 pub use step::{Each, HashKeys, JoinKind, SiteKeys, Source, Step};
 pub use trigger::BoundTrigger;
+pub use visibility::Tables;
 pub use window::{
     Exclusion, FrameBound, FrameUnits, RangeShift, WindowCall, WindowFrame, WindowFunction,
 };

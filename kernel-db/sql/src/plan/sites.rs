@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::expr::{Expr, RoutineCall};
 use super::route::{Routing, Site};
+use super::visibility::Callee;
 use super::write::{Assignment, Insert, InsertSource, RowRules};
 use super::{BoundTrigger, ConflictAction, Plan};
 use super::{Query, QueryBody, SiteKeys, Source, Step};
@@ -30,6 +31,8 @@ pub struct Found<'a> {
     writes: bool,
     /// A function of the user's, or a volatile one, is called.
     pub calls: bool,
+    /// The functions and triggers that may use tables.
+    pub(super) callees: Vec<Callee>,
     /// Ids of the tables that the plan itself reads or writes.
     pub tables: Vec<u32>,
     /// Ids of the `Source::Working` rows that it reads.
@@ -46,6 +49,7 @@ impl<'a> Found<'a> {
             sites: Vec::new(),
             writes: false,
             calls: false,
+            callees: Vec::new(),
             tables: Vec::new(),
             working: Vec::new(),
             decisive: Vec::new(),
@@ -434,15 +438,25 @@ impl<'a> Found<'a> {
         if def.compiling() {
             // A recursive call: nothing is known of it yet.
             self.writes = true;
+            self.callee(def, true);
             return Some(None);
         }
         // If it does not compile, the call will fail; where it does so does not matter.
         let compiled = def.compiled(self.catalog).ok()?;
         self.writes |= compiled.writes();
+        if compiled.writes() || compiled.may_leave() || !compiled.touches_no_table() {
+            self.callee(def, compiled.writes());
+        }
         if compiled.may_leave() {
             self.sites.push(Site::Computed);
         }
         (!compiled.touches_no_table()).then(|| compiled.partition_param())
+    }
+
+    fn callee(&mut self, def: &FunctionDef, writes: bool) {
+        if !self.callees.iter().any(|known| known.stands_for(def)) {
+            self.callees.push(Callee::new(def, writes, self.catalog));
+        }
     }
 }
 

@@ -34,6 +34,8 @@ pub struct RowRules {
     pub triggers: Vec<Arc<BoundTrigger>>,
     /// None unless row-level security restricts the writer.
     pub policies: Option<Arc<RowPolicies>>,
+    /// Each row is written before the next one is computed, because a function may see it.
+    pub in_order: bool,
 }
 
 /// What row-level security requires of the rows that a statement writes.
@@ -77,6 +79,7 @@ impl RowRules {
             changes_key: false,
             triggers: Vec::new(),
             policies: None,
+            in_order: false,
         }
     }
 
@@ -125,7 +128,8 @@ pub struct Insert {
     pub conflict: Option<Conflict>,
     /// Over the new row.
     pub returning: Option<Vec<Expr>>,
-    /// Something evaluated for each row contains one.
+    /// Something evaluated for each row contains one, so all rows are evaluated before the first
+    /// is written. False under [`RowRules::in_order`].
     pub subqueries: bool,
 }
 

@@ -213,6 +213,11 @@ impl Rows for Known {
         matches!(&self.view, View::Snapshot(at) if at.first_updater_wins)
     }
 
+    fn has_read(&self, group: u32, key: &[u8]) -> bool {
+        let mut spans = self.spans.get(&group).into_iter().flatten();
+        spans.any(|span| span.contains(key))
+    }
+
     fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
         self.check()?;
         self.avoids_waits |= lock.wait != WaitPolicy::Wait;

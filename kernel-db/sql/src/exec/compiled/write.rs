@@ -56,8 +56,8 @@ impl Compiler {
         Some(Delete { search })
     }
 
-    /// Begins a write. None if it has triggers, subqueries that must not see its own rows, or
-    /// policies other than simple checks of an inserted row.
+    /// Begins a write. None if it has triggers, subqueries that must not see its own rows,
+    /// functions that must see them, or policies other than simple checks of an inserted row.
     pub(super) fn wanted<'r>(
         &mut self,
         rules: &'r RowRules,
@@ -69,7 +69,8 @@ impl Compiler {
                 && own.conflicting.is_empty()
                 && (own.inserted.iter()).all(|check| !check.condition.has_subquery())
         });
-        let is_plain = !subqueries && rules.triggers.is_empty() && has_simple_policies;
+        let is_plain =
+            !subqueries && !rules.in_order && rules.triggers.is_empty() && has_simple_policies;
         is_plain.then(|| Wanted::new(rules))
     }
 

@@ -151,7 +151,7 @@ fn run(
     own.schema_access = ctx.schema_access.as_deref_mut();
     macro_rules! exchange {
         () => {
-            exchange!(state notices notice_bytes raised sequences events queued answers captured)
+            exchange!(state notices notice_bytes raised sequences events queued answers captured snapshots)
         };
         ($($field:ident)*) => {{
             $(std::mem::swap(&mut own.$field, &mut ctx.$field);)*
@@ -269,6 +269,14 @@ impl Store for Recorder<'_> {
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         let result = self.inner.get(key, slot);
         self.answer(key, result, put_row)
+    }
+
+    fn get_unrecorded(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.inner.get_unrecorded(key, slot)
+    }
+
+    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
+        self.inner.has_read(key, slot)
     }
 
     fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
