@@ -19,6 +19,7 @@ mod random;
 mod script;
 mod server;
 mod utility;
+mod writes;
 
 use kernel::Kernel;
 use outcome::Outcome;
