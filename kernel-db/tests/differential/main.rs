@@ -20,6 +20,7 @@ mod script;
 mod server;
 mod session;
 mod utility;
+mod writes;
 
 use kernel::Kernel;
 use outcome::Outcome;

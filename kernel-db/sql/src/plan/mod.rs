@@ -25,6 +25,7 @@ pub mod sites;
 mod step;
 mod trigger;
 mod unused;
+mod visibility;
 mod wanted;
 mod window;
 mod with;
@@ -41,6 +42,7 @@ pub use rows_call::{RowsCall, RowsFunction};
 pub use semi_join::Matches;
 pub use step::{Each, HashKeys, JoinKind, SiteKeys, Source, Step};
 pub use trigger::BoundTrigger;
+pub use visibility::Tables;
 pub use window::{
     Exclusion, FrameBound, FrameUnits, RangeShift, WindowCall, WindowFrame, WindowFunction,
 };
