@@ -86,6 +86,11 @@ impl Volume {
         self.is_read_only
     }
 
+    /// The commit stamp of an earlier moment.
+    pub fn stamp(&self) -> Option<u64> {
+        self.as_of.rsplit(' ').next()?.parse().ok()
+    }
+
     pub fn is_past(&self) -> bool {
         !self.as_of.is_empty()
     }

@@ -5,5 +5,6 @@
 
 pub mod agent;
 mod client;
+pub mod variables;
 
 pub use client::{Chunk, Jobs, has_ended, is_not_installed};

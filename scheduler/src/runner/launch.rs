@@ -4,31 +4,56 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use rustix::fs::{MemfdFlags, Mode, memfd_create};
+use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, umask};
 
 use super::cgroup::Group;
-use super::protocol::{Start, context};
+use super::protocol::{Cause, ScriptMode, Start, context};
+use super::redirect::{self, Pause};
+use super::script::{self, PrivateCopy};
 use super::sys;
 
-const BOM: &str = "\u{feff}";
 const DEFAULT_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
-/// Linux limits one argument to 128 KiB.
-const ARGUMENT_BYTES_MAX: usize = 120 << 10;
 
-/// A script without its byte-order mark and with LF line ends.
-pub fn script_text(text: &str) -> String {
-    text.trim_start_matches(BOM).replace("\r\n", "\n")
+/// The first process of a task, and what lasts until the task ends.
+pub struct Launched {
+    pub pid: i32,
+    script: Option<PrivateCopy>,
+    error_file: Option<File>,
 }
 
-/// Returns the pid. The process leads a new process group.
-pub fn spawn(start: &Start, group: Option<&Group>) -> io::Result<i32> {
+impl Launched {
+    /// Notes in the task's error file why the task was stopped, and removes the script's copy.
+    pub fn finish(self, start: &Start, cause: Cause) {
+        let reason = match cause {
+            Cause::TimeLimit => Some("it reached its time limit"),
+            Cause::CpuLimit => Some("it reached its limit of processor time"),
+            Cause::OutOfMemory => Some("it ran out of memory"),
+            Cause::Stopped => Some("it was cancelled, or the scheduler stopped it"),
+            _ => None,
+        };
+        if let (Some(mut file), Some(reason)) = (self.error_file, reason) {
+            let _ = file.write_all(format!("dbos: the task ended early: {reason}\n").as_bytes());
+        }
+        // The path is under the user's control, so root must not follow it.
+        if let (Some(account), Some(script)) = (&start.account, self.script) {
+            let _ = account.act(move || {
+                drop(script);
+                Ok(())
+            });
+        }
+    }
+}
+
+/// The process leads a new process group.
+pub fn spawn(start: &Start, group: Option<&Group>, pause: &mut Pause<'_>) -> io::Result<Launched> {
     // Tasks share these descriptors, and an earlier one may have made them non-blocking.
     for output in [io::stdout().as_fd(), io::stderr().as_fd()] {
         let _ = rustix::io::ioctl_fionbio(output, false);
@@ -37,16 +62,20 @@ pub fn spawn(start: &Start, group: Option<&Group>) -> io::Result<i32> {
     let own_umask = start
         .umask
         .map(|mask| umask(Mode::from_bits_truncate(mask)));
-    let pid = match &start.account {
-        Some(account) => account.act(|| start_process(start, procs)),
-        None => start_process(start, procs),
+    let launched = match &start.account {
+        Some(account) => account.act(|| start_process(start, procs, pause)),
+        None => start_process(start, procs, pause),
     };
     own_umask.map(umask);
-    pid
+    launched
 }
 
 /// `procs` is the file through which the process enters its cgroup.
-fn start_process(start: &Start, procs: Option<File>) -> io::Result<i32> {
+fn start_process(
+    start: &Start,
+    procs: Option<File>,
+    pause: &mut Pause<'_>,
+) -> io::Result<Launched> {
     let Some((name, arguments)) = start.command.split_first() else {
         return Err(io::Error::other("the command is empty"));
     };
@@ -61,10 +90,7 @@ fn start_process(start: &Start, procs: Option<File>) -> io::Result<i32> {
         (None, None) => std::env::var_os("PATH"),
     };
     let search_path = search_path.unwrap_or_else(|| DEFAULT_PATH.into());
-    let (mut command, _script_file) = match &start.script {
-        Some(script) => interpret(script, name, None)?,
-        None => execute(&find_program(name, cwd, &search_path)?, name)?,
-    };
+    let (mut command, script) = command_of(start, name, cwd, &search_path)?;
     command.args(arguments).stdin(Stdio::null());
     if let Some(stored) = stored {
         command.env_clear().envs(stored);
@@ -73,15 +99,43 @@ fn start_process(start: &Start, procs: Option<File>) -> io::Result<i32> {
         command.current_dir(cwd).env("PWD", cwd);
     }
     command.envs(&start.variables).process_group(0);
-    redirect(&mut command, start, cwd)?;
+    let error_file = redirect::apply(&mut command, start, cwd, pause)?;
     // A command without a pre_exec hook uses posix_spawn, which is faster than fork.
     match (procs, rlimits(start)) {
         (Some(procs), _) => sys::confine(&mut command, Some(procs), Vec::new()),
         (None, limits) if !limits.is_empty() => sys::confine(&mut command, None, limits),
         (None, _) => {}
     }
+    // The steps above may have waited for a slow file system.
+    pause(Duration::ZERO)?;
     let child = command.spawn();
-    Ok(child.map_err(context(format!("cannot start {name}")))?.id() as i32)
+    Ok(Launched {
+        pid: child.map_err(context(format!("cannot start {name}")))?.id() as i32,
+        script,
+        error_file,
+    })
+}
+
+fn command_of(
+    start: &Start,
+    name: &str,
+    cwd: &Path,
+    search_path: &OsString,
+) -> io::Result<(Command, Option<PrivateCopy>)> {
+    let local = std::path::absolute(cwd.join(name))?;
+    if start.script_mode == ScriptMode::InPlace && local.is_file() {
+        return script::in_place(&local, Path::new(name));
+    }
+    let program = find_program(name, cwd, search_path);
+    let Some(text) = &start.script else {
+        return execute(&program?, name);
+    };
+    let original = program.unwrap_or(local);
+    if start.script_mode == ScriptMode::Latin1 {
+        let bytes: Vec<u8> = text.chars().map(|letter| letter as u8).collect();
+        return script::stored(&bytes, &original);
+    }
+    script::stored(text.as_bytes(), &original)
 }
 
 fn is_program(path: &Path) -> bool {
@@ -105,67 +159,19 @@ fn find_program(name: &str, cwd: &Path, search_path: &OsString) -> io::Result<Pa
 }
 
 /// Linux cannot execute a script that lacks a `#!` line, or has a carriage return in it.
-fn execute(path: &Path, name: &str) -> io::Result<(Command, Option<File>)> {
+fn execute(path: &Path, name: &str) -> io::Result<(Command, Option<PrivateCopy>)> {
     let mut head = Vec::with_capacity(256);
     if is_program(path) {
         let _ = File::open(path).and_then(|file| file.take(256).read_to_end(&mut head));
     }
     let is_text = !head.is_empty() && !head.contains(&0);
     let first_line = head.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    if is_text && (!head.starts_with(b"#!") || first_line.ends_with(b"\r")) {
-        let text = fs::read_to_string(path).map_err(context(format!("cannot start {name}")))?;
-        return interpret(&script_text(&text), name, Some(path));
+    if is_text && (!head.starts_with(b"#!") || first_line.contains(&b'\r')) {
+        return script::in_place(path, path);
     }
     let mut command = Command::new(path);
     command.arg0(name);
     Ok((command, None))
-}
-
-/// Runs the text with the interpreter of its `#!` line. The file must stay open until the spawn.
-fn interpret(script: &str, name: &str, path: Option<&Path>) -> io::Result<(Command, Option<File>)> {
-    let first_line = script.lines().next().unwrap_or_default();
-    let line = first_line.strip_prefix("#!").unwrap_or("/bin/sh").trim();
-    let (interpreter, argument) = line.split_once([' ', '\t']).unwrap_or((line, ""));
-    let mut command = Command::new(interpreter);
-    command.args(Some(argument.trim()).filter(|argument| !argument.is_empty()));
-    let is_shell = line
-        .split(['/', ' ', '\t'])
-        .any(|word| ["sh", "bash", "dash", "ksh", "zsh"].contains(&word));
-    // This form keeps $0, by which scripts find the files beside them.
-    if is_shell && script.len() <= ARGUMENT_BYTES_MAX {
-        command.args(["-c", script, name]);
-        return Ok((command, None));
-    }
-    // Other interpreters accept the file as it is, and find its neighbours by its path.
-    if let Some(path) = path.filter(|_| !is_shell) {
-        command.arg(path);
-        return Ok((command, None));
-    }
-    let mut file = File::from(memfd_create("script", MemfdFlags::empty())?);
-    file.write_all(script.as_bytes())?;
-    command.arg(format!("/dev/fd/{}", file.as_raw_fd()));
-    Ok((command, Some(file)))
-}
-
-fn redirect(command: &mut Command, start: &Start, cwd: &Path) -> io::Result<()> {
-    let open = |path: &PathBuf| {
-        let file = File::options()
-            .create(true)
-            .append(true)
-            .open(cwd.join(path));
-        let file = file.map_err(context(format!("cannot write {}", path.display())))?;
-        if start.truncate_files && file.metadata()?.is_file() {
-            file.set_len(0)?;
-        }
-        io::Result::Ok(file)
-    };
-    if let Some(path) = &start.stdout {
-        command.stdout(open(path)?);
-    }
-    if let Some(path) = &start.stderr {
-        command.stderr(open(path)?);
-    }
-    Ok(())
 }
 
 /// Limits for each process of the task. They never exceed the runner's own.

@@ -8,21 +8,24 @@
 //! * [`Runners`] is the worker's side: it starts runners and reuses idle ones.
 //!
 //! Left out: without a cgroup, a process that has left its session survives if its runner is
-//! killed with SIGKILL.
+//! killed with SIGKILL. So does the private copy of a script.
 
 mod account;
 mod cgroup;
 mod launch;
 mod pool;
 mod protocol;
+mod redirect;
+mod script;
 mod serve;
 mod sys;
 mod tree;
 
 pub(crate) use account::Account;
 pub use cgroup::Delegation;
-pub use launch::script_text;
 pub(crate) use pool::{Output, Pipes};
 pub use pool::{RUNNER_NAME, Runners};
-pub(crate) use protocol::{Cause, Deadline, Ended, Start};
+pub(crate) use protocol::{Cause, Deadline, Ended, ScriptMode, Start};
+pub use script::script_text;
 pub use serve::serve;
+pub use sys::close_descriptors_on_exec;

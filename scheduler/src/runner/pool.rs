@@ -10,6 +10,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rustix::process::Rlimit;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
@@ -43,6 +44,7 @@ pub struct Runners {
     args: Vec<OsString>,
     cgroup: Option<Delegation>,
     hidden: &'static [&'static str],
+    open_files: Option<Rlimit>,
     idle: Arc<Mutex<Vec<Runner>>>,
 }
 
@@ -70,6 +72,7 @@ impl Runners {
             args,
             cgroup,
             hidden: &[],
+            open_files: None,
             idle: Arc::default(),
         }
     }
@@ -77,6 +80,14 @@ impl Runners {
     /// Keeps these environment variables of the worker from its runners and their tasks.
     pub fn hiding(self, hidden: &'static [&'static str]) -> Self {
         Self { hidden, ..self }
+    }
+
+    /// Gives runners and their tasks this limit of open files, instead of the worker's own.
+    pub fn with_open_files(self, limit: Rlimit) -> Self {
+        Self {
+            open_files: Some(limit),
+            ..self
+        }
     }
 
     /// What enforces memory and processor limits: `cgroup` or `rlimit`.
@@ -138,7 +149,7 @@ impl Runners {
         for name in self.hidden {
             command.env_remove(name);
         }
-        sys::in_new_session(command.as_std_mut());
+        sys::in_new_session(command.as_std_mut(), self.open_files);
         if output == Output::Piped {
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
         }

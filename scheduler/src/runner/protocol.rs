@@ -45,15 +45,20 @@ pub struct Start {
     pub command: Vec<String>,
     /// The text of the script that `command[0]` names, if it was stored at submission.
     pub script: Option<String>,
+    pub script_mode: ScriptMode,
     pub cwd: Option<PathBuf>,
     /// A JSON object that replaces the worker's environment.
     pub environment: Option<String>,
     /// Added to the environment.
     pub variables: BTreeMap<String, String>,
+    pub stdin: Option<PathBuf>,
     /// Files that receive the output instead of the worker.
     pub stdout: Option<PathBuf>,
     pub stderr: Option<PathBuf>,
-    pub truncate_files: bool,
+    pub truncate_stdout: bool,
+    pub truncate_stderr: bool,
+    /// At a stop, a process that handles SIGTERM gets time to end its own children.
+    pub drains: bool,
     pub umask: Option<u32>,
     /// 0 means no limit, as for `memory`.
     pub cpus: u32,
@@ -63,6 +68,17 @@ pub struct Start {
     pub cgroup: Option<PathBuf>,
     /// The Unix user to run as, instead of the runner's own.
     pub account: Option<Account>,
+}
+
+/// How to read [`Start::script`].
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+pub enum ScriptMode {
+    #[default]
+    Utf8,
+    /// Each character stands for one byte.
+    Latin1,
+    /// The file that `command[0]` names runs instead, if it exists.
+    InPlace,
 }
 
 /// The values of `sched.attempt.cause` that a worker reports.

@@ -14,12 +14,18 @@ use rustix::process::{
 use super::cgroup::Group;
 use super::protocol::{Cause, Deadline, Ended, Request, Start, encode};
 use super::sys::{self, Reaped};
+use super::tree::Drain;
 use super::{launch, tree};
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
 /// How often the runner looks for ended processes while no pidfd announces them.
 const POLL: Duration = Duration::from_millis(5);
+/// How often a draining task is searched for orphans.
+const DRAIN_POLL: Duration = Duration::from_millis(100);
+/// How long the runner waits for the next renewal after it has read an expired one. A worker whose
+/// socket was full needs a moment to send its current lease.
+const BACKLOG_WAIT: Duration = Duration::from_millis(200);
 
 /// Runs the tasks that arrive on standard input, a socket, until the worker closes it.
 pub fn serve() -> io::Result<()> {
@@ -28,6 +34,8 @@ pub fn serve() -> io::Result<()> {
         setsid()?;
     }
     set_child_subreaper(Some(getpid()))?;
+    sys::close_descriptors_on_exec();
+    sys::reset_signals();
     // With another name than the worker's, a runner survives `pkill dbos` and can clean up.
     rustix::thread::set_name(c"task-runner")?;
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -61,6 +69,44 @@ impl Worker {
     }
 }
 
+/// What the worker has said about the current task.
+struct Orders<'a> {
+    worker: &'a mut Worker,
+    lease: Deadline,
+    is_stopped: bool,
+}
+
+impl Orders<'_> {
+    /// Waits up to `timeout` for a request or for `exit`. It then reads all queued requests,
+    /// because only the newest renewal says whether the lease has run out.
+    fn update(&mut self, mut exit: Option<&OwnedFd>, mut timeout: Duration) {
+        while self.worker.has_request(exit.take(), timeout) {
+            match self.worker.receive() {
+                Some(Request::Renew(deadline)) => self.lease = deadline,
+                Some(Request::Stop) => self.is_stopped = true,
+                Some(Request::Start(..)) | None => self.lease = Deadline::PAST,
+            }
+            if self.lease == Deadline::PAST {
+                return;
+            }
+            let is_expired = self.lease.left().is_zero();
+            timeout = if is_expired {
+                BACKLOG_WAIT
+            } else {
+                Duration::ZERO
+            };
+        }
+    }
+
+    /// Why the task must not run any more.
+    fn objection(&self) -> Option<Cause> {
+        if self.lease.left().is_zero() {
+            return Some(Cause::WorkerLost);
+        }
+        self.is_stopped.then_some(Cause::Stopped)
+    }
+}
+
 fn run(worker: &mut Worker, start: &Start, lease: Deadline) -> io::Result<Ended> {
     if lease.left().is_zero() {
         return Ok(Ended::because(Cause::WorkerLost));
@@ -68,14 +114,33 @@ fn run(worker: &mut Worker, start: &Start, lease: Deadline) -> io::Result<Ended>
     let group = start.cgroup.as_deref();
     let group = group.map(|path| Group::create(path, start.cpus, start.memory));
     let group = group.transpose()?;
+    let mut orders = Orders {
+        worker,
+        lease,
+        is_stopped: false,
+    };
+    let mut objection = None;
+    let launched = launch::spawn(start, group.as_ref(), &mut |timeout| {
+        orders.update(None, timeout);
+        objection = orders.objection();
+        objection.map_or(Ok(()), |_| Err(io::ErrorKind::Interrupted.into()))
+    });
+    if let Some(cause) = objection {
+        // A stop has the same exit code whether or not the process had started.
+        return Ok(Ended {
+            signal: (cause == Cause::Stopped).then_some(libc::SIGTERM),
+            ..Ended::because(cause)
+        });
+    }
+    let launched = launched?;
     let mut task = Task {
-        pid: launch::spawn(start, group.as_ref())?,
+        pid: launched.pid,
         status: None,
         interrupted: None,
         cpu_s: 0.0,
         peak_memory: 0,
     };
-    task.supervise(worker, lease, start.time_limit);
+    task.supervise(&mut orders, start);
     while task.reap() {
         if !group.as_ref().is_some_and(Group::kill) {
             tree::signal_descendants(&[Signal::KILL]);
@@ -86,6 +151,7 @@ fn run(worker: &mut Worker, start: &Start, lease: Deadline) -> io::Result<Ended>
     if let Some(group) = &group {
         group.account(&mut ended);
     }
+    launched.finish(start, ended.cause);
     Ok(ended)
 }
 
@@ -101,40 +167,48 @@ struct Task {
 
 impl Task {
     /// Returns when the task's remaining processes, if any, must be killed.
-    fn supervise(&mut self, worker: &mut Worker, mut lease: Deadline, limit: Option<Duration>) {
+    fn supervise(&mut self, orders: &mut Orders<'_>, start: &Start) {
         let exit = Pid::from_raw(self.pid).map(|pid| pidfd_open(pid, PidfdFlags::empty()));
         let exit = exit.and_then(Result::ok);
         // The end of the time limit, and after SIGTERM the end of the grace period.
-        let mut due = Deadline::now().plus(limit.unwrap_or(Duration::MAX));
+        let mut due = Deadline::now().plus(start.time_limit.unwrap_or(Duration::MAX));
+        let mut drain: Option<Drain> = None;
+        let mut next_search = Deadline::PAST;
         loop {
             let exit = exit.as_ref().filter(|_| self.status.is_none());
-            let timeout = exit.map_or(POLL, |_| lease.min(due).left());
-            let mut cause = None;
-            if worker.has_request(exit, timeout) {
-                match worker.receive() {
-                    Some(Request::Renew(deadline)) => lease = deadline,
-                    Some(Request::Stop) => cause = Some(Cause::Stopped),
-                    Some(Request::Start(..)) | None => lease = Deadline::PAST,
-                }
-            }
+            let wake = drain.as_ref().map_or(due, |_| due.min(next_search));
+            let timeout = exit.map_or(POLL, |_| orders.lease.min(wake).left());
+            orders.update(exit, timeout);
             // After SIGTERM all processes get the grace period, even if the first has ended.
             if !self.reap() || self.status.is_some() && self.interrupted.is_none() {
                 return;
             }
-            if lease.left().is_zero() {
+            let mut cause = orders.objection();
+            if cause == Some(Cause::WorkerLost) {
                 self.interrupted.get_or_insert(Cause::WorkerLost);
                 return;
             }
             if due.left().is_zero() {
-                if self.interrupted.is_some() {
+                if self.interrupted.is_none() {
+                    cause = Some(Cause::TimeLimit);
+                } else if drain.take().is_some_and(Drain::signal_rest) {
+                    due = Deadline::now().plus(GRACE);
+                } else {
                     return;
                 }
-                cause = Some(Cause::TimeLimit);
             }
             if cause.is_some() && self.interrupted.is_none() {
                 self.interrupted = cause;
-                tree::signal_descendants(&[Signal::TERM, Signal::CONT]);
                 due = Deadline::now().plus(GRACE);
+                if start.drains {
+                    drain = Some(Drain::default());
+                } else {
+                    tree::signal_descendants(&[Signal::TERM, Signal::CONT]);
+                }
+            }
+            if let Some(drain) = drain.as_mut().filter(|_| next_search.left().is_zero()) {
+                drain.signal_unattended();
+                next_search = Deadline::now().plus(DRAIN_POLL);
             }
         }
     }

@@ -27,10 +27,37 @@ pub enum Reaped {
 
 /// Starts a runner in its own session. A Ctrl-C for the worker's process group would otherwise kill a
 /// runner that is still starting.
-pub fn in_new_session(command: &mut Command) {
-    // SAFETY: the closure runs between fork and exec. It makes one async-signal-safe system call,
-    // and neither allocates nor takes a lock.
-    unsafe { command.pre_exec(|| setsid().map(drop).map_err(Into::into)) };
+pub fn in_new_session(command: &mut Command, open_files: Option<Rlimit>) {
+    let prepare = move || {
+        setsid()?;
+        if let Some(limit) = open_files {
+            // This fails only if the hard limit has been lowered meanwhile.
+            let _ = setrlimit(Resource::Nofile, limit);
+        }
+        Ok(())
+    };
+    // SAFETY: the closure runs between fork and exec. It makes async-signal-safe system calls, and
+    // neither allocates nor takes a lock.
+    unsafe { command.pre_exec(prepare) };
+}
+
+/// Keeps all descriptors above standard error from the programs that this process starts.
+pub fn close_descriptors_on_exec() {
+    let entries = std::fs::read_dir("/proc/self/fd").into_iter().flatten();
+    let numbers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    for fd in numbers.filter(|fd: &i32| *fd > 2) {
+        // SAFETY: the call takes no pointer, and fails harmlessly for a descriptor that is closed.
+        unsafe { libc::fcntl(fd, libc::F_SETFD, libc::FD_CLOEXEC) };
+    }
+}
+
+/// Undoes `nohup` and a shell's `&`, whose ignored signals would otherwise pass to every task.
+pub fn reset_signals() {
+    use libc::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+    for signal in [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGCHLD] {
+        // SAFETY: the default disposition runs no code of this process.
+        unsafe { libc::signal(signal, libc::SIG_DFL) };
+    }
 }
 
 pub fn reap() -> Reaped {
@@ -62,7 +89,7 @@ pub fn wait_readable(first: BorrowedFd, second: Option<BorrowedFd>, timeout: Dur
         events: libc::POLLIN,
         revents: 0,
     });
-    let timeout_ms = i32::try_from(timeout.as_millis() + 1).unwrap_or(i32::MAX);
+    let timeout_ms = i32::try_from(timeout.as_micros().div_ceil(1000)).unwrap_or(i32::MAX);
     // SAFETY: the array has two elements. poll ignores a negative descriptor.
     unsafe { libc::poll(fds.as_mut_ptr(), 2, timeout_ms) };
     fds[0].revents != 0

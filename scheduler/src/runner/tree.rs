@@ -14,20 +14,66 @@ fn send(pid: i32, signal: Signal) -> bool {
     Pid::from_raw(pid).is_some_and(|pid| kill_process(pid, signal).is_ok())
 }
 
-/// Signals all descendants of this process, parents first.
-pub fn signal_descendants(signals: &[Signal]) {
-    let mut children: HashMap<i32, Vec<i32>> = HashMap::new();
+/// Visits the descendants of this process, parents first. `visit` returns false to skip the children.
+fn walk(mut visit: impl FnMut(&Stat) -> bool) {
+    let mut children: HashMap<i32, Vec<Stat>> = HashMap::new();
     for stat in processes() {
-        children.entry(stat.ppid).or_default().push(stat.pid);
+        children.entry(stat.ppid).or_default().push(stat);
     }
     let mut parents = vec![getpid().as_raw_pid()];
     while let Some(parent) = parents.pop() {
         for child in children.remove(&parent).unwrap_or_default() {
-            for signal in signals {
-                send(child, *signal);
+            if visit(&child) {
+                parents.push(child.pid);
             }
-            parents.push(child);
         }
+    }
+}
+
+/// Signals all descendants of this process, parents first.
+pub fn signal_descendants(signals: &[Signal]) {
+    walk(|process| {
+        for signal in signals {
+            send(process.pid, *signal);
+        }
+        true
+    });
+}
+
+/// A stop in which a process that handles SIGTERM may end its own children. No process gets the
+/// signal twice, because many programs take a second one as the order to quit at once.
+#[derive(Default)]
+pub struct Drain {
+    /// By pid and start time: whether the process had a handler when it got SIGTERM.
+    signalled: HashMap<(i32, u64), bool>,
+}
+
+impl Drain {
+    /// Sends SIGTERM to each process that has no ancestor with a handler. Repeat it for orphans.
+    pub fn signal_unattended(&mut self) {
+        walk(|process| !self.signal(process));
+    }
+
+    /// Sends SIGTERM to all processes that have not had it. Returns false if there was none.
+    pub fn signal_rest(mut self) -> bool {
+        let before = self.signalled.len();
+        walk(|process| {
+            if process.state != 'Z' {
+                self.signal(process);
+            }
+            true
+        });
+        self.signalled.len() > before
+    }
+
+    /// Returns true if the process handles SIGTERM. One that blocks it may use sigwait or signalfd.
+    fn signal(&mut self, process: &Stat) -> bool {
+        let entry = self.signalled.entry((process.pid, process.starttime));
+        *entry.or_insert_with(|| {
+            send(process.pid, Signal::TERM);
+            send(process.pid, Signal::CONT);
+            (process.sigcatch | process.blocked) & (1 << (libc::SIGTERM - 1)) != 0
+        })
     }
 }
 

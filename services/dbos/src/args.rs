@@ -297,7 +297,7 @@ pub enum TaskCommand {
         command: Vec<String>,
         /// Wait up to this long for the task to end, such as 500ms or 10s. The exit code is 1 if
         /// the task fails or has not ended by then
-        #[arg(long, value_parser = crate::bench::duration)]
+        #[arg(long, value_parser = crate::times::short_duration)]
         wait: Option<std::time::Duration>,
         /// Print one line of JSON: task_id, key, worker_id (with --policy) and exit_code (with
         /// --wait; null if the task has not ended)
@@ -312,7 +312,7 @@ pub enum TaskCommand {
         #[arg(long, default_value_t = 0)]
         key: i32,
         /// Give up after this long, with exit code 6
-        #[arg(long, default_value = "24h", value_parser = crate::bench::duration)]
+        #[arg(long, default_value = "24h", value_parser = crate::times::short_duration)]
         timeout: std::time::Duration,
         /// Print one line of JSON: task_id, key and exit_code
         #[arg(long)]
@@ -496,7 +496,7 @@ pub struct BenchArgs {
     #[arg(long)]
     pub rate: Option<f64>,
     /// How long to measure, such as 10s, 500ms or 2m
-    #[arg(long, default_value = "10s", value_parser = crate::bench::duration)]
+    #[arg(long, default_value = "10s", value_parser = crate::times::short_duration)]
     pub duration: std::time::Duration,
     #[command(flatten)]
     pub replay: TraceArgs,

@@ -4,7 +4,6 @@ mod analytics;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::time::Duration;
 
 use bench::peers::NotInstalled;
 use bench::provenance::Capture;
@@ -433,28 +432,4 @@ pub fn of_cluster(spec: &ClusterSpec) -> Target {
         shape,
         &spec.durability(),
     )
-}
-
-/// Reads "10s", "500ms" or "2m".
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
-    match (Duration::from_millis(10)..=Duration::from_secs(86_400)).contains(&duration) {
-        true => Ok(duration),
-        false => Err("the duration must be from 10ms to 24h".to_owned()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_have_units() {
-        assert_eq!(duration("10s"), Ok(Duration::from_secs(10)));
-        assert_eq!(duration("1.5m"), Ok(Duration::from_secs(90)));
-        assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
-        for wrong in ["", "s", "25h", "-1s", "0s", "ten"] {
-            assert!(duration(wrong).is_err(), "{wrong}");
-        }
-    }
 }

@@ -14,6 +14,7 @@ mod fs;
 mod governance;
 mod help;
 mod history;
+mod inherited;
 mod install;
 mod interrupts;
 mod jobs;
@@ -28,6 +29,7 @@ mod replay;
 mod service;
 mod sql;
 mod task;
+mod times;
 mod top;
 mod worker;
 mod workflow;
@@ -47,7 +49,7 @@ use exit::{Failure, Result};
 use mimalloc as _;
 
 fn main() -> ExitCode {
-    ::bench::raise_open_files();
+    inherited::raise_open_files();
     if boot::is_process_one() {
         boot::run();
     }
@@ -97,7 +99,10 @@ fn run(command: Command) -> Result<()> {
         Command::Cron { command, pool } => block_on(jobs::cron::run(command, &pool)),
         Command::Workflow(args) => block_on(workflow::run(args)),
         Command::Worker(args) => block_on(worker::run(args, worker::Role::Foreground)),
-        Command::Runner => Ok(scheduler::runner::serve()?),
+        Command::Runner => {
+            inherited::restore_open_files();
+            Ok(scheduler::runner::serve()?)
+        }
         Command::Fs {
             command,
             target,

@@ -85,7 +85,7 @@ pub struct ReceiveArgs {
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(i32).range(1..))]
     limit: i32,
     /// If the mailbox is empty, wait up to this long for a message, such as 500ms or 10s
-    #[arg(long, value_parser = crate::bench::duration)]
+    #[arg(long, value_parser = crate::times::short_duration)]
     wait: Option<Duration>,
     /// Keep receiving until Ctrl-C
     #[arg(long, conflicts_with_all = ["wait", "keep", "fail_if_empty"])]

@@ -112,7 +112,8 @@ pub async fn run_as(urls: Vec<String>, args: WorkerArgs, role: Role) -> Result<(
     let worker = Worker {
         // This path stays valid when the program's file is replaced.
         runners: Runners::new("/proc/self/exe".into(), vec!["runner".into()], cgroup)
-            .hiding(hidden_variables(&urls)),
+            .hiding(hidden_variables(&urls))
+            .with_open_files(crate::inherited::open_files()),
         logins,
         client,
         args,

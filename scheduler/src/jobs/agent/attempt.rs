@@ -87,6 +87,10 @@ pub async fn run(
     stop: oneshot::Receiver<()>,
 ) {
     let mut log = Log::new(context, order.id, order.is_service());
+    // A reader of the output learns of this attempt even if it prints nothing.
+    if order.id.attempt > 1 && !order.is_service() {
+        log.notice(&format!("attempt {} starts", order.id.attempt));
+    }
     let ended = execute(context, &mut order, gpus, stop, &mut log).await;
     let ended = ended.unwrap_or_else(|error| Ended::not_started(&error));
     if let (Cause::NotStarted, Some(detail)) = (ended.cause, &ended.detail) {

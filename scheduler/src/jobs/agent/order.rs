@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::ReplicaDefaults;
 use super::health::Check;
 use super::owner::Owner;
-use crate::runner::{Account, Start};
+use crate::jobs::variables::{self as names, SlurmTask};
+use crate::runner::{Account, ScriptMode, Start};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct AttemptId {
@@ -113,23 +114,32 @@ impl Order {
         own.extend(owner.into_iter().flat_map(Owner::variables));
         own.extend(launch.task_name.map(|name| ("DBOS_TASK_NAME", name)));
         own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
-        let script = launch.script.as_deref().unwrap_or_default();
-        if script.contains("\n#SBATCH") {
-            own.extend(self.slurm_variables());
-        }
+        self.add_slurm_variables(&mut variables, launch.script.as_deref())?;
         variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
         let time_limit = self.time_limit_s.map(Duration::try_from_secs_f64);
-        let mut files = launch.stdout.iter().chain(&launch.stderr);
-        let truncate_files = files.all(|pattern| self.owns_file(pattern));
+        let open_mode = variables.remove(names::OPEN_MODE);
+        let truncates = |pattern: &str| self.truncates(pattern, open_mode.as_deref());
+        let truncate_stdout = launch.stdout.as_deref().is_some_and(truncates);
+        let truncate_stderr = launch.stderr.as_deref().is_some_and(truncates);
+        let stdin = variables.remove(names::INPUT);
+        let script_mode = match variables.remove(names::SCRIPT).as_deref() {
+            Some(names::IN_PLACE) => ScriptMode::InPlace,
+            Some(names::LATIN1) => ScriptMode::Latin1,
+            _ => ScriptMode::Utf8,
+        };
         let start = Start {
             command: launch.command,
             script: launch.script,
+            script_mode,
             cwd: launch.cwd,
             environment: self.environment.take(),
             variables,
+            stdin: stdin.map(|pattern| self.file_name(&pattern)),
             stdout: launch.stdout.map(|pattern| self.file_name(&pattern)),
             stderr: launch.stderr.map(|pattern| self.file_name(&pattern)),
-            truncate_files,
+            truncate_stdout,
+            truncate_stderr,
+            drains: self.is_service(),
             umask: launch.umask,
             cpus: self.cpus.try_into().unwrap_or(0),
             memory: self.memory.try_into().unwrap_or(0),
@@ -191,17 +201,31 @@ impl Order {
         variables
     }
 
-    fn slurm_variables(&self) -> Vec<(&'static str, String)> {
-        let mut variables = vec![
-            ("SLURM_JOB_ID", self.id.job_id.to_string()),
-            ("SLURM_JOB_NAME", self.job_name.clone()),
-            ("SLURM_CPUS_ON_NODE", self.cpus.to_string()),
-        ];
-        if self.kind == "array" {
-            variables.push(("SLURM_ARRAY_JOB_ID", self.id.job_id.to_string()));
-            variables.push(("SLURM_ARRAY_TASK_ID", self.id.task_index.to_string()));
+    fn add_slurm_variables(
+        &self,
+        variables: &mut BTreeMap<String, String>,
+        script: Option<&str>,
+    ) -> serde_json::Result<()> {
+        let index_in = |kind: &str| (self.kind == kind).then_some(self.id.task_index);
+        let task = SlurmTask {
+            job_id: self.id.job_id,
+            job_name: &self.job_name,
+            array_index: index_in("array"),
+            rank: index_in("gang").unwrap_or(0),
+            attempt: self.id.attempt,
+            cpus: self.cpus,
+        };
+        let mut own = task.array_variables();
+        let has_directives = script.is_some_and(|text| text.contains("\n#SBATCH"));
+        if has_directives || variables.contains_key(names::SLURM_SUBMIT_DIR) {
+            own.extend(task.variables());
+            let defaults = names::MPI_WITHOUT_SLURM.map(|(name, value)| (name, value.to_owned()));
+            for (name, value) in self.not_inherited(defaults.into())? {
+                variables.entry(name.into()).or_insert(value);
+            }
         }
-        variables
+        variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
+        Ok(())
     }
 
     /// Expands Slurm's placeholders in the name of an output file, such as `%j` and `%3a`.
@@ -228,10 +252,7 @@ impl Order {
                 Some('n' | 't') => format!("{:0width$}", 0),
                 Some('s') => "batch".into(),
                 Some('x') => self.job_name.replace('/', "_"),
-                Some('N') => {
-                    let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
-                    host.unwrap_or_default().trim().into()
-                }
+                Some('N') => names::host_name(),
                 other => format!("%{digits}{}", String::from_iter(other)),
             };
             rest = letters.as_str();
@@ -239,13 +260,13 @@ impl Order {
         (name + rest).into()
     }
 
-    /// A file that several tasks or attempts write is only appended to.
-    fn owns_file(&self, pattern: &str) -> bool {
-        let names_task = |placeholder: &str| {
-            let letter = placeholder.trim_start_matches(|c: char| c.is_ascii_digit());
-            letter.starts_with(['a', 'j', 'J'])
+    /// A file that several tasks write is only appended to.
+    fn truncates(&self, pattern: &str, open_mode: Option<&str>) -> bool {
+        let is_fresh = match open_mode {
+            Some(names::APPEND) => false,
+            Some(names::TRUNCATE) => true,
+            _ => self.id.attempt == 1,
         };
-        self.id.attempt == 1
-            && (self.kind == "single" || pattern.split('%').skip(1).any(names_task))
+        is_fresh && (self.kind == "single" || names::names_task(pattern))
     }
 }

@@ -41,6 +41,7 @@ pub struct Log<'a> {
     tail: VecDeque<Piece>,
     tail_bytes: usize,
     dropped_bytes: usize,
+    has_dropped_stdout: bool,
 }
 
 impl<'a> Log<'a> {
@@ -57,6 +58,7 @@ impl<'a> Log<'a> {
             tail: VecDeque::new(),
             tail_bytes: 0,
             dropped_bytes: 0,
+            has_dropped_stdout: false,
         }
     }
 
@@ -102,8 +104,14 @@ impl<'a> Log<'a> {
     pub async fn finish(mut self) {
         if self.dropped_bytes > 0 {
             let dropped = self.dropped_bytes;
+            // `dbos run` fails on a notice that starts with "output truncated".
+            let what = if self.has_dropped_stdout {
+                "output"
+            } else {
+                "standard error"
+            };
             self.notice(&format!(
-                "output truncated: {dropped} bytes were dropped here"
+                "{what} truncated: {dropped} bytes were dropped here"
             ));
         }
         while let Some((stream, data)) = self.tail.pop_front() {
@@ -112,6 +120,8 @@ impl<'a> Log<'a> {
                 self.store().await;
             }
         }
+        self.store().await;
+        // If that failed, it has left a notice.
         self.store().await;
     }
 
@@ -131,8 +141,9 @@ impl<'a> Log<'a> {
         self.tail.push_back((stream, data.to_vec()));
         self.tail_bytes += data.len();
         while self.tail_bytes > TAIL_BYTES
-            && let Some((_, oldest)) = self.tail.pop_front()
+            && let Some((stream, oldest)) = self.tail.pop_front()
         {
+            self.has_dropped_stdout |= stream == "stdout";
             self.tail_bytes -= oldest.len();
             self.dropped_bytes += oldest.len();
         }

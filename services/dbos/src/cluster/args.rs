@@ -1,7 +1,6 @@
 //! The arguments and help texts of `dbos up`, `dbos down` and `dbos cluster`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 
@@ -44,15 +43,6 @@ fn log_source(text: &str) -> Result<LogSource, &'static str> {
             .parse()
             .map(LogSource::Node)
             .map_err(|_| "expected a node id or `worker`"),
-    }
-}
-
-/// Parses a duration from one second to `max`.
-pub fn lifetime(text: &str, max: Duration) -> Result<Duration, String> {
-    let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
-    match (Duration::from_secs(1)..=max).contains(&duration) {
-        true => Ok(duration),
-        false => Err(format!("use 1s to {}", humantime::format_duration(max))),
     }
 }
 
@@ -155,8 +145,8 @@ pub enum ClusterCommand {
     Repartition(super::repartition::RepartitionArgs),
     /// Roll back the tables and the schema of the cluster to an earlier time, in one transaction
     Rollback {
-        /// A time ('2026-01-31 12:00:00+00'), an interval before now ('-90s'), or a commit
-        /// timestamp in microseconds
+        /// A time ('2026-01-31 12:00', UTC unless it has an offset), an age (90s or -90s), or a
+        /// commit timestamp in microseconds
         #[arg(long, allow_hyphen_values = true)]
         to: String,
         /// Roll back only this table, which may have been dropped since; repeatable. The default

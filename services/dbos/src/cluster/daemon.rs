@@ -182,8 +182,11 @@ impl Daemon {
     }
 }
 
+/// Detaches a background process from its starter's terminal, descriptors and raised limits.
 #[allow(unsafe_code, reason = "stable Rust has no safe way to start a session")]
 pub fn in_new_session(command: &mut Command) {
+    scheduler::runner::close_descriptors_on_exec();
+    crate::inherited::pass_open_files(command);
     // SAFETY: the closure runs between fork and exec. It makes one async-signal-safe system call,
     // and neither allocates nor takes a lock.
     unsafe { command.pre_exec(|| setsid().map(drop).map_err(Into::into)) };

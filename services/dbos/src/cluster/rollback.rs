@@ -13,6 +13,7 @@ use super::members::{any_running, with};
 use super::process;
 use crate::exit::{Failure, Result, UNKNOWN, code_of};
 use crate::output::{ColumnType, Rows, confirmed, spinner};
+use crate::times;
 
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -24,6 +25,7 @@ pub async fn run(
     json: bool,
 ) -> Result<()> {
     let node = any_running(spec)?;
+    let to = &times::past_utc(to);
     if !yes && !wanted(spec, to, tables)? {
         println!("nothing was changed");
         return Ok(());
@@ -153,7 +155,8 @@ fn print(
         let rows = objects.map(|o| vec![cell(o.kind), cell(o.name), cell(o.change)]);
         Rows::new(&columns, rows.collect()).print(false)?;
     }
-    println!("{} are as they were at {}", described(chosen), progress.to);
+    let (what, time) = (described(chosen), times::shown_stamp(progress.to));
+    println!("{what} are as they were at {} ({time})", progress.to);
     let options: String = chosen.iter().map(|table| table_option(table)).collect();
     println!(
         "to undo this: dbos cluster rollback --name {} --yes --to {before}{options}",

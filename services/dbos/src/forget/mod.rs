@@ -38,7 +38,7 @@ pub struct ForgetArgs {
     #[arg(long, short)]
     yes: bool,
     /// How long to wait for the nodes to rewrite their files
-    #[arg(long, default_value = "30m", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "30m", value_parser = crate::times::span)]
     timeout: Duration,
     /// Print one line of JSON
     #[arg(long)]

@@ -208,7 +208,7 @@ pub enum FsCommand {
         /// Absolute path of the file or directory
         #[arg(value_parser = directory())]
         path: String,
-        /// An interval such as -30s, a timestamp (UTC unless it has an offset) or a commit stamp
+        /// An age such as 30s or -30s, a time (UTC unless it has an offset) or a commit stamp
         #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         to: String,
         /// Print one line of JSON: path and entries
@@ -276,7 +276,7 @@ pub struct MountArgs {
     /// Return when the mount is ready, and keep it running
     #[arg(long)]
     pub background: bool,
-    /// Mount an earlier moment read-only: an interval such as -30s, a timestamp (UTC unless it has
+    /// Mount an earlier moment read-only: an age such as 30s or -30s, a time (UTC unless it has
     /// an offset) or a commit stamp
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub as_of: Option<String>,

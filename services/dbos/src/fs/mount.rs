@@ -36,7 +36,10 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     let actor = Actor::new(&client, user).await?;
     let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
     if let Some(time) = &args.as_of {
-        volume = volume.as_of(time).await.map_err(failure)?;
+        volume = volume
+            .as_of(&crate::times::past_utc(time))
+            .await
+            .map_err(failure)?;
     }
     let mut interrupts = Interrupts::listen()?;
     let mount = Mount::start(volume, id, &args.directory, args.allow_other).await;

@@ -151,7 +151,11 @@ async fn empty(volume: &Volume, top: Inode) -> dbos_client::Result<()> {
 }
 
 pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> Result<()> {
-    let past = volume.as_of(time).await.map_err(failure)?;
+    let time = crate::times::past_utc(time);
+    let past = volume.as_of(&time).await.map_err(failure)?;
+    if let Some(time) = past.stamp().map(crate::times::shown_stamp) {
+        crate::exit::tell(format!("restoring the state of {time}"));
+    }
     if past.find(path).await.map_err(failure)?.is_none() {
         return Err(Failure::not_found(format!(
             "{} did not exist at that time",

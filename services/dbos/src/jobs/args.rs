@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 
 use super::units::{self, Array};
 use crate::args::TargetArgs;
+use crate::times;
 
 #[derive(Args, Clone, Debug)]
 pub struct PoolArgs {
@@ -59,7 +60,7 @@ pub struct BatchArgs {
     #[arg(long, value_name = "NAME")]
     pub job_name: Option<String>,
     /// Stop a task after this long, such as 90s, 2h or 01:30:00
-    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     pub time_limit: Option<Duration>,
     /// Run a failed task again up to this many times [default: 0]
     #[arg(long, value_name = "N")]
@@ -76,6 +77,13 @@ pub struct BatchArgs {
     /// Run the graph of tasks in this TOML or JSON file; - is standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["array", "gang", "command"])]
     pub file: Option<PathBuf>,
+    /// Read standard input from this file on the worker [default: an empty input]
+    #[arg(long, value_name = "FILE", value_parser = units::task_file)]
+    pub input: Option<String>,
+    /// Write standard output to this file on the worker instead of storing it. Each attempt starts
+    /// the file anew. In the name, %a is the task's index and %A the job's id
+    #[arg(long, value_name = "FILE", value_parser = units::task_file)]
+    pub output: Option<String>,
     /// For the locality policy, the partition to run near [default: that of your home directory]
     #[arg(long, value_name = "N")]
     pub shard: Option<i32>,
@@ -85,8 +93,9 @@ pub struct BatchArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct SubmitArgs {
-    /// Start no earlier than this, such as 22:30, '2030-01-31 08:00' or +10m
-    #[arg(long, value_name = "TIME", value_parser = units::moment)]
+    /// Start no earlier than this, such as 22:30, '2030-01-31 08:00' or +10m. A time without an
+    /// offset is local
+    #[arg(long, value_name = "TIME", value_parser = times::future)]
     pub at: Option<String>,
     /// Start after these jobs have succeeded; if one does not, this job is aborted
     #[arg(long, value_name = "ID[,ID]", value_delimiter = ',')]
@@ -97,6 +106,9 @@ pub struct SubmitArgs {
 
 #[derive(Args)]
 pub struct RunArgs {
+    /// Exit with 0 even if a pipe or file has received truncated output, or that of several attempts
+    #[arg(long)]
+    pub allow_inexact_output: bool,
     #[command(flatten)]
     pub style: OutputArgs,
     #[command(flatten)]
@@ -107,7 +119,7 @@ pub struct RunArgs {
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct OutputArgs {
-    /// Start each line with its task's index, or its replica's name
+    /// Start each line with its task's index, or with its name in a graph
     #[arg(long)]
     pub label: bool,
     /// Do not escape control characters on a terminal; pipes and files always get exact bytes
@@ -120,7 +132,8 @@ pub enum JobCommand {
     /// Submit a job and print its id
     ///
     /// The job runs in the current directory and environment. The #SBATCH lines of a script are
-    /// honoured; options on the command line override them.
+    /// honoured; options on the command line override them. Such a script is stored, so later edits
+    /// do not change the job. Any other script runs from where it is.
     Submit(Box<SubmitArgs>),
     /// List jobs, newest first
     #[command(alias = "ls")]
@@ -140,9 +153,9 @@ pub enum JobCommand {
     Show {
         /// The job's id
         id: i64,
-        /// Only the task with this index
-        #[arg(long, value_name = "INDEX")]
-        task: Option<i64>,
+        /// Only the task with this index, or in a graph with this name
+        #[arg(long, value_name = "INDEX|NAME")]
+        task: Option<String>,
         /// Show at most this many tasks and attempts [default: 20, or 1000 with --json]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=10_000))]
         limit: Option<i32>,
@@ -154,9 +167,9 @@ pub enum JobCommand {
         /// Keep printing until the job has ended
         #[arg(short = 'f', long)]
         follow: bool,
-        /// Only the task with this index
-        #[arg(long, value_name = "INDEX")]
-        task: Option<i64>,
+        /// Only the task with this index, or in a graph with this name
+        #[arg(long, value_name = "INDEX|NAME")]
+        task: Option<String>,
         /// Only this attempt, counted from 1
         #[arg(long, value_name = "N")]
         attempt: Option<i32>,
@@ -169,7 +182,7 @@ pub enum JobCommand {
         #[arg(required = true)]
         ids: Vec<i64>,
         /// Give up after this long, with exit code 6
-        #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+        #[arg(long, value_name = "DURATION", value_parser = times::duration)]
         timeout: Option<Duration>,
     },
     /// Cancel jobs; running tasks get SIGTERM, and SIGKILL five seconds later
@@ -237,7 +250,7 @@ pub struct ServiceArgs {
     #[arg(long, group = "health")]
     pub no_health: bool,
     /// Restart a replica that has been unhealthy for this long [default: 30s]
-    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     pub health_grace: Option<Duration>,
     /// Replicas that an update may stop early; with 0 it starts an extra one [default: 0]
     #[arg(long, value_name = "N")]
@@ -256,7 +269,7 @@ pub struct ServiceName {
     pub wait: bool,
     /// With --wait, fail after this long
     #[arg(long, value_name = "DURATION", default_value = "5m", requires = "wait",
-          value_parser = units::duration)]
+          value_parser = times::duration)]
     pub timeout: Duration,
 }
 
@@ -335,6 +348,8 @@ pub struct ScheduleName {
 #[derive(Subcommand)]
 pub enum CronCommand {
     /// Submit a job at each time that a cron line names
+    ///
+    /// A script with #SBATCH lines is stored now. Any other script is read anew at each run.
     Add {
         #[command(flatten)]
         name: ScheduleName,

@@ -162,7 +162,7 @@ impl Entry {
             );
         }
         if let Some(limit) = &self.time_limit {
-            let limit = units::duration(&text_of(limit, "s"));
+            let limit = crate::times::duration(&text_of(limit, "s"));
             let limit = limit.map_err(|problem| format!("time_limit: {problem}"))?;
             spec.set("time_limit_s", limit.as_secs_f64());
         }
@@ -171,9 +171,7 @@ impl Entry {
 
     fn task(&self, cwd: &Path) -> Result<Value, String> {
         let words = match &self.command {
-            Some(Words::One(line))
-                if line.contains(['|', '&', ';', '<', '>', '$', '`', '*', '\n']) =>
-            {
+            Some(Words::One(line)) if needs_shell(line.trim()) => {
                 return Err("no shell reads a command; write [\"sh\", \"-c\", \"LINE\"]".into());
             }
             Some(Words::One(line)) => shlex::split(line).ok_or("a quote is not closed")?,
@@ -188,6 +186,22 @@ impl Entry {
         spec.set("after", self.after());
         Ok(Value::Object(spec.0))
     }
+}
+
+/// True if a shell would find an operator, a pattern or an expansion in the line.
+fn needs_shell(line: &str) -> bool {
+    let (mut quote, mut letters) = (None, line.chars());
+    while let Some(letter) = letters.next() {
+        match (quote, letter) {
+            (Some(open), _) if letter == open => quote = None,
+            (Some('\''), _) => {}
+            (_, '\\') => _ = letters.next(),
+            (_, '$' | '`') | (None, '|' | '&' | ';' | '<' | '>' | '*' | '\n') => return true,
+            (None, '\'' | '"') => quote = Some(letter),
+            _ => {}
+        }
+    }
+    false
 }
 
 /// A string as it is, and a number with `unit`.

@@ -1,5 +1,6 @@
 //! `dbos job`.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use dbos_client::{Class, Params};
@@ -30,6 +31,7 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
         JobCommand::List { state, user, limit } => list(jobs, &state, user, limit, json).await,
         JobCommand::Show { id, task, limit } => {
             let limit = limit.unwrap_or(if json { 1000 } else { 20 });
+            let task = task_index(jobs, id, task).await?;
             let job = describe(jobs, id, task, limit).await?;
             match json {
                 true => table::print(&[job], &[], true),
@@ -43,6 +45,7 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
             attempt,
             style,
         } => {
+            let task = task_index(jobs, id, task).await?;
             describe(jobs, id, task, 1).await?;
             let (mut reader, mut printer) = (Reader::new(id), Printer::new(style, json));
             (reader.task, reader.attempt) = (task, attempt);
@@ -78,6 +81,11 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
 pub async fn submit(jobs: &Jobs, mut spec: Spec) -> Result<i64> {
     spec.locate(jobs).await;
     let job_id = jobs.submit(&spec.to_json()).await.map_err(failure)?;
+    let at = spec.0.get("at").and_then(Value::as_str);
+    if let Some(at) = at.and_then(|at| chrono::DateTime::parse_from_rfc3339(at).ok()) {
+        let at = crate::times::shown(at);
+        tell(format!("job {job_id} starts no earlier than {at}"));
+    }
     if let Ok(Some(problem)) = jobs.warning(job_id).await {
         tell(format!(
             "warning: job {job_id} waits for a worker that fits: {problem}"
@@ -113,6 +121,30 @@ pub async fn wait_for_end(jobs: &Jobs, job_id: i64) -> Result<String> {
         }
         patiently(|| jobs.notice_lost_workers()).await?;
     }
+}
+
+/// The index that `--task` names. A number is always an index.
+async fn task_index(jobs: &Jobs, id: i64, task: Option<String>) -> Result<Option<i64>> {
+    let Some(name) = task else {
+        return Ok(None);
+    };
+    if let Ok(index) = name.parse() {
+        return Ok(Some(index));
+    }
+    describe(jobs, id, None, 1).await?;
+    let mut names = task_names(jobs, id).await?.into_iter();
+    let index = names.find_map(|(index, own)| (own == name).then_some(index));
+    let missing = || Failure::not_found(format!("job {id} has no task {name}"));
+    index.map(Some).ok_or_else(missing)
+}
+
+/// The names of a graph's tasks by index. Other jobs have none.
+pub async fn task_names(jobs: &Jobs, id: i64) -> Result<HashMap<i64, String>> {
+    let sql = "SELECT step, name FROM sched.step WHERE pool = $1 AND job_id = $2";
+    let params: Params<'_> = &[&id];
+    let rows = patiently(|| jobs.query(sql, params)).await?;
+    let entry = |row: &Value| Some((row["step"].as_i64()?, row["name"].as_str()?.to_owned()));
+    Ok(rows.iter().filter_map(entry).collect())
 }
 
 async fn describe(jobs: &Jobs, id: i64, task: Option<i64>, limit: i32) -> Result<Value> {
@@ -159,7 +191,7 @@ pub async fn outcome(jobs: &Jobs, id: i64) -> Result<Outcome> {
     })
 }
 
-fn failure_text(task: &Value, names_task: bool) -> String {
+pub fn failure_text(task: &Value, names_task: bool) -> String {
     let cause = match task["cause"].as_str().unwrap_or_default() {
         "exit" => format!("exit code {}", task["exit_code"]),
         "signal" => format!("signal {}", task["signal"]),

@@ -4,12 +4,13 @@ use std::collections::HashMap;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
+use dbos_client::Params;
 use scheduler::jobs::{Chunk, Jobs};
 use serde_json::json;
 
 use super::args::OutputArgs;
-use super::failure;
-use super::job::{WAIT_STEP, patiently, wait_for_end};
+use super::integrity::Integrity;
+use super::job::{WAIT_STEP, failure_text, patiently, task_names, wait_for_end};
 use crate::escape;
 use crate::exit::{Result, tell, written};
 
@@ -23,7 +24,10 @@ pub struct Reader {
     pub attempt: Option<i32>,
     /// The label of its lines, in place of the task's index.
     pub name: Option<String>,
+    pub integrity: Integrity,
     position: i64,
+    /// The labels of a graph's tasks, once they have been needed.
+    task_names: Option<HashMap<i64, String>>,
 }
 
 impl Reader {
@@ -33,7 +37,9 @@ impl Reader {
             task: None,
             attempt: None,
             name: None,
+            integrity: Integrity::default(),
             position: 0,
+            task_names: None,
         }
     }
 
@@ -75,19 +81,61 @@ impl Reader {
             self.report_dropped(jobs).await?;
         }
         for chunk in &chunks {
-            self.position = chunk.position;
             if self.attempt.is_none_or(|attempt| attempt == chunk.attempt) {
-                printer.print(self, chunk)?;
+                self.print(jobs, printer, chunk).await?;
             }
+            // A read that is cancelled resumes here, so the position moves only after the print.
+            self.position = chunk.position;
         }
         Ok(!chunks.is_empty())
     }
 
-    async fn report_dropped(&self, jobs: &Jobs) -> Result<()> {
+    async fn print(&mut self, jobs: &Jobs, printer: &mut Printer, chunk: &Chunk) -> Result<()> {
+        let is_job = self.name.is_none();
+        let is_restart = is_job && self.attempt.is_none() && self.integrity.is_new_attempt(chunk);
+        let has_label = printer.style.label || chunk.stream == "notice" || is_restart;
+        if is_job && has_label && self.task_names.is_none() {
+            self.task_names = Some(task_names(jobs, self.job_id).await?);
+        }
+        if is_restart {
+            self.report_ended(jobs, chunk).await?;
+        }
+        self.integrity.record(chunk);
+        printer.print(self, chunk)
+    }
+
+    fn label(&self, task_index: i64) -> String {
+        let in_graph = self
+            .task_names
+            .as_ref()
+            .and_then(|all| all.get(&task_index));
+        let name = self.name.as_ref().or(in_graph);
+        name.map_or_else(|| task_index.to_string(), |name| escape::line(name))
+    }
+
+    /// Says why the attempt before that of `chunk` has ended.
+    async fn report_ended(&self, jobs: &Jobs, chunk: &Chunk) -> Result<()> {
+        let sql = "SELECT cause, exit_code, signal, detail FROM sched.attempt \
+                   WHERE pool = $1 AND job_id = $2 AND task_index = $3 AND attempt = $4";
+        let attempt = chunk.attempt - 1;
+        let params: Params<'_> = &[&self.job_id, &chunk.task_index, &attempt];
+        for row in patiently(|| jobs.query(sql, params)).await? {
+            let (label, cause) = (self.label(chunk.task_index), failure_text(&row, false));
+            tell(format!(
+                "dbos: task {label}: attempt {attempt} ended: {cause}"
+            ));
+        }
+        Ok(())
+    }
+
+    async fn report_dropped(&mut self, jobs: &Jobs) -> Result<()> {
         let sql = "SELECT dropped_bytes FROM sched.output_size WHERE pool = $1 AND job_id = $2";
-        let rows = jobs.query(sql, &[&self.job_id]).await.map_err(failure)?;
+        let job_id = self.job_id;
+        let params: Params<'_> = &[&job_id];
+        let rows = patiently(|| jobs.query(sql, params)).await?;
         if let Some(row) = rows.first().filter(|row| row["dropped_bytes"] != 0) {
             let dropped = &row["dropped_bytes"];
+            self.integrity.is_cut = true;
             tell(format!(
                 "dbos: output truncated: the oldest {dropped} bytes were dropped"
             ));
@@ -114,13 +162,18 @@ impl Printer {
     }
 
     fn print(&mut self, reader: &Reader, chunk: &Chunk) -> Result<()> {
-        let label = reader.name.clone();
-        let label = label.unwrap_or_else(|| chunk.task_index.to_string());
+        let label = reader.label(chunk.task_index);
         if chunk.stream == "notice" && !self.as_json {
             let text = String::from_utf8_lossy(&chunk.data);
             tell(format!("dbos: task {label}: {}", text.trim_end()));
             return Ok(());
         }
+        // Without labels, a task's name may become known between two of its chunks.
+        let label = if self.style.label {
+            label
+        } else {
+            format!("{}/{}", reader.job_id, chunk.task_index)
+        };
         let key = (label, chunk.stream == "stdout");
         let mut data = self.incomplete.remove(&key).unwrap_or_default();
         data.extend_from_slice(&chunk.data);

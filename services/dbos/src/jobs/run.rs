@@ -1,11 +1,14 @@
 //! `dbos run`: submits a job, prints its output, and exits with its code.
 
+use std::os::fd::AsFd;
 use std::time::Duration;
 
+use rustix::fs::FileType;
 use scheduler::jobs::Jobs;
 use serde_json::json;
 
 use super::args::RunArgs;
+use super::integrity::Integrity;
 use super::job::{outcome, patiently, submit};
 use super::logs::{Printer, Reader};
 use super::spec::Spec;
@@ -18,6 +21,7 @@ const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
 
 pub async fn run(args: RunArgs) -> Result<()> {
     let spec = Spec::of_submission(&args.job)?;
+    let has_warned = warn_of_input();
     let jobs = connect(&args.pool).await?;
     let mut interrupts = Interrupts::listen()?;
     let job_id = submit(&jobs, spec).await?;
@@ -45,6 +49,10 @@ pub async fn run(args: RunArgs) -> Result<()> {
         return Err(cause.hint(hint));
     }
     printer.finish()?;
+    // A slow writer may have sent its input only now.
+    if !has_warned {
+        warn_of_input();
+    }
     let outcome = outcome(&jobs, job_id).await?;
     if args.pool.json {
         let (state, code) = (&outcome.state, outcome.exit_code);
@@ -54,9 +62,44 @@ pub async fn run(args: RunArgs) -> Result<()> {
         );
     }
     match outcome.exit_code {
-        0 => Ok(()),
+        0 if args.allow_inexact_output || is_device(std::io::stdout()) => Ok(()),
+        0 => check_output(&reader.integrity, job_id, args.pool.json),
         code => Err(Failure::with_code(code, outcome.message)),
     }
+}
+
+/// True for a terminal and for /dev/null, whose data no program takes for a result.
+fn is_device(stream: impl AsFd) -> bool {
+    let status = rustix::fs::fstat(stream);
+    status.is_ok_and(|status| FileType::from_raw_mode(status.st_mode) == FileType::CharacterDevice)
+}
+
+/// Returns true if it has warned. It reads nothing, because the input may belong to a loop around
+/// this command.
+fn warn_of_input() -> bool {
+    let stdin = std::io::stdin();
+    let has_data = !is_device(&stdin) && rustix::io::ioctl_fionread(&stdin).is_ok_and(|n| n > 0);
+    if has_data {
+        tell(
+            "warning: the job does not get this standard input; give it a file with --input FILE, or add </dev/null",
+        );
+    }
+    has_data
+}
+
+/// Fails if the reader of standard output has not received what one run of the command has written.
+/// Lines of JSON name their attempt, so they may repeat.
+fn check_output(integrity: &Integrity, job_id: i64, as_json: bool) -> Result<()> {
+    let problem = if integrity.is_cut {
+        "its output was truncated"
+    } else if integrity.is_repeated && !as_json {
+        "standard output also has the output of an earlier attempt"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(format!("job {job_id} succeeded, but {problem}")).hint(
+        "--output FILE writes the whole output of the last attempt; --allow-inexact-output accepts it as it is",
+    ))
 }
 
 /// Never returns.

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 
 use dbos_client::{attribution, first_field};
 use scheduler::jobs::Jobs;
+use scheduler::jobs::variables::{INPUT, OPEN_MODE, TRUNCATE, names_task};
 use serde_json::{Map, Value, json};
 
 use super::args::{BatchArgs, SubmitArgs, TaskArgs};
+use super::script::Script;
 use super::{graph, sbatch};
 use crate::escape;
 use crate::exit::{Failure, Result, tell};
@@ -47,6 +49,17 @@ impl Spec {
         }
     }
 
+    pub fn set_variable(&mut self, name: &str, value: impl ToString) {
+        self.extend("env", &[(name.into(), value.to_string())]);
+    }
+
+    /// Sets a variable unless the user has.
+    pub fn default_variable(&mut self, name: &str, value: impl ToString) {
+        if self.0.get("env").is_none_or(|env| env.get(name).is_none()) {
+            self.set_variable(name, value);
+        }
+    }
+
     pub fn set_array(&mut self, array: &super::units::Array) {
         self.set("array", &array.ranges);
         self.0.remove("throttle");
@@ -58,18 +71,33 @@ impl Spec {
     }
 
     pub fn of_submission(args: &SubmitArgs) -> Result<Self> {
-        let mut spec = Self::of_batch(&args.batch)?;
+        let (mut spec, _) = Self::with_script(&args.batch)?;
         spec.set("at", &args.at);
         spec.set("after", Some(&args.after).filter(|ids| !ids.is_empty()));
         Ok(spec)
     }
 
-    /// The command line overrides a script's directives and a graph's defaults.
+    /// The job of a schedule.
     pub fn of_batch(args: &BatchArgs) -> Result<Self> {
+        let (spec, script) = Self::with_script(args)?;
+        if script.is_some_and(|script| script.is_stored()) {
+            tell(
+                "note: the script is stored as it is now; after an edit, remove the schedule and add it again",
+            );
+        }
+        Ok(spec)
+    }
+
+    /// The command line overrides a script's directives and a graph's defaults.
+    fn with_script(args: &BatchArgs) -> Result<(Self, Option<Script>)> {
         let cwd = directory(args.task.cwd.as_deref())?;
-        let mut spec = match (&args.file, args.task.command.first()) {
+        let program = args.task.command.first();
+        let script = program.map(|program| Script::find(program, &cwd));
+        let mut script = script.transpose()?.flatten();
+        let mut spec = match (&args.file, &mut script) {
             (Some(file), _) => graph::read(file, &cwd)?,
-            (None, Some(program)) => sbatch::read(program, &cwd)?,
+            (None, Some(script)) => script.spec(&cwd)?,
+            (None, None) if program.is_some() => Self::default(),
             (None, None) => return Err(no_command()),
         };
         spec.add_task(&args.task, true)?;
@@ -82,8 +110,30 @@ impl Spec {
         if let Some(array) = &args.array {
             spec.set_array(array);
         }
-        sbatch::add_array_variables(&mut spec);
-        Ok(spec)
+        spec.add_files(args)?;
+        if let Some(script) = &script {
+            script.complete(&mut spec, &args.task, &cwd);
+        }
+        Ok((spec, script))
+    }
+
+    fn add_files(&mut self, args: &BatchArgs) -> Result<()> {
+        if let Some(file) = &args.input {
+            self.set_variable(INPUT, with_user(file));
+        }
+        let Some(file) = &args.output else {
+            return Ok(());
+        };
+        let has_several = ["array", "gang", "tasks"]
+            .iter()
+            .any(|key| self.0.contains_key(*key));
+        if has_several && !names_task(file) && !file.starts_with("/dev/") {
+            let hint = "put %a into the name for the task's index, as in --output out-%a.txt";
+            return Err(Failure::usage("each task needs an output file of its own").hint(hint));
+        }
+        self.set("stdout", with_user(file));
+        self.default_variable(OPEN_MODE, TRUNCATE);
+        Ok(())
     }
 
     /// If `captures`, the task also gets the current user, directory, umask and environment.
@@ -147,11 +197,13 @@ fn directory(given: Option<&Path>) -> Result<PathBuf> {
 fn environment() -> Map<String, Value> {
     let mut variables = Map::new();
     let is_replica = std::env::var_os("DBOS_INSTANCE").is_some();
+    let is_task = std::env::var_os("DBOS_JOB_ID").is_some();
     for (name, value) in std::env::vars_os() {
         match (name.to_str(), value.to_str()) {
             // A job with its submitter's executor id would take over that replica's workflows.
             (Some(workflows::EXECUTOR_ID), _) if is_replica => {}
             (Some(name), _) if WORKER_VARIABLES.iter().any(|own| name.starts_with(own)) => {}
+            (Some(name), _) if is_task && sbatch::is_slurm_variable(name) => {}
             (Some(name @ attribution::VARIABLE), Some(value)) => {
                 let others = attribution::without_job(value);
                 variables.extend(others.map(|others| (name.into(), others.into())));
@@ -176,6 +228,13 @@ fn umask() -> u32 {
 pub fn user_name() -> Option<String> {
     let name = |variable| std::env::var(variable).ok().filter(|name| !name.is_empty());
     name("USER").or_else(|| name("LOGNAME"))
+}
+
+/// Expands `%u` in the name of a file. The worker expands the other placeholders.
+pub fn with_user(pattern: &str) -> String {
+    let user = user_name().unwrap_or_else(|| "dbos".into());
+    let parts = pattern.split("%%").map(|part| part.replace("%u", &user));
+    parts.collect::<Vec<_>>().join("%%")
 }
 
 /// Reads a text file that a user has saved: UTF-8 or UTF-16, with any line ends.

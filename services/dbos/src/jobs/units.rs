@@ -1,12 +1,9 @@
-//! Sizes, durations, times and ranges as users spell them. Each error gives an example.
-
-use std::time::Duration;
-
-use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
+//! Sizes and ranges as users spell them. Each error gives an example.
 
 const ARRAY_TASKS_MAX: u64 = 10_000_000;
 const INDEX_MAX: u64 = 1_000_000_000_000_000;
-const DURATION_MAX: Duration = Duration::from_secs(1_000_000_000);
+/// The limit of `sched.submit`.
+const RANGES_MAX: usize = 1000;
 
 /// The indexes of an array job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,82 +35,9 @@ pub fn size(text: &str) -> Result<u64, String> {
     }
 }
 
-/// `90s`, `1h30m`, `[DAYS-]HH:MM:SS`, `MM:SS` or `DAYS-HH[:MM]`.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let text = text.trim();
-    let parsed = match text.contains([':', '-']) {
-        true => clock_duration(text),
-        false => humantime::parse_duration(text).ok(),
-    };
-    let allowed = Duration::from_millis(1)..=DURATION_MAX;
-    let example = "expected a duration from 1ms to 30 years, such as 90s, 1h30m or 01:30:00";
-    parsed
-        .filter(|duration| allowed.contains(duration))
-        .ok_or_else(|| example.into())
-}
-
-fn clock_duration(text: &str) -> Option<Duration> {
-    let (days, clock) = text.split_once('-').unzip();
-    let fields = clock.unwrap_or(text).split(':').map(whole_number);
-    let fields: Vec<u64> = fields.collect::<Option<_>>()?;
-    if fields[1..].iter().any(|field| *field >= 60) {
-        return None;
-    }
-    let seconds = match (days, &fields[..]) {
-        (_, [hours, minutes, seconds]) => hours * 3600 + minutes * 60 + seconds,
-        (None, [minutes, seconds]) => minutes * 60 + seconds,
-        (Some(_), [hours, minutes]) => hours * 3600 + minutes * 60,
-        (Some(_), [hours]) => hours * 3600,
-        _ => return None,
-    };
-    let days = days.map_or(Some(0), whole_number)?.checked_mul(86_400)?;
-    Some(Duration::from_secs(days.checked_add(seconds)?))
-}
-
 fn whole_number(text: &str) -> Option<u64> {
     let digits = Some(text.trim()).filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
     digits?.parse().ok().filter(|number| *number <= INDEX_MAX)
-}
-
-/// A moment as RFC 3339. A time without an offset is local; a time of day is its next occurrence.
-pub fn moment(text: &str) -> Result<String, String> {
-    let example = "expected a time such as 22:30, '2030-01-31 08:00', 2030-01-31T08:00:00Z or +10m";
-    let moment = moment_after(text.trim(), Local::now()).ok_or(example)?;
-    Ok(moment.to_rfc3339())
-}
-
-fn moment_after<Z: TimeZone>(text: &str, now: DateTime<Z>) -> Option<DateTime<Z>> {
-    let zone = now.timezone();
-    let local = |naive: NaiveDateTime| zone.from_local_datetime(&naive).earliest();
-    let of_day = |format| NaiveTime::parse_from_str(text, format).ok();
-    if let Some(time) = ["%H:%M", "%H:%M:%S"].into_iter().find_map(of_day) {
-        let on = |days| local((now.date_naive() + Days::new(days)).and_time(time));
-        return (0..3).filter_map(on).find(|moment| *moment > now);
-    }
-    if let Ok(date) = text.parse::<NaiveDate>() {
-        return local(date.and_time(NaiveTime::MIN));
-    }
-    let spaced = text.replace("UTC", "Z").replacen('T', " ", 1);
-    for format in ["%F %H:%M", "%F %H:%M:%S%.f"] {
-        if let Ok(naive) = NaiveDateTime::parse_from_str(&spaced, format) {
-            return local(naive);
-        }
-
-        if let Ok(moment) = DateTime::parse_from_str(&spaced, &format!("{format} %#z")) {
-            return Some(moment.with_timezone(&zone));
-        }
-    }
-    let delay = match ["now+", "+", "in "]
-        .iter()
-        .find_map(|p| text.strip_prefix(p))
-    {
-        Some(delay) => duration(delay).ok()?,
-        None if text == "now" => Duration::ZERO,
-        // A mistyped time of day or date must not pass for a delay.
-        None if text.contains([':', '-']) => return None,
-        None => duration(text).ok()?,
-    };
-    Some(now + delay)
 }
 
 /// `1-200`, `1,5,9`, `0-90:10`, each with an optional `%N`.
@@ -124,17 +48,40 @@ pub fn array(text: &str) -> Result<Array, String> {
     let ranges = list.unwrap_or(text).split(',').map(range);
     let mut ranges: Vec<[u64; 3]> = ranges.collect::<Option<_>>().ok_or(example)?;
     ranges.sort_unstable();
-    if ranges.windows(2).any(|pair| pair[0][1] >= pair[1][0]) {
-        return Err(format!("the ranges overlap; {example}"));
-    }
     let tasks = ranges
         .iter()
         .map(|[first, last, stride]| (last - first) / stride + 1);
-    if tasks.sum::<u64>() > ARRAY_TASKS_MAX {
+    if tasks.fold(0, u64::saturating_add) > ARRAY_TASKS_MAX {
         return Err(format!("an array has at most {ARRAY_TASKS_MAX} tasks"));
+    }
+    if ranges.len() > RANGES_MAX || ranges.windows(2).any(|pair| pair[0][1] >= pair[1][0]) {
+        ranges = union(&ranges);
+    }
+    if ranges.len() > RANGES_MAX {
+        return Err(format!(
+            "the indexes form more than {RANGES_MAX} evenly spaced ranges; submit several arrays"
+        ));
     }
     let throttle = throttle.transpose()?;
     Ok(Array { ranges, throttle })
+}
+
+/// The indexes of ranges that interleave or overlap, as ranges that follow each other.
+fn union(ranges: &[[u64; 3]]) -> Vec<[u64; 3]> {
+    let expand = |&[first, last, stride]: &[u64; 3]| (first..=last).step_by(stride as usize);
+    let mut indexes: Vec<u64> = ranges.iter().flat_map(expand).collect();
+    indexes.sort();
+    indexes.dedup();
+    let mut merged: Vec<[u64; 3]> = Vec::new();
+    for index in indexes {
+        match merged.last_mut() {
+            Some([first, last, stride]) if *first == *last || index - *last == *stride => {
+                (*stride, *last) = (index - *last, index);
+            }
+            _ => merged.push([index, index, 1]),
+        }
+    }
+    merged
 }
 
 fn range(text: &str) -> Option<[u64; 3]> {
@@ -164,6 +111,14 @@ pub fn variable(text: &str) -> Result<(String, String), String> {
             Err(_) => Err(format!("{text} is not set; give a value, as in {text}=1")),
         },
     }
+}
+
+/// A file that a task opens on its worker.
+pub fn task_file(text: &str) -> Result<String, String> {
+    if text.is_empty() || text == "-" {
+        return Err("expected the name of a file that the worker can reach".into());
+    }
+    Ok(text.into())
 }
 
 pub fn http_path(text: &str) -> Result<String, String> {
@@ -198,60 +153,14 @@ mod tests {
     }
 
     #[test]
-    fn durations_take_units_or_a_clock() {
-        for text in [
-            "90m", "1h30m", "1.5h", "5400s", "01:30:00", "90:00", "0-1:30",
-        ] {
-            assert_eq!(duration(text), Ok(Duration::from_secs(5400)), "{text}");
-        }
-        assert_eq!(duration("2-03:00:01"), Ok(Duration::from_secs(183_601)));
-        for text in [
-            "",
-            "90",
-            "0s",
-            "-5s",
-            "1:99:00",
-            "1:2:3:4",
-            "soon",
-            "99999999999999-0",
-        ] {
-            assert!(duration(text).unwrap_err().contains("90s"), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_time_without_an_offset_is_local() {
-        let now = DateTime::parse_from_rfc3339("2030-01-31T12:00:00+02:00").unwrap();
-        let at = |text| moment_after(text, now).map(|moment| moment.to_rfc3339());
-        for (text, expected) in [
-            ("22:30", "2030-01-31T22:30:00"),
-            ("08:00:05", "2030-02-01T08:00:05"),
-            ("2030-03-01", "2030-03-01T00:00:00"),
-            ("2030-03-01 08:00", "2030-03-01T08:00:00"),
-            ("2030-03-01T08:00:00Z", "2030-03-01T10:00:00"),
-            ("2030-03-01 08:00:00+01", "2030-03-01T09:00:00"),
-            ("2030-03-01 08:00 UTC", "2030-03-01T10:00:00"),
-            ("+10m", "2030-01-31T12:10:00"),
-            ("now+1hour", "2030-01-31T13:00:00"),
-            ("5s", "2030-01-31T12:00:05"),
-        ] {
-            assert_eq!(at(text), Some(format!("{expected}+02:00")), "{text}");
-        }
-        for text in ["", "25:00", "2030-02-30", "1-2", "later"] {
-            assert_eq!(at(text), None, "{text}");
-        }
-    }
-
-    #[test]
     fn array_ranges_are_sorted_and_bounded() {
         let parsed = array("20-35:10,7,1-3%2").unwrap();
         assert_eq!(parsed.ranges, [[1, 3, 1], [7, 7, 1], [20, 30, 10]]);
         assert_eq!(parsed.throttle, Some(2));
-        for text in [
-            "", "5-1", "1-", "-1", "a-b", "1-5%0", "1-5:0", "1-5,5", "1,,2",
-        ] {
+        for text in ["", "5-1", "1-", "-1", "a-b", "1-5%0", "1-5:0", "1,,2"] {
             assert!(array(text).unwrap_err().contains("1-200"), "{text}");
         }
+        assert_eq!(array("0-9:2,1-9:2,4").unwrap().ranges, [[0, 9, 1]]);
         assert!(array("0-10000000").unwrap_err().contains("at most"));
     }
 }

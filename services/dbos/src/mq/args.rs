@@ -4,13 +4,13 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, Local, NaiveDate, NaiveDateTime, NaiveTime};
 use clap::{Args, Subcommand, value_parser};
 use ipc::mq::{QueueSettings, SendOptions, Start};
 
 use super::access::AccessCommand;
 use crate::args::TargetArgs;
 use crate::jobs::units;
+use crate::times;
 
 #[derive(Args)]
 pub struct Common {
@@ -76,7 +76,7 @@ pub enum QueueCommand {
         /// The receipt, as `receive` prints it
         receipt: String,
         /// End the lease this long from now [default: the queue's lease]
-        #[arg(long, value_parser = units::duration)]
+        #[arg(long, value_parser = times::duration)]
         lease: Option<Duration>,
     },
     /// Send dead letters to their queue again
@@ -134,7 +134,7 @@ pub enum TopicCommand {
         /// The topic
         topic: String,
         /// Keep a message for this long [default: 7days]
-        #[arg(long, value_parser = units::duration)]
+        #[arg(long, value_parser = times::duration)]
         retention: Option<Duration>,
         /// Keep at most this many messages [default: 1000000]
         #[arg(long, value_name = "N")]
@@ -183,13 +183,13 @@ pub struct CreateArgs {
     #[arg(long, visible_alias = "partitions", value_name = "N")]
     pub shards: Option<i32>,
     /// How long a consumer has a message before it is delivered again [default: 30s]
-    #[arg(long, value_parser = units::duration)]
+    #[arg(long, value_parser = times::duration)]
     pub lease: Option<Duration>,
     /// Make a message a dead letter after this many deliveries [default: 5]
     #[arg(long, value_name = "N")]
     pub max_deliveries: Option<i32>,
     /// The pause after the first failed delivery; it doubles up to 5 minutes [default: 1s]
-    #[arg(long, value_parser = duration)]
+    #[arg(long, value_parser = times::duration_or_zero)]
     pub backoff: Option<Duration>,
     /// Refuse senders beyond this many messages and dead letters [default: 1000000]
     #[arg(long, value_name = "N")]
@@ -198,7 +198,7 @@ pub struct CreateArgs {
     #[arg(long, value_name = "SIZE", value_parser = size)]
     pub max_bytes: Option<i64>,
     /// How long a deduplication key is remembered [default: 10m]
-    #[arg(long, value_parser = units::duration)]
+    #[arg(long, value_parser = times::duration)]
     pub dedup_window: Option<Duration>,
 }
 
@@ -209,10 +209,10 @@ pub struct SendArgs {
     #[command(flatten)]
     pub batch: BatchArgs,
     /// Deliver the message no earlier than this from now, such as 30s or 2h
-    #[arg(long, value_parser = duration)]
+    #[arg(long, value_parser = times::duration_or_zero)]
     pub delay: Option<Duration>,
     /// Drop the message if it is still in the queue this long after the delay
-    #[arg(long, value_parser = units::duration)]
+    #[arg(long, value_parser = times::duration)]
     pub ttl: Option<Duration>,
 }
 
@@ -241,7 +241,7 @@ pub struct RejectArgs {
     /// The receipt, as `receive` prints it
     pub receipt: String,
     /// Retry after this long instead of the queue's back-off
-    #[arg(long, value_parser = duration)]
+    #[arg(long, value_parser = times::duration_or_zero)]
     pub delay: Option<Duration>,
     /// Make the message a dead letter at once
     #[arg(long, conflicts_with = "delay")]
@@ -294,7 +294,7 @@ pub struct RequestArgs {
     #[command(flatten)]
     pub message: MessageArgs,
     /// Wait this long for the reply
-    #[arg(long, default_value = "10s", value_parser = units::duration)]
+    #[arg(long, default_value = "10s", value_parser = times::duration)]
     pub timeout: Duration,
 }
 
@@ -306,13 +306,13 @@ pub struct ReceiveArgs {
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Wait up to this long for the first message, such as 500ms or 10s
-    #[arg(long, value_parser = duration)]
+    #[arg(long, value_parser = times::duration_or_zero)]
     pub wait: Option<Duration>,
     /// Keep waiting for messages until Ctrl-C
     #[arg(short, long, conflicts_with = "wait")]
     pub follow: bool,
     /// Lease the messages for this long [default: the queue's lease]
-    #[arg(long, value_parser = units::duration)]
+    #[arg(long, value_parser = times::duration)]
     pub lease: Option<Duration>,
     /// Acknowledge each message once it is printed
     #[arg(long)]
@@ -336,7 +336,7 @@ pub struct ConsumerArgs {
           value_parser = value_parser!(u32).range(1..=256))]
     pub jobs: u32,
     /// Deliver a message again this long after its consumer has died [default: the queue's lease]
-    #[arg(long, value_parser = units::duration)]
+    #[arg(long, value_parser = times::duration)]
     pub lease: Option<Duration>,
 }
 
@@ -369,8 +369,9 @@ pub struct StartArgs {
     /// Start at this offset
     #[arg(long, value_name = "N", value_parser = value_parser!(i64).range(0..))]
     pub from_offset: Option<i64>,
-    /// Start at this time, such as '2026-01-31 14:00', or this long ago, such as 10m
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = past_moment)]
+    /// Start at this time, such as '2026-01-31 14:00' (local unless it has an offset), or this
+    /// long ago, such as 10m
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
     pub from_time: Option<SystemTime>,
 }
 
@@ -400,6 +401,12 @@ impl MessageArgs {
 }
 
 impl StartArgs {
+    /// The resolved `--from-time`, to follow a message.
+    pub fn shown_time(&self) -> String {
+        let shown = self.from_time.map(times::shown);
+        shown.map_or_else(String::new, |time| format!(", starting at {time}"))
+    }
+
     pub fn start(&self) -> Start {
         match (self.from_offset, self.from_time) {
             _ if self.from_start => Start::Offset(0),
@@ -407,14 +414,6 @@ impl StartArgs {
             (_, Some(time)) => Start::Time(time),
             _ => Start::New,
         }
-    }
-}
-
-/// A duration that may be zero.
-fn duration(text: &str) -> Result<Duration, String> {
-    match text {
-        "0" | "0s" | "0ms" => Ok(Duration::ZERO),
-        _ => units::duration(text),
     }
 }
 
@@ -428,49 +427,5 @@ fn header(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.into(), value.into())),
         _ => Err("expected NAME=VALUE, such as content-type=text/plain".into()),
-    }
-}
-
-/// A time without an offset is local.
-pub fn past_moment(text: &str) -> Result<SystemTime, String> {
-    if let Ok(ago) = humantime::parse_duration(text.trim_start_matches('-')) {
-        return Ok(SystemTime::now()
-            .checked_sub(ago)
-            .unwrap_or(SystemTime::UNIX_EPOCH)
-            .max(SystemTime::UNIX_EPOCH));
-    }
-    let text = text.trim().replacen(' ', "T", 1);
-    let local = || {
-        let parse = |format| NaiveDateTime::parse_from_str(&text, format).ok();
-        let midnight = text
-            .parse::<NaiveDate>()
-            .ok()
-            .map(|day| day.and_time(NaiveTime::MIN));
-        let time = parse("%FT%T%.f").or_else(|| parse("%FT%R")).or(midnight)?;
-        Some(SystemTime::from(time.and_local_timezone(Local).earliest()?))
-    };
-    let exact = DateTime::parse_from_rfc3339(&text);
-    let exact = exact.or_else(|_| DateTime::parse_from_str(&text, "%FT%T%.f%#z"));
-    let example = "expected a time such as '2026-01-31 14:00', or a duration such as 10m";
-    exact
-        .ok()
-        .map(SystemTime::from)
-        .or_else(local)
-        .ok_or_else(|| example.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_past_moment_is_a_time_or_an_age() {
-        let hour = SystemTime::UNIX_EPOCH + Duration::from_secs(3600);
-        for text in ["1970-01-01T01:00:00Z", "1970-01-01 03:00:00+02"] {
-            assert_eq!(past_moment(text), Ok(hour), "{text}");
-        }
-        assert_eq!(past_moment("2026-01-31"), past_moment("2026-01-31 00:00"));
-        assert!(past_moment("-10m").unwrap().elapsed().unwrap() >= Duration::from_secs(600));
-        assert!(past_moment("yesterday").is_err());
     }
 }

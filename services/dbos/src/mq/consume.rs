@@ -2,14 +2,16 @@
 
 use std::cell::Cell;
 use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use futures::future::join_all;
 use ipc::mq::{Delivery, NO_LEASE, PAYLOAD_BYTES_MAX, Queue, Rejection, Reply};
+use rustix::process::Signal;
 use serde_json::json;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::args::ConsumerArgs;
 use super::handler::Handler;
@@ -17,6 +19,9 @@ use super::receive::{Until, next};
 use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
 use crate::service::failure;
+
+/// How much later than its command a consumer may notice a signal that was sent to both.
+const SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
@@ -138,12 +143,27 @@ impl Consumer<'_> {
                 return self.queue.release(&delivery.receipt).await.map_err(failure);
             }
         };
+        if self.was_stopped_too(status).await {
+            return self.queue.release(&delivery.receipt).await.map_err(failure);
+        }
         match self.settle(delivery, status, output).await {
             Ok(()) => {}
             Err(error) if error.sqlstate() == Some(NO_LEASE) => self.report_late(delivery),
             Err(error) => self.report(delivery, "lost", &format!("{error}; it may come again")),
         }
         Ok(())
+    }
+
+    /// True if the signal that stops this consumer has also ended its command, as when systemd or a
+    /// cancel signals a whole process tree. The message is then not at fault.
+    async fn was_stopped_too(&self, status: ExitStatus) -> bool {
+        // A shell reports its child's signal as 128 plus the number.
+        let signal = status.signal().or(status.code().map(|code| code - 128));
+        let stops = [Signal::TERM, Signal::INT, Signal::HUP].map(|stop| Some(stop.as_raw()));
+        stops.contains(&signal)
+            && timeout(SIGNAL_LAG, self.reached(Phase::Finishing))
+                .await
+                .is_ok()
     }
 
     /// Extends the lease until that fails or comes too late.

@@ -40,6 +40,7 @@ impl Handler {
             command.stdout(Stdio::piped());
         }
         die_with_consumer(&mut command);
+        crate::inherited::pass_open_files(command.as_std_mut());
         command.spawn().map(Self)
     }
 

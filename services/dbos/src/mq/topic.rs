@@ -86,7 +86,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
             report(
                 as_json,
                 json!({"subscription": group, "moved": true}),
-                format!("moved subscription {group}"),
+                format!("moved subscription {group}{}", start.shown_time()),
             );
         }
         C::Unsubscribe { group } => {
@@ -139,7 +139,12 @@ async fn subscribe(broker: &Broker, args: &SubscribeArgs, as_json: bool) -> Resu
             "group {name} exists and continues where it was; `dbos topic replay` moves it"
         ));
     }
-    tell(format!("subscribed to {}", args.pattern));
+    let time = if created {
+        args.start.shown_time()
+    } else {
+        String::new()
+    };
+    tell(format!("subscribed to {}{time}", args.pattern));
     let result = follow(broker, &name, args, as_json, &mut interrupts).await;
     if idle.is_some() {
         // If this fails, the subscription expires.

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use crate::args::TargetArgs;
 use crate::db;
 use crate::exit::{Failure, Result, tell};
-use crate::jobs::{table, units};
+use crate::jobs::table;
 use crate::mq::args::{Common, ConsumerArgs, StartArgs, SubscribeArgs, TopicCommand};
 use crate::service::failure;
 
@@ -47,7 +47,7 @@ pub enum AlertCommand {
         #[arg(long, value_name = "N")]
         threshold: Option<i64>,
         /// The length of the window, up to an hour [default: 1m]
-        #[arg(long, value_name = "TIME", value_parser = units::duration)]
+        #[arg(long, value_name = "DURATION", value_parser = crate::times::duration)]
         window: Option<Duration>,
         /// Whether the alert is evaluated [default: true]
         #[arg(long, value_name = "BOOL")]

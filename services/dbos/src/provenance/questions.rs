@@ -12,6 +12,7 @@ use crate::exit::{Result, tell};
 use crate::output::ColumnType::{self, Number, Text};
 use crate::output::{Rows, late_spinner};
 use crate::service::{self, failure};
+use crate::times::{self, sql_interval as interval};
 
 /// A question reads all retained events, which takes longer than a client usually waits.
 const TIME_LIMIT: Duration = Duration::from_secs(3600);
@@ -52,7 +53,7 @@ pub struct Search {
     question: Question,
     /// A write depends on its actor's reads of at most this long before [default: a job's whole
     /// run; for other actors 5s, or with `leak` 1m]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = times::span)]
     within: Option<Duration>,
     /// Follow at most this many reads and writes in a row
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(i32).range(1..=1000))]
@@ -65,14 +66,6 @@ pub struct Leak {
     search: Search,
     /// Where the data may have gone, named as the subject is
     destination: String,
-}
-
-fn interval(duration: Duration) -> String {
-    format!(
-        "{}.{:06} seconds",
-        duration.as_secs(),
-        duration.subsec_micros()
-    )
 }
 
 /// A question with its connection.
@@ -91,8 +84,8 @@ impl Asked {
             ..Options::default()
         };
         let client = service::client_with(target, options).await?;
-        let since = question.since.as_str();
-        let ago = humantime::parse_duration(since.trim_start_matches('-')).ok();
+        let ago = times::age(&question.since);
+        let since = times::past_utc(&question.since);
         let params: Params = &[&ago.map(interval), &ago.is_none().then_some(since)];
         let rows = client.read_all(statements::SINCE, params).await;
         let since = rows.and_then(|rows| first_field(&rows)).map_err(|error| {

@@ -9,11 +9,10 @@ use serde_json::Value;
 use tokio_postgres::Client;
 
 use crate::args::TargetArgs;
-use crate::exit::{Failure, Result, UNKNOWN};
+use crate::exit::{Failure, Result, UNKNOWN, tell};
 use crate::jobs::table;
-use crate::mq::args::past_moment;
 use crate::output::{confirmed, late_spinner};
-use crate::{db, escape};
+use crate::{db, escape, times};
 
 const SUBMITTED: &str = "SELECT submitted_at FROM sched.job WHERE pool = $1 AND job_id = $2";
 /// The parts of a report that are printed as tables: field, heading and columns.
@@ -48,11 +47,12 @@ pub struct UndoArgs {
     /// Revert the writes of this job
     #[arg(long, value_name = "[POOL/]ID", value_parser = job)]
     job: Option<(i32, i64)>,
-    /// From this time, such as '2026-01-31 14:00', or this long ago, such as 10m [default: the job's submission]
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = past_moment)]
+    /// From this time, such as '2026-01-31 14:00' (local unless it has an offset), or this long
+    /// ago, such as 10m [default: the job's submission]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
     since: Option<SystemTime>,
-    /// Before this time [default: now]
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = past_moment)]
+    /// Before this time, which is local unless it has an offset [default: now]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
     until: Option<SystemTime>,
     /// Only in this table. May be repeated
     #[arg(long)]
@@ -103,6 +103,11 @@ pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<(
     }
     let client = db::connect_to(target).await?;
     let request = request(&client, args).await?;
+    let until = request.until.map_or_else(|| "now".into(), times::shown);
+    tell(format!(
+        "the period is from {} until {until}",
+        times::shown(request.since)
+    ));
     let progress = late_spinner("reading the events");
     let undo = Undo::load(&client, request).await.map_err(failure)?;
     let mut report = undo.preview(&client).await.map_err(failure)?;

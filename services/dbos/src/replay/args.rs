@@ -13,10 +13,10 @@ pub struct ReplayArgs {
     /// Run this transaction's recorded calls again, and show their statements
     #[arg(conflicts_with_all = ["from", "to", "with"])]
     pub transaction: Option<i64>,
-    /// Start of the period to run again: a time, or an interval such as -10min
+    /// Start of the period to run again: a time (UTC unless it has an offset), or an age such as 10m
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub from: Option<String>,
-    /// End of the period [default: now]
+    /// End of the period, UTC unless it has an offset [default: now]
     #[arg(
         long,
         value_name = "TIME",
@@ -53,7 +53,7 @@ pub enum ReplayCommand {
     Functions,
     /// List the latest recorded calls, with their transaction ids
     Calls {
-        /// Only calls from this time on: a time, or an interval such as -10min
+        /// Only calls from this time on: a time (UTC unless it has an offset), or an age such as 10m
         #[arg(
             long,
             value_name = "TIME",
@@ -61,7 +61,7 @@ pub enum ReplayCommand {
             default_value = "-1h"
         )]
         from: String,
-        /// Only calls before this time
+        /// Only calls before this time, UTC unless it has an offset
         #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         to: Option<String>,
         /// The most calls to list

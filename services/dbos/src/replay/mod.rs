@@ -87,8 +87,11 @@ async fn value(client: &Client, sql: &str, given: &str) -> Result<String> {
 
 async fn period(client: &Client, from: &str, to: Option<&str>) -> Result<(String, String)> {
     let sql = include_str!("sql/moment.sql");
-    let from = value(client, sql, from).await?;
-    Ok((from, value(client, sql, to.unwrap_or(END_OF_TIME)).await?))
+    let [from, to] = [from, to.unwrap_or(END_OF_TIME)].map(crate::times::past_utc);
+    Ok((
+        value(client, sql, &from).await?,
+        value(client, sql, &to).await?,
+    ))
 }
 
 async fn switch(client: &Client, function: &str, is_on: bool, json: bool) -> Result<()> {

@@ -31,7 +31,7 @@ pub struct TopArgs {
     #[arg(long)]
     json: bool,
     /// The time between refreshes, such as 500ms or 10s
-    #[arg(long, default_value = "2s", value_parser = crate::bench::duration)]
+    #[arg(long, default_value = "2s", value_parser = crate::times::short_duration)]
     interval: Duration,
     #[command(flatten)]
     target: TargetArgs,

@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, value_parser};
 
 use crate::args::TargetArgs;
-use crate::jobs::units;
+use crate::times;
 
 const STATUSES: [&str; 8] = [
     "ENQUEUED",
@@ -119,7 +119,7 @@ pub struct ForkArgs {
     #[arg(long, value_name = "VERSION", value_parser = NonEmptyStringValueParser::new())]
     pub application_version: Option<String>,
     /// Cancel the copy if it runs longer than this, such as 90s or 1h
-    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     pub timeout: Option<Duration>,
     #[command(flatten)]
     pub placement: PlacementArgs,

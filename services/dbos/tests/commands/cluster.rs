@@ -165,7 +165,7 @@ fn tables_go_back_by_one_command_and_forth_by_another() {
     let undone = back(&before, &["--yes"]).unwrap();
     assert!(undone.contains("to undo this"), "{undone}");
     assert_eq!(count(), 2);
-    let wrong = back("90s", &["--yes"]).unwrap_err();
+    let wrong = back("soon", &["--yes"]).unwrap_err();
     assert!(wrong.contains("such as -90s"), "{wrong}");
     let old = back("-400s", &["--yes"]).unwrap_err();
     assert!(old.contains("72000"), "{old}");

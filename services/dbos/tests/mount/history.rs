@@ -69,7 +69,7 @@ fn restore_brings_back_a_file_or_a_tree() {
 
     let refusal = system.refuse(&["restore", "/outside", "--to", &stamp]);
     assert!(refusal.contains("/outside"), "{refusal}");
-    let refusal = system.refuse(&["restore", "/t", "--to", "teatime"]);
+    let refusal = system.refuse(&["restore", "/t", "--to", "sometime"]);
     assert!(refusal.contains("teatime"), "{refusal}");
     assert_eq!(read(mount.join("outside")), "later");
     system.check();

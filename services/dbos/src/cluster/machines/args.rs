@@ -7,7 +7,8 @@ use clap::Args;
 
 use super::address::Address;
 use super::token::VARIABLE;
-use crate::cluster::args::{Durability, Name, lifetime};
+use crate::cluster::args::{Durability, Name};
+use crate::times::lifetime;
 
 /// The default of `--valid`.
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(30 * 60);

@@ -9,12 +9,13 @@ use serde_json::json;
 
 use super::authority::Authority;
 use super::files::{self, AUTHORITY, Credentials, NEXT_AUTHORITY, ROOTS, write_private};
-use crate::cluster::args::{Name, lifetime};
+use crate::cluster::args::Name;
 use crate::cluster::commands::to_change;
 use crate::cluster::home::ClusterSpec;
 use crate::cluster::process;
 use crate::exit::{Failure, Result};
 use crate::output::spinner;
+use crate::times::lifetime;
 use crate::{db, escape};
 
 /// A node notices changed files within this time.

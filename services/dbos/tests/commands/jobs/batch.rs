@@ -107,6 +107,7 @@ fn output_is_exact_bounded_and_kept_per_attempt() {
     let flood = site.run("run -- sh -c 'echo first; yes | head -c 40000000; echo last'");
     assert!(flood.stdout.starts_with("first\n") && flood.stdout.ends_with("y\nlast\n"));
     assert!((15 << 20..17 << 20).contains(&flood.stdout.len()));
+    assert_eq!(flood.code, Some(1));
     let dropped = 40_000_011 - flood.stdout.len();
     assert!(
         flood

@@ -3,8 +3,13 @@
 mod access;
 mod batch;
 mod faults;
+mod output;
+mod processes;
+mod scripts;
 mod services;
+mod slurm;
 mod standby;
+mod times;
 mod workers;
 
 use std::fs;
@@ -67,6 +72,20 @@ impl Site {
             stdout: String::from_utf8_lossy(&output.stdout).into(),
             stderr: String::from_utf8_lossy(&output.stderr).into(),
         }
+    }
+
+    /// Runs a script in bash, with `dbos` in PATH, and returns its standard output and error.
+    #[track_caller]
+    fn sh(&self, script: &str) -> String {
+        let binaries = testkit::binary().unwrap().parent().unwrap().to_owned();
+        let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
+        let mut bash = Command::new("bash");
+        bash.args(["-ec", &format!("exec 2>&1; {script}")]);
+        bash.envs(self.home.environment()).env("PATH", path);
+        let output = bash.current_dir(self.path("")).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success(), "{script}: {text}");
+        text
     }
 
     #[track_caller]
