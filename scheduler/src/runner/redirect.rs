@@ -72,6 +72,8 @@ fn open_output(path: &Path, truncates: bool, pause: &mut Pause<'_>) -> io::Resul
     if !is_pipe(path) {
         let file = options.create(true).open(path)?;
         if truncates && file.metadata()?.is_file() {
+            // If the open has outlasted the lease, a later attempt may be writing this file.
+            pause(Duration::ZERO)?;
             file.set_len(0)?;
         }
         return Ok(file);

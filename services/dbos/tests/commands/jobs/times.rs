@@ -36,7 +36,7 @@ fn commands_share_their_times_and_name_their_zone() {
         "{told}"
     );
 
-    site.sh("echo old > f; dbos fs put f /f; date -u '+%F %T.%6N' > then; echo new > f; dbos fs put f /f");
+    site.sh("echo old > f; dbos fs put f /f; date -u '+%F %T.%6N' > then; echo new > f; dbos fs put --force f /f");
     let then = site.read("then").trim().to_owned();
     let told = site.sh(&format!("TZ=UTC dbos fs restore /f --to '{then}'"));
     assert!(

@@ -28,7 +28,10 @@ fn leader_and_other(network: &Network, partition: u32) -> (u64, u64) {
 pub fn run_jobs(network: &Network) {
     let namespaces = MACHINES.map(|machine| network.namespace(machine) + "\n");
     for machine in MACHINES {
-        let found = network.run(machine, "run --retries 3 -- readlink /proc/self/ns/net");
+        let found = network.run(
+            machine,
+            "run --retries 3 --allow-inexact-output -- readlink /proc/self/ns/net",
+        );
         assert!(namespaces.iter().any(|own| found.ends_with(own)), "{found}");
     }
 }
