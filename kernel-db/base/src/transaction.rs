@@ -204,6 +204,19 @@ pub trait Store {
     fn pushdown(&mut self) -> Option<&mut dyn crate::pushdown::Pushdown> {
         None
     }
+    /// True if a long scan of the table with this storage id may use `pushdown`. A transaction's
+    /// own writes are not in the partitions, so a table that it has written may not.
+    fn may_push_down(&self, _table: u32) -> bool {
+        !self.takes_locks()
+    }
+    /// True while the store reads an earlier time that the statement has chosen.
+    fn is_past(&self) -> bool {
+        false
+    }
+    /// Makes a store that `is_past` read the present. The next call returns to the earlier time.
+    fn switch_time(&mut self) -> Result<()> {
+        Ok(())
+    }
     /// A temporary file for rows that a statement collects. None: they stay in memory.
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         Ok(None)

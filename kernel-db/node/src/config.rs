@@ -251,8 +251,8 @@ settings! {
     /// Rows that one multi-partition read may visit. A larger read fails with SQLSTATE 54000.
     read_rows_max: u64 = 100_000_000;
     /// Bytes of one statement's result, of its memory for each sort, grouping or join before that
-    /// spills to disk, and of its reads in a multi-partition transaction. A larger result or read
-    /// fails with SQLSTATE 54000.
+    /// spills to disk, and of the rows that it locks without writing. A larger result, or more
+    /// locked rows, fail with SQLSTATE 54000.
     result_bytes_max: u64 = 256 << 20;
     /// Prepared query plans that each event loop caches.
     plan_cache_max: u32 = 2_048;

@@ -14,7 +14,7 @@ use super::holds::Holds;
 use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
-use super::{Overtime, TxnManager, cancelled, gone};
+use super::{Overtime, SnapshotScans, TxnManager, cancelled, gone};
 use crate::txn::messages::Write;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::transaction::{Budget, Store, TOO_LONG};
@@ -143,11 +143,9 @@ impl TxnManager {
         view: View,
     ) -> Result<B::Output, Failure> {
         let mark = work.buffer.mark();
-        work.known.begin(view, Arc::clone(&job.bounds.cancel));
+        let cancel = Arc::clone(&job.bounds.cancel);
+        work.known.begin(view, cancel, job.body.writes());
         work.buffer.overtime = job.bounds.overtime.clone();
-        if job.body.writes() {
-            work.known.lift_read_limits();
-        }
         let ran = self.drive_inline(holds, work, job).await;
         if ran.is_ok() && holds.failure.is_none() {
             let locked = self.lock_written_tables(holds, work, &job.bounds);
@@ -264,16 +262,35 @@ impl TxnManager {
             sent.map_err(|_| gone())?;
             response.recv().unwrap_or_else(|_| Err(gone()))
         })));
+        work.known.scans = self.snapshot_scans(&work.known.view, job);
         let (job, partitions) = (Arc::clone(job), self.partitions());
         let budget = Budget::until(Arc::clone(&job.bounds.cancel));
         let budget = budget.with_results(self.config.limits.bytes);
         self.env.run_on_thread(Box::new(move || {
-            let result = job.run(&mut work, partitions, budget);
+            let mut result = job.run(&mut work, partitions, budget);
+            if let Some(mut scans) = work.known.scans.take() {
+                let finished = scans.finish();
+                result = result.and_then(|output| finished.map(|()| output));
+            }
             work.known.wait_with(None);
             // The statement may have been given up.
             let _ = sender.unbounded_send(Event::Done(Box::new(work), result));
         }));
         events
+    }
+
+    /// A statement that only reads a snapshot scans inside the partitions, as it does alone.
+    fn snapshot_scans<B: Body>(&self, view: &View, job: &Job<B>) -> Option<Box<dyn SnapshotScans>> {
+        let View::Snapshot(at) = view else {
+            return None;
+        };
+        if job.body.writes() {
+            return None;
+        }
+        let source = |group: &u32| Some((*group, at.sources.get(group)?.clone()));
+        let sources = job.scope.iter().map(source).collect::<Option<_>>()?;
+        let cancel = Arc::clone(&job.bounds.cancel);
+        self.env.snapshot_scans(at.ts, sources, cancel)
     }
 
     /// None if the thread is gone.

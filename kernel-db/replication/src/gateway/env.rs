@@ -1,12 +1,14 @@
 //! What transactions need from their surroundings: messages, time, tasks, threads and randomness.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::{Either, FutureExt, LocalBoxFuture, select};
 
-use super::{Bounds, Far, Page, PageRequest, Source, TxnManager, cancelled};
+use super::{Bounds, Far, Page, PageRequest, SnapshotScans, Source, TxnManager, cancelled};
 use crate::txn::messages::{Answer, Work};
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{self, Scratch};
@@ -41,6 +43,15 @@ pub trait Env {
     fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Task<Result<Source>>;
     /// Reads rows of a snapshot from the replica that promised it.
     fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>>;
+    /// Pushdown for a thread that reads `sources` at `ts`. None: the thread fetches all rows.
+    fn snapshot_scans(
+        &self,
+        _ts: u64,
+        _sources: BTreeMap<u32, Source>,
+        _cancel: Arc<AtomicBool>,
+    ) -> Option<Box<dyn SnapshotScans>> {
+        None
+    }
 
     fn now(&self) -> Instant;
     /// Microseconds since the epoch.

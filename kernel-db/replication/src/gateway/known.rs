@@ -8,6 +8,7 @@
 mod escalation;
 mod needs;
 mod numbers;
+mod quota;
 mod read_set;
 mod rows;
 mod sequences;
@@ -20,13 +21,14 @@ use bytes::Bytes;
 use foldhash::HashMap;
 
 use super::store::Row;
-use super::{Far, Limits, Source, cancelled};
+use super::{Far, Limits, SnapshotScans, Source, cancelled};
 use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy, user_table_of};
 use escalation::{Escalation, RANGE_WEIGHT};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{RowLock, Scan};
 pub(super) use needs::{Got, How, Need, Range};
 use numbers::Drawn;
+use quota::Quota;
 use read_set::covered;
 use sequences::Sequences;
 
@@ -124,13 +126,15 @@ pub(super) struct Known {
     outdated: bool,
     needs: Vec<Need>,
     ask: Option<Fetcher>,
+    /// Present while a thread runs a statement that only reads a snapshot.
+    pub scans: Option<Box<dyn SnapshotScans>>,
     /// What a SERIALIZABLE block has looked at, by group.
     spans: BTreeMap<u32, BTreeSet<Span>>,
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
     escalation: Escalation,
     cancel: Arc<AtomicBool>,
-    left: Limits,
+    quota: Quota,
     limits: Limits,
 }
 
@@ -151,20 +155,21 @@ impl Known {
             outdated: false,
             needs: Vec::new(),
             ask: None,
+            scans: None,
             spans: BTreeMap::new(),
             kept: 0,
             escalation: Escalation::default(),
             cancel: Arc::default(),
-            left: limits,
+            quota: Quota::new(limits, false),
             limits,
         }
     }
 
     /// A new attempt at a statement: its bounds, its way of being cancelled, and its snapshot.
-    pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>) {
+    pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>, writes: bool) {
         self.view = view;
         self.cancel = cancel;
-        self.left = self.limits;
+        self.quota = Quota::new(self.limits, writes);
         self.forget_unlocked();
         self.skipped.clear();
         self.refused.clear();
@@ -182,6 +187,7 @@ impl Known {
     /// A statement runs, perhaps not for the first time.
     pub fn begin_run(&mut self) {
         self.calls = 0;
+        self.quota.begin_run();
         self.drawn.values_mut().for_each(Drawn::begin_run);
         self.sequences.begin_run();
     }
@@ -295,11 +301,12 @@ impl Known {
                 }
                 (need, Got::Refused(error)) => self.refused.push((self.calls, need, error)),
                 (Need::Range { range, limit }, Got::Rows(rows)) => {
-                    for (key, value) in &rows {
-                        self.charge(key.len() + value.len())?;
-                    }
+                    self.quota.read(rows.len())?;
                     let how = range.how;
                     let bytes = rows_bytes(&rows);
+                    if how == How::Newest(None) {
+                        self.quota.retain(bytes)?;
+                    }
                     self.escalation.fetched_bytes += bytes + range.from.len() + range.to.len();
                     if let How::Newest(Some((mode, _))) = how {
                         self.escalation.count(&range.from, mode, RANGE_WEIGHT);
@@ -314,7 +321,7 @@ impl Known {
                     }
                 }
                 (Need::Point { group, key }, Got::Point(value)) => {
-                    self.charge(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+                    self.quota.read(1)?;
                     let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
                     self.escalation.fetched_bytes += KEPT_OVERHEAD + bytes;
                     self.points.insert((group, key), value);
@@ -337,7 +344,8 @@ impl Known {
             self.skipped.insert((self.calls, (group, key)));
             return Ok(());
         };
-        self.charge(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+        self.quota.read(1)?;
+        (self.quota).retain(key.len() + value.as_ref().map_or(0, Bytes::len))?;
         if matches!(self.view, View::Latest) {
             // The row that was read without a lock must not be older than any locked one.
             self.points.clear();
@@ -412,23 +420,6 @@ impl Known {
         self.limit_locks()
     }
 
-    fn charge(&mut self, bytes: usize) -> Result<()> {
-        let bytes = bytes as u64;
-        if self.left.rows == 0 || self.left.bytes < bytes {
-            return Err(Error::new(
-                "54000",
-                format!(
-                    "a statement in a transaction reads more than {} rows or {} bytes",
-                    self.limits.rows, self.limits.bytes
-                ),
-            )
-            .hint("narrow the WHERE clause, or raise read_rows_max and result_bytes_max in the node's configuration"));
-        }
-        self.left.rows -= 1;
-        self.left.bytes -= bytes;
-        Ok(())
-    }
-
     /// What is read at its newest is read under a lock that keeps it so: FOR KEY SHARE alone would not.
     fn reading(&self, lock: RowLock) -> RowLock {
         let mode = match self.view {
@@ -492,7 +483,7 @@ impl Known {
         match at.sources.get(&group) {
             Some(Source::Here(state)) => {
                 let found = state.get_at(&key, at.ts)?.map(|row| row.value);
-                self.charge(key.len() + found.as_ref().map_or(0, Bytes::len))?;
+                self.quota.read(1)?;
                 Ok(found)
             }
             Some(Source::Node(_)) => {
@@ -549,12 +540,9 @@ impl Known {
                 Some(Source::Here(state)) => {
                     let (ts, mut rows) = (at.ts, Vec::new());
                     state.scan_at(scan.from, scan.to, scan.reverse, scan.limit, ts, &mut rows)?;
+                    self.quota.read(rows.len())?;
                     let rows = rows.into_iter().map(|(key, row)| (key, row.value));
-                    let rows: Vec<Row> = rows.collect();
-                    for (key, value) in &rows {
-                        self.charge(key.len() + value.len())?;
-                    }
-                    rows
+                    rows.collect()
                 }
             };
             if at.validated {

@@ -53,7 +53,7 @@ pub use owned::Owned;
 pub use recovery::Chore;
 pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
 pub use slot_copy::{Copied, SlotCopy};
-pub use snapshot::{Far, Page, PageRequest, Source, rest};
+pub use snapshot::{Far, Page, PageRequest, SnapshotScans, Source, rest};
 
 use crate::planted::Planted;
 use crate::txn::messages::{Answer, TxnId, Work};

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::store::{Intent, Row, Rows};
 use kernel_base::error::Result;
+use kernel_base::pushdown::{Request, Slices};
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan};
 
@@ -113,6 +114,18 @@ impl Rows for OwnedRows<'_> {
 
     fn may_block(&self) -> bool {
         self.rows.may_block()
+    }
+
+    fn reads_snapshot_of(&self, table: u32) -> bool {
+        !self.owned.has_table(table) && self.rows.reads_snapshot_of(table)
+    }
+
+    fn has_pushdown(&self) -> bool {
+        self.rows.has_pushdown()
+    }
+
+    fn push_down(&mut self, groups: &[u32], request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        self.rows.push_down(groups, request)
     }
 
     fn are_of_one_moment(&self) -> bool {

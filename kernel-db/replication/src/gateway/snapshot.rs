@@ -11,6 +11,7 @@ use super::known::{Range, Snapshot, View};
 use super::store::Row;
 use super::{TxnManager, unexpected};
 use kernel_base::error::Result;
+use kernel_base::pushdown::Pushdown;
 use kernel_storage::StateSnapshot;
 
 /// Where one partition is read.
@@ -45,6 +46,12 @@ pub struct Page {
     pub rows: Vec<Row>,
     /// The page is shorter than requested although the range goes on.
     pub more: bool,
+}
+
+/// Runs the scans of one statement inside the partitions, at its snapshot. Its methods block.
+pub trait SnapshotScans: Pushdown + Send {
+    /// Called after the statement's last scan.
+    fn finish(&mut self) -> Result<()>;
 }
 
 impl TxnManager {

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::buffer::{Buffer, Written};
 use crate::txn::messages::{LockMode, WaitPolicy};
 use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan, Slot, Store, TOO_LONG};
@@ -53,6 +54,18 @@ pub(super) trait Rows {
     /// As `Store::sees_one_moment`.
     fn are_of_one_moment(&self) -> bool {
         false
+    }
+    /// True if the statement only reads, and reads this table at a snapshot.
+    fn reads_snapshot_of(&self, _table: u32) -> bool {
+        false
+    }
+    /// True if `push_down` can be called.
+    fn has_pushdown(&self) -> bool {
+        false
+    }
+    /// Starts a scan of the snapshot inside `groups`.
+    fn push_down(&mut self, _groups: &[u32], _request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        Err(Error::internal("these rows have no pushdown"))
     }
     /// One answer for each key: false, leave the row out.
     fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
@@ -236,7 +249,22 @@ fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
+impl Pushdown for TxnStore<'_> {
+    fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        let groups = self.groups(request.slot);
+        self.rows.push_down(&groups, request)
+    }
+}
+
 impl Store for TxnStore<'_> {
+    fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
+        (self.intent == Intent::Look && self.rows.has_pushdown()).then_some(self)
+    }
+
+    fn may_push_down(&self, table: u32) -> bool {
+        self.rows.reads_snapshot_of(table) && !self.buffer.has_written(table)
+    }
+
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.get_as(key, slot, self.intent)
     }

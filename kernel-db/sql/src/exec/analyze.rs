@@ -26,7 +26,7 @@ pub(super) fn run(explain: &Explain, ctx: &mut ExecCtx<'_>, params: &[Value]) ->
             steps: ctx.env.budget.used() - steps,
         });
     }
-    let rows = explain.rows(measured.as_ref(), !ctx.store.takes_locks())?;
+    let rows = explain.rows(measured.as_ref(), &|table| ctx.store.may_push_down(table))?;
     Ok(Done::new(EXPLAIN, rows.len() as u64, rows))
 }
 

@@ -87,14 +87,16 @@ struct Line {
 }
 
 impl Explain {
-    /// The result: a row for each line of text, or one JSON value. `is_alone`: the statement
-    /// is outside an explicit transaction, so a read runs at a snapshot with pushdown.
-    pub fn rows(&self, measured: Option<&Measured>, is_alone: bool) -> Result<Vec<Vec<Value>>> {
-        let lines = operators::lines(
-            &self.plan,
-            measured.map(|m| &m.actuals),
-            is_alone && !self.writes,
-        );
+    /// The result: a row for each line of text, or one JSON value. `may_push_down` says of a
+    /// table's storage id whether a read can scan the table inside the partitions.
+    pub fn rows(
+        &self,
+        measured: Option<&Measured>,
+        may_push_down: &dyn Fn(u32) -> bool,
+    ) -> Result<Vec<Vec<Value>>> {
+        let lines = operators::lines(&self.plan, measured.map(|m| &m.actuals), &|table| {
+            !self.writes && may_push_down(table)
+        });
         let summary = measured.filter(|_| self.options.summary);
         if self.options.json {
             let json = output::json(&lines, &self.partitions, summary);

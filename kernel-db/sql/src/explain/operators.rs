@@ -5,7 +5,11 @@ use super::{Actual, Actuals, Line, Operator};
 use crate::exec::pushdown;
 use crate::plan::{Expr, InsertSource, JoinKind, Plan, Query, QueryBody, SetKind, Source, Step};
 
-pub(super) fn lines(plan: &Plan, actuals: Option<&Actuals>, pushes_down: bool) -> Vec<Line> {
+pub(super) fn lines(
+    plan: &Plan,
+    actuals: Option<&Actuals>,
+    pushes_down: &dyn Fn(u32) -> bool,
+) -> Vec<Line> {
     let lines = Vec::new();
     let mut writer = Writer {
         actuals,
@@ -18,7 +22,7 @@ pub(super) fn lines(plan: &Plan, actuals: Option<&Actuals>, pushes_down: bool) -
 
 struct Writer<'a> {
     actuals: Option<&'a Actuals>,
-    pushes_down: bool,
+    pushes_down: &'a dyn Fn(u32) -> bool,
     lines: Vec<Line>,
 }
 
@@ -155,7 +159,9 @@ impl Writer<'_> {
             Some(g) if g.first_rows => steps
                 .chunks(1)
                 .for_each(|scan| self.steps(scan, &[], depth)),
-            _ if self.pushes_down => self.steps(steps, &pushdown::describe(query), depth),
+            _ if pushdown::tables_allow(steps, self.pushes_down) => {
+                self.steps(steps, &pushdown::describe(query), depth)
+            }
             _ => self.steps(steps, &[], depth),
         }
         depth

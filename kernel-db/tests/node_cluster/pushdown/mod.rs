@@ -3,6 +3,7 @@
 mod faults;
 mod results;
 mod snapshots;
+mod transactions;
 
 use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::{Client, SimpleQueryMessage};

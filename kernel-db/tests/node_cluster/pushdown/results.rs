@@ -12,18 +12,22 @@ async fn load(client: &Client) {
     query(client, "SET TimeZone = 'Asia/Tokyo'").await;
 }
 
-/// An explicit transaction reads all rows at the gateway.
+/// A transaction reads all rows of the tables that it has written at the gateway.
 async fn unpushed(client: &Client, sql: &str) -> Result<Vec<String>, String> {
-    query(client, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+    let write_all = "BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s;
+        INSERT INTO c (id) VALUES (-1); INSERT INTO o (id) VALUES (-1);
+        INSERT INTO empty (id) VALUES (-1); INSERT INTO typed (p, id) VALUES (-1, -1);
+        ROLLBACK TO s";
+    client.batch_execute(write_all).await.unwrap();
     assert_eq!(pushed_down(client, sql).await, "", "{sql}");
     let result = rows(client, sql).await;
     query(client, "ROLLBACK").await;
     result
 }
 
-/// Runs each query of a script on the cluster and on PostgreSQL. `has_room`: an explicit
-/// transaction may read the tables.
-async fn compare(client: &Client, script: &str, has_room: bool) {
+/// Runs each query of a script on the cluster and on PostgreSQL. `also_unpushed`: it runs
+/// without pushdown too, and otherwise in a transaction that has not written.
+async fn compare(client: &Client, script: &str, also_unpushed: bool) {
     let server = testkit::postgres(&[]);
     let postgres = testkit::sql::connect(&server.url()).await;
     tokio::join!(load(client), load(&postgres));
@@ -35,9 +39,13 @@ async fn compare(client: &Client, script: &str, has_room: bool) {
         }
         assert!(pushed_down(client, sql).await.contains(plan), "{sql}");
         let (mut pushed, mut expected) = tokio::join!(rows(client, sql), rows(&postgres, sql));
-        if has_room {
-            // Even without ORDER BY, the order is the same.
+        // Even without ORDER BY, the order is the same.
+        if also_unpushed {
             assert_eq!(pushed, unpushed(client, sql).await, "{sql}");
+        } else {
+            query(client, "BEGIN").await;
+            assert_eq!(pushed, rows(client, sql).await, "{sql}");
+            query(client, "ROLLBACK").await;
         }
         if !sql.contains("ORDER BY") {
             let results = pushed.iter_mut().chain(&mut expected);

@@ -1,6 +1,8 @@
 //! The node as the environment of its transactions.
 
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -15,7 +17,7 @@ use crate::protocol::{SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::Scratch;
 use kernel_replication::gateway::{
-    Config, Env, Far, Limits, Page, PageRequest, Source, Task, TxnManager, gone,
+    Config, Env, Far, Limits, Page, PageRequest, SnapshotScans, Source, Task, TxnManager, gone,
 };
 use kernel_replication::planted::Planted;
 use kernel_replication::txn::messages::{Answer, Work};
@@ -114,6 +116,15 @@ impl Env for NodeEnv {
 
     fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>> {
         self.with(|gateway| async move { gateway.read_page(far, request).await })
+    }
+
+    fn snapshot_scans(
+        &self,
+        ts: u64,
+        sources: BTreeMap<u32, Source>,
+        cancel: Arc<AtomicBool>,
+    ) -> Option<Box<dyn SnapshotScans>> {
+        self.gateway.upgrade()?.snapshot_scans(ts, sources, cancel)
     }
 
     fn now(&self) -> Instant {

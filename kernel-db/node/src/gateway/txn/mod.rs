@@ -10,6 +10,7 @@ mod env;
 mod oneshot;
 mod open;
 mod rollback;
+mod scans;
 mod session_locks;
 
 pub(super) use env::{cancelled_by, given_up, start};

@@ -128,6 +128,11 @@ impl Buffer {
         self.tables.iter().map(|(table, writes)| (*table, *writes))
     }
 
+    /// True if it has, or has had, a write under this storage id.
+    pub fn has_written(&self, table: u32) -> bool {
+        self.tables.contains_key(&table)
+    }
+
     /// True if the writes need a staged commit, because they are too many for one log entry.
     pub fn is_large(&self) -> bool {
         !self.runs.is_empty()

@@ -125,11 +125,6 @@ impl Known {
         self.miss(vec![Need::Table { table, mode }])
     }
 
-    /// For the current statement. Its cache is bounded by eviction instead.
-    pub fn lift_read_limits(&mut self) {
-        (self.left.rows, self.left.bytes) = (u64::MAX, u64::MAX);
-    }
-
     /// Bounds the cache of a thread. A run on the event loop starts over, and needs all its rows.
     pub(super) fn limit_cache(&mut self) {
         if self.ask.is_some() {

@@ -9,8 +9,9 @@ use super::sequences::{Replayed, Sequences};
 use super::{Held, How, Known, Need, Snapshot, View, range};
 use crate::gateway::Source;
 use crate::gateway::counters::CounterRequest;
-use crate::txn::messages::{CounterOp, LockMode, WaitPolicy};
-use kernel_base::error::Result;
+use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy};
+use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::{Request, Slices};
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan};
 
@@ -207,6 +208,27 @@ impl Rows for Known {
 
     fn may_block(&self) -> bool {
         self.ask.is_some()
+    }
+
+    fn reads_snapshot_of(&self, _table: u32) -> bool {
+        self.quota.only_reads() && !matches!(self.view, View::Newest { .. })
+    }
+
+    fn has_pushdown(&self) -> bool {
+        self.scans.is_some()
+    }
+
+    fn push_down(&mut self, groups: &[u32], request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        self.check()?;
+        if matches!(&self.view, View::Snapshot(at) if at.validated) {
+            // The partitions do not report how far they have read, so the whole range counts.
+            let span = Span::range(request.from.clone(), request.to.clone());
+            for group in groups {
+                self.look_at(*group, span.clone());
+            }
+        }
+        let missing = || Error::internal("a scan was pushed down without a snapshot");
+        self.scans.as_mut().ok_or_else(missing)?.start(request)
     }
 
     fn are_of_one_moment(&self) -> bool {

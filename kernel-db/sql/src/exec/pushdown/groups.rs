@@ -32,7 +32,8 @@ pub fn groups(
     if ctx.store.pushdown().is_none() {
         return Ok(false);
     }
-    let Some(range) = plan::aggregated(steps, grouping).filter(|range| is_enabled(range, ctx))
+    let Some(range) =
+        plan::aggregated(steps, grouping).filter(|range| is_enabled(steps, range, ctx))
     else {
         return Ok(false);
     };

@@ -23,8 +23,8 @@ mod slice;
 mod top;
 
 pub(super) use groups::groups;
-pub(crate) use plan::describe;
 pub(super) use plan::is_top;
+pub(crate) use plan::{describe, tables_allow};
 pub(super) use rows::{table_rows, top_rows};
 pub use slice::{Input, Limits, run_slice};
 

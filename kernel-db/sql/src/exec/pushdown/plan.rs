@@ -66,6 +66,14 @@ pub fn conditions(step: &Step) -> Vec<&Expr> {
         .collect()
 }
 
+/// True if `allows` holds for the storage id of each table that the steps scan.
+pub fn tables_allow(steps: &[Step], allows: &dyn Fn(u32) -> bool) -> bool {
+    steps.iter().all(|step| match &step.source {
+        Source::Table { table, .. } => allows(table.id),
+        _ => true,
+    })
+}
+
 /// True if a scan that only filters and projects is worth a fragment.
 pub fn is_worthwhile(range: &RangeAccess, conditions: &[&Expr]) -> bool {
     !range.stops_early || !conditions.is_empty()

@@ -27,8 +27,9 @@ const WAITING_BYTES_MAX: usize = 64 << 10;
 const LONG_SLICE_ROWS: u64 = 16 << 10;
 
 /// Functions read short ranges under one key again and again, and a fragment would not pay.
-pub fn is_enabled(range: &RangeAccess, ctx: &ExecCtx<'_>) -> bool {
-    range.equal.is_empty() || ctx.depth() == 0
+pub fn is_enabled(steps: &[Step], range: &RangeAccess, ctx: &ExecCtx<'_>) -> bool {
+    (range.equal.is_empty() || ctx.depth() == 0)
+        && plan::tables_allow(steps, &|table| ctx.store.may_push_down(table))
 }
 
 /// The filter of a fragment. None if the conditions cannot be bound.
@@ -52,7 +53,8 @@ pub fn table_rows(
     ctx: &mut ExecCtx<'_>,
     f: &mut Consumer<'_>,
 ) -> Result<Option<ControlFlow<()>>> {
-    let Some(range) = plan::range(access).filter(|range| is_enabled(range, ctx)) else {
+    let steps = std::slice::from_ref(step);
+    let Some(range) = plan::range(access).filter(|range| is_enabled(steps, range, ctx)) else {
         return Ok(None);
     };
     let conditions = if filters {
@@ -80,8 +82,9 @@ pub fn top_rows(
     ctx: &mut ExecCtx<'_>,
     sink: &mut Sink<'_>,
 ) -> Result<bool> {
-    let scan =
-        plan::top(query).filter(|(_, range)| count <= TOP_ROWS_MAX && is_enabled(range, ctx));
+    let scan = plan::top(query).filter(|(step, range)| {
+        count <= TOP_ROWS_MAX && is_enabled(std::slice::from_ref(*step), range, ctx)
+    });
     let (
         Some((step, range)),
         QueryBody::Select {

@@ -1,0 +1,65 @@
+//! Pushdown for the long reads of a transaction, at the transaction's own snapshot.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use super::super::Gateway;
+use super::super::cluster_store::ClusterStore;
+use kernel_base::error::Result;
+use kernel_base::pushdown::{Pushdown, Request, Slices};
+use kernel_replication::gateway::{SnapshotScans, Source};
+
+struct Scans {
+    store: ClusterStore,
+    /// The groups that other nodes serve.
+    remote: Vec<u32>,
+    has_scanned: bool,
+}
+
+impl Gateway {
+    /// None if this node has lost a replica that had promised the snapshot.
+    pub(super) fn snapshot_scans(
+        &self,
+        ts: u64,
+        mut sources: BTreeMap<u32, Source>,
+        cancel: Arc<AtomicBool>,
+    ) -> Option<Box<dyn SnapshotScans>> {
+        let mut remote = Vec::new();
+        for (&group, source) in &mut sources {
+            match *source {
+                // The event loop does not read an old snapshot itself, but a thread may.
+                Source::Node(far) if far.node == self.config.node_id => {
+                    *source = Source::Here(self.core.store(group)?);
+                }
+                Source::Node(_) => remote.push(group),
+                Source::Here(_) => {}
+            }
+        }
+        let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
+        let rows_max = self.config.read_rows_max;
+        Some(Box::new(Scans {
+            store: ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max),
+            remote,
+            has_scanned: false,
+        }))
+    }
+}
+
+impl Pushdown for Scans {
+    fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        self.has_scanned = true;
+        self.store.start(request)
+    }
+}
+
+impl SnapshotScans for Scans {
+    /// The gateway checks the statement's plan against the schema versions that other nodes have
+    /// reported. A page reports the version and a slice does not, so this reads one page of each.
+    fn finish(&mut self) -> Result<()> {
+        if self.has_scanned {
+            self.store.schemas(&self.remote)?;
+        }
+        Ok(())
+    }
+}
