@@ -41,6 +41,7 @@ impl Gateway {
         let mut env = self.env(Some(txn.context()));
         let groups = self.groups_as_of(txn, &env)?;
         let mut store = self.store_as_of(ts, &groups, txn).await?;
+        self.offer_present(&mut store);
         env.wall_us = i64::try_from(ts).unwrap_or(i64::MAX);
         env.clock = env.clock.in_the_past();
         env.budget =

@@ -5,6 +5,7 @@
 //! same range. Rows are bounded, what is read ahead in bytes too, and a cancel is seen at every read. It cannot write.
 //! Scans by primary key usually bypass all this, and run inside the partitions (`pushdown.rs`).
 
+mod present;
 mod pushdown;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -97,6 +98,8 @@ pub(super) struct ClusterStore {
     prefetched: BTreeMap<Request, Page>,
     /// Tables whose rows at `ts` are nowhere.
     without: BTreeSet<u32>,
+    /// Only for a statement that has chosen an earlier time.
+    present: Option<present::Present>,
 }
 
 /// Read-ahead of one range over all partitions.
@@ -141,6 +144,7 @@ impl ClusterStore {
             kept: VecDeque::new(),
             prefetched: BTreeMap::new(),
             without: BTreeSet::new(),
+            present: None,
         }
     }
 
@@ -432,6 +436,14 @@ impl Store for ClusterStore {
         (self.ts != u64::MAX).then_some(self)
     }
 
+    fn is_past(&self) -> bool {
+        (self.present.as_ref()).is_some_and(|present| !present.is_active)
+    }
+
+    fn switch_time(&mut self) -> Result<()> {
+        self.exchange_snapshots()
+    }
+
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         self.scratch.as_ref().map(|create| create()).transpose()
     }
@@ -544,7 +556,11 @@ impl Gateway {
                     }
                 };
                 let page = match answer.unwrap_or_else(|_| Err(gone())) {
-                    Ok(answer::Body::Page(page)) => Ok(page),
+                    Ok(answer::Body::Page(page)) => {
+                        let heard = &gateway.version_heard;
+                        heard.set(heard.get().max(page.schema_version));
+                        Ok(page)
+                    }
                     Ok(_) => Err(Error::internal(format!(
                         "node {node} sent an unexpected response"
                     ))),

@@ -86,6 +86,9 @@ impl Gateway {
                 config.read_rows_max,
             )
             .with_scratch(crate::scratch::for_reads(config));
+            if past.is_some() {
+                gateway.offer_present(&mut store);
+            }
             let timed = past.and(plans.first().cloned());
             let run = move || {
                 let mut until_us = i64::MAX;

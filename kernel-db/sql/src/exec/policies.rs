@@ -1,7 +1,11 @@
 //! Applies the conditions of row-level security that `bind/policies.rs` has planned.
 
+use std::mem::{swap, take};
+use std::rc::Rc;
+
 use bytes::Bytes;
 
+use super::statement::StatementState;
 use super::truth::truth;
 use super::{ExecCtx, Frame};
 use crate::catalog::denied;
@@ -20,7 +24,50 @@ pub(super) fn is_visible(
     types: &[DataType],
     ctx: &mut ExecCtx<'_>,
 ) -> Result<bool> {
-    holds(guard, &codec::row::decode(stored, types)?, ctx)
+    let row = codec::row::decode(stored, types)?;
+    if !holds(guard, &row, ctx)? {
+        return Ok(false);
+    }
+    // A policy may look up rights in other tables. A right that was revoked since must not open the
+    // past, and one that was granted since may be for a new object with the same key.
+    if ctx.store.is_past() && reads_tables(guard) {
+        return holds_now(guard, &row, ctx);
+    }
+    Ok(true)
+}
+
+fn reads_tables(guard: &Expr) -> bool {
+    let mut found = false;
+    guard.walk(&mut |e| found |= matches!(e, Expr::Subquery { .. } | Expr::Routine(_)));
+    found
+}
+
+/// What a statement that reads the past has cached while its guards read the present.
+#[derive(Default)]
+pub(super) struct PresentCaches {
+    subqueries: Vec<(usize, Value)>,
+    working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
+    statement: Option<Box<StatementState>>,
+}
+
+impl PresentCaches {
+    fn exchange(&mut self, ctx: &mut ExecCtx<'_>) {
+        swap(&mut self.subqueries, &mut ctx.subqueries);
+        swap(&mut self.working, &mut ctx.working);
+        swap(&mut self.statement, &mut ctx.statement);
+    }
+}
+
+/// Evaluates a guard for an earlier row over the present rows of the tables that it reads.
+fn holds_now(guard: &Expr, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    ctx.store.switch_time()?;
+    let mut caches = take(&mut ctx.statement_state().present);
+    caches.exchange(ctx);
+    let visible = holds(guard, row, ctx);
+    caches.exchange(ctx);
+    ctx.statement_state().present = caches;
+    ctx.store.switch_time()?;
+    visible
 }
 
 /// A row that a write must check.

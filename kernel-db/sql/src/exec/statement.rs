@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use super::ExecCtx;
 use super::hashed::Cached;
+use super::policies::PresentCaches;
 use super::spill::DiskTable;
 use super::with::Snapshot;
 use crate::explain::{Actuals, Operator};
@@ -19,6 +20,7 @@ pub(super) struct StatementState {
     /// Present under EXPLAIN ANALYZE.
     pub actuals: Option<Actuals>,
     pub snapshot: Snapshot,
+    pub present: PresentCaches,
 }
 
 impl ExecCtx<'_> {
