@@ -1,4 +1,5 @@
-//! The statements of `dbos backup` and of a purge. A gateway recognises them by their exact text.
+//! The statements of `dbos backup`, of `dbos cluster check` and of a purge. A gateway recognises them
+//! by their exact text.
 
 use crate::DataType::{self, Bool, Bytea, Int8, Text};
 
@@ -34,10 +35,15 @@ pub enum Step {
     BeginPurge,
     /// Takes the id of a purge that this connection has begun. Returns its progress as JSON.
     PurgeStatus,
+    /// Returns the tables of all databases as JSON.
+    ListTables,
+    /// Takes a table's id and a cursor, which is empty at first. Verifies some of its rows and index
+    /// entries, and returns a report as JSON and the next cursor.
+    VerifyTable,
 }
 
 impl Step {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 14] = [
         Self::Snapshot,
         Self::Hold,
         Self::Release,
@@ -50,6 +56,8 @@ impl Step {
         Self::Register,
         Self::BeginPurge,
         Self::PurgeStatus,
+        Self::ListTables,
+        Self::VerifyTable,
     ];
 
     pub fn of_text(text: &str) -> Option<Self> {
@@ -70,12 +78,15 @@ impl Step {
             Self::Register => "BACKUP REGISTER $1, $2",
             Self::BeginPurge => "PURGE BEGIN",
             Self::PurgeStatus => "PURGE STATUS $1",
+            Self::ListTables => "CHECK TABLES",
+            Self::VerifyTable => "CHECK TABLE $1, $2",
         }
     }
 
     pub fn params(self) -> &'static [DataType] {
         match self {
-            Self::Snapshot | Self::BeginPurge => &[],
+            Self::Snapshot | Self::BeginPurge | Self::ListTables => &[],
+            Self::VerifyTable => &[Int8, Bytea],
             Self::Hold | Self::Release | Self::PurgeStatus => &[Int8],
             Self::UnchangedRows | Self::ReplacedRows => &[Int8, Int8, Bytea],
             Self::Check => &[Bytea],
@@ -99,6 +110,8 @@ impl Step {
             Self::BeginRestore => &[("finished", Bool)],
             Self::BeginPurge => &[("id", Int8)],
             Self::PurgeStatus => &[("report", Text)],
+            Self::ListTables => &[("tables", Text)],
+            Self::VerifyTable => &[("report", Text), ("resume", Bytea)],
             Self::Hold
             | Self::Release
             | Self::Check

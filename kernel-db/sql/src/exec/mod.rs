@@ -44,6 +44,7 @@ mod statement;
 mod steps;
 mod triggers;
 mod truth;
+pub mod verify;
 mod violations;
 mod window;
 mod window_frame;

@@ -11,6 +11,7 @@ mod routes;
 mod scripts;
 mod users;
 mod value_formats;
+mod verify;
 mod views;
 
 use kernel_sql::testing as database;

@@ -10,7 +10,7 @@ mod directory;
 pub mod erasures;
 mod manifest;
 mod restore;
-mod session;
+pub mod session;
 mod verify;
 
 pub use args::BackupCommand;

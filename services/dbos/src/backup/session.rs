@@ -1,4 +1,4 @@
-//! The SQL connection of a backup or a restore. It outlasts the failure of a node.
+//! The SQL connection of a backup, a restore or a check. It outlasts the failure of a node.
 
 use std::time::{Duration, Instant};
 
@@ -71,7 +71,7 @@ impl<'a> Session<'a> {
             let attempt = self.client.query_one(step.text(), params);
             let (failure, is_node_lost) = match tokio::time::timeout(PATIENCE, attempt).await {
                 Ok(Ok(row)) => return Ok(row),
-                Ok(Err(error)) => (transient(&error)?, error.code().is_none()),
+                Ok(Err(error)) => (transient(step, &error)?, error.code().is_none()),
                 Err(_) => (Failure::new("the node does not respond"), true),
             };
             let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
@@ -90,14 +90,18 @@ impl<'a> Session<'a> {
 }
 
 /// The error as a failure if another attempt may succeed.
-fn transient(error: &tokio_postgres::Error) -> Result<Failure, Stop> {
+fn transient(step: Step, error: &tokio_postgres::Error) -> Result<Failure, Stop> {
     let failure = db::failure(error);
     let Some(error) = error.as_db_error() else {
         return Ok(failure);
     };
     match error.code().code() {
         SNAPSHOT_LOST => Err(Stop::SnapshotLost(error.message().to_string())),
-        "42601" | "0A000" => {
+        "42601" if step == Step::ListTables || step == Step::VerifyTable => {
+            let failure = Failure::new("the server does not support `dbos cluster check`");
+            Err(failure.hint("upgrade its nodes").into())
+        }
+        "42601" | "0A000" if step != Step::VerifyTable => {
             let failure = Failure::new("the server does not support `dbos backup`");
             Err(failure
                 .hint("upgrade its nodes; for PostgreSQL, use pg_dump")

@@ -153,6 +153,11 @@ pub enum ClusterCommand {
     /// It needs a superuser, and free disk space for a second copy of the rows. The cluster
     /// continues if the command is interrupted; run it again to wait for the end.
     Repartition(super::repartition::RepartitionArgs),
+    /// Verify the foreign keys, unique constraints and indexes of all databases against the rows
+    ///
+    /// It prints each row that breaks one, and then exits with 1. It needs a superuser, takes no
+    /// locks and changes nothing, so it can run while the cluster is in use.
+    Check(super::check::CheckArgs),
     /// Roll back the tables and the schema of the cluster to an earlier time, in one transaction
     Rollback {
         /// A time ('2026-01-31 12:00:00+00'), an interval before now ('-90s'), or a commit
@@ -166,8 +171,8 @@ pub enum ClusterCommand {
         /// Do not ask for confirmation; required when standard input is not a terminal
         #[arg(long)]
         yes: bool,
-        /// Print one line of JSON: to, before (the timestamp that undoes the rollback), tables and
-        /// objects
+        /// Print one line of JSON: to, before (the timestamp that undoes the rollback), tables,
+        /// objects and restored_shares
         #[arg(long)]
         json: bool,
         #[command(flatten)]

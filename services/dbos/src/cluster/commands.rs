@@ -44,6 +44,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Add { node, name } => add(&name, node).await,
         ClusterCommand::Remove { node, name } => remove(&name, node).await,
         ClusterCommand::Repartition(args) => super::repartition::run(&args).await,
+        ClusterCommand::Check(args) => super::check::run(&args).await,
         ClusterCommand::Rollback {
             to,
             tables,

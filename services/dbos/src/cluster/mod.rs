@@ -5,6 +5,7 @@
 mod addresses;
 mod args;
 mod background;
+mod check;
 mod commands;
 mod confirm;
 mod cores;
@@ -20,6 +21,7 @@ mod ports;
 mod process;
 mod repartition;
 mod restart;
+mod restored_shares;
 mod rollback;
 mod security;
 mod settings;

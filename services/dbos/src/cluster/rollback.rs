@@ -11,6 +11,7 @@ use serde_json::json;
 use super::home::ClusterSpec;
 use super::members::{any_running, with};
 use super::process;
+use super::restored_shares::{self, Share};
 use crate::exit::{Failure, Result, UNKNOWN, code_of};
 use crate::output::{ColumnType, Rows, confirmed, spinner};
 
@@ -51,7 +52,10 @@ pub async fn run(
             None => failed,
         });
     }
-    print(spec, &progress, tables, json)
+    let shares = restored_shares::find(spec, progress.before.unwrap_or_default()).await;
+    print(spec, &progress, tables, shares.as_deref().ok(), json)?;
+    restored_shares::warn(&shares);
+    Ok(())
 }
 
 fn wanted(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<bool> {
@@ -125,6 +129,7 @@ fn print(
     spec: &ClusterSpec,
     progress: &RollbackProgress,
     chosen: &[String],
+    shares: Option<&[Share]>,
     json: bool,
 ) -> Result<()> {
     let before = progress.before.unwrap_or_default();
@@ -132,7 +137,13 @@ fn print(
         let tables = serde_json::to_value(&progress.tables).unwrap_or_default();
         println!(
             "{}",
-            json!({"to": progress.to, "before": before, "tables": tables, "objects": progress.objects})
+            json!({
+                "to": progress.to,
+                "before": before,
+                "tables": tables,
+                "objects": progress.objects,
+                "restored_shares": shares,
+            })
         );
         return Ok(());
     }

@@ -2,6 +2,7 @@
 
 mod backup;
 mod boot;
+mod check;
 mod cli;
 mod cluster;
 mod cookbook;
@@ -21,6 +22,7 @@ mod package;
 mod provenance;
 mod repartition;
 mod replay;
+mod revoked_shares;
 mod secure;
 mod services;
 mod sharing;

@@ -5,6 +5,7 @@
 mod restore;
 mod rows;
 mod snapshot;
+mod verify;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -86,6 +87,7 @@ impl Gateway {
         let catalog = self.catalog().scoped(&info.scope());
         let (privilege, write) = match step {
             Step::BeginPurge | Step::PurgeStatus => ("purge", "purge"),
+            Step::ListTables | Step::VerifyTable => ("check the cluster", "check the cluster"),
             _ => ("take or restore a backup", "restore a backup"),
         };
         catalog.require_superuser(privilege)?;
@@ -122,6 +124,10 @@ impl Gateway {
             }
             (Step::Register, [Int8(ts), Text(directory)]) => {
                 self.register_backup(info, *ts, directory).await?;
+            }
+            (Step::ListTables, []) => return self.list_tables().await,
+            (Step::VerifyTable, [Int8(table), Bytea(cursor)]) => {
+                return self.verify_table(*table, cursor.clone(), deadline).await;
             }
             _ => return Err(invalid("parameter")),
         }

@@ -14,6 +14,7 @@
 //!   child rows, including those that were committed after its snapshot.
 
 mod deferred;
+mod orphans;
 mod probe;
 
 use std::collections::{HashMap, HashSet};
@@ -29,6 +30,7 @@ use crate::plan::{Link, RowRules, Side};
 use crate::{Value, bind, codec};
 pub use deferred::{Deferred, check_deferred, set_constraints};
 use kernel_base::error::{Error, Result};
+pub(super) use orphans::orphans;
 use probe::Wanted;
 
 /// Keys that are looked up together.

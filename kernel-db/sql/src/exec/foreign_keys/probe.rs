@@ -133,6 +133,22 @@ pub(super) fn first_row(
     first.transpose()
 }
 
+/// Lets the store fetch together what [`first_row`] reads in the snapshot for each of `keys`.
+pub(super) fn prefetch<'k>(
+    side: &Side,
+    keys: impl Iterator<Item = &'k [Value]>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let ranges = keys.filter_map(|key| Range::of(side, key));
+    if side.index == 0 && side.parts.len() == side.table.primary_key.len() {
+        let rows: Vec<_> = ranges.map(|r| (Bytes::from(r.from), r.slot)).collect();
+        return ctx.store.prefetch(&rows, &[]);
+    }
+    let ranges: Vec<Range> = ranges.collect();
+    let scans: Vec<_> = ranges.iter().map(|range| range.scan(1)).collect();
+    ctx.store.prefetch(&[], &scans)
+}
+
 /// Returns the keys that no parent row has, and locks the parent rows of the others.
 pub(super) fn without_parent<'k>(
     link: &Link,

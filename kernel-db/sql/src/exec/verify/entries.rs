@@ -1,0 +1,79 @@
+//! Verifies index entries: each is the entry that its row has today.
+
+use bytes::Bytes;
+
+use super::super::entries::Entry;
+use super::super::keys;
+use super::report::{Problem, ProblemKind, hex};
+use super::{Check, is_data_error};
+use crate::Value;
+use crate::catalog::Index;
+use kernel_base::error::Result;
+use kernel_base::transaction::Slot;
+
+/// What a stored entry leads to.
+pub(super) enum Target {
+    /// A row that has this entry. The entry belongs in this slot.
+    Row(Option<Slot>),
+    /// A row that has another entry, or none.
+    OtherValues(Vec<Value>),
+    /// A damaged row, which the pass over the rows reports.
+    Undecodable,
+    Nothing,
+}
+
+impl Check<'_, '_> {
+    pub(super) fn verify_entries(
+        &mut self,
+        index: &Index,
+        partition: u32,
+        batch: &[(Bytes, Bytes)],
+    ) -> Result<()> {
+        self.report.entries += batch.len() as u64;
+        let rows = (batch.iter()).filter_map(|(key, value)| self.row_key(key, value));
+        let rows: Vec<_> = rows.collect();
+        self.ctx.store.prefetch(&rows, &[])?;
+        let stray = |key: &[u8], what: &str| {
+            let detail = format!("The entry {} {what}.", hex(key));
+            Problem::new(ProblemKind::StrayEntry, &index.name, &detail)
+        };
+        for (key, value) in batch {
+            let problem = match self.target(index, key, value)? {
+                Target::Row(slot) if self.is_in(partition, slot) => continue,
+                Target::Undecodable => continue,
+                Target::Row(_) => stray(key, "is in the wrong partition"),
+                Target::OtherValues(row) => {
+                    stray(key, "does not match its row").with_row(&self.rules.table, &row)
+                }
+                Target::Nothing => stray(key, "has no row"),
+            };
+            self.report.problems.push(problem);
+        }
+        Ok(())
+    }
+
+    /// The key and the slot of an entry's row. None if the entry is malformed.
+    fn row_key(&self, key: &[u8], value: &[u8]) -> Option<(Bytes, Option<Slot>)> {
+        let table = &self.rules.table;
+        let row_key = keys::row_key_of_entry(table.id, key, value).ok()?;
+        let slot = keys::slot_of_key(table, &row_key);
+        Some((Bytes::copy_from_slice(&row_key), slot))
+    }
+
+    pub(super) fn target(&mut self, index: &Index, key: &[u8], value: &[u8]) -> Result<Target> {
+        let Some((row_key, slot)) = self.row_key(key, value) else {
+            return Ok(Target::Nothing);
+        };
+        let Some(stored) = self.ctx.store.get(&row_key, slot)? else {
+            return Ok(Target::Nothing);
+        };
+        let Ok(row) = self.rules.decode(&stored) else {
+            return Ok(Target::Undecodable);
+        };
+        match Entry::of(self.rules, index, &row, self.ctx) {
+            Ok(Some(entry)) if entry.key[..] == *key => Ok(Target::Row(entry.slot)),
+            Err(error) if !is_data_error(&error) => Err(error),
+            _ => Ok(Target::OtherValues(row)),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Verifies rows: each is stored under its key, has its index entries, is unique and has its parents.
+
+use bytes::Bytes;
+
+use super::super::entries::{Entry, unique_key};
+use super::super::foreign_keys::orphans;
+use super::super::keys;
+use super::entries::Target;
+use super::report::{Problem, ProblemKind, hex};
+use super::{Check, is_data_error};
+use crate::Value;
+use crate::catalog::Index;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Scan;
+
+/// Entries with equal values that are read for one row. Two suffice, unless some are stray.
+const RIVALS_MAX: usize = 4;
+
+fn detail(error: &Error) -> &str {
+    error.get_detail().unwrap_or(error.message())
+}
+
+/// The entries that have the same indexed values as `entry`. `end` is the end of their range.
+fn rivals<'e>(entry: &'e Entry, end: &'e [u8]) -> Scan<'e> {
+    Scan {
+        from: entry.prefix(),
+        to: end,
+        reverse: false,
+        limit: RIVALS_MAX,
+        slot: entry.slot,
+    }
+}
+
+impl Check<'_, '_> {
+    pub(super) fn verify_rows(&mut self, partition: u32, batch: &[(Bytes, Bytes)]) -> Result<()> {
+        self.report.rows += batch.len() as u64;
+        let decoded = (batch.iter()).filter_map(|(key, row)| self.decode(partition, key, row));
+        let rows: Vec<Vec<Value>> = decoded.collect();
+        for index in self.indexes() {
+            self.verify_indexed(index, &rows)?;
+        }
+        for link in self.links {
+            for (position, error) in orphans(link, &rows, self.ctx)? {
+                let problem = Problem::new(ProblemKind::ForeignKey, &link.key.name, detail(&error));
+                self.add(problem, &rows[position]);
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, problem: Problem, row: &[Value]) {
+        let problem = problem.with_row(&self.rules.table, row);
+        self.report.problems.push(problem);
+    }
+
+    /// Reports a damaged row, and returns None for it. A primary key is unique if every row is
+    /// stored under its own key, in that key's partition.
+    fn decode(&mut self, partition: u32, key: &[u8], stored: &Bytes) -> Option<Vec<Value>> {
+        let rules = self.rules;
+        let table = &*rules.table;
+        let damaged =
+            |detail: &str| Problem::new(ProblemKind::DamagedRow, &table.primary_key_name, detail);
+        let row = match rules.decode(stored) {
+            Ok(row) => row,
+            Err(error) => {
+                let (key, cause) = (hex(key), error.message());
+                let detail = format!("The row under the key {key} cannot be decoded: {cause}.");
+                self.report.problems.push(damaged(&detail));
+                return None;
+            }
+        };
+        if keys::row_key(table, &row) != key || !self.is_in(partition, keys::slot_of(table, &row)) {
+            self.add(
+                damaged("The row is not stored under its primary key."),
+                &row,
+            );
+            return None;
+        }
+        Some(row)
+    }
+
+    fn verify_indexed(&mut self, index: &Index, rows: &[Vec<Value>]) -> Result<()> {
+        let mut expected = Vec::with_capacity(rows.len());
+        for row in rows {
+            match Entry::of(self.rules, index, row, self.ctx) {
+                Ok(Some(entry)) => expected.push((row, keys::end_of(entry.prefix()), entry)),
+                Ok(None) => {}
+                Err(error) if is_data_error(&error) => {
+                    let detail = format!("The index expression fails: {}.", error.message());
+                    self.add(
+                        Problem::new(ProblemKind::MissingEntry, &index.name, &detail),
+                        row,
+                    );
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let (mut points, mut ranges) = (Vec::new(), Vec::new());
+        for (_, end, entry) in &expected {
+            if entry.exclusive {
+                ranges.push(rivals(entry, end));
+            } else {
+                points.push((Bytes::copy_from_slice(&entry.key), entry.slot));
+            }
+        }
+        self.ctx.store.prefetch(&points, &ranges)?;
+        for (row, end, entry) in &expected {
+            let mut equal = Vec::new();
+            if entry.exclusive {
+                self.ctx.store.scan(rivals(entry, end), &mut equal)?;
+            }
+            let own = equal.iter().position(|(key, _)| key[..] == entry.key[..]);
+            if let Some(own) = own {
+                equal.remove(own);
+            } else if self.ctx.store.get(&entry.key, entry.slot)?.is_none() {
+                let detail = "The index has no entry for the row.";
+                self.add(
+                    Problem::new(ProblemKind::MissingEntry, &index.name, detail),
+                    row,
+                );
+            }
+            self.verify_unique(index, row, &equal)?;
+        }
+        Ok(())
+    }
+
+    /// `others` are the entries of other rows with the same values. A stray one is no duplicate.
+    fn verify_unique(
+        &mut self,
+        index: &Index,
+        row: &[Value],
+        others: &[(Bytes, Bytes)],
+    ) -> Result<()> {
+        for (key, value) in others {
+            if let Target::Row(_) = self.target(index, key, value)? {
+                let error = unique_key(self.rules, index, row, self.ctx)?.is_duplicated();
+                let problem = Problem::new(ProblemKind::DuplicateKey, &index.name, detail(&error));
+                self.add(problem, row);
+                break;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,1 @@
+SELECT kind, name, role, privilege FROM mq.shares WHERE is_valid
