@@ -71,7 +71,11 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         "mq.publication",
         "mq.topic_cursor",
     ],
-    migrations: &[FILES[1], sql_file!("0002_queues.sql")],
+    migrations: &[
+        FILES[1],
+        sql_file!("0002_queues.sql"),
+        sql_file!("0003_missed.sql"),
+    ],
     procedures: &[
         FILES[0],
         FILES[2],

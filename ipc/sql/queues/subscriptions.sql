@@ -17,6 +17,7 @@ DECLARE
     copied int4 := 0;
     total  int8 := 0;
     steps  int4 := 0;
+    stale  int4;  -- messages of the current topic that are older than its retention
 BEGIN
     PERFORM 1 FROM mq.topic_cursor WHERE home = in_home AND shard = in_shard AND next_offset IS NOT NULL
         ORDER BY next_offset LIMIT 1;
@@ -54,6 +55,7 @@ BEGIN
             WHERE home = in_home AND shard = in_shard AND next_offset > c.next_offset ORDER BY next_offset LIMIT 1;
         bound := least(bound - 1, last);
         SELECT mq.after(t, -retention_s) INTO oldest FROM mq.topic WHERE home = in_home AND topic = c.topic;
+        stale := 0;
         LOOP
             steps := steps + 1;
             SELECT * INTO p FROM mq.publication WHERE home = in_home AND topic = c.topic AND id >= c.next_offset
@@ -66,10 +68,13 @@ BEGIN
                 ready := ready + is_due::int4;
                 copied := copied + 1;
                 total := total + p.size;
+            ELSIF p.sent_at <= oldest THEN
+                stale := stale + 1;
             END IF;
             c.next_offset := p.id + 1;
         END LOOP;
-        UPDATE mq.topic_cursor SET next_offset = p.id WHERE home = in_home AND topic = c.topic AND shard = in_shard;
+        UPDATE mq.topic_cursor SET next_offset = p.id, missed = missed + stale
+            WHERE home = in_home AND topic = c.topic AND shard = in_shard;
     END LOOP;
     UPDATE mq.shard SET sent = sent + copied, messages = messages + copied, bytes = bytes + total
         WHERE home = in_home AND shard = in_shard;

@@ -40,8 +40,12 @@ BEGIN
 END
 $$;
 
--- Deletes up to 2,000 of the oldest messages that are beyond the topic's retention. The caller has
--- locked the stream.
+CREATE OR REPLACE FUNCTION mq.count_from(in_offsets int8[], in_first int8) RETURNS int8 LANGUAGE sql IMMUTABLE AS $$
+    SELECT count(*) FROM unnest(in_offsets) o WHERE o >= in_first
+$$;
+
+-- Deletes up to 2,000 of the oldest messages that are beyond the topic's retention. A subscription that
+-- has not copied them counts them as missed. The caller has locked the stream.
 CREATE OR REPLACE FUNCTION mq.trim_topic(in_home text, in_topic text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     t      timestamptz := clock_timestamp();
@@ -51,6 +55,7 @@ DECLARE
     count  int4 := 0;
     freed  int8 := 0;
     next   timestamptz;
+    gone   int8[] := '{}';
 BEGIN
     SELECT * INTO k FROM mq.topic WHERE home = in_home AND topic = in_topic;
     LOOP
@@ -66,7 +71,14 @@ BEGIN
         last := p.id;
         count := count + 1;
         freed := freed + p.size;
+        gone := gone || p.id;
     END LOOP;
+    IF count > 0 THEN
+        UPDATE mq.topic_cursor c
+            SET missed = c.missed + CASE WHEN c.next_offset <= gone[1] THEN count
+                                         ELSE mq.count_from(gone, c.next_offset) END
+            WHERE c.home = in_home AND c.topic = in_topic AND c.next_offset <= last;
+    END IF;
     UPDATE mq.topic SET messages = messages - count, bytes = bytes - freed, trim_at = next
         WHERE home = in_home AND topic = in_topic;
 END

@@ -65,7 +65,8 @@ impl Broker {
         self.client.call(home(name), sql, params).await.map(drop)
     }
 
-    /// Opens a queue, or a subscription as `sub:NAME`. Fails with P0002 if there is none.
+    /// Opens a queue, or a subscription as `sub:NAME`. Fails with P0002 if there is none, and with
+    /// 42501 if the role has no right to it.
     pub async fn open(&self, name: &str) -> Result<Queue> {
         let sql =
             "SELECT shards, lease_s FROM mq.shard WHERE home = $1 AND shard = $2 AND number = 0";
@@ -74,6 +75,10 @@ impl Broker {
             .read(home(name), sql, &[&home(name), &name])
             .await?;
         let Some(row) = rows.first() else {
+            // The access rules hide the queues of other roles, but this procedure names the cause.
+            let sql = "SELECT is_empty FROM mq.status_at($1, $2)";
+            let params: Params<'_> = &[&home(name), &name];
+            self.client.read(home(name), sql, params).await?;
             let sql = "SELECT mq.no_such_queue($1)";
             self.client.read_all(sql, &[&name]).await?;
             return Err(Error::request(format!("no such queue: {name}")));

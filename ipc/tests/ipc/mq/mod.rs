@@ -1,6 +1,7 @@
 //! Queues, topics and requests.
 
 mod access;
+mod missed;
 mod queues;
 mod topics;
 mod waiting;

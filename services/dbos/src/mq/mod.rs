@@ -4,6 +4,7 @@ mod access;
 pub mod args;
 mod consume;
 mod handler;
+mod missed;
 pub mod payload;
 mod peek;
 pub mod print;

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::args::{Common, CreateArgs, QueueCommand, ReceiveArgs, RejectArgs};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{access, broker, consume, peek, report, rows};
+use super::{access, broker, consume, missed, peek, report, rows};
 use crate::escape;
 use crate::exit::{Failure, Result};
 use crate::interrupts::Interrupts;
@@ -72,7 +72,8 @@ pub async fn run(command: QueueCommand, common: &Common) -> Result<()> {
         C::Redrive { queue, id } => redrive(&open(&queue).await?, id, as_json).await,
         C::Consume(args) => {
             let (queue, interrupts) = (open(&args.queue).await?, &mut Interrupts::listen()?);
-            consume::run(&queue, &args.consumer, &args.command, as_json, interrupts).await
+            let work = consume::run(&queue, &args.consumer, &args.command, as_json, interrupts);
+            missed::warning_during(&queue, work).await
         }
         C::Access(command) => access::run(&broker, access::Kind::Queue, command, as_json).await,
         C::Request { queue, request } => {
@@ -103,12 +104,12 @@ async fn create(broker: &Broker, args: &CreateArgs, as_json: bool) -> Result<()>
 
 async fn show(queue: &Queue, as_json: bool) -> Result<()> {
     queue.sweep().await.map_err(failure)?;
-    let view = if queue.name().starts_with("sub:") {
-        "subscriptions"
+    let all = if queue.name().starts_with("sub:") {
+        missed::subscriptions(queue.broker()).await
     } else {
-        "queues"
+        "SELECT * FROM mq.queues"
     };
-    let sql = format!("SELECT * FROM mq.{view} WHERE queue = $1");
+    let sql = format!("{all} WHERE queue = $1");
     for row in rows(queue.broker(), &sql, &[&queue.name()]).await? {
         if as_json {
             println!("{row}");

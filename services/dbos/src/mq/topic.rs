@@ -8,7 +8,7 @@ use serde_json::json;
 use super::args::{Common, SubscribeArgs, TopicCommand};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{access, broker, consume, report, rows};
+use super::{access, broker, consume, missed, report, rows};
 use crate::exit::{Result, tell};
 use crate::interrupts::Interrupts;
 use crate::jobs::table;
@@ -26,13 +26,14 @@ const TOPIC_COLUMNS: [&str; 7] = [
     "subscriptions",
     "retention_s",
 ];
-const SUBSCRIPTION_COLUMNS: [&str; 8] = [
+const SUBSCRIPTION_COLUMNS: [&str; 9] = [
     "subscription",
     "pattern",
     "durable",
     "lag",
     "leased",
     "dead",
+    "missed",
     "redeliveries",
     "oldest_age_s",
 ];
@@ -114,14 +115,19 @@ async fn maintain(broker: &Broker) -> Result<()> {
 
 async fn list(broker: &Broker, subscriptions: bool, as_json: bool) -> Result<()> {
     maintain(broker).await?;
-    let (sql, columns): (_, &[&str]) = match subscriptions {
-        true => (
-            "SELECT * FROM mq.subscriptions ORDER BY subscription",
+    let (sql, columns): (String, &[&str]) = if subscriptions {
+        let all = missed::subscriptions(broker).await;
+        (
+            format!("{all} ORDER BY subscription"),
             &SUBSCRIPTION_COLUMNS,
-        ),
-        false => ("SELECT * FROM mq.topics ORDER BY topic", &TOPIC_COLUMNS),
+        )
+    } else {
+        (
+            "SELECT * FROM mq.topics ORDER BY topic".into(),
+            &TOPIC_COLUMNS,
+        )
     };
-    table::print(&rows(broker, sql, &[]).await?, columns, as_json)
+    table::print(&rows(broker, &sql, &[]).await?, columns, as_json)
 }
 
 async fn subscribe(broker: &Broker, args: &SubscribeArgs, as_json: bool) -> Result<()> {
@@ -158,7 +164,8 @@ async fn follow(
     let queue = &broker.open(&format!("sub:{name}")).await.map_err(failure)?;
     let consumer = &args.consumer;
     if !args.command.is_empty() {
-        return consume::run(queue, consumer, &args.command, as_json, interrupts).await;
+        let consuming = consume::run(queue, consumer, &args.command, as_json, interrupts);
+        return missed::warning_during(queue, consuming).await;
     }
     let printer = Printer {
         queue,
@@ -172,5 +179,5 @@ async fn follow(
         lease: consumer.lease,
         acknowledges: true,
     };
-    printer.run(interrupts).await
+    missed::warning_during(queue, printer.run(interrupts)).await
 }

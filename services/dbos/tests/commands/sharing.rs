@@ -79,7 +79,8 @@ async fn a_role_uses_its_own_files_and_those_shared_with_it() {
 async fn a_role_uses_its_own_queues_and_topics_and_those_shared_with_it() {
     let roles = Roles::start("msg", "queue shares", ipc::ACCESS).await;
     roles.ok("ann", "queue create q");
-    roles.fails("bob", "queue send q x", "no such queue");
+    roles.fails("bob", "queue send q x", "role bob has no right to it");
+    roles.fails("bob", "queue send absent x", "no such queue");
     roles.ok("ann", "queue share q bob --send");
     roles.ok("bob", "queue send q hello");
     roles.fails("bob", "queue receive q", "may not receive");

@@ -2,6 +2,7 @@
 
 mod commands;
 mod faults;
+mod missed;
 
 use std::path::Path;
 use std::process::{Child, Command};
