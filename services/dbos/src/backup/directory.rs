@@ -5,7 +5,7 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::escape;
@@ -55,10 +55,7 @@ impl Directory {
             let message = format!("{path} is not a backup directory: it contains {name}");
             return Err(Failure::new(message).hint("name a new or empty directory"));
         }
-        at(
-            path,
-            fs::set_permissions(path, Permissions::from_mode(0o700)),
-        )?;
+        make_private(path)?;
         let lock_path = path.join(LOCK);
         let lock = at(
             &lock_path,
@@ -144,10 +141,42 @@ impl Directory {
         }
         sync(&chunks)?;
         sync(&self.path)?;
-        // The parent may be unreadable. Then this command has not created the directory.
-        let _ = sync(&self.path.join(".."));
-        Ok(())
+        sync_ancestors(&self.path)
     }
+}
+
+/// Makes the path to a directory durable. This command or an interrupted one may have created any
+/// part of it that is on the directory's file system.
+fn sync_ancestors(path: &Path) -> Result<()> {
+    let path = at(path, path.canonicalize())?;
+    let device = at(&path, path.metadata())?.dev();
+    for ancestor in path.ancestors().skip(1) {
+        if at(ancestor, ancestor.metadata())?.dev() != device {
+            break;
+        }
+        match File::open(ancestor) {
+            // A directory cannot be synced without the right to read it.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            opened => at(ancestor, opened.and_then(|file| file.sync_all()))?,
+        }
+    }
+    Ok(())
+}
+
+/// The owner of a directory could replace a backup in it, so another user's directory is refused.
+fn make_private(path: &Path) -> Result<()> {
+    let Err(error) = fs::set_permissions(path, Permissions::from_mode(0o700)) else {
+        return Ok(());
+    };
+    let shown = escape::path(path);
+    if at(path, path.metadata())?.uid() == rustix::process::geteuid().as_raw() {
+        return Err(Failure::new(format!(
+            "cannot give {shown} the mode 0700: {error}"
+        )));
+    }
+    let message = format!("{shown} belongs to another user, so the backup cannot make it private");
+    let inside = escape::path(&path.join("backup"));
+    Err(Failure::new(message).hint(format!("name a new directory, such as {inside}")))
 }
 
 pub fn sync(path: &Path) -> Result<()> {

@@ -1,6 +1,7 @@
 //! `dbos backup`. Each test backs up the cluster `default`, and restores into other clusters.
 
 mod contents;
+mod directories;
 mod faults;
 mod refusals;
 
