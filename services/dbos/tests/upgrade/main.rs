@@ -3,6 +3,8 @@
 //! Each archive beside this file was written by that release's binary, with
 //! `scripts/upgrade-fixture.sh`. Its nodes were killed, so part of the data is only in the Raft log.
 
+mod all_services;
+
 use std::path::Path;
 use std::process::Command;
 
@@ -25,7 +27,10 @@ fn unpack(archive: &str) -> Home {
     let nodes = (1..=3).map(|node| format!("node-{node}/config.toml"));
     for file in nodes.chain(["cluster.toml".to_string()]) {
         let path = home.path().join("dbos/default").join(file);
-        let text = std::fs::read_to_string(&path).unwrap();
+        // Later archives have one node.
+        let Ok(text) = std::fs::read_to_string(&path) else {
+            continue;
+        };
         let lines: Vec<String> = text.lines().map(|line| relocate(line, &home)).collect();
         std::fs::write(&path, lines.join("\n")).unwrap();
     }
@@ -79,7 +84,7 @@ fn value(home: &Home, sql: &str) -> Value {
 }
 
 /// Every table has the rows that the release printed. Columns added since then are not compared.
-fn assert_tables_are_whole(home: &Home) {
+fn assert_tables_are_whole(home: &Home, tables: usize) {
     let mut compared = 0;
     for file in std::fs::read_dir(home.path().join("expected")).unwrap() {
         let path = file.unwrap().path();
@@ -97,7 +102,7 @@ fn assert_tables_are_whole(home: &Home) {
         assert_eq!(found, expected, "{table}");
         compared += 1;
     }
-    assert_eq!(compared, 10);
+    assert_eq!(compared, tables);
 }
 
 fn assert_user_schema_works(home: &Home) {
@@ -144,7 +149,7 @@ fn assert_services_work(home: &Home) {
 fn a_cluster_of_release_46ffae7_opens_whole_and_its_services_answer() {
     let home = unpack("46ffae7.tar.gz");
     home.dbos(&["cluster", "up"]);
-    assert_tables_are_whole(&home);
+    assert_tables_are_whole(&home, 10);
     assert_user_schema_works(&home);
     assert_services_work(&home);
 
@@ -198,7 +203,7 @@ fn a_backup_of_a_cluster_of_release_46ffae7_is_restored_into_another_shape() {
     home.dbos(&["cluster", "destroy", "--yes"]);
     home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
     home.dbos(&["backup", "restore", backup]);
-    assert_tables_are_whole(&home);
+    assert_tables_are_whole(&home, 10);
     assert_user_schema_works(&home);
     assert_services_work(&home);
 }
