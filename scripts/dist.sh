@@ -50,7 +50,7 @@ fi
 # Debian's conventions differ from those of a local installation in three places.
 mv "$usr/share/zsh/site-functions" "$usr/share/zsh/vendor-completions"
 gzip -n9 "$usr"/share/man/man1/*.1
-cp "$usr/share/doc/dbos/LICENSE" "$usr/share/doc/dbos/copyright"
+cat "$usr/share/doc/dbos"/{LICENSE,docs/third-party-notices.txt} >"$usr/share/doc/dbos/copyright"
 
 architecture=$(dpkg --print-architecture)
 # A pre-release such as 1.0.0-rc1 must sort before 1.0.0.
@@ -67,6 +67,7 @@ Architecture: $architecture
 Maintainer: ${DEB_MAINTAINER:-The DBOS in Rust project}
 Installed-Size: $(du -sk --apparent-size "$usr" | cut -f1)
 Depends: ${depends#shlibs:Depends=}
+Recommends: fuse3
 Suggests: postgresql-client
 Section: database
 Priority: optional

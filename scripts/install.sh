@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs a built dbos binary, stripped, with its shell completions, man pages, systemd unit, licence
-# and manual.
+# Installs a built dbos binary, stripped, with its shell completions, man pages, systemd unit, licence,
+# third-party notices and manual.
 # The binary gets the second name dbosctl, because the DBOS Transact packages install a script named
 # dbos. Such a script is never replaced or removed.
 # DESTDIR, if set, is put before PREFIX. The installed files are listed in
@@ -72,6 +72,7 @@ stage() {
     unit=$(<"$source/scripts/systemd/$name.service")
     printf '%s\n' "${unit/@PREFIX@/"$(realpath -ms -- "$prefix")"}" >"$tree/lib/systemd/system/$name.service"
   done
+  install -D -m 644 "$source/docs/third-party-notices.txt" "$share/doc/dbos/docs/third-party-notices.txt"
   # The pages keep their relative paths, so the links between them work.
   (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' -o -name '*.png' \)) |
     while IFS= read -r page; do install -D -m 644 "$source/$page" "$share/doc/dbos/$page"; done

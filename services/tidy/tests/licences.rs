@@ -1,7 +1,9 @@
 //! Every dependency has a free licence and comes from the registry.
 
+use std::process::Command;
+
 use serde_json::Value;
-use tidy::{HISTORY, metadata, metadata_of};
+use tidy::{HISTORY, metadata, metadata_of, root};
 
 /// SPDX names of licences that allow what Apache-2.0 software needs.
 const FREE: [&str; 13] = [
@@ -67,6 +69,23 @@ fn every_source_is_the_registry_or_this_workspace() {
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn the_third_party_notices_match_the_lock_files() {
+    let generated = Command::new(root().join("scripts/notices.py")).output();
+    let generated = generated.expect("the script runs");
+    let errors = String::from_utf8_lossy(&generated.stderr);
+    assert!(generated.status.success(), "{errors}");
+    let stored = std::fs::read(root().join("docs/third-party-notices.txt")).unwrap();
+    assert!(
+        generated.stdout == stored,
+        "run: scripts/notices.py > docs/third-party-notices.txt"
+    );
+    let text = String::from_utf8_lossy(&stored);
+    for required in ["rocksdb/LICENSE.leveldb", "\nring ", "Apache DataFusion"] {
+        assert!(text.contains(required), "{required}");
+    }
 }
 
 #[test]

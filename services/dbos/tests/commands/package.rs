@@ -9,7 +9,7 @@ use testkit::Home;
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 
 /// Files that every installation has below its prefix.
-const COMMON_FILES: [&str; 12] = [
+const COMMON_FILES: [&str; 13] = [
     "bin/dbos",
     "bin/dbosctl",
     "bin/dbos-history",
@@ -22,6 +22,7 @@ const COMMON_FILES: [&str; 12] = [
     "share/doc/dbos/LICENSE",
     "share/doc/dbos/README.md",
     "share/doc/dbos/docs/operations.md",
+    "share/doc/dbos/docs/third-party-notices.txt",
 ];
 
 fn script(name: &str) -> Command {
@@ -171,6 +172,7 @@ fn unpack_deb(deb: &Path, root: &Path) -> PathBuf {
         field("Version").trim(),
         env!("CARGO_PKG_VERSION").replace('-', "~")
     );
+    assert_eq!(field("Recommends"), "fuse3\n");
     let depends = field("Depends");
     assert!(
         depends.contains("libc6 (>= ") && depends.contains("libstdc++6 (>= "),
