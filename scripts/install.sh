@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs a built dbos binary, stripped, with its shell completions, man pages, systemd unit, licence,
-# third-party notices and manual.
+# Installs a built dbos binary, stripped, with its shell completions, man pages, systemd unit,
+# licence, third-party notices and manual.
 # The binary gets the second name dbosctl, because the DBOS Transact packages install a script named
 # dbos. Such a script is never replaced or removed.
 # DESTDIR, if set, is put before PREFIX. The installed files are listed in

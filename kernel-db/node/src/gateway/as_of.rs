@@ -96,15 +96,8 @@ impl Gateway {
             self.check_past(ts, crate::clock::wall_us(), deadline)
                 .await?;
         }
-        let store = ClusterStore::new(
-            ts,
-            self.placement.clone(),
-            self.promised(groups, ts, deadline).await?,
-            self.fetches.clone(),
-            Arc::clone(&txn.cancel),
-            self.config.read_rows_max,
-        );
-        Ok(store.with_scratch(crate::scratch::for_reads(&self.config)))
+        let sources = self.promised(groups, ts, deadline).await?;
+        Ok(self.store_for_reads(ts, sources, Arc::clone(&txn.cancel)))
     }
 }
 

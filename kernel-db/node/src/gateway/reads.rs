@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -77,15 +77,7 @@ impl Gateway {
             let unsent = Arc::clone(&gateway.peers.unsent);
             // Beside the core the bound is the statement timeout, not the run limit.
             env.budget = Budget::until(Arc::clone(&cancel)).with_results(config.result_bytes_max);
-            let mut store = ClusterStore::new(
-                ts,
-                gateway.placement.clone(),
-                sources,
-                gateway.fetches.clone(),
-                cancel,
-                config.read_rows_max,
-            )
-            .with_scratch(crate::scratch::for_reads(config));
+            let mut store = gateway.store_for_reads(ts, sources, cancel);
             if past.is_some() {
                 gateway.offer_present(&mut store);
             }
@@ -125,6 +117,19 @@ impl Gateway {
             })
         }
         .boxed_local()
+    }
+
+    /// The snapshot at `ts`, with the limits of a user's query.
+    pub(super) fn store_for_reads(
+        &self,
+        ts: u64,
+        sources: BTreeMap<u32, Source>,
+        cancel: Arc<AtomicBool>,
+    ) -> ClusterStore {
+        let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
+        let rows_max = self.config.read_rows_max;
+        let store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
+        store.with_scratch(crate::scratch::for_reads(&self.config))
     }
 
     /// The timestamp to read at: `past` if it can be read, and without it a fresh one.

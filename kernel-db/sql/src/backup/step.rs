@@ -1,5 +1,5 @@
-//! The statements of `dbos backup`, of `dbos cluster check` and of a purge. A gateway recognises them
-//! by their exact text.
+//! The statements of `dbos backup`, of `dbos cluster check` and of a purge. A gateway recognises
+//! them by their exact text.
 
 use crate::DataType::{self, Bool, Bytea, Int8, Text};
 
@@ -37,8 +37,8 @@ pub enum Step {
     PurgeStatus,
     /// Returns the tables of all databases as JSON.
     ListTables,
-    /// Takes a table's id and a cursor, which is empty at first. Verifies some of its rows and index
-    /// entries, and returns a report as JSON and the next cursor.
+    /// Takes a table's id and a cursor, which is empty at first. Verifies some of its rows and
+    /// index entries, and returns a report as JSON and the next cursor.
     VerifyTable,
 }
 

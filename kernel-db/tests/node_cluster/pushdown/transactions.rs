@@ -14,6 +14,13 @@ async fn total(client: &Client) -> String {
     rows(client, TOTAL).await.unwrap().concat()
 }
 
+/// The plan's line that shows how many rows of a top-N scan have reached the gateway.
+async fn rows_sent(client: &Client) -> String {
+    let top = "EXPLAIN ANALYZE SELECT k FROM wide ORDER BY v, -k LIMIT 1";
+    let mut plan = rows(client, top).await.unwrap().into_iter();
+    plan.find(|line| line.contains("Scan on wide")).unwrap()
+}
+
 /// `wide` is four times as large as a result may be.
 async fn reset(client: &Client) {
     query(client, "TRUNCATE wide, other").await;
@@ -23,7 +30,11 @@ async fn reset(client: &Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_transaction_reads_a_large_table_as_a_single_statement_does() {
-    let (cluster, client) = cluster(|config| config.result_bytes_max = 1 << 20).await;
+    let (cluster, client) = cluster(|config| {
+        config.result_bytes_max = 1 << 20;
+        config.run_limit_steps = 2000;
+    })
+    .await;
     let writer = cluster.connect(2).await;
     query(
         &client,
@@ -49,6 +60,8 @@ async fn each_level_reads_its_snapshot(client: &Client, writer: &Client) {
         query(client, &format!("BEGIN ISOLATION LEVEL {level}")).await;
         assert_eq!(pushed_down(client, TOTAL).await, alone, "{level}");
         assert_eq!(total(client).await, "4000|4000|4000000", "{level}");
+        let sent = rows_sent(client).await;
+        assert!(!sent.contains("rows=4000"), "{level}: {sent}");
         query(writer, "DELETE FROM wide WHERE k > 3996").await;
         if level == "REPEATABLE READ" {
             // A snapshot that is older than a second takes another path to this node's replicas.
@@ -67,6 +80,7 @@ async fn own_writes_are_visible(client: &Client) {
     let joined = "SELECT count(*) FROM wide JOIN other ON wide.k % 10 = other.k";
     assert_eq!(query(client, joined).await, "400");
     query(client, "UPDATE wide SET v = 11 WHERE k = 2000").await;
+    assert!(rows_sent(client).await.contains("rows=4000"));
     query(client, "DELETE FROM wide WHERE k = 3").await;
     assert_eq!(pushed_down(client, TOTAL).await, "");
     assert_eq!(total(client).await, "3999|4009|3999000");

@@ -19,8 +19,8 @@ use crate::output::spinner;
 
 #[derive(Args)]
 pub struct CheckArgs {
-    /// Print one line of JSON for each problem: database, schema, table, kind, constraint, detail and
-    /// row. The last line has the totals: tables, rows, index_entries and problems
+    /// Print one line of JSON for each problem: database, schema, table, kind, constraint, detail
+    /// and row. The last line has the totals: tables, rows, index_entries and problems
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]

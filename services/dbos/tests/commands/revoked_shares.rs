@@ -86,7 +86,10 @@ async fn a_revoked_share_closes_the_past_and_a_rollback_names_it() {
     let ended = home.output(&["cluster", "rollback", "--yes", "--json", "--to", &shared]);
     let warning = "role bob has the right `read` to the files of ann again";
     assert!(ended.stderr.contains(warning), "{ended:?}");
-    let share = |kind: &str, name: &str, privilege: &str| json!({"kind": kind, "name": name, "role": "bob", "privilege": privilege});
+    let share = |kind: &str, name: &str, privilege: &str| {
+        let role = "bob";
+        json!({"kind": kind, "name": name, "role": role, "privilege": privilege})
+    };
     let restored = json!([
         share("files", "ann", "read"),
         share("job", job, "read"),

@@ -88,11 +88,14 @@ fn assert_shares_queues_and_topics_work(home: &Home) {
     home.dbos(&["fs", "check"]);
 }
 
-/// `assert_roles_views_and_triggers_work` has changed a captured row as `ann`.
 fn assert_provenance_and_governance_work(home: &Home) {
     let fired = "SELECT count(*) > 0 FROM mq.publications
                  WHERE topic = 'alerts.spent' AND convert_from(payload, 'UTF8') LIKE '%\"ann\"%'";
-    wait_until("the alert fires", || value(home, fired) == true);
+    wait_until("the alert fires", || {
+        let update = "UPDATE shop.customer SET extra = to_jsonb(random())";
+        run_as(home, "ann", &["sql", "-c", update]);
+        value(home, fired) == true
+    });
     let mails =
         "SET dbos.purpose = 'marketing'; SELECT id FROM shop.customer WHERE mail IS NOT NULL";
     let shown = home.dbos(&["sql", "--csv", "-c", mails]);

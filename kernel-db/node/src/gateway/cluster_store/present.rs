@@ -1,7 +1,7 @@
 //! A second, fresh snapshot for a statement that reads the past.
 //!
-//! Row-level security looks up today's rights in it. It is taken at its first use, so other reads of
-//! the past do not wait for what is being committed now.
+//! Row-level security looks up today's rights in it. It is taken at its first use, so other reads
+//! of the past do not wait for what is being committed now.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::swap;

@@ -36,10 +36,8 @@ impl Gateway {
                 Source::Here(_) => {}
             }
         }
-        let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
-        let rows_max = self.config.read_rows_max;
         Some(Box::new(Scans {
-            store: ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max),
+            store: self.store_for_reads(ts, sources, cancel),
             remote,
             has_scanned: false,
         }))

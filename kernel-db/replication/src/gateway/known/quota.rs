@@ -1,7 +1,7 @@
 //! Bounds the reads of one statement that does not write.
 //!
-//! The rows that it visits are limited, as they are outside a transaction. Bytes count only for rows
-//! that the cache cannot evict, so the size of a table does not limit a scan.
+//! The rows that it visits are limited, as they are outside a transaction. Bytes count only for
+//! rows that the cache cannot evict, so the size of a table does not limit a scan.
 
 use crate::gateway::Limits;
 use kernel_base::error::{Error, Result};

@@ -8,7 +8,7 @@ use crate::plan::Link;
 use crate::{Value, codec};
 use kernel_base::error::{Error, Result};
 
-/// The position of each of `rows` that has no parent, with the error that its insert should have had.
+/// The position of each of `rows` that has no parent, with the error that describes it.
 pub(in crate::exec) fn orphans(
     link: &Link,
     rows: &[Vec<Value>],

@@ -2,9 +2,9 @@
 //!
 //! The check walks the table's keys in each partition: first the rows, then the entries of each
 //! index. A row must have its entries and its parents (`rows`), and an entry must have its row
-//! (`entries`). One [`step`] covers a bounded range of keys, and reads all partitions at one snapshot.
-//! Every committed transaction keeps these rules, so they hold in each snapshot. Steps therefore need
-//! no common snapshot, and concurrent writes cannot cause a false report.
+//! (`entries`). One [`step`] covers a bounded range of keys, and reads all partitions at one
+//! snapshot. Every committed transaction keeps these rules, so they hold in each snapshot. Steps
+//! therefore need no common snapshot, and concurrent writes cannot cause a false report.
 //!
 //! Not verified: foreign keys that are NOT VALID, indexes that are still being built, and CHECK
 //! constraints.

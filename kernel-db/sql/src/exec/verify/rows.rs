@@ -1,4 +1,4 @@
-//! Verifies rows: each is stored under its key, has its index entries, is unique and has its parents.
+//! Verifies rows: each is stored under its key, is unique, and has its index entries and parents.
 
 use bytes::Bytes;
 
