@@ -41,6 +41,7 @@ impl Gateway {
         let mut env = self.env(Some(txn.context()));
         let groups = self.groups_as_of(txn, &env)?;
         let mut store = self.store_as_of(ts, &groups, txn).await?;
+        self.offer_present(&mut store);
         env.wall_us = i64::try_from(ts).unwrap_or(i64::MAX);
         env.clock = env.clock.in_the_past();
         env.budget =
@@ -95,15 +96,8 @@ impl Gateway {
             self.check_past(ts, crate::clock::wall_us(), deadline)
                 .await?;
         }
-        let store = ClusterStore::new(
-            ts,
-            self.placement.clone(),
-            self.promised(groups, ts, deadline).await?,
-            self.fetches.clone(),
-            Arc::clone(&txn.cancel),
-            self.config.read_rows_max,
-        );
-        Ok(store.with_scratch(crate::scratch::for_reads(&self.config)))
+        let sources = self.promised(groups, ts, deadline).await?;
+        Ok(self.store_for_reads(ts, sources, Arc::clone(&txn.cancel)))
     }
 }
 

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use super::ExecCtx;
 use super::hashed::Cached;
+use super::policies::PresentCaches;
 use super::spill::DiskTable;
 use crate::explain::{Actuals, Operator};
 
@@ -17,6 +18,7 @@ pub(super) struct StatementState {
     pub in_sets: HashMap<usize, Rc<DiskTable>>,
     /// Present under EXPLAIN ANALYZE.
     pub actuals: Option<Actuals>,
+    pub present: PresentCaches,
 }
 
 impl ExecCtx<'_> {
