@@ -54,6 +54,31 @@ BEGIN
 END
 $$;
 
+-- Updates the times of up to two directories, by path, for a change of their entries by path. It does
+-- not lock the tree, so a long dbfs_rename delays no change in other directories.
+CREATE OR REPLACE FUNCTION fs.touch_paths(in_home int8, in_user text, in_first text, in_second text)
+RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    path      text;
+    up_parent text;
+    up_name   text;
+BEGIN
+    FOREACH path IN ARRAY ARRAY[in_first, nullif(in_second, in_first)] LOOP
+        IF path = '/' THEN
+            INSERT INTO fs.root (home, user_name) VALUES (in_home, in_user)
+                ON CONFLICT (home, user_name) DO UPDATE SET modified_at = now(), modified_ns = NULL, changed_at = now();
+        ELSIF path IS NOT NULL THEN
+            up_parent := fs.parent_path(path);
+            up_name := split_part(path, '/', -1);
+            UPDATE directory SET modified_at = now(), modified_ns = NULL, changed_at = now(),
+                                 revision = coalesce(revision, 0) + 1
+                WHERE home = in_home AND user_name = in_user AND parent = up_parent AND name = up_name AND kind = 0;
+        END IF;
+    END LOOP;
+    RETURN true;
+END
+$$;
+
 -- Changes the link count of a directory that gains or loses a subdirectory, if it has a count.
 CREATE OR REPLACE FUNCTION fs.count_subdirectory(in_home int8, in_user text, in_path text, in_change int4)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -388,13 +413,20 @@ $$;
 CREATE OR REPLACE FUNCTION fs.unlink_if_shared(in_home int8, in_user text, in_parent text, in_name text)
 RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
-    t record;
-    f record;
+    t          record;
+    f          record;
+    is_mounted bool;
 BEGIN
     SELECT epoch, mounted_until INTO t FROM fs.tree WHERE home = in_home AND user_name = in_user FOR UPDATE;
+    is_mounted := t.mounted_until > now();
+    IF NOT is_mounted THEN
+        -- Heartbeats cannot extend mounted_until while another transaction holds the tree's lock.
+        is_mounted := EXISTS (SELECT 1 FROM fs.mount WHERE home = in_home AND user_name = in_user
+                                                       AND last_seen > now() - interval '5 minutes');
+    END IF;
     SELECT links, xattrs, fs.stored_bytes(size, blocks, block_size) < size AS has_holes INTO f FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind <> 0 FOR UPDATE;
-    IF FOUND AND (f.links > 1 OR f.xattrs > 0 OR f.has_holes OR t.mounted_until > now()) THEN
+    IF FOUND AND (f.links > 1 OR f.xattrs > 0 OR f.has_holes OR is_mounted) THEN
         PERFORM fs.remove_name(in_home, in_user, in_parent, in_name, coalesce(t.epoch, 0));
         RETURN true;
     END IF;

@@ -5,6 +5,10 @@
 -- epoch that the previous heartbeat returned. The list is younger than that epoch, so it shows
 -- whether the mount holds an inode that was detached earlier. An inode is deleted only when every
 -- mount has sent such a list and none names it.
+--
+-- A heartbeat never waits for work. It waits only for its own row of fs.mount, which no procedure
+-- keeps locked while it works or waits. Work that needs a live mount locks that mount's fence
+-- instead: its row of fs.handle for the root, inode -1, which no heartbeat changes.
 
 -- Registers a mount and returns the epoch. in_mount is a fresh random number.
 CREATE OR REPLACE FUNCTION fs.join_mount(in_home int8, in_user text, in_mount int8, in_description text)
@@ -15,6 +19,7 @@ BEGIN
     -- A mount that returns after it has expired may hold inodes of any epoch.
     INSERT INTO fs.mount (home, user_name, mount_id, description, confirmed)
         VALUES (in_home, in_user, in_mount, in_description, 0);
+    INSERT INTO fs.handle (home, user_name, inode, mount_id) VALUES (in_home, in_user, -1, in_mount);
     UPDATE fs.tree SET mounted_until = now() + interval '5 minutes' WHERE home = in_home AND user_name = in_user;
     RETURN current;
 END
@@ -23,12 +28,18 @@ $$;
 -- Raises an error if a mount has expired, and so has lost its locks and its detached inodes.
 CREATE OR REPLACE FUNCTION fs.check_mount(in_home int8, in_user text, in_mount int8) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    IF in_mount IS NOT NULL THEN
+    IF in_mount IS NULL THEN
+        RETURN;
+    END IF;
+    PERFORM 1 FROM fs.handle
+        WHERE home = in_home AND user_name = in_user AND inode = -1 AND mount_id = in_mount FOR KEY SHARE;
+    IF NOT FOUND THEN
+        -- A mount that joined before migration 4 has no fence.
         PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount FOR KEY SHARE;
-        IF NOT FOUND THEN
-            RAISE EXCEPTION 'this client was silent for too long, and has lost its locks and unfinished files'
-                USING ERRCODE = 'FS005';
-        END IF;
+    END IF;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'this client was silent for too long, and has lost its locks and unfinished files'
+            USING ERRCODE = 'FS005';
     END IF;
 END
 $$;
@@ -36,10 +47,14 @@ $$;
 -- Removes a mount with its handles and locks.
 CREATE OR REPLACE FUNCTION fs.leave_mount(in_home int8, in_user text, in_mount int8) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM fs.lock_tree(in_home, in_user);
     DELETE FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
     DELETE FROM fs.handle WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
     DELETE FROM fs.file_lock WHERE home = in_home AND user_name = in_user AND mount_id = in_mount;
+    -- If the tree is locked, mounted_until runs out by itself.
+    PERFORM 1 FROM fs.tree WHERE home = in_home AND user_name = in_user FOR UPDATE SKIP LOCKED;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
     PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user LIMIT 1;
     IF NOT FOUND THEN
         UPDATE fs.tree SET mounted_until = NULL WHERE home = in_home AND user_name = in_user;
@@ -47,14 +62,23 @@ BEGIN
 END
 $$;
 
+-- Removes the mounts that have been silent for in_silence. One whose work is still running stays
+-- until a later call.
 CREATE OR REPLACE FUNCTION fs.expire_mounts(in_home int8, in_user text, in_silence interval)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     m record;
 BEGIN
     FOR m IN SELECT mount_id FROM fs.mount
-             WHERE home = in_home AND user_name = in_user AND last_seen < now() - in_silence
+             WHERE home = in_home AND user_name = in_user AND last_seen < now() - in_silence FOR UPDATE SKIP LOCKED
     LOOP
+        PERFORM 1 FROM fs.handle WHERE home = in_home AND user_name = in_user AND inode = -1 AND mount_id = m.mount_id;
+        IF FOUND THEN
+            PERFORM 1 FROM fs.handle
+                WHERE home = in_home AND user_name = in_user AND inode = -1 AND mount_id = m.mount_id
+                FOR UPDATE SKIP LOCKED;
+            CONTINUE WHEN NOT FOUND;
+        END IF;
         PERFORM fs.leave_mount(in_home, in_user, m.mount_id);
     END LOOP;
 END
@@ -65,7 +89,7 @@ $$;
 CREATE OR REPLACE FUNCTION fs.heartbeat(in_home int8, in_user text, in_mount int8, in_epoch int8, in_open int8[])
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
-    current int8 := fs.lock_tree(in_home, in_user) + 1;
+    current int8;
     steady  timestamptz;
 BEGIN
     UPDATE fs.mount SET confirmed = in_epoch, last_seen = now(),
@@ -74,10 +98,14 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    UPDATE fs.tree SET epoch = current, mounted_until = now() + interval '5 minutes'
-        WHERE home = in_home AND user_name = in_user;
+    -- The lock's holder may still detach inodes at the old epoch, so the epoch stays meanwhile.
+    SELECT epoch + 1 INTO current FROM fs.tree WHERE home = in_home AND user_name = in_user FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+        UPDATE fs.tree SET epoch = current, mounted_until = now() + interval '5 minutes'
+            WHERE home = in_home AND user_name = in_user;
+    END IF;
     DELETE FROM fs.handle WHERE home = in_home AND user_name = in_user AND mount_id = in_mount
-                            AND inode NOT IN (SELECT unnest(in_open));
+                            AND inode <> -1 AND inode NOT IN (SELECT unnest(in_open));
     FOR n IN 1 .. cardinality(in_open) LOOP
         INSERT INTO fs.handle (home, user_name, inode, mount_id) VALUES (in_home, in_user, in_open[n], in_mount)
             ON CONFLICT DO NOTHING;
@@ -86,7 +114,7 @@ BEGIN
     IF steady < now() - interval '5 seconds' THEN
         PERFORM fs.expire_mounts(in_home, in_user, interval '10 seconds');
     END IF;
-    RETURN current;
+    RETURN coalesce(current, in_epoch);
 END
 $$;
 
@@ -102,8 +130,8 @@ DECLARE
     o       record;
     e       record;
 BEGIN
-    -- Without a live mount as witness, silence may be an outage or a long transaction that held the
-    -- tree's lock. So this waits as long as a mount waits for the database.
+    -- Without a live mount as witness, silence may be an outage. So this waits as long as a mount
+    -- waits for the database.
     PERFORM 1 FROM fs.tree t WHERE t.home = in_home AND t.user_name = in_user AND t.mounted_until < now();
     IF FOUND THEN
         PERFORM fs.expire_mounts(in_home, in_user, interval '5 minutes');
@@ -168,7 +196,9 @@ BEGIN
             RETURN NULL;
         END IF;
     END LOOP;
-    PERFORM fs.lock_tree(in_home, in_user);
+    -- This serializes the callers without the tree's lock, which a long transaction may hold. Of two
+    -- callers, each sees the row of the mount that joined first.
+    PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user ORDER BY mount_id FOR NO KEY UPDATE;
     IF in_exclusive IS NOT NULL THEN
         PERFORM fs.check_mount(in_home, in_user, in_mount);
         PERFORM 1 FROM fs.lock_conflict(in_home, in_user, in_inode, in_is_flock, in_mount, in_owner, low, high, in_exclusive);

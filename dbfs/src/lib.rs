@@ -52,6 +52,7 @@ pub const FILES: [(&str, &str); 4] = [
             include_str!("../sql/entries.sql"),
             include_str!("../sql/inodes.sql"),
             include_str!("../sql/blocks.sql"),
+            include_str!("../sql/buffered.sql"),
             include_str!("../sql/mounts.sql"),
             include_str!("../sql/whole_files.sql"),
         ),
@@ -81,6 +82,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         FILES[0],
         sql_file!("0002_cut_size.sql"),
         sql_file!("0003_posix.sql"),
+        sql_file!("0004_mount_procedures.sql"),
     ],
     procedures: &[
         FILES[1],
@@ -89,6 +91,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("entries.sql"),
         sql_file!("inodes.sql"),
         sql_file!("blocks.sql"),
+        sql_file!("buffered.sql"),
         sql_file!("mounts.sql"),
         sql_file!("whole_files.sql"),
     ],

@@ -1,5 +1,6 @@
 //! One user's tree: directories, names, and what a file is.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::time::SystemTime;
 
@@ -72,6 +73,7 @@ pub struct Tree {
     pub(crate) user: String,
     pub(crate) home: i64,
     block_size: i32,
+    updates_directory_times: bool,
     pub(crate) hook: StepHook,
 }
 
@@ -82,6 +84,7 @@ impl Tree {
             user,
             home,
             block_size,
+            updates_directory_times: false,
             hook: StepHook::default(),
         }
     }
@@ -90,6 +93,23 @@ impl Tree {
     pub fn with_hook(mut self, hook: StepHook) -> Self {
         self.hook = hook;
         self
+    }
+
+    /// The same tree, in which a change of a name also updates the times of its directories, in the
+    /// same transaction.
+    #[must_use]
+    pub fn with_directory_times(mut self) -> Self {
+        self.updates_directory_times = true;
+        self
+    }
+
+    /// The statement `call`, which changes the entries of the directories that two of its parameters
+    /// name, with the update of their times.
+    fn touching(&self, call: &'static str, (first, second): (u8, u8)) -> Cow<'static, str> {
+        if !self.updates_directory_times {
+            return call.into();
+        }
+        format!("{call} FROM fs.touch_paths($1, $2, ${first}, ${second})").into()
     }
 
     pub fn client(&self) -> &Client {
@@ -127,7 +147,10 @@ impl Tree {
 
     async fn make(&self, path: &str, kind: Kind, block_size: i32) -> Result<()> {
         let place = Place::parse(path)?;
-        let sql = "SELECT dbfs_create($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+        let sql = &self.touching(
+            "SELECT dbfs_create($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+            (5, 5),
+        );
         let (kind, file_id) = (kind.number(), fresh_id());
         let Place {
             parent,
@@ -202,7 +225,10 @@ impl Tree {
     /// As [`Tree::rename`], of a file, in place of another file of that name if there is one: in one transaction.
     pub async fn replace(&self, from: &str, to: &str) -> Result<()> {
         let (from, to) = (Place::parse(from)?, Place::parse(to)?);
-        let sql = "SELECT dbfs_replace($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+        let sql = &self.touching(
+            "SELECT dbfs_replace($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+            (3, 7),
+        );
         let old = hidden_name(to.name);
         let params: Params<'_> = &[&to.up_parent, &to.up_name, &to.parent, &to.name, &old];
         let replaced: bool = loop {
@@ -229,7 +255,7 @@ impl Tree {
     }
 
     async fn rename_place(&self, from: &Place<'_>, to: &Place<'_>) -> Result<()> {
-        let sql = "SELECT dbfs_rename($1, $2, $3, $4, $5, $6, $7, $8)";
+        let sql = &self.touching("SELECT dbfs_rename($1, $2, $3, $4, $5, $6, $7, $8)", (3, 7));
         let params: Params<'_> = &[&to.up_parent, &to.up_name, &to.parent, &to.name];
         self.at_place(sql, from, params).await.map(drop)
     }
@@ -237,7 +263,11 @@ impl Tree {
     /// Gives a file to another user, as `to_path` in his tree. 42809 for a directory, 58P02 if the name is taken there.
     pub async fn give(&self, path: &str, to: &Tree, to_path: &str) -> Result<()> {
         let (from, place) = (Place::parse(path)?, Place::parse(to_path)?);
-        let sql = "SELECT dbfs_give($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
+        let call = "SELECT dbfs_give($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)";
+        let sql = &mut self.touching(call, (3, 3)).into_owned();
+        if self.updates_directory_times {
+            sql.push_str(" AS source, fs.touch_paths($5, $6, $9, $9) AS target");
+        }
         let params: Params<'_> = &[
             &to.home,
             &to.user,
@@ -255,7 +285,7 @@ impl Tree {
     }
 
     async fn delete_place(&self, place: Place<'_>) -> Result<()> {
-        let sql = "SELECT dbfs_delete($1, $2, $3, $4)";
+        let sql = &self.touching("SELECT dbfs_delete($1, $2, $3, $4)", (3, 3));
         let rows = self.at_place(sql, &place, &[]).await?;
         if first_field(&rows)? {
             return Ok(());

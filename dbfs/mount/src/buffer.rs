@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use dbfs::posix::{Inode, Write};
+use dbfs::posix::{Inode, Write, WriteEffects};
 
 /// One transaction rewrites blocks of at most this many bytes, and at most `BLOCKS_MAX` blocks.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
@@ -16,12 +16,34 @@ pub(crate) struct Buffer {
     pub bytes: usize,
     /// The time of the last write, in whole microseconds as it will be stored.
     pub modified: Option<SystemTime>,
+    /// As in [`WriteEffects`].
+    pub drops_capability: bool,
+    pub drops_set_id: bool,
 }
 
 impl Buffer {
+    /// `None` if the buffer is empty.
+    pub fn effects(&self) -> Option<WriteEffects> {
+        Some(WriteEffects {
+            written: self.modified?,
+            drops_capability: self.drops_capability,
+            drops_set_id: self.drops_set_id,
+        })
+    }
+
+    /// The most that a write can add to the bytes that a quota counts, which are whole blocks.
+    pub fn growth_max(&self, offset: Option<i64>, length: usize, block_size: i32) -> i64 {
+        let continues = self.writes.last().is_some_and(|last| end(last) == offset);
+        let edges = if continues {
+            0
+        } else {
+            2 * i64::from(block_size)
+        };
+        length as i64 + edges
+    }
+
     /// Adds bytes at an offset, or at the end of the file.
     pub fn push(&mut self, offset: Option<i64>, data: &[u8]) {
-        let end = |write: &Write| write.offset.map(|start| start + write.data.len() as i64);
         match self.writes.last_mut() {
             Some(last) if end(last) == offset => {
                 // A long run gets the room for a whole transaction, so that it is moved only once.
@@ -65,7 +87,18 @@ impl Buffer {
             inode.modified = modified;
             inode.changed = inode.changed.max(modified);
         }
+        if self.drops_set_id {
+            inode.mode &= !libc::S_ISUID;
+            if inode.mode & libc::S_IXGRP != 0 {
+                inode.mode &= !libc::S_ISGID;
+            }
+        }
     }
+}
+
+/// Where a write ends. `None` for an append.
+fn end(write: &Write) -> Option<i64> {
+    write.offset.map(|start| start + write.data.len() as i64)
 }
 
 #[cfg(test)]

@@ -1,8 +1,11 @@
 //! Open directories, which are read in pages by name.
 //!
-//! Linux numbers the entries. Positions 0 and 1 are `.` and `..`, and the others map to pages.
+//! The position after an entry is a hash of its name, so it stays valid when other entries come or
+//! go, and in another handle. The mount remembers the names of recent positions, because the entry
+//! itself may be gone when a reader returns.
 
 use std::ffi::OsStr;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::ffi::OsStrExt;
 
 use dbfs::posix::{Inode, ROOT, Volume, name};
@@ -14,14 +17,38 @@ use crate::lock;
 use crate::reply::{file_type, ino};
 use crate::state::State;
 
+/// The positions 0 and 1 are those of `.` and `..`.
 const DOTS: u64 = 2;
+/// The memory for the names of positions.
+pub(crate) const POSITION_BYTES_MAX: usize = 16 << 20;
 
+/// The page of a directory that a handle has read last.
 #[derive(Default)]
 pub(crate) struct Listing {
-    /// The last name of each full page that was read.
-    page_ends: Vec<String>,
-    /// The page that was read last, with its number.
-    page: Option<(usize, Vec<Inode>)>,
+    /// The position before the first entry; 0 if no page was read.
+    start: u64,
+    /// Each with the position after it.
+    entries: Vec<(u64, Inode)>,
+}
+
+impl Listing {
+    /// The index of the entry at a position, if it is within the page or at its end.
+    fn index_of(&self, position: u64) -> Option<usize> {
+        if position == self.start {
+            return Some(0);
+        }
+        let previous = self
+            .entries
+            .iter()
+            .position(|(after, _)| *after == position);
+        previous.map(|index| index + 1)
+    }
+}
+
+fn position_after(name: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    name.hash(&mut hasher);
+    (hasher.finish() >> 1).max(DOTS + 1)
 }
 
 impl State {
@@ -49,14 +76,19 @@ impl State {
                 return Ok(builder.build());
             }
         }
-        let index = offset.saturating_sub(DOTS) as usize;
-        let (page, skipped) = (index / Volume::PAGE, index % Volume::PAGE);
-        let entries = self.page(number, &mut listing, page).await?;
-        for (next, entry) in (offset.max(DOTS) + 1..).zip(entries.iter().skip(skipped)) {
+        let first = self.seek(number, &mut listing, offset.max(DOTS)).await?;
+        let mut positions = lock(&self.positions);
+        for (next, entry) in &listing.entries[first..] {
+            positions.insert(*next, entry.name.clone());
             let name = name::decode(&entry.name);
             let inode = ino(entry.number);
             if builder
-                .add(next, OsStr::from_bytes(&name), inode, file_type(entry.mode))
+                .add(
+                    *next,
+                    OsStr::from_bytes(&name),
+                    inode,
+                    file_type(entry.mode),
+                )
                 .is_err()
             {
                 break;
@@ -78,35 +110,46 @@ impl State {
         Ok(found.map_err(errno)?.map_or(ROOT, |inode| inode.number))
     }
 
-    /// The entries of a page. It is empty beyond the end of the directory.
-    async fn page<'a>(
-        &self,
-        number: i64,
-        listing: &'a mut Listing,
-        wanted: usize,
-    ) -> Result<&'a [Inode]> {
-        while listing
-            .page
-            .as_ref()
-            .is_none_or(|(page, _)| *page != wanted)
-        {
-            let page = wanted.min(listing.page_ends.len());
-            let after = page
-                .checked_sub(1)
-                .map_or("", |previous| &listing.page_ends[previous]);
-            let entries = self.list(number, after).await?;
-            let is_full = entries.len() == Volume::PAGE;
-            if page == listing.page_ends.len() && is_full {
-                listing
-                    .page_ends
-                    .extend(entries.last().map(|entry| entry.name.clone()));
+    /// Makes `listing` the page that continues at a position, and returns the index in that page.
+    async fn seek(&self, number: i64, listing: &mut Listing, position: u64) -> Result<usize> {
+        let after = match listing.index_of(position) {
+            Some(index) if index < Volume::PAGE => return Ok(index),
+            Some(index) => listing.entries[index - 1].1.name.clone(),
+            None => self.name_before(number, position).await?,
+        };
+        let entries = self.list(number, &after).await?.into_iter();
+        *listing = Listing {
+            start: position,
+            entries: entries
+                .map(|entry| (position_after(&entry.name), entry))
+                .collect(),
+        };
+        Ok(0)
+    }
+
+    /// The name after which a position lies. If the mount has forgotten it and the entry is gone, the
+    /// listing starts again: that repeats entries, but loses none.
+    async fn name_before(&self, number: i64, position: u64) -> Result<String> {
+        if position == DOTS {
+            return Ok(String::new());
+        }
+        if let Some(name) = lock(&self.positions).get(position) {
+            return Ok(name);
+        }
+        let mut after = String::new();
+        loop {
+            let entries = self.list(number, &after).await?;
+            let is_last = entries.len() < Volume::PAGE;
+            for entry in entries {
+                after = entry.name;
+                if position_after(&after) == position {
+                    return Ok(after);
+                }
             }
-            listing.page = Some((page, entries));
-            if page < wanted && !is_full {
-                return Ok(&[]);
+            if is_last {
+                return Ok(String::new());
             }
         }
-        Ok(listing.page.as_ref().map_or(&[], |(_, entries)| entries))
     }
 
     async fn list(&self, number: i64, after: &str) -> Result<Vec<Inode>> {

@@ -17,6 +17,10 @@ pub(crate) fn errno(error: Error) -> Errno {
         "55000" if error.message().starts_with("directory not empty") => Errno::ENOTEMPTY,
         "42501" => Errno::EACCES,
         "22023" => Errno::EINVAL,
+        "53400" => {
+            tracing::warn!(%error, "a request fails with ENOSPC");
+            Errno::ENOSPC
+        }
         // The moment of a read-only mount has left the history window.
         "72000" => Errno::ESTALE,
         _ => {

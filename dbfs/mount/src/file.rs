@@ -1,25 +1,28 @@
-//! Open files: reading, buffered writing, and reporting writes that failed.
+//! Open files: buffered writing, and reporting writes that failed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use bytes::Bytes;
 use dbfs::Kind;
-use dbfs::posix::{FILE_SIZE_MAX, Handle, Inode, Write};
+use dbfs::posix::{FILE_SIZE_MAX, Handle, Inode, Volume, Write};
 use fuser::asynchronous::Result;
-use fuser::{Errno, FopenFlags};
+use fuser::{Errno, FopenFlags, WriteFlags};
 use futures::future::join_all;
-use tokio::sync::RwLock;
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use crate::buffer::Buffer;
 use crate::errno::errno;
 use crate::lock;
 use crate::locks::HeldLocks;
-use crate::read_ahead::{ReadAhead, gather};
+use crate::page_cache::Shrinking;
+use crate::read_ahead::ReadAhead;
 use crate::state::State;
 
 /// A writer waits while the mount has more bytes than this that are not stored.
 const DIRTY_BYTES_MAX: usize = 64 << 20;
+/// How often that writer looks again.
+const DIRTY_POLL: Duration = Duration::from_millis(2);
 
 /// What all descriptors of one inode share.
 pub(crate) struct OpenFile {
@@ -28,6 +31,7 @@ pub(crate) struct OpenFile {
     /// Held exclusively while writes are on their way to the database.
     pub storing: Arc<RwLock<()>>,
     pub locks: Mutex<HeldLocks>,
+    pub shrinking: Arc<Shrinking>,
     block_size: i32,
     kind: Mutex<Kind>,
     /// How many transactions have failed, and the error of the last.
@@ -42,7 +46,32 @@ pub(crate) struct Descriptor {
     pub file: Arc<OpenFile>,
     /// How many of the file's failures happened before the open, or were reported by an fsync.
     failures_seen: AtomicU64,
-    read_ahead: Mutex<ReadAhead>,
+    pub read_ahead: Mutex<ReadAhead>,
+    /// True if Linux's page cache is bypassed.
+    pub is_direct: bool,
+    /// True if it may back a writable shared mapping.
+    may_dirty_pages: bool,
+}
+
+impl OpenFile {
+    /// True if writes are buffered or on their way to the database.
+    pub fn is_dirty(&self) -> bool {
+        self.storing
+            .try_read()
+            .map_or(true, |_settled| lock(&self.buffer).bytes > 0)
+    }
+
+    /// Stores writes in one transaction. The caller holds `storing`.
+    async fn store(&self, volume: &Volume, buffer: &Buffer) -> Result<()> {
+        let Some(effects) = buffer.effects() else {
+            return Ok(());
+        };
+        let (target, fence) = ((self.number, *lock(&self.kind)), lock(&self.locks).fence());
+        let stored = volume.write_buffered(target, &buffer.writes, effects, fence);
+        let kind = stored.await.map_err(errno)?;
+        *lock(&self.kind) = kind;
+        Ok(())
+    }
 }
 
 impl Descriptor {
@@ -83,6 +112,7 @@ impl State {
                     buffer: Mutex::default(),
                     storing: Arc::default(),
                     locks: Mutex::default(),
+                    shrinking: Arc::default(),
                     block_size: inode.block_size,
                     kind: Mutex::new(inode.kind),
                     failures: Mutex::new((0, Errno::EIO)),
@@ -95,19 +125,19 @@ impl State {
             file.clone()
         };
         let failures = lock(&file.failures).0;
+        let is_direct = self.page_cache.is_bypassed(inode, flags);
         let descriptor = Descriptor {
             file,
             failures_seen: AtomicU64::new(failures),
             read_ahead: Mutex::default(),
+            is_direct,
+            may_dirty_pages: flags & libc::O_ACCMODE == libc::O_RDWR,
         };
         let handle = self.next_handle();
         lock(&self.descriptors).insert(handle, Arc::new(descriptor));
         let mut answer = FopenFlags::empty();
-        // The page cache would split an append at a page boundary, and another mount's append could
-        // land between the parts.
-        let appends = flags & libc::O_APPEND != 0 && flags & libc::O_ACCMODE == libc::O_WRONLY;
-        answer.set(FopenFlags::FOPEN_DIRECT_IO, appends);
-        if !appends && let Some(node) = lock(&self.nodes).get_mut(&inode.number) {
+        answer.set(FopenFlags::FOPEN_DIRECT_IO, is_direct);
+        if let Some(node) = lock(&self.nodes).get_mut(&inode.number) {
             let cached = node.cached_version.replace(inode.version);
             answer.set(FopenFlags::FOPEN_KEEP_CACHE, cached == Some(inode.version));
         }
@@ -128,101 +158,118 @@ impl State {
         unlocked
     }
 
-    pub async fn read(&self, descriptor: &Descriptor, offset: u64, size: u32) -> Result<Bytes> {
-        self.flush(&descriptor.file).await;
-        let inode = self.stored(descriptor.file.number).await?;
-        let start = offset.min(inode.size as u64) as i64;
-        let range = (start, inode.size.min(start + i64::from(size)));
-        if range.0 == range.1 {
-            return Ok(Bytes::new());
-        }
-        let source = (&self.volume, &self.read_ahead_budget);
-        let chunks = lock(&descriptor.read_ahead).plan(source, &inode, range);
-        if let Some(chunks) = chunks
-            && let Ok(data) = gather(chunks, range).await
-        {
-            return Ok(data);
-        }
-        let data = self.volume.read(&inode, start, size as usize).await;
-        data.map(Bytes::from).map_err(errno)
+    /// True if Linux may hold dirty pages of the inode.
+    pub fn may_be_mapped(&self, number: i64) -> bool {
+        let maps = |open: &Arc<Descriptor>| open.may_dirty_pages && open.file.number == number;
+        self.open_file(number).is_some() && lock(&self.descriptors).values().any(maps)
     }
 
-    /// Buffers bytes for `offset`, or for the end of the file if `append`.
+    /// Takes bytes for `offset`, or for the end of the file if `append`.
     pub async fn write(
-        &self,
+        self: &Arc<Self>,
         descriptor: &Descriptor,
-        offset: u64,
-        append: bool,
+        (offset, append): (u64, bool),
+        flags: WriteFlags,
         data: &[u8],
     ) -> Result<()> {
         let file = &descriptor.file;
         if offset.saturating_add(data.len() as u64) > FILE_SIZE_MAX as u64 {
             return Err(Errno::EFBIG);
         }
-        if self.dirty_bytes.load(Ordering::SeqCst) + data.len() > DIRTY_BYTES_MAX {
-            self.flush_all().await;
+        while self.dirty_bytes.load(Ordering::SeqCst) + data.len() > DIRTY_BYTES_MAX {
+            self.write_back();
+            tokio::time::sleep(DIRTY_POLL).await;
         }
         if let Some(node) = lock(&self.nodes).get_mut(&file.number) {
             node.cached_version = None;
         }
-        let mut offset = offset as i64;
+        let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let push = |buffer: &mut Buffer, at, piece: &[u8]| {
+            buffer.push(at, piece);
+            // With direct I/O, Linux leaves both to the file system.
+            buffer.drops_capability |= !is_mapped;
+            buffer.drops_set_id |= flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
+        };
+        let mut at = (!append).then_some(offset as i64);
         for piece in data.chunks(Write::bytes_max(file.block_size)) {
             while lock(&file.buffer).is_full(piece.len(), file.block_size) {
-                self.start_storing(file).await;
+                self.start_storing(file, file.storing.clone().write_owned().await);
             }
-            descriptor.check()?;
-            self.dirty_bytes.fetch_add(piece.len(), Ordering::SeqCst);
-            lock(&file.buffer).push((!append).then_some(offset), piece);
-            offset += piece.len() as i64;
+            // No program waits for the write-back of a mapping, so an early error would be lost.
+            if is_mapped || self.fits_quota(file, at, piece.len()).await? {
+                descriptor.check()?;
+                self.dirty_bytes.fetch_add(piece.len(), Ordering::SeqCst);
+                push(&mut lock(&file.buffer), at, piece);
+            } else {
+                self.flush(file).await;
+                descriptor.check()?;
+                let mut alone = Buffer::default();
+                push(&mut alone, at, piece);
+                let _storing = file.storing.write().await;
+                file.store(&self.volume, &alone).await?;
+            }
+            at = at.map(|at| at + piece.len() as i64);
         }
         Ok(())
     }
 
-    /// Sends the buffered writes after those that are on their way, and does not wait for the result.
-    async fn start_storing(&self, file: &Arc<OpenFile>) {
-        let storing = file.storing.clone().write_owned().await;
+    async fn fits_quota(&self, file: &OpenFile, at: Option<i64>, length: usize) -> Result<bool> {
+        if lock(&file.buffer).bytes == 0 {
+            self.refresh_quota().await?;
+        }
+        let growth = lock(&file.buffer).growth_max(at, length, file.block_size);
+        Ok(self.reserve_quota(growth))
+    }
+
+    /// Sends the buffered writes, and does not wait for the result.
+    fn start_storing(&self, file: &Arc<OpenFile>, storing: OwnedRwLockWriteGuard<()>) {
         let buffer = std::mem::take(&mut *lock(&file.buffer));
-        let Some(modified) = buffer.modified else {
+        if buffer.bytes == 0 {
             return;
-        };
+        }
         let (volume, dirty_bytes, file) =
             (self.volume.clone(), self.dirty_bytes.clone(), file.clone());
         tokio::spawn(async move {
-            let (target, fence) = ((file.number, *lock(&file.kind)), lock(&file.locks).fence());
-            match volume
-                .write(target, &buffer.writes, modified, fence)
-                .await
-                .map_err(errno)
-            {
-                Ok(kind) => *lock(&file.kind) = kind,
-                Err(error) => {
-                    // Later writes would leave a hole where these were.
-                    let later = std::mem::take(&mut *lock(&file.buffer));
-                    dirty_bytes.fetch_sub(later.bytes, Ordering::SeqCst);
-                    let mut failures = lock(&file.failures);
-                    *failures = (failures.0 + 1, error);
-                }
+            if let Err(error) = file.store(&volume, &buffer).await {
+                // Later writes would leave a hole where these were.
+                let later = std::mem::take(&mut *lock(&file.buffer));
+                dirty_bytes.fetch_sub(later.bytes, Ordering::SeqCst);
+                let mut failures = lock(&file.failures);
+                *failures = (failures.0 + 1, error);
             }
             dirty_bytes.fetch_sub(buffer.bytes, Ordering::SeqCst);
             drop(storing);
         });
     }
 
+    /// Starts to store the buffer of each file. A file whose earlier writes wait delays no other.
+    pub fn write_back(self: &Arc<Self>) {
+        for file in self.open_files() {
+            let is_buffered = lock(&file.buffer).bytes > 0;
+            if is_buffered && file.storing.try_read().is_ok() {
+                let state = self.clone();
+                tokio::spawn(async move { state.flush(&file).await });
+            }
+        }
+    }
+
+    fn open_files(&self) -> Vec<Arc<OpenFile>> {
+        let files = lock(&self.files);
+        files.values().map(|(file, _)| file.clone()).collect()
+    }
+
     /// Returns when all earlier writes to the file are stored or have failed. False if one failed.
     pub async fn flush(&self, file: &Arc<OpenFile>) -> bool {
         let failures = lock(&file.failures).0;
         if lock(&file.buffer).bytes > 0 {
-            self.start_storing(file).await;
+            self.start_storing(file, file.storing.clone().write_owned().await);
         }
         drop(file.storing.read().await);
         failures == lock(&file.failures).0
     }
 
     pub async fn flush_all(&self) -> bool {
-        let files: Vec<_> = lock(&self.files)
-            .values()
-            .map(|(file, _)| file.clone())
-            .collect();
+        let files = self.open_files();
         let flushed = join_all(files.iter().map(|file| self.flush(file))).await;
         flushed.into_iter().all(|stored| stored)
     }

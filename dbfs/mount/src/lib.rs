@@ -1,19 +1,25 @@
 //! Mounts a user's tree through FUSE. docs/files.md states the guarantees.
 //!
 //! Linux caches no names or attributes of a mount. It asks this process, which answers from rows
-//! that it holds under read leases, so an answer is never stale. Linux does cache file content, and
-//! drops it when the attributes show a change.
+//! that it holds under read leases, so an answer is never stale. Most file content is cached here
+//! too; the module `page_cache` explains why.
 //!
 //! Writes are buffered here, and not in Linux's write-back cache, which would ignore a size that
 //! another mount has changed. The buffers are the only state that a kill -9 loses.
 
+mod attributes;
 mod buffer;
+mod cache;
 mod directory;
 mod errno;
 mod file;
+mod killable;
 mod locks;
 mod mountpoint;
 mod operations;
+mod page_cache;
+mod quota;
+mod read;
 mod read_ahead;
 mod reply;
 mod shortcut;
@@ -34,12 +40,17 @@ use state::State;
 /// How often buffered writes are sent without a close or an fsync.
 const WRITE_BACK: Duration = Duration::from_secs(1);
 
+/// How long a request waits for a leader or for a lock.
+const PATIENCE: Duration = Duration::from_secs(300);
+
 /// The client options that suit a mount: a cache under leases, and a deadline that outlasts a failover.
 pub fn client_options() -> dbos_client::Options {
     dbos_client::Options {
         application_name: "dbos fs mount".into(),
         cache_bytes: 32 << 20,
-        deadline: Duration::from_secs(300),
+        deadline: PATIENCE,
+        // More than a mount's reads can fill, so that a heartbeat never waits for a permit.
+        in_flight: 1 << 16,
         ..Default::default()
     }
 }
@@ -62,6 +73,7 @@ impl Mount {
         allow_other: bool,
     ) -> io::Result<Self> {
         let path = mountpoint::prepare(directory)?;
+        let volume = volume.for_programs(PATIENCE);
         let config = config(&volume, allow_other);
         let description = format!("process {} at {}", std::process::id(), path.display());
         let session = match volume.is_read_only() {
@@ -82,11 +94,12 @@ impl Mount {
                 return Err(mountpoint::explain(error));
             }
         };
+        let _ = state.page_cache.notifier.set(fuse.notifier());
         let flushed = state.clone();
         let write_back = tokio::spawn(async move {
             loop {
                 tokio::time::sleep(WRITE_BACK).await;
-                flushed.flush_all().await;
+                flushed.write_back();
             }
         });
         Ok(Self {

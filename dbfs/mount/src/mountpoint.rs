@@ -21,10 +21,10 @@ pub(crate) fn prepare(directory: &Path) -> io::Result<PathBuf> {
     }
     let path = absolute(directory)?;
     if is_mounted(&path)? {
-        match rustix::fs::statvfs(&path) {
-            Err(rustix::io::Errno::NOTCONN) => detach(&path, true)?,
-            _ => return Err(io::Error::other("a tree is mounted there already")),
+        if !is_dead(&path) {
+            return Err(io::Error::other("a tree is mounted there already"));
         }
+        detach(&path, true)?;
     }
     match path.metadata()?.is_dir() {
         true => Ok(path),
@@ -49,13 +49,19 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
 /// Unmounts the tree at `directory`, also if its process has died. Fails while a program uses it.
 pub fn unmount(directory: &Path) -> io::Result<()> {
     let path = absolute(directory)?;
-    match is_mounted(&path)? {
-        true => detach(
-            &path,
-            rustix::fs::statvfs(&path).is_err_and(|e| e == rustix::io::Errno::NOTCONN),
-        ),
-        false => Err(io::Error::other("no tree is mounted there")),
+    if !is_mounted(&path)? {
+        return Err(io::Error::other("no tree is mounted there"));
     }
+    match detach(&path, false) {
+        Err(_) if is_dead(&path) => detach(&path, true),
+        result => result,
+    }
+}
+
+/// True if the mount's process has died. A live one refuses this request without the database.
+fn is_dead(path: &Path) -> bool {
+    let refusal = rustix::fs::getxattr(path, "system.dbfs", &mut [0_u8; 1][..]);
+    refusal == Err(rustix::io::Errno::NOTCONN)
 }
 
 /// With `lazy`, the mount leaves the namespace even if programs use it.
@@ -83,15 +89,17 @@ pub(crate) fn detach(path: &Path, lazy: bool) -> io::Result<()> {
     }
 }
 
-/// Resolves links in the path. The last part may be a dead mount, which cannot be examined.
+/// Resolves links in the path. A mount in its last part is not examined, because that may be dead, or
+/// may wait for the database.
 fn absolute(directory: &Path) -> io::Result<PathBuf> {
     let path = std::path::absolute(directory)?;
-    match (path.canonicalize(), path.parent(), path.file_name()) {
-        (Err(error), Some(parent), Some(name)) if error.kind() != ErrorKind::NotFound => {
-            Ok(parent.canonicalize()?.join(name))
+    if let (Some(parent), Some(name)) = (path.parent(), path.file_name()) {
+        let unresolved = parent.canonicalize()?.join(name);
+        if is_mounted(&unresolved)? {
+            return Ok(unresolved);
         }
-        (resolved, ..) => resolved,
     }
+    path.canonicalize()
 }
 
 fn is_mounted(path: &Path) -> io::Result<bool> {

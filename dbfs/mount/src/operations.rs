@@ -1,25 +1,28 @@
 //! Translates FUSE requests into calls on the mount's state, and the results into replies.
 //!
-//! Linux checks permissions and most argument errors itself (`default_permissions`).
+//! Linux checks permissions and most argument errors itself (`default_permissions`). A request that
+//! changes nothing is [`killable`]. A change is not, because it could take effect after later ones.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::sync::atomic::Ordering;
 
-use dbfs::posix::{Changes, FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, fresh_number};
+use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, fresh_number};
 use fuser::asynchronous::{
     AsyncFilesystem, AttrResponse, DirEntList, DirEntListBuilder, EntryResponse, LockResponse,
     OpenResponse, ReadResponse, RequestContext, Result, SetAttr, StatfsResponse, WriteData,
 };
 use fuser::{
     Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, InitFlags, KernelConfig,
-    LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, TimeOrNow, WriteFlags, XattrFlags,
+    LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, WriteFlags, XattrFlags,
 };
 
+use crate::attributes::xattr_name;
 use crate::errno::errno;
+use crate::killable::killable;
 use crate::lock;
 use crate::reply::{number, statfs, stored_name, type_bits};
 use crate::state::State;
@@ -35,6 +38,13 @@ impl AsyncFilesystem for Operations {
         }
         let lacking = |flags| io::Error::other(format!("this kernel's FUSE lacks {flags:?}"));
         config.add_capabilities(wanted).map_err(lacking)?;
+        let maps = config
+            .add_capabilities(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP)
+            .is_ok();
+        self.0
+            .page_cache
+            .maps_direct_files
+            .store(maps, Ordering::Relaxed);
         // An error leaves the kernel's own bound in force.
         let _ = config.set_max_write(1 << 20);
         Ok(())
@@ -42,20 +52,20 @@ impl AsyncFilesystem for Operations {
 
     async fn lookup(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         parent: INodeNo,
         name: &OsStr,
     ) -> Result<EntryResponse> {
-        self.0.look_up(number(parent), &stored_name(name)?).await
+        killable(context, self.0.look_up(number(parent), &stored_name(name)?)).await
     }
 
     async fn getattr(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         _: Option<FileHandle>,
     ) -> Result<AttrResponse> {
-        self.0.attributes(number(ino)).await
+        killable(context, self.0.attributes(number(ino))).await
     }
 
     async fn setattr(
@@ -66,32 +76,14 @@ impl AsyncFilesystem for Operations {
         _: Option<FileHandle>,
         _: bool,
     ) -> Result<AttrResponse> {
-        let fence = self.0.settle(number(ino)).await;
-        let time = |time| match time {
-            TimeOrNow::SpecificTime(time) => time,
-            TimeOrNow::Now => SystemTime::now(),
-        };
-        let changes = Changes {
-            mode: set.mode.map(|mode| mode.bits().into()),
-            uid: set.uid,
-            gid: set.gid,
-            size: set.size.map(|size| size.min(i64::MAX as u64) as i64),
-            accessed: set.atime.map(time),
-            modified: set.mtime.or(set.size.map(|_| TimeOrNow::Now)).map(time),
-        };
-        let change = self.0.volume.set_attributes(number(ino), changes, fence);
-        self.0.changing(number(ino), None, change).await?;
-        self.0.attributes(number(ino)).await
+        self.0.set_attributes(number(ino), set).await
     }
 
-    async fn readlink(&self, _: &RequestContext, ino: INodeNo) -> Result<PathBuf> {
-        let link = self.0.stored(number(ino)).await?;
-        let target = self
-            .0
-            .volume
-            .read(&link, 0, libc::PATH_MAX as usize - 1)
-            .await;
-        Ok(OsString::from_vec(target.map_err(errno)?).into())
+    async fn readlink(&self, context: &RequestContext, ino: INodeNo) -> Result<PathBuf> {
+        let link = killable(context, self.0.stored(number(ino))).await?;
+        let whole = (0, i64::from(libc::PATH_MAX) - 1);
+        let (target, _) = killable(context, self.0.contents.fetch(&link, whole)).await?;
+        Ok(OsString::from_vec(target.to_vec()).into())
     }
 
     async fn mknod(
@@ -165,14 +157,18 @@ impl AsyncFilesystem for Operations {
     async fn tmpfile(
         &self,
         _: &RequestContext,
-        _: INodeNo,
+        parent: INodeNo,
         mode: Mode,
         _: Mode,
         flags: OpenFlags,
         _: bool,
         owner: Owner,
     ) -> Result<(EntryResponse, OpenResponse)> {
-        let new = new_inode(FileType::RegularFile, mode, owner);
+        let mut new = new_inode(FileType::RegularFile, mode, owner);
+        let directory = self.0.stored(number(parent)).await?;
+        if directory.mode & libc::S_ISGID != 0 {
+            new.gid = directory.gid;
+        }
         let held = self.0.hold(new.number);
         let inode = self.0.volume.create(None, new).await.map_err(errno)?;
         // Linux takes one link off the new inode.
@@ -234,14 +230,14 @@ impl AsyncFilesystem for Operations {
 
     async fn open(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         flags: OpenFlags,
         _: bool,
     ) -> Result<OpenResponse> {
         let held = self.0.hold(number(ino));
         let was_open = self.0.open_file(number(ino));
-        let inode = self.0.stored(number(ino)).await?;
+        let inode = killable(context, self.0.stored(number(ino))).await?;
         // ESTALE makes Linux look the name up again.
         let session = self.0.session.as_ref();
         if was_open.is_none() && session.is_some_and(|session| !session.protects(&inode)) {
@@ -263,7 +259,7 @@ impl AsyncFilesystem for Operations {
 
     async fn read(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         _: INodeNo,
         handle: FileHandle,
         offset: u64,
@@ -272,10 +268,8 @@ impl AsyncFilesystem for Operations {
         _: Option<LockOwner>,
     ) -> Result<ReadResponse> {
         let descriptor = self.0.descriptor(handle.0)?;
-        self.0
-            .read(&descriptor, offset, size)
-            .await
-            .map(ReadResponse::new)
+        let data = killable(context, self.0.read(&descriptor, offset, size));
+        data.await.map(ReadResponse::new)
     }
 
     async fn write(
@@ -292,7 +286,9 @@ impl AsyncFilesystem for Operations {
         let descriptor = self.0.descriptor(handle.0)?;
         let is_mapped = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let append = flags.0 & libc::O_APPEND != 0 && !is_mapped;
-        self.0.write(&descriptor, offset, append, &data).await?;
+        self.0
+            .write(&descriptor, (offset, append), write_flags, &data)
+            .await?;
         if flags.0 & libc::O_DSYNC != 0 {
             self.0.sync(&descriptor, true).await?;
         }
@@ -301,34 +297,39 @@ impl AsyncFilesystem for Operations {
 
     async fn flush(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         _: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
     ) -> Result<()> {
         let descriptor = self.0.descriptor(handle.0)?;
-        let synced = self.0.sync(&descriptor, false).await;
-        synced.and(
-            self.0
-                .unlock(&descriptor.file, (false, owner.0 as i64))
-                .await,
-        )
+        let state = self.0.clone();
+        // The task goes on if the caller is killed, so that its locks outlast its writes.
+        let closed = tokio::spawn(async move {
+            let synced = state.sync(&descriptor, false).await;
+            synced.and(
+                state
+                    .unlock(&descriptor.file, (false, owner.0 as i64))
+                    .await,
+            )
+        });
+        killable(context, async { closed.await.map_err(|_| Errno::EIO)? }).await
     }
 
     async fn fsync(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         _: INodeNo,
         handle: FileHandle,
         _: bool,
     ) -> Result<()> {
         let descriptor = self.0.descriptor(handle.0)?;
-        self.0.sync(&descriptor, true).await
+        killable(context, self.0.sync(&descriptor, true)).await
     }
 
     async fn getlk(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
@@ -336,10 +337,8 @@ impl AsyncFilesystem for Operations {
         end: u64,
         kind: LockType,
     ) -> Result<Option<LockResponse>> {
-        let conflict = self
-            .0
-            .test_lock(handle.0, range_lock(ino, owner, (start, end), kind, 0))
-            .await?;
+        let wanted = range_lock(ino, owner, (start, end), kind, 0);
+        let conflict = killable(context, self.0.test_lock(handle.0, wanted)).await?;
         Ok(conflict.map(|other| {
             let kind = if other.exclusive {
                 LockType::Write
@@ -395,15 +394,14 @@ impl AsyncFilesystem for Operations {
 
     async fn readdir(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         handle: FileHandle,
         offset: u64,
         builder: DirEntListBuilder,
     ) -> Result<DirEntList> {
-        self.0
-            .read_directory((number(ino), handle.0), offset, builder)
-            .await
+        let directory = (number(ino), handle.0);
+        killable(context, self.0.read_directory(directory, offset, builder)).await
     }
 
     async fn releasedir(&self, _: INodeNo, handle: FileHandle, _: OpenFlags) -> Result<()> {
@@ -416,8 +414,8 @@ impl AsyncFilesystem for Operations {
         Ok(())
     }
 
-    async fn statfs(&self, _: &RequestContext, _: INodeNo) -> Result<StatfsResponse> {
-        self.0.space().await.map(statfs)
+    async fn statfs(&self, context: &RequestContext, _: INodeNo) -> Result<StatfsResponse> {
+        killable(context, self.0.space()).await.map(statfs)
     }
 
     async fn setxattr(
@@ -430,32 +428,35 @@ impl AsyncFilesystem for Operations {
     ) -> Result<()> {
         let must_exist = flags.contains(XattrFlags::XATTR_REPLACE);
         let exists = (!flags.is_empty()).then_some(must_exist);
-        let set = self
-            .0
-            .volume
-            .set_xattr(number(ino), xattr_name(name)?, Some(value), exists);
-        set.await.map_err(errno)
+        self.0
+            .set_xattr(number(ino), name, Some(value), exists)
+            .await
     }
 
-    async fn getxattr(&self, _: &RequestContext, ino: INodeNo, name: &OsStr) -> Result<Vec<u8>> {
+    async fn getxattr(
+        &self,
+        context: &RequestContext,
+        ino: INodeNo,
+        name: &OsStr,
+    ) -> Result<Vec<u8>> {
         let name = xattr_name(name)?;
-        let mut all = self.xattrs(ino).await?.into_iter();
+        let mut all = killable(context, self.0.xattrs(number(ino)))
+            .await?
+            .into_iter();
         all.find(|(found, _)| found == name)
             .map(|(_, value)| value)
             .ok_or(Errno::ENODATA)
     }
 
-    async fn listxattr(&self, _: &RequestContext, ino: INodeNo) -> Result<Vec<OsString>> {
-        let all = self.xattrs(ino).await?.into_iter();
+    async fn listxattr(&self, context: &RequestContext, ino: INodeNo) -> Result<Vec<OsString>> {
+        let all = killable(context, self.0.xattrs(number(ino)))
+            .await?
+            .into_iter();
         Ok(all.map(|(name, _)| OsString::from_vec(name)).collect())
     }
 
     async fn removexattr(&self, _: &RequestContext, ino: INodeNo, name: &OsStr) -> Result<()> {
-        self.0
-            .volume
-            .set_xattr(number(ino), xattr_name(name)?, None, Some(true))
-            .await
-            .map_err(errno)
+        self.0.set_xattr(number(ino), name, None, Some(true)).await
     }
 
     async fn fallocate(
@@ -500,13 +501,6 @@ impl Operations {
         let change = self.0.volume.unlink(parent, &name, as_directory);
         self.0.changing(parent, Some(&name), change).await
     }
-
-    async fn xattrs(&self, ino: INodeNo) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        match self.0.stored(number(ino)).await?.has_xattrs {
-            true => self.0.volume.xattrs(number(ino)).await.map_err(errno),
-            false => Ok(Vec::new()),
-        }
-    }
 }
 
 fn new_inode(kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {
@@ -539,15 +533,5 @@ fn range_lock(
         last: end.min(i64::MAX as u64) as i64,
         exclusive: (kind != LockType::Unlock).then_some(kind == LockType::Write),
         pid,
-    }
-}
-
-/// The namespace `system` holds access control lists, which nothing here would enforce.
-fn xattr_name(name: &OsStr) -> Result<&[u8]> {
-    let name = name.as_bytes();
-    let spaces: [&[u8]; 3] = [b"user.", b"trusted.", b"security."];
-    match spaces.iter().any(|space| name.starts_with(space)) {
-        true => Ok(name),
-        false => Err(Errno::EOPNOTSUPP),
     }
 }

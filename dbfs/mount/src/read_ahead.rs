@@ -4,88 +4,101 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dbfs::posix::{Inode, Volume};
-use fuser::Errno;
+use dbfs::posix::Inode;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::errno::errno;
+use crate::read::{Contents, cut};
 
+/// Fetching starts when a reader has read more than this in sequence.
+const RUN_BYTES_MIN: i64 = 64 << 10;
 const CHUNK: i64 = 1 << 20;
 const CHUNKS_AHEAD: i64 = 4;
 /// The most chunks that all files of a mount hold together.
 pub(crate) const CHUNKS_MAX: usize = 64;
 
-type Chunk = Shared<BoxFuture<'static, Result<Bytes, Errno>>>;
+/// `None` if the read has failed, or the file has changed.
+type Chunk = Shared<BoxFuture<'static, Option<Bytes>>>;
 
 #[derive(Default)]
 pub(crate) struct ReadAhead {
     /// The chunks are valid for this version of the file only.
     version: i64,
-    /// Where the last read ended.
-    next: i64,
+    /// Where the last sequence of reads began, and where it ended.
+    run: (i64, i64),
     chunks: BTreeMap<i64, (Chunk, OwnedSemaphorePermit)>,
 }
 
 impl ReadAhead {
-    /// Notes a read, and starts fetching if it follows the last one. Returns the chunks that cover
+    /// Notes a read. Returns true if it continues a sequence.
+    pub fn note(&mut self, file: &Inode, (start, stop): (i64, i64)) -> bool {
+        if std::mem::replace(&mut self.version, file.version) != file.version {
+            self.chunks.clear();
+            self.run = (0, 0);
+        }
+        let began = if self.run.1 == start {
+            self.run.0
+        } else {
+            start
+        };
+        self.run = (began, stop);
+        // Linux may send its own read-ahead requests slightly out of order.
+        let near = start / CHUNK - 1..=(stop - 1) / CHUNK + CHUNKS_AHEAD + 1;
+        self.chunks.retain(|index, _| near.contains(index));
+        start > began && stop - began > RUN_BYTES_MIN
+    }
+
+    /// True if fetching has begun, and a read of this range would start another chunk.
+    pub fn is_due(&self, file: &Inode, (start, stop): (i64, i64)) -> bool {
+        let farthest = farthest(file, stop);
+        self.run.1 == start && !self.chunks.is_empty() && !self.chunks.contains_key(&farthest)
+    }
+
+    /// Notes a read, and starts fetching if it continues a sequence. Returns the chunks that cover
     /// the read with their offsets, or `None` if one is missing.
     pub fn plan(
         &mut self,
-        (volume, budget): (&Volume, &Arc<Semaphore>),
+        (contents, budget): (&Contents, &Arc<Semaphore>),
         file: &Inode,
         (start, stop): (i64, i64),
     ) -> Option<Vec<(i64, Chunk)>> {
-        if std::mem::replace(&mut self.version, file.version) != file.version {
-            self.chunks.clear();
-            self.next = 0;
-        }
-        let (first, last) = (start / CHUNK, (stop - 1) / CHUNK);
-        let follows = std::mem::replace(&mut self.next, stop) == start && start > 0;
-        // Linux may send its own read-ahead requests slightly out of order.
-        self.chunks
-            .retain(|index, _| (first - 1..=last + CHUNKS_AHEAD + 1).contains(index));
-        if follows {
-            for index in first..=(last + CHUNKS_AHEAD).min((file.size - 1) / CHUNK) {
+        if self.note(file, (start, stop)) {
+            for index in start / CHUNK..=farthest(file, stop) {
                 if !self.chunks.contains_key(&index)
                     && let Ok(permit) = budget.clone().try_acquire_owned()
                 {
                     self.chunks
-                        .insert(index, (fetch(volume, file, index), permit));
+                        .insert(index, (fetch(contents, file, index), permit));
                 }
             }
         }
         let chunk = |index| Some((index * CHUNK, self.chunks.get(&index)?.0.clone()));
-        (first..=last).map(chunk).collect()
+        (start / CHUNK..=(stop - 1) / CHUNK).map(chunk).collect()
     }
 }
 
-fn fetch(volume: &Volume, file: &Inode, index: i64) -> Chunk {
-    let (volume, file) = (volume.clone(), file.clone());
-    let task = tokio::spawn(async move { volume.read(&file, index * CHUNK, CHUNK as usize).await });
+/// The last chunk to fetch for a read that ends at `stop`.
+fn farthest(file: &Inode, stop: i64) -> i64 {
+    ((stop - 1) / CHUNK + CHUNKS_AHEAD).min((file.size - 1) / CHUNK)
+}
+
+fn fetch(contents: &Contents, file: &Inode, index: i64) -> Chunk {
+    let (contents, file) = (contents.clone(), file.clone());
+    let range = (index * CHUNK, (index + 1) * CHUNK);
+    let task = tokio::spawn(async move { contents.fetch(&file, range).await });
     let chunk = async {
-        task.await
-            .map_err(|_| Errno::EIO)?
-            .map(Bytes::from)
-            .map_err(errno)
+        let (data, is_unchanged) = task.await.ok()?.ok()?;
+        is_unchanged.then_some(data)
     };
     chunk.boxed().shared()
 }
 
-/// The bytes from `start` up to `stop` of the chunks that [`ReadAhead::plan`] returned.
-pub(crate) async fn gather(
-    chunks: Vec<(i64, Chunk)>,
-    (start, stop): (i64, i64),
-) -> Result<Bytes, Errno> {
-    let mut parts = Vec::new();
+/// The bytes in `range` of the chunks that [`ReadAhead::plan`] returned, if all are valid.
+pub(crate) async fn gather(chunks: Vec<(i64, Chunk)>, range: (i64, i64)) -> Option<Bytes> {
+    let mut pieces = Vec::new();
     for (offset, chunk) in chunks {
-        let chunk = chunk.await?;
-        let within = |at: i64| (at - offset).clamp(0, chunk.len() as i64) as usize;
-        parts.push(chunk.slice(within(start)..within(stop)));
+        pieces.push((offset, chunk.await?));
     }
-    Ok(match &parts[..] {
-        [only] => only.clone(),
-        _ => parts.concat().into(),
-    })
+    Some(cut(&pieces, range))
 }

@@ -94,17 +94,32 @@ impl State {
         }
         // The row may lack writes that were buffered when it was read.
         self.remember(&stored);
-        let entry = self
-            .current(stored.number)
-            .await
-            .map(|inode| self.entry(&inode));
-        self.forget(stored.number, 1);
-        entry
+        let _reference = Reference(self, stored.number);
+        Ok(self.entry(&self.current(stored.number).await?))
     }
 
     pub async fn attributes(&self, number: i64) -> Result<AttrResponse> {
-        let attributes = file_attributes(&self.current(number).await?);
-        Ok(AttrResponse::new(self.time_to_live(), attributes))
+        let inode = match self.current(number).await {
+            // An O_PATH descriptor refers to a deleted file without having opened it.
+            Err(Errno::ESTALE) if self.open_file(number).is_none() && !self.volume.is_past() => {
+                let last = self.last_seen(number).ok_or(Errno::ESTALE)?;
+                Inode { links: 0, ..last }
+            }
+            inode => inode?,
+        };
+        Ok(AttrResponse::new(
+            self.time_to_live(),
+            file_attributes(&inode),
+        ))
+    }
+}
+
+/// Gives back a reference to an inode, also if the request is dropped.
+struct Reference<'a>(&'a State, i64);
+
+impl Drop for Reference<'_> {
+    fn drop(&mut self) {
+        self.0.forget(self.1, 1);
     }
 }
 

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use dbfs::posix::{Inode, ROOT};
 use fuser::asynchronous::AsyncAdapter;
 use fuser::*;
@@ -65,6 +66,32 @@ impl Shortcut {
             inode
         })
     }
+
+    /// As `State::read`.
+    fn content(&self, handle: u64, offset: u64, size: u32) -> Option<Bytes> {
+        let descriptor = self.state.descriptor(handle).ok()?;
+        if !descriptor.is_direct || descriptor.file.is_dirty() {
+            return None;
+        }
+        let file = self.stored(descriptor.file.number)?;
+        self.state.read_cached(&descriptor, &file, offset, size)
+    }
+
+    /// True if an inode is known to have no file capability.
+    fn lacks_capability(&self, number: i64) -> bool {
+        // Linux asks before every write through the page cache, which must not wait for the previous
+        // write. That write removes a capability that another client has set meanwhile.
+        let is_dirty = self
+            .state
+            .open_file(number)
+            .is_some_and(|file| file.is_dirty());
+        let inode = if is_dirty {
+            self.state.last_seen(number)
+        } else {
+            self.stored(number)
+        };
+        inode.is_some_and(|inode| !inode.has_xattrs)
+    }
 }
 
 macro_rules! pass_on {
@@ -120,15 +147,29 @@ impl Filesystem for Shortcut {
         size: u32,
         reply: ReplyXattr,
     ) {
-        // Linux asks for this one before every write, which must not wait for the previous write.
-        let lacks_xattrs = || {
-            self.state
-                .last_seen(number(ino))
-                .is_some_and(|inode| !inode.has_xattrs)
-        };
-        match name == "security.capability" && lacks_xattrs() {
-            true => reply.error(Errno::ENODATA),
-            false => self.rest.getxattr(request, ino, name, size, reply),
+        if name == "security.capability" && self.lacks_capability(number(ino)) {
+            reply.error(Errno::ENODATA);
+        } else {
+            self.rest.getxattr(request, ino, name, size, reply);
+        }
+    }
+
+    fn read(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        size: u32,
+        flags: OpenFlags,
+        owner: Option<LockOwner>,
+        reply: ReplyData,
+    ) {
+        match self.content(handle.0, offset, size) {
+            Some(data) => reply.data(&data),
+            None => self
+                .rest
+                .read(request, ino, handle, offset, size, flags, owner, reply),
         }
     }
 
@@ -154,8 +195,6 @@ impl Filesystem for Shortcut {
         open(ino: INodeNo, flags: OpenFlags, kill: bool, reply: ReplyOpen);
         release(ino: INodeNo, handle: FileHandle, flags: OpenFlags, owner: Option<LockOwner>,
             flush: bool, reply: ReplyEmpty);
-        read(ino: INodeNo, handle: FileHandle, offset: u64, size: u32, flags: OpenFlags,
-            owner: Option<LockOwner>, reply: ReplyData);
         write(ino: INodeNo, handle: FileHandle, offset: u64, data: &[u8], write_flags: WriteFlags,
             flags: OpenFlags, owner: Option<LockOwner>, reply: ReplyWrite);
         flush(ino: INodeNo, handle: FileHandle, owner: LockOwner, reply: ReplyEmpty);

@@ -11,9 +11,12 @@ use fuser::asynchronous::Result;
 use futures::future::{join, join_all};
 use tokio::sync::Semaphore;
 
-use crate::directory::Listing;
+use crate::cache::Cache;
+use crate::directory::{Listing, POSITION_BYTES_MAX};
 use crate::errno::errno;
 use crate::file::{Descriptor, OpenFile};
+use crate::page_cache::PageCache;
+use crate::read::Contents;
 use crate::{lock, read_ahead};
 
 pub(crate) struct State {
@@ -25,6 +28,12 @@ pub(crate) struct State {
     pub files: Mutex<HashMap<i64, (Arc<OpenFile>, usize)>>,
     pub descriptors: Mutex<HashMap<u64, Arc<Descriptor>>>,
     pub listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Listing>>>>,
+    /// The names that directory positions stand for.
+    pub positions: Mutex<Cache<u64, String>>,
+    pub contents: Contents,
+    pub page_cache: PageCache,
+    /// An estimate of the bytes that the quota leaves for new writes. `None` without a quota.
+    pub quota_left: Mutex<Option<i64>>,
     /// Bytes that are buffered or on their way to the database.
     pub dirty_bytes: Arc<AtomicUsize>,
     pub read_ahead_budget: Arc<Semaphore>,
@@ -45,12 +54,16 @@ pub(crate) struct Node {
 impl State {
     pub fn new(volume: Volume, session: Option<Session>) -> Self {
         Self {
+            contents: Contents::new(volume.clone()),
             volume,
             session,
             nodes: Mutex::default(),
             files: Mutex::default(),
             descriptors: Mutex::default(),
             listings: Mutex::default(),
+            positions: Mutex::new(Cache::new(POSITION_BYTES_MAX)),
+            page_cache: PageCache::default(),
+            quota_left: Mutex::default(),
             dirty_bytes: Arc::default(),
             read_ahead_budget: Arc::new(Semaphore::new(read_ahead::CHUNKS_MAX)),
             handles: AtomicU64::new(1),

@@ -28,6 +28,25 @@ impl Write {
     }
 }
 
+/// What buffered writes do to an inode besides changing its content.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteEffects {
+    /// The time of the last write.
+    pub written: SystemTime,
+    /// Remove the extended attribute `security.capability`.
+    pub drops_capability: bool,
+    /// Clear the set-user-ID bit, and the set-group-ID bit if the group may execute the file.
+    pub drops_set_id: bool,
+}
+
+/// The result of [`Volume::read_checked`].
+#[derive(Clone, Debug)]
+pub struct Content {
+    pub data: Vec<u8>,
+    /// False if the file changed during the read. The bytes then belong to a later version.
+    pub is_unchanged: bool,
+}
+
 pub(super) fn check_size(size: i64) -> Result<()> {
     match size > FILE_SIZE_MAX {
         true => Err(Error::request("a file may have at most 16 TiB").sqlstate_is("FS027")),
@@ -42,7 +61,8 @@ fn block_key(file: &Inode, block: i64) -> i64 {
 
 impl Volume {
     /// Reads up to `length` bytes from `offset`, within the size that `file` has. A concurrent write
-    /// may be seen in part.
+    /// may be seen in part, and bytes that a truncation has removed since read as zeros.
+    /// [`Volume::read_checked`] has neither effect.
     pub async fn read(&self, file: &Inode, offset: i64, length: usize) -> Result<Vec<u8>> {
         let length = (file.size - offset).clamp(0, length as i64);
         let mut data = vec![0; length as usize];
@@ -56,6 +76,54 @@ impl Volume {
             self.fill(&now, offset, &mut data).await?;
         }
         Ok(data)
+    }
+
+    /// Reads up to `length` bytes from `offset`, all of one version of the file: that of `file`, or
+    /// a later one. FS116 if the file is gone.
+    pub async fn read_checked(&self, file: &Inode, offset: i64, length: usize) -> Result<Content> {
+        let mut data = self.retrying(|| self.read(file, offset, length)).await?;
+        let is_same = |now: Inode| now.version == file.version;
+        let is_unchanged = self.is_past() || self.refresh(file).await?.is_some_and(is_same);
+        if !is_unchanged {
+            data = self
+                .retrying(|| self.read_snapshot(file, offset, length))
+                .await?;
+        }
+        Ok(Content { data, is_unchanged })
+    }
+
+    /// Reads a file's size and its blocks in one statement, which involves all partitions.
+    async fn read_snapshot(&self, file: &Inode, offset: i64, length: usize) -> Result<Vec<u8>> {
+        let sql = include_str!("../../sql/read_snapshot.sql");
+        let mut block_size = i64::from(file.block_size);
+        loop {
+            let (first, last) = (
+                offset / block_size,
+                (offset + length as i64 - 1) / block_size,
+            );
+            let keys = (block_key(file, first), block_key(file, last));
+            let args: dbos_client::Params<'_> = &[&file.number, &first, &last, &keys.0, &keys.1];
+            let rows = self
+                .tree
+                .client
+                .read_all(sql, &self.with_owner(args))
+                .await?;
+            let is_inode = |row: &&Row| field::<i64>(row, 0).is_ok_and(|block| block < 0);
+            let Some(inode) = rows.iter().find(is_inode) else {
+                let message = format!("no such inode: {}", file.number);
+                return Err(Error::request(message).sqlstate_is("FS116"));
+            };
+            let (size, found): (i64, i32) = (field(inode, 2)?, field(inode, 3)?);
+            if std::mem::replace(&mut block_size, found.into()) != i64::from(found) {
+                continue;
+            }
+            let mut data = vec![0; (size - offset).clamp(0, length as i64) as usize];
+            for row in rows.iter().filter(|row| !is_inode(row)) {
+                let (block, content): (i64, &[u8]) = (field(row, 0)?, field(row, 1)?);
+                copy_overlap(&mut data, offset, content, block * block_size);
+            }
+            return Ok(data);
+        }
     }
 
     /// Copies the stored blocks into `data`. Returns false if a block is missing.
@@ -163,6 +231,37 @@ impl Volume {
         }
         self.call("write_parallel", args).await?;
         Ok(Kind::Parallel)
+    }
+
+    /// As [`Volume::write`], for writes that a program made earlier. The modification time never
+    /// moves backwards. The program cannot repeat them, so a volume [for programs](Self::for_programs)
+    /// also waits while the provenance journal is full.
+    pub async fn write_buffered(
+        &self,
+        (inode, kind): (i64, Kind),
+        writes: &[Write],
+        effects: WriteEffects,
+        fence: Option<i64>,
+    ) -> Result<Kind> {
+        let offsets: Vec<Option<i64>> = writes.iter().map(|write| write.offset).collect();
+        let data: Vec<&[u8]> = writes.iter().map(|write| &write.data[..]).collect();
+        let args: dbos_client::Params<'_> = &[
+            &inode,
+            &fence,
+            &offsets,
+            &data,
+            &effects.written,
+            &effects.drops_capability,
+            &effects.drops_set_id,
+        ];
+        let attempt = || async move {
+            if kind == Kind::Localized && first_field(&self.call("write_buffered", args).await?)? {
+                return Ok(Kind::Localized);
+            }
+            self.call("write_buffered_parallel", args).await?;
+            Ok(Kind::Parallel)
+        };
+        self.retrying_on(&["53400"], attempt).await
     }
 
     /// Shortens a file from its end, in as many transactions as that takes.

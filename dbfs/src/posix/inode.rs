@@ -247,7 +247,9 @@ impl Volume {
 
     /// Reads one row by its key, under a lease if the client has a cache.
     async fn leased(&self, sql: &str, key: &[&str]) -> Result<Option<Inode>> {
-        let rows = self.tree.client.read_cached(sql, &self.key(key)).await?;
+        let key = self.key(key);
+        let read = || self.tree.client.read_cached(sql, &key);
+        let rows = self.retrying(read).await?;
         (!rows.is_empty()).then(|| Inode::of(&*rows)).transpose()
     }
 
@@ -259,7 +261,7 @@ impl Volume {
         Inode::of(&*rows).ok()
     }
 
-    fn key<'a>(&'a self, rest: &[&'a str]) -> Vec<PartitionKey<'a>> {
+    pub(super) fn key<'a>(&'a self, rest: &[&'a str]) -> Vec<PartitionKey<'a>> {
         let owner = [
             PartitionKey::Int(self.tree.home),
             PartitionKey::Text(&self.tree.user),

@@ -5,6 +5,7 @@
 //!
 //! Errors have the SQLSTATEs of [`Tree`], or `FSnnn` for the Linux error number `nnn`.
 
+mod check;
 mod content;
 mod entries;
 mod inode;
@@ -13,18 +14,20 @@ pub mod name;
 mod restore;
 mod session;
 mod space;
+mod waiting;
 
 use std::sync::Arc;
 
 use dbos_client::{Error, Params, Result, Row, ServerKind, ToSql, first_field};
 
 use crate::Tree;
-pub use content::{FILE_SIZE_MAX, Write};
+pub use check::{Problem, check};
+pub use content::{Content, FILE_SIZE_MAX, Write, WriteEffects};
 pub use entries::{NewInode, Rename};
 pub use inode::{Changes, Inode, ROOT};
 pub use lock::{Conflict, Lock};
 pub use session::{Handle, Session};
-pub use space::{Problem, Space, check};
+pub use space::Space;
 
 /// A user's tree, now or at an earlier moment. Clones share the client.
 #[derive(Clone, Debug)]
@@ -34,6 +37,7 @@ pub struct Volume {
     as_of: String,
     is_read_only: bool,
     lookups: Arc<inode::Lookups>,
+    waiting: Option<waiting::Waiting>,
 }
 
 impl Volume {
@@ -48,6 +52,7 @@ impl Volume {
             is_read_only: !as_of.is_empty(),
             as_of,
             lookups,
+            waiting: None,
         }
     }
 
@@ -103,12 +108,13 @@ impl Volume {
             return Err(Error::request(message).sqlstate_is("42501"));
         }
         let sql = call_text(procedure, args.len());
-        self.tree.at_home(&sql, &self.with_owner(args)).await
+        self.send(&sql, &self.with_owner(args)).await
     }
 
     /// Runs a query whose first parameters are the home and the user.
     async fn query(&self, sql: &str, args: Params<'_>) -> Result<Vec<Row>> {
-        self.tree.read_home(sql, &self.with_owner(args)).await
+        let params = self.with_owner(args);
+        self.retrying(|| self.tree.read_home(sql, &params)).await
     }
 
     fn with_owner<'a>(&'a self, args: Params<'a>) -> Vec<&'a (dyn ToSql + Sync)> {

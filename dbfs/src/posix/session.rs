@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use dbos_client::{Result, field, first_field};
+use dbos_client::{Params, Result, field, first_field};
 use tokio::task::JoinHandle;
 
-use super::{Inode, Volume, fresh_number};
+use super::{Inode, Volume, call_text, fresh_number};
 
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
@@ -134,10 +134,10 @@ impl State {
         self.confirmed.store(epoch, Ordering::SeqCst);
         let open: Vec<i64> = self.open().keys().copied().collect();
         let mount = self.mount.load(Ordering::SeqCst);
-        let rows = self
-            .volume
-            .call("heartbeat", &[&mount, &epoch, &open])
-            .await?;
+        let args: Params<'_> = &[&mount, &epoch, &open];
+        let (sql, params) = (call_text("heartbeat", 3), self.volume.with_owner(args));
+        // On a shared connection, the heartbeat would queue behind a change that waits for a lock.
+        let rows = self.volume.send_alone(&sql, &params).await?;
         match first_field(&rows)? {
             Some(next) => Ok(next),
             None => {

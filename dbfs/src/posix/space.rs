@@ -1,6 +1,6 @@
-//! Space in use, quotas, and the check of the tables.
+//! Space in use, and quotas.
 
-use dbos_client::{Client, Result, ServerKind, field};
+use dbos_client::{Result, ServerKind, field, first_field};
 
 use super::{Inode, Volume};
 
@@ -13,33 +13,25 @@ pub struct Space {
     pub available: Option<i64>,
 }
 
-/// A violated invariant.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
-    pub user: String,
-    pub path: String,
-    pub text: String,
-}
-
-/// Verifies the tables of all users on one snapshot, and returns the first 1,000 problems.
-pub async fn check(client: &Client) -> Result<Vec<Problem>> {
-    let rows = client
-        .read_all(include_str!("../../sql/check.sql"), &[])
-        .await?;
-    let problem = |row| {
-        Ok(Problem {
-            user: field(row, 0)?,
-            path: field(row, 1)?,
-            text: field(row, 2)?,
-        })
-    };
-    rows.iter().map(problem).collect()
-}
-
 impl Volume {
     /// `None` removes the quota.
     pub async fn set_quota(&self, bytes: Option<i64>) -> Result<()> {
         self.call("set_quota", &[&bytes]).await.map(drop)
+    }
+
+    /// The bytes that the quota leaves, which may be negative. `None` without a quota.
+    ///
+    /// `expects_quota` only selects the cheaper way to read. The absence of a quota is read under a
+    /// lease. A lease on a quota would delay every write that it is charged for.
+    pub async fn quota_left(&self, expects_quota: bool) -> Result<Option<i64>> {
+        let sql =
+            "SELECT max(limit_bytes - used_bytes) FROM fs.quota WHERE home = $1 AND user_name = $2";
+        if expects_quota {
+            return first_field(&self.query(sql, &[]).await?);
+        }
+        let key = self.key(&[]);
+        let read = || self.tree.client.read_cached(sql, &key);
+        self.retrying(read).await?.field(0, 0)
     }
 
     /// Without a quota, this reads all the user's entries.
@@ -62,9 +54,10 @@ impl Volume {
     pub async fn usage(&self, directory: &Inode) -> Result<(i64, i64)> {
         let path = directory.path();
         let prefix = format!("{}/", path.trim_end_matches('/'));
-        let rows = self
-            .query(include_str!("../../sql/usage.sql"), &[&path, &prefix])
-            .await?;
+        // A timeout here means that the tree is too large, so the statement is not repeated.
+        let sql = include_str!("../../sql/usage.sql");
+        let args: dbos_client::Params<'_> = &[&path, &prefix];
+        let rows = self.tree.read_home(sql, &self.with_owner(args)).await?;
         let row = dbos_client::first_row(&rows)?;
         Ok((field(row, 0)?, field(row, 1)?))
     }

@@ -3,6 +3,7 @@
 mod access;
 mod at_once;
 mod cached;
+mod concurrent;
 mod files;
 mod migrations;
 mod posix;

@@ -9,7 +9,7 @@ use dbfs::{FileSystem, Kind, NewUser};
 use testkit::sql::{query, state};
 use testkit::{Engine, engines};
 
-async fn volume(engine: &Engine) -> Volume {
+pub async fn volume(engine: &Engine) -> Volume {
     let client = engine.client().await.unwrap();
     dbfs::install(&client).await.unwrap();
     let files = FileSystem::new(client);
@@ -17,7 +17,7 @@ async fn volume(engine: &Engine) -> Volume {
     Volume::new(files.tree("u").await.unwrap())
 }
 
-async fn make(volume: &Volume, directory: i64, name: &str, data: Option<&[u8]>) -> i64 {
+pub async fn make(volume: &Volume, directory: i64, name: &str, data: Option<&[u8]>) -> i64 {
     let new = NewInode {
         number: fresh_number(),
         mode: data.map_or(Inode::DIRECTORY, |_| Inode::FILE) | 0o750,
@@ -64,7 +64,7 @@ async fn only_procedures_that_reach_other_keys_leave_the_fast_path() {
     assert_eq!(
         query(&engine.connect().await.unwrap(), slow).await,
         "dbfs_delete_parallel dbfs_give dbfs_read_parallel dbfs_set_block_size dbfs_truncate_parallel \
-         dbfs_write_parallel dbfs_written erase_blocks punch shrink write_parallel"
+         dbfs_write_parallel dbfs_written erase_blocks punch shrink write_buffered_parallel write_parallel"
     );
 }
 
@@ -515,7 +515,7 @@ async fn the_procedures_by_path_respect_links_holes_and_odd_numbers() {
         assert_eq!(volume.inode(1).await.unwrap().unwrap().name, "one");
         assert_sound(&volume).await;
         query(&sql, "UPDATE directory SET file_id = 1 WHERE kind = 0").await;
-        query(&sql, "DELETE FROM service_migration WHERE version = 3").await;
+        query(&sql, "DELETE FROM service_migration WHERE version >= 3").await;
         dbfs::install(volume.tree().client()).await.unwrap();
         assert_sound(&volume).await;
     }

@@ -12,6 +12,7 @@
 
 mod account;
 mod cgroup;
+mod fuse;
 mod launch;
 mod pool;
 mod protocol;

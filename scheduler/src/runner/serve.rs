@@ -76,6 +76,11 @@ fn run(worker: &mut Worker, start: &Start, lease: Deadline) -> io::Result<Ended>
         peak_memory: 0,
     };
     task.supervise(worker, lease, start.time_limit);
+    if task.reap() {
+        // After a lost lease, the next attempt may start a second later.
+        let is_lost = task.interrupted == Some(Cause::WorkerLost);
+        super::fuse::stop_servers(if is_lost { GRACE / 20 } else { GRACE });
+    }
     while task.reap() {
         if !group.as_ref().is_some_and(Group::kill) {
             tree::signal_descendants(&[Signal::KILL]);

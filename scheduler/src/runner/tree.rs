@@ -10,23 +10,31 @@ fn processes() -> impl Iterator<Item = Stat> {
     all.filter_map(|process| process.ok()?.stat().ok())
 }
 
-fn send(pid: i32, signal: Signal) -> bool {
+pub fn send(pid: i32, signal: Signal) -> bool {
     Pid::from_raw(pid).is_some_and(|pid| kill_process(pid, signal).is_ok())
 }
 
-/// Signals all descendants of this process, parents first.
-pub fn signal_descendants(signals: &[Signal]) {
+/// All descendants of this process, parents first.
+pub fn descendants() -> Vec<i32> {
     let mut children: HashMap<i32, Vec<i32>> = HashMap::new();
     for stat in processes() {
         children.entry(stat.ppid).or_default().push(stat.pid);
     }
-    let mut parents = vec![getpid().as_raw_pid()];
+    let (mut found, mut parents) = (Vec::new(), vec![getpid().as_raw_pid()]);
     while let Some(parent) = parents.pop() {
         for child in children.remove(&parent).unwrap_or_default() {
-            for signal in signals {
-                send(child, *signal);
-            }
+            found.push(child);
             parents.push(child);
+        }
+    }
+    found
+}
+
+/// Signals all descendants of this process, parents first.
+pub fn signal_descendants(signals: &[Signal]) {
+    for pid in descendants() {
+        for signal in signals {
+            send(pid, *signal);
         }
     }
 }

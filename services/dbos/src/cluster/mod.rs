@@ -16,6 +16,7 @@ mod home;
 mod lock;
 mod machines;
 mod members;
+mod mounts;
 mod ports;
 mod process;
 mod repartition;

@@ -156,6 +156,7 @@ pub async fn down(args: DownArgs) -> Result<()> {
     let (spec, _lock) = commands::to_change(&args.name).await?;
     dashboard::stop(&spec)?;
     let workers_stopped = background::stop(&spec)?;
+    super::mounts::warn(&spec).await;
     let stopped = process::stop(&spec, spec.ids().into_iter())?;
     if args.json {
         let report = json!({

@@ -64,7 +64,7 @@ impl Actor {
             }
             tree => tree,
         };
-        let tree = tree.map_err(failure)?;
+        let tree = tree.map_err(failure)?.with_directory_times();
         if !self.is_restricted() || tree.may(Right::Write).await.map_err(failure)? {
             return Ok(Volume::new(tree));
         }

@@ -169,15 +169,13 @@ async fn volume(client: &Client, actor: &Actor, needed: Right) -> Result<Volume>
 /// Migrates a file system that an earlier release has installed. Also restores the procedures if that
 /// release's `dbos fs install` has put its own back: they would delete the blocks of a hard link.
 async fn upgrade(client: &Client) -> Result<()> {
-    let probe = "SELECT count(*) FROM pg_proc WHERE proname = 'dbfs_delete' AND md5(prosrc) = $1 \
+    let probe = "SELECT count(*) FILTER (WHERE proname = 'dbfs_delete' AND md5(prosrc) = $1) > 0 \
+                 OR count(*) FILTER (WHERE proname = 'write_buffered') = 0 \
+                 FROM pg_proc WHERE proname IN ('dbfs_delete', 'write_buffered') \
                  AND NOT EXISTS (SELECT revision FROM directory WHERE home = 0 LIMIT 0)";
     let is_outdated = match client.read_all(probe, &[&RELEASED_DELETE_MD5]).await {
         Err(error) if error.sqlstate() == Some("42703") => true,
-        rows => {
-            rows.and_then(|rows| first_field::<i64>(&rows))
-                .map_err(failure)?
-                > 0
-        }
+        rows => rows.and_then(|rows| first_field(&rows)).map_err(failure)?,
     };
     if is_outdated {
         let _progress = late_spinner("migrating the file system");

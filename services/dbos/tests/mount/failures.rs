@@ -8,7 +8,8 @@ use rustix::io::Errno;
 use testkit::{Signal, wait_until};
 
 use crate::harness::{
-    FileSystem, LARGE, MIB, MountPoint, assert_errno, assert_same, names, pattern, read, text,
+    FileSystem, LARGE, MIB, MountPoint, Transaction, assert_errno, assert_same, names, pattern,
+    read, text,
 };
 use crate::locks::conflicts;
 
@@ -139,10 +140,14 @@ fn a_file_that_lost_a_write_replaces_no_other() {
         return;
     };
     system.put("/config", b"good");
-    system.run(&["quota", "1KiB"]);
     let mount = system.mount();
     let mut file = File::create(mount.join("new")).unwrap();
+    // The quota appears after the write has been buffered, and before it can be stored.
+    let quota = "SELECT 1 FROM directory WHERE name = 'new' FOR UPDATE; \
+                 SELECT fs.set_quota(home, user_name, 1024) FROM fs_user";
+    let quota = Transaction::begin(&system, quota);
     file.write_all(&pattern(2000)).unwrap();
+    quota.commit();
     assert_errno(
         fs::rename(mount.join("new"), mount.join("config")),
         Errno::DQUOT,

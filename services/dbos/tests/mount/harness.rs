@@ -114,14 +114,52 @@ impl FileSystem {
     }
 }
 
+/// An explicit transaction that stays open until it is committed or dropped.
+pub struct Transaction {
+    client: tokio_postgres::Client,
+    runtime: tokio::runtime::Runtime,
+}
+
+impl Transaction {
+    /// Returns when `sql` has run.
+    pub fn begin(system: &FileSystem, sql: &str) -> Self {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_all().build().unwrap();
+        let client = runtime.block_on(testkit::sql::connect(&system.cluster.url(1)));
+        let script = format!("BEGIN ISOLATION LEVEL READ COMMITTED; {sql}");
+        runtime.block_on(client.batch_execute(&script)).unwrap();
+        Self { client, runtime }
+    }
+
+    pub fn commit(self) {
+        let committed = self.runtime.block_on(self.client.batch_execute("COMMIT"));
+        committed.unwrap();
+    }
+}
+
+/// Runs a Python script, which must succeed, and returns its output.
+#[track_caller]
+pub fn python(script: &str, paths: &[PathBuf]) -> String {
+    let mut python = Command::new("python3");
+    python.args(["-c", script]).args(paths);
+    succeed(python)
+}
+
 /// Reports the test as skipped if the result is false.
 pub fn can_mount() -> bool {
     if let Err(error) = open_existing("/dev/fuse") {
-        report(&format!("SKIPPED: cannot use /dev/fuse: {error}"));
+        skip(&format!("cannot use /dev/fuse: {error}"));
         return false;
     }
-    let allowed = may_mount().inspect_err(|reason| report(&format!("SKIPPED: {reason}")));
+    let allowed = may_mount().inspect_err(|reason| skip(reason));
     allowed.is_ok()
+}
+
+/// Reports that the test, or a part of it, cannot run. With `CI=true` that is a failure.
+pub fn skip(reason: &str) {
+    let is_ci = std::env::var("CI").is_ok_and(|value| value == "true");
+    assert!(!is_ci, "the test cannot run, and CI=true: {reason}");
+    report(&format!("SKIPPED: {reason}"));
 }
 
 /// Root needs CAP_SYS_ADMIN, which a container may lack. Other users need fusermount3.

@@ -1,6 +1,7 @@
 //! `dbos fs mount`, used through system calls and by real programs, and the commands that copy trees.
 //!
 //! A test that needs a mount says so on standard error and passes where FUSE cannot be used.
+//! With `CI=true` it fails instead.
 //! `make test-long` runs `suites` and `programs`.
 
 mod coherence;
@@ -9,8 +10,12 @@ mod failures;
 mod harness;
 mod history;
 mod locks;
+mod outages;
 mod posix;
 mod programs;
+mod races;
+mod semantics;
 mod sharing;
 mod suites;
 mod tree;
+mod waiting;

@@ -1,0 +1,156 @@
+//! Reads of file content, and the mount's cache of it.
+//!
+//! Each read returns bytes of one version of its file. The cache is keyed by that version, so it
+//! needs no invalidation.
+
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use dbfs::posix::{Inode, Volume};
+use fuser::asynchronous::Result;
+
+use crate::cache::Cache;
+use crate::errno::errno;
+use crate::file::Descriptor;
+use crate::lock;
+use crate::read_ahead::gather;
+use crate::state::State;
+
+/// The unit of the cache.
+const SEGMENT: i64 = 64 << 10;
+const CACHE_BYTES_MAX: usize = 64 << 20;
+
+/// The inode, its version, its change time and the segment's index. A cluster rollback can make a
+/// version number recur, but not with the same time.
+type Key = (i64, i64, SystemTime, i64);
+
+/// Reads from the database through the cache. Clones share both.
+#[derive(Clone)]
+pub(crate) struct Contents {
+    volume: Volume,
+    cache: Arc<Mutex<Cache<Key, Bytes>>>,
+}
+
+impl Contents {
+    pub fn new(volume: Volume) -> Self {
+        let cache = Arc::new(Mutex::new(Cache::new(CACHE_BYTES_MAX)));
+        Self { volume, cache }
+    }
+
+    /// The bytes from `start` up to `stop`, which is within the file, if all are cached.
+    fn cached(&self, file: &Inode, (start, stop): (i64, i64)) -> Option<Bytes> {
+        let mut cache = lock(&self.cache);
+        let segment = |index| Some((index * SEGMENT, cache.get(key(file, index))?));
+        let segments = (start / SEGMENT..=(stop - 1) / SEGMENT).map(segment);
+        let segments: Vec<(i64, Bytes)> = segments.collect::<Option<_>>()?;
+        drop(cache);
+        Some(cut(&segments, (start, stop)))
+    }
+
+    /// Reads the bytes from `start` up to `stop`, or to the end of the file. Also returns whether
+    /// they belong to the version of `file`, and not to a later one.
+    pub async fn fetch(&self, file: &Inode, (start, stop): (i64, i64)) -> Result<(Bytes, bool)> {
+        let (first, last) = (start / SEGMENT, (stop - 1) / SEGMENT);
+        let length = ((last + 1 - first) * SEGMENT) as usize;
+        let content = self
+            .volume
+            .read_checked(file, first * SEGMENT, length)
+            .await;
+        let content = content.map_err(errno)?;
+        let data = Bytes::from(content.data);
+        // A pass over a file that does not fit would only push everything else out.
+        let is_useful = last - first < 2 || file.size <= CACHE_BYTES_MAX as i64 / 2;
+        if content.is_unchanged && is_useful {
+            let mut cache = lock(&self.cache);
+            for (index, segment) in (first..).zip(data.chunks(SEGMENT as usize)) {
+                // A slice would retain all of `data`.
+                cache.insert(key(file, index), Bytes::copy_from_slice(segment));
+            }
+        }
+        let wanted = cut(&[(first * SEGMENT, data)], (start, stop));
+        Ok((wanted, content.is_unchanged))
+    }
+}
+
+fn key(file: &Inode, index: i64) -> Key {
+    (file.number, file.version, file.changed, index)
+}
+
+/// The bytes from `start` up to `stop` of adjacent pieces, each given with its offset.
+pub(crate) fn cut(pieces: &[(i64, Bytes)], (start, stop): (i64, i64)) -> Bytes {
+    let part = |(offset, piece): &(i64, Bytes)| {
+        let within = |at: i64| (at - offset).clamp(0, piece.len() as i64) as usize;
+        piece.slice(within(start)..within(stop))
+    };
+    match pieces {
+        [only] => part(only),
+        _ => pieces.iter().map(part).collect::<Vec<_>>().concat().into(),
+    }
+}
+
+/// The part of a request that is within the file.
+fn range(file: &Inode, offset: u64, size: u32) -> (i64, i64) {
+    let start = offset.min(file.size as u64) as i64;
+    (start, file.size.min(start + i64::from(size)))
+}
+
+impl State {
+    pub async fn read(&self, descriptor: &Descriptor, offset: u64, size: u32) -> Result<Bytes> {
+        if descriptor.is_direct {
+            return self.read_stored(descriptor, offset, size).await;
+        }
+        let turn = descriptor.file.shrinking.read(offset as i64);
+        let mut data = self.read_stored(descriptor, offset, size).await?;
+        if data.len() < size as usize {
+            if turn.wait(data.is_empty()).await {
+                data = self.read_stored(descriptor, offset, size).await?;
+            }
+            turn.end_after_reply();
+        }
+        Ok(data)
+    }
+
+    async fn read_stored(&self, descriptor: &Descriptor, offset: u64, size: u32) -> Result<Bytes> {
+        self.flush(&descriptor.file).await;
+        let file = self.stored(descriptor.file.number).await?;
+        if let Some(data) = self.read_cached(descriptor, &file, offset, size) {
+            return Ok(data);
+        }
+        let range = range(&file, offset, size);
+        let source = (&self.contents, &self.read_ahead_budget);
+        let chunks = lock(&descriptor.read_ahead).plan(source, &file, range);
+        if let Some(chunks) = chunks
+            && let Some(data) = gather(chunks, range).await
+        {
+            return Ok(data);
+        }
+        if let Some(data) = self.contents.cached(&file, range) {
+            return Ok(data);
+        }
+        // The file may have grown, and a short read would mean its end.
+        let whole = (range.0, range.0 + i64::from(size));
+        Ok(self.contents.fetch(&file, whole).await?.0)
+    }
+
+    /// The result of a read of `file` if it needs neither the database nor more read-ahead.
+    pub fn read_cached(
+        &self,
+        descriptor: &Descriptor,
+        file: &Inode,
+        offset: u64,
+        size: u32,
+    ) -> Option<Bytes> {
+        let range = range(file, offset, size);
+        if range.0 == range.1 {
+            return Some(Bytes::new());
+        }
+        let mut read_ahead = lock(&descriptor.read_ahead);
+        if read_ahead.is_due(file, range) {
+            return None;
+        }
+        let data = self.contents.cached(file, range)?;
+        read_ahead.note(file, range);
+        Some(data)
+    }
+}

@@ -1,0 +1,2 @@
+-- Changes only procedures: heartbeats that take no lock of other work (mounts.sql), the writes of a
+-- mount (buffered.sql), and the times of directories for commands (fs.touch_paths).
