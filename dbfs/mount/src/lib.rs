@@ -7,6 +7,9 @@
 //! Writes are buffered here, and not in Linux's write-back cache, which would ignore a size that
 //! another mount has changed. The buffers are the only state that a kill -9 loses.
 
+// A request's future nests the client's futures many levels deep.
+#![recursion_limit = "256"]
+
 mod attributes;
 mod buffer;
 mod cache;

@@ -78,7 +78,8 @@ impl Volume {
                     .is_some_and(|code| sqlstates.contains(&code))
         };
         loop {
-            match attempt().await {
+            // In a box: the callers' futures stay small.
+            match Box::pin(attempt()).await {
                 Err(error) if is_transient(&error) && start.elapsed() < limit => {}
                 result => return result,
             }
