@@ -174,7 +174,7 @@ fn a_write_beyond_the_quota_fails_at_once_and_a_path_descriptor_outlives_its_fil
     };
     let mount = system.mount();
     fs::write(mount.join("big"), pattern(600_000)).unwrap();
-    system.run(&["quota", "1000000"]);
+    system.sql("SELECT fs.set_quota(home, user_name, 1000000) FROM fs_user");
     let mut file = File::create(mount.join("f")).unwrap();
     let (content, mut written) = (pattern(100_000), 0);
     let refusal = loop {

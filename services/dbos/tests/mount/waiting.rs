@@ -1,9 +1,10 @@
 //! A mount stays alive and usable while one of its writes waits.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::PathBuf;
+use std::process::{Child, Command};
 use std::thread;
 
 use rustix::io::Errno;
@@ -24,12 +25,22 @@ fn wait_for_heartbeats(system: &FileSystem, seconds: u32) {
     });
 }
 
-/// Appends a line under a lock, and waits until it is stored.
-fn append(path: &Path) -> std::io::Result<()> {
-    let mut file = OpenOptions::new().append(true).open(path)?;
-    file.lock()?;
-    file.write_all(b" more")?;
-    file.sync_all()
+/// Starts a process that appends under a lock, and waits until that is stored. A thread would not do:
+/// each child of this process closes the descriptors that it inherits, and so would wait too.
+fn append(path: PathBuf) -> Child {
+    const SCRIPT: &str = "
+import fcntl, os, sys
+file = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND)
+fcntl.flock(file, fcntl.LOCK_EX)
+os.write(file, b' more')
+os.fsync(file)";
+    let mut python = Command::new("python3");
+    python.args(["-c", SCRIPT]).arg(path).spawn().unwrap()
+}
+
+fn wait_for_locks(system: &FileSystem, count: &str) {
+    let locks = "SELECT count(*) FROM fs.file_lock";
+    wait_until("the file is locked", || system.sql(locks) == [count]);
 }
 
 #[test]
@@ -48,8 +59,8 @@ fn an_open_transaction_stops_only_the_write_that_needs_its_row() {
     let ids = system.sql("SELECT mount_id FROM fs.mount ORDER BY 1");
 
     let row = Transaction::begin(&system, "SELECT fs.write_file('dbos', '/f', 'new')");
-    let path = a.join("f");
-    let appender = thread::spawn(move || append(&path));
+    let mut appender = append(a.join("f"));
+    wait_for_locks(&system, "2");
     wait_for_heartbeats(&system, 2);
     fs::create_dir(a.join("unrelated")).unwrap();
     let mut unsynced = File::create(a.join("unrelated/log")).unwrap();
@@ -61,15 +72,15 @@ fn an_open_transaction_stops_only_the_write_that_needs_its_row() {
     // This transaction holds the tree's lock.
     let delete = "SELECT dbfs_delete(home, user_name, '/', 'unused') FROM fs_user";
     let tree = Transaction::begin(&system, delete);
-    append(&a.join("other")).unwrap();
+    assert!(append(a.join("other")).wait().unwrap().success());
     // The write's first statement times out after 30 seconds.
     wait_for_heartbeats(&system, 31);
     assert!(conflicts(File::open(b.join("lock")).unwrap().try_lock()));
-    assert!(!appender.is_finished());
+    assert_eq!(appender.try_wait().unwrap(), None);
     tree.commit();
     row.commit();
 
-    appender.join().unwrap().unwrap();
+    assert!(appender.wait().unwrap().success());
     assert_eq!(read(b.join("f")), "new more");
     assert_eq!(system.sql("SELECT mount_id FROM fs.mount ORDER BY 1"), ids);
     let mut found = [0; 7];
@@ -101,13 +112,11 @@ fn a_full_journal_refuses_changes_and_loses_no_write_or_lock() {
     });
 
     assert_errno(fs::create_dir(a.join("d")), Errno::NOSPC);
-    let path = a.join("f");
-    let appender = thread::spawn(move || append(&path));
-    let locks = "SELECT count(*) FROM fs.file_lock";
-    wait_until("the file is locked", || system.sql(locks) == ["1"]);
+    let mut appender = append(a.join("f"));
+    wait_for_locks(&system, "1");
     wait_for_heartbeats(&system, 2);
     assert!(conflicts(File::open(b.join("f")).unwrap().try_lock()));
     system.sql("SELECT dbos_provenance_drop_consumer('slow')");
-    appender.join().unwrap().unwrap();
+    assert!(appender.wait().unwrap().success());
     assert_eq!(read(b.join("f")), "old more");
 }
