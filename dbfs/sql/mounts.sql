@@ -8,7 +8,8 @@
 --
 -- A heartbeat never waits for work. It waits only for its own row of fs.mount, which no procedure
 -- keeps locked while it works or waits. Work that needs a live mount locks that mount's fence
--- instead: its row of fs.handle for the root, inode -1, which no heartbeat changes.
+-- instead: its row of fs.handle for the root, inode -1, which no heartbeat changes. A mount of
+-- release ee1f47e2 has no fence, and sends its heartbeats behind its work.
 
 -- Registers a mount and returns the epoch. in_mount is a fresh random number.
 CREATE OR REPLACE FUNCTION fs.join_mount(in_home int8, in_user text, in_mount int8, in_description text)
@@ -19,9 +20,19 @@ BEGIN
     -- A mount that returns after it has expired may hold inodes of any epoch.
     INSERT INTO fs.mount (home, user_name, mount_id, description, confirmed)
         VALUES (in_home, in_user, in_mount, in_description, 0);
-    INSERT INTO fs.handle (home, user_name, inode, mount_id) VALUES (in_home, in_user, -1, in_mount);
     UPDATE fs.tree SET mounted_until = now() + interval '5 minutes' WHERE home = in_home AND user_name = in_user;
     RETURN current;
+END
+$$;
+
+-- Gives a mount its fence. The mount promises to send heartbeats on a connection of their own.
+CREATE OR REPLACE FUNCTION fs.fence_mount(in_home int8, in_user text, in_mount int8) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount FOR KEY SHARE;
+    IF FOUND THEN
+        INSERT INTO fs.handle (home, user_name, inode, mount_id) VALUES (in_home, in_user, -1, in_mount)
+            ON CONFLICT DO NOTHING;
+    END IF;
 END
 $$;
 
@@ -34,7 +45,6 @@ BEGIN
     PERFORM 1 FROM fs.handle
         WHERE home = in_home AND user_name = in_user AND inode = -1 AND mount_id = in_mount FOR KEY SHARE;
     IF NOT FOUND THEN
-        -- A mount that joined before migration 4 has no fence.
         PERFORM 1 FROM fs.mount WHERE home = in_home AND user_name = in_user AND mount_id = in_mount FOR KEY SHARE;
     END IF;
     IF NOT FOUND THEN
@@ -84,6 +94,26 @@ BEGIN
 END
 $$;
 
+-- If the tree has been locked for seconds, counts the mounts without a fence as alive. Their
+-- heartbeats may be queued behind work that waits for that lock.
+CREATE OR REPLACE FUNCTION fs.excuse_mounts(in_home int8, in_user text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    m record;
+BEGIN
+    PERFORM 1 FROM fs.tree WHERE home = in_home AND user_name = in_user
+                             AND mounted_until < now() + interval '5 minutes' - interval '2 seconds';
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    FOR m IN SELECT mount_id FROM fs.mount WHERE home = in_home AND user_name = in_user FOR NO KEY UPDATE SKIP LOCKED
+    LOOP
+        PERFORM 1 FROM fs.handle WHERE home = in_home AND user_name = in_user AND inode = -1 AND mount_id = m.mount_id;
+        CONTINUE WHEN FOUND;
+        UPDATE fs.mount SET last_seen = now() WHERE home = in_home AND user_name = in_user AND mount_id = m.mount_id;
+    END LOOP;
+END
+$$;
+
 -- Records that a mount is alive and has the inodes in_open open. in_epoch is the last epoch that the
 -- mount was told. Returns the new epoch, or NULL if the mount has expired.
 CREATE OR REPLACE FUNCTION fs.heartbeat(in_home int8, in_user text, in_mount int8, in_epoch int8, in_open int8[])
@@ -103,6 +133,8 @@ BEGIN
     IF FOUND THEN
         UPDATE fs.tree SET epoch = current, mounted_until = now() + interval '5 minutes'
             WHERE home = in_home AND user_name = in_user;
+    ELSE
+        PERFORM fs.excuse_mounts(in_home, in_user);
     END IF;
     DELETE FROM fs.handle WHERE home = in_home AND user_name = in_user AND mount_id = in_mount
                             AND inode <> -1 AND inode NOT IN (SELECT unnest(in_open));

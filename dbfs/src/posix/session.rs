@@ -116,6 +116,7 @@ impl State {
             .volume
             .call("join_mount", &[&mount, &self.description])
             .await?;
+        self.volume.call("fence_mount", &[&mount]).await?;
         self.mount.store(mount, Ordering::SeqCst);
         first_field(&rows)
     }

@@ -20,9 +20,12 @@ async fn heartbeats_locks_and_expiry_do_not_wait_for_a_transaction() {
         );
         let live = Session::join(volume.clone(), "live".into()).await.unwrap();
         let silent = format!(
-            "SELECT fs.join_mount({home}, 'u', 1, 'idle'), fs.join_mount({home}, 'u', 2, 'working')"
+            "SELECT fs.join_mount({home}, 'u', 1, 'idle'), fs.join_mount({home}, 'u', 2, 'working'), \
+             fs.fence_mount({home}, 'u', 1), fs.fence_mount({home}, 'u', 2)"
         );
         query(&sql, &silent).await;
+        let unfenced = format!("SELECT fs.join_mount({home}, 'u', 3, 'released')");
+        query(&sql, &unfenced).await;
         let open = engine.connect().await.unwrap();
         let work = format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT fs.lock_tree({home}, 'u'), \
@@ -32,8 +35,11 @@ async fn heartbeats_locks_and_expiry_do_not_wait_for_a_transaction() {
         open.batch_execute(&work).await.unwrap();
         let age = "UPDATE fs.mount SET last_seen = last_seen - interval '1 minute' WHERE mount_id IN (1, 2)";
         query(&sql, age).await;
-        let mounts = "SELECT string_agg(description, ' ' ORDER BY description) FROM fs.mount";
+        let mounts = "SELECT string_agg(description, ' ' ORDER BY description) FROM fs.mount WHERE mount_id <> 3";
         eventually(&sql, mounts, |found| found == "live working").await;
+        let excused =
+            "SELECT count(*) FROM fs.mount WHERE mount_id = 3 AND last_seen > steady_since";
+        eventually(&sql, excused, |count| count == "1").await;
         let lock = Lock {
             inode: file,
             is_flock: true,
