@@ -30,6 +30,16 @@ fn walk(mut visit: impl FnMut(&Stat) -> bool) {
     }
 }
 
+/// All descendants of this process, parents first.
+pub fn descendants() -> Vec<i32> {
+    let mut found = Vec::new();
+    walk(|process| {
+        found.push(process.pid);
+        true
+    });
+    found
+}
+
 /// Signals all descendants of this process, parents first.
 pub fn signal_descendants(signals: &[Signal]) {
     walk(|process| {
