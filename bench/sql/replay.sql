@@ -31,7 +31,11 @@ BEGIN
         PERFORM sched.replay_forget(in_pool, id);
     END LOOP;
     FOR spec IN SELECT e FROM jsonb_array_elements(in_submitted) e LOOP
-        PERFORM sched.add_job(in_pool, at_time, spec, false);
+        -- The ids are consecutive, unlike those of sched.add_job.
+        UPDATE sched.pool p SET last_job_id = p.last_job_id + 1 WHERE p.pool = in_pool
+        RETURNING p.last_job_id INTO id;
+        PERFORM sched.write_job(in_pool, at_time, id, spec, false);
+        PERFORM sched.admit_job(in_pool, at_time, id, NULL);
     END LOOP;
     WHILE sched.dispatch(in_pool, at_time) >= 256 LOOP
     END LOOP;
@@ -62,6 +66,7 @@ BEGIN
     DELETE FROM sched.reservation x WHERE x.pool = in_pool;
     DELETE FROM sched.account x WHERE x.pool = in_pool;
     DELETE FROM sched.model x WHERE x.pool = in_pool;
+    DELETE FROM sched.lease x WHERE x.pool = in_pool;
     DELETE FROM sched.worker x WHERE x.pool = in_pool;
     DELETE FROM sched.pool x WHERE x.pool = in_pool;
 END

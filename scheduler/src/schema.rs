@@ -25,12 +25,20 @@ pub const FILES: [SqlFile; 7] = [
 /// The service's migrations and procedures.
 pub const SERVICE: Service = Service {
     name: "scheduler",
-    tables: &["worker", "task", "sched.pool", "sched.job"],
+    tables: &[
+        "worker",
+        "task",
+        "sched.pool",
+        "sched.job",
+        "sched.request",
+        "sched.lease",
+    ],
     migrations: &[
         FILES[1],
         sql!("0002_jobs.sql"),
         sql!("0003_listings.sql"),
         sql!("0004_history.sql"),
+        sql!("0005_liveness.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -41,7 +49,9 @@ pub const SERVICE: Service = Service {
         FILES[6],
         sql!("jobs/common.sql"),
         sql!("jobs/resources.sql"),
+        sql!("jobs/machines.sql"),
         sql!("jobs/lifecycle.sql"),
+        sql!("jobs/requests.sql"),
         sql!("jobs/submit.sql"),
         sql!("jobs/attempts.sql"),
         sql!("jobs/dispatch.sql"),
@@ -71,6 +81,7 @@ pub const ACCESS: Service = Service {
     name: "scheduler_access",
     tables: &[
         "sched.caller",
+        "sched.job_owner",
         "sched.job_reader",
         "sched.output_reader",
         "sched.unix_user",
@@ -78,6 +89,7 @@ pub const ACCESS: Service = Service {
     migrations: &[
         sql!("access/0001_tables.sql"),
         sql!("access/0002_policies.sql"),
+        sql!("access/0003_role_ids.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),

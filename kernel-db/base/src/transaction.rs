@@ -209,11 +209,19 @@ pub trait Store {
         Ok(None)
     }
     /// Adds events of writes to the journal of the slot's partition, as a write of this transaction.
-    /// `id` is the transaction's id and a number that ascends within it.
-    fn journal_writes(&mut self, entry: Entry<'_>, id: (u64, u64), slot: Slot) -> Result<()> {
+    /// `id` is the transaction's id and a number that ascends within it. A full journal accepts
+    /// only essential events.
+    fn journal_writes(
+        &mut self,
+        entry: Entry<'_>,
+        id: (u64, u64),
+        slot: Slot,
+        is_essential: bool,
+    ) -> Result<()> {
         let mut page = PageBuilder::default();
         page.push(entry);
-        self.put_new_at(journal::inbox_key(id.0, id.1), page.encode(), Some(slot))
+        let key = journal::inbox_key(id.0, id.1, is_essential);
+        self.put_new_at(key, page.encode(), Some(slot))
     }
     /// Adds events of reads to a journal, whatever becomes of the transaction. False if this store
     /// has no journal.

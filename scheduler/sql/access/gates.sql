@@ -40,49 +40,38 @@ BEGIN
 END
 $$;
 
--- Locks the pool, checks that the token's role may change the job, and returns the time.
-CREATE OR REPLACE FUNCTION sched.lock_own_job(in_pool int4, in_token uuid, in_job_id int8)
-RETURNS timestamptz LANGUAGE plpgsql AS $$
+-- Checks that the token's role may change the job.
+CREATE OR REPLACE FUNCTION sched.require_own_job(in_pool int4, in_token uuid, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
-    caller  text := sched.take_caller(in_pool, in_token);
-    holder  text;
+    caller text := sched.take_caller(in_pool, in_token);
 BEGIN
     PERFORM sched.require_job(in_pool, in_job_id);
-    SELECT j.owner INTO holder FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
-    PERFORM sched.require_owner(caller, holder, 'job ' || in_job_id);
-    RETURN at_time;
+    PERFORM sched.require_owner(caller, sched.owner_of(in_pool, in_job_id), 'job ' || in_job_id);
 END
 $$;
 
 CREATE OR REPLACE FUNCTION sched.gate_submit(in_pool int4, in_token uuid, in_spec jsonb)
 RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
-    caller  text := sched.take_caller(in_pool, in_token);
-    id      int8;
+    caller text := sched.take_caller(in_pool, in_token);
 BEGIN
-    id := sched.add_job(in_pool, at_time, in_spec || jsonb_build_object('user', caller), false);
-    PERFORM sched.dispatch(in_pool, at_time);
-    RETURN id;
+    RETURN sched.submit_job(in_pool, in_spec || jsonb_build_object('user', caller));
 END
 $$;
 
 CREATE OR REPLACE FUNCTION sched.gate_cancel(in_pool int4, in_token uuid, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    at_time timestamptz := sched.lock_own_job(in_pool, in_token, in_job_id);
-    active  bool := sched.cancel_job(in_pool, at_time, in_job_id);
 BEGIN
-    PERFORM sched.dispatch(in_pool, at_time);
-    RETURN active;
+    PERFORM sched.require_own_job(in_pool, in_token, in_job_id);
+    RETURN sched.stop_job(in_pool, in_job_id);
 END
 $$;
 
 CREATE OR REPLACE FUNCTION sched.gate_retry(in_pool int4, in_token uuid, in_job_id int8)
 RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    PERFORM sched.lock_own_job(in_pool, in_token, in_job_id);
+    PERFORM sched.require_own_job(in_pool, in_token, in_job_id);
     RETURN sched.retry_job(in_pool, in_job_id);
 END
 $$;
@@ -91,17 +80,17 @@ CREATE OR REPLACE FUNCTION sched.gate_share(
     in_pool int4, in_token uuid, in_job_id int8, in_role text, in_shared bool)
 RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    PERFORM sched.lock_own_job(in_pool, in_token, in_job_id);
-    PERFORM sched.require(j.owner IS DISTINCT FROM in_role, 'the owner can always read a job')
-    FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
+    PERFORM sched.require_own_job(in_pool, in_token, in_job_id);
+    PERFORM sched.require(sched.owner_of(in_pool, in_job_id) IS DISTINCT FROM in_role,
+                          'the owner can always read a job');
     IF in_shared THEN
         PERFORM sched.require_role(in_role);
-        INSERT INTO sched.job_reader (pool, job_id, role_name) VALUES (in_pool, in_job_id, in_role)
-        ON CONFLICT DO NOTHING;
-        INSERT INTO sched.output_size (job_id, pool) VALUES (in_job_id, in_pool)
-        ON CONFLICT DO NOTHING;
-        INSERT INTO sched.output_reader (job_id, pool, role_name)
-        VALUES (in_job_id, in_pool, in_role) ON CONFLICT DO NOTHING;
+        INSERT INTO sched.job_reader (pool, job_id, role_name, role_id)
+        VALUES (in_pool, in_job_id, in_role, sched.role_id(in_role))
+        ON CONFLICT (pool, job_id, role_name) DO UPDATE SET role_id = EXCLUDED.role_id;
+        INSERT INTO sched.output_reader (job_id, pool, role_name, role_id)
+        VALUES (in_job_id, in_pool, in_role, sched.role_id(in_role))
+        ON CONFLICT (job_id, pool, role_name) DO UPDATE SET role_id = EXCLUDED.role_id;
     ELSE
         DELETE FROM sched.job_reader r
         WHERE r.pool = in_pool AND r.job_id = in_job_id AND r.role_name = in_role;
@@ -126,7 +115,7 @@ BEGIN
         RETURN NULL;
     END IF;
     PERFORM sched.lock_service(in_pool, in_name);
-    SELECT v.spec ->> 'user' INTO holder FROM sched.service_version v
+    SELECT sched.same_role(v.spec ->> 'user', v.owner_id) INTO holder FROM sched.service_version v
     WHERE v.pool = in_pool AND v.name = in_name ORDER BY v.version DESC LIMIT 1;
     PERFORM sched.require_owner(caller, holder, 'the service ' || in_name);
     CASE in_action
@@ -152,9 +141,8 @@ BEGIN
         RETURN sched.insert_schedule(in_pool, in_name, in_schedule, in_time_zone,
                                      in_spec || jsonb_build_object('user', caller));
     END IF;
-    PERFORM sched.lock_pool(in_pool);
-    SELECT c.spec ->> 'user' INTO holder FROM sched.cron c
-    WHERE c.pool = in_pool AND c.name = in_name;
+    SELECT sched.same_role(c.spec ->> 'user', c.owner_id) INTO holder FROM sched.cron c
+    WHERE c.pool = in_pool AND c.name = in_name FOR UPDATE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'there is no schedule %', in_name USING ERRCODE = 'P0002';
     END IF;

@@ -18,7 +18,8 @@ $$;
 
 -- None of these depends on who calls it.
 SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_output', 'expire',
-                                 'purge', 'purge_output', 'tick', 'ahead']);
+                                 'purge', 'purge_output', 'tick', 'ahead', 'renew',
+                                 'advance_reserved_ids']);
 
 REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
 
@@ -27,7 +28,8 @@ GRANT EXECUTE ON FUNCTION
     sched.describe, sched.why, sched.warning, sched.first_failure, sched.read_output,
     sched.create_service, sched.update_service, sched.scale_service, sched.roll_back_service,
     sched.remove_service, sched.services, sched.add_schedule, sched.pause_schedule,
-    sched.remove_schedule, sched.cron_next, sched.policies, sched.tick
+    sched.remove_schedule, sched.cron_next, sched.policies, sched.tick, sched.service_versions,
+    sched.service_replicas
 TO PUBLIC;
 
 -- What the procedures above, and the policies, call with the user's privileges.
@@ -35,11 +37,13 @@ GRANT EXECUTE ON FUNCTION
     sched.prove_caller, sched.gate_submit, sched.gate_cancel, sched.gate_retry, sched.gate_share,
     sched.gate_service, sched.gate_schedule, sched.acts_for, sched.may_read, sched.may_read_output,
     sched.require, sched.require_job, sched.misfit, sched.slots, sched.add_resources, sched.ahead,
-    sched.why_queued, sched.replicas, sched.cron_fields, sched.cron_values
+    sched.why_queued, sched.replicas, sched.cron_fields, sched.cron_values, sched.cron_moments,
+    sched.rollback_target, sched.role_id, sched.same_role, sched.owner_of
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION
     sched.join, sched.leave, sched.sync, sched.await_orders, sched.set_shards, sched.append_output,
     sched.expire, sched.purge, sched.purge_output, sched.task_owner, sched.add_output_reader,
-    sched.open_login, sched.drop_expired_logins
+    sched.open_login, sched.drop_expired_logins, sched.align_logins, sched.renew,
+    sched.advance_reserved_ids
 TO dbos_worker;

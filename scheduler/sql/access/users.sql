@@ -4,18 +4,15 @@
 -- Also refuses a job that the current role may not read, so that no report shows a part of one.
 CREATE OR REPLACE FUNCTION sched.require_job(in_pool int4, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    holder text;
 BEGIN
-    SELECT j.owner INTO holder FROM sched.job j
-    WHERE j.pool = in_pool AND j.job_id = in_job_id AND NOT j.expired;
+    PERFORM 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id AND NOT j.expired;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'there is no job %', in_job_id USING ERRCODE = 'P0002';
     END IF;
     PERFORM 1 FROM sched.step s WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'permission denied: job % belongs to %', in_job_id,
-            coalesce(holder, 'the administrators')
+            coalesce(sched.owner_of(in_pool, in_job_id), 'the administrators')
             USING ERRCODE = '42501', HINT = 'its owner can share it with dbos job share';
     END IF;
 END
@@ -43,8 +40,11 @@ BEGIN
     PERFORM sched.require_role(in_role);
     PERFORM sched.require(in_unix_user ~ '^[^\s:/]{1,255}$',
         'the name of a Unix user has 1 to 255 characters, and no space, colon or slash');
-    INSERT INTO sched.unix_user (role_name, unix_user) VALUES (in_role, in_unix_user)
-    ON CONFLICT (role_name) DO UPDATE SET unix_user = EXCLUDED.unix_user;
+    INSERT INTO sched.unix_user AS u (role_name, unix_user, role_id, had_login)
+    VALUES (in_role, in_unix_user, sched.role_id(in_role),
+            (SELECT r.rolcanlogin FROM pg_roles r WHERE r.rolname::text = in_role))
+    ON CONFLICT (role_name) DO UPDATE SET unix_user = EXCLUDED.unix_user, role_id = EXCLUDED.role_id,
+        had_login = EXCLUDED.had_login OR (u.had_login AND u.role_id = EXCLUDED.role_id) IS TRUE;
 END
 $$;
 

@@ -2,7 +2,28 @@
 --
 -- Each definition has its own REVOKE, because an installer creates a missing procedure by itself.
 
--- unix_user is NULL if the owner has none.
+-- True if NOLOGIN has locked a role out. A group role, which could not log in when it got its Unix
+-- user nor at any start of a task since, still runs the jobs that its members submit.
+CREATE OR REPLACE FUNCTION sched.is_locked_out(in_role text) RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN EXISTS (SELECT 1 FROM pg_roles r WHERE r.rolname::text = in_role AND NOT r.rolcanlogin)
+        AND NOT EXISTS (SELECT 1 FROM sched.unix_user u
+                        WHERE u.role_name = in_role AND NOT u.had_login);
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.is_locked_out FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION sched.require_login(in_role text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF sched.is_locked_out(in_role) THEN
+        RAISE EXCEPTION 'the role % is locked out, because it may not log in', in_role
+            USING ERRCODE = '42501', HINT = format('ALTER ROLE %I LOGIN lets its tasks start', in_role);
+    END IF;
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.require_login FROM PUBLIC;
+
+-- unix_user is NULL if the owner has none. 42501: the owner is locked out.
 CREATE OR REPLACE FUNCTION sched.task_owner(in_pool int4, in_job_id int8)
 RETURNS TABLE (role_name text, role_exists bool, is_administrator bool, unix_user text)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -11,10 +32,12 @@ BEGIN
     IF role_name IS NULL THEN
         RAISE EXCEPTION 'job % has no owner', in_job_id USING ERRCODE = 'P0002';
     END IF;
-    role_exists := to_regrole(quote_ident(role_name)) IS NOT NULL;
-    is_administrator := sched.acts_for(role_name, current_user);
+    role_exists := to_regrole(quote_ident(sched.owner_of(in_pool, in_job_id))) IS NOT NULL;
+    is_administrator := role_exists AND sched.acts_for(role_name, current_user);
     SELECT u.unix_user INTO unix_user FROM sched.unix_user u
-    WHERE u.role_name = task_owner.role_name;
+    WHERE u.role_name = task_owner.role_name AND role_exists
+      AND sched.same_role(u.role_name, u.role_id) IS NOT NULL;
+    PERFORM sched.require_login(role_name) WHERE unix_user IS NOT NULL OR is_administrator;
     RETURN NEXT;
 END
 $$;
@@ -28,8 +51,10 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'role "%" does not own job %', in_role, in_job_id USING ERRCODE = '42501';
     END IF;
-    INSERT INTO sched.output_size (job_id, pool) VALUES (in_job_id, in_pool) ON CONFLICT DO NOTHING;
-    INSERT INTO sched.output_reader (job_id, pool, role_name) VALUES (in_job_id, in_pool, in_role)
+    INSERT INTO sched.output_reader (job_id, pool, role_name, role_id)
+    VALUES (in_job_id, in_pool, in_role, (
+        SELECT o.role_id FROM sched.job_owner o
+        WHERE o.pool = in_pool AND o.job_id = in_job_id AND o.role_name = in_role))
     ON CONFLICT DO NOTHING;
 END
 $$;
@@ -57,6 +82,12 @@ BEGIN
             USING ERRCODE = 'P0002';
     END IF;
     PERFORM sched.require_role(holder);
+    IF sched.owner_of(in_pool, in_job_id) IS NULL THEN
+        RAISE EXCEPTION 'the role % no longer exists', holder USING ERRCODE = 'P0002';
+    END IF;
+    PERFORM sched.require_login(holder);
+    UPDATE sched.unix_user u SET had_login = true WHERE u.role_name = holder AND NOT u.had_login
+        AND EXISTS (SELECT 1 FROM pg_roles r WHERE r.rolname::text = holder AND r.rolcanlogin);
     PERFORM 1 FROM pg_roles r
     WHERE (r.rolsuper OR r.rolcreaterole OR r.rolname = current_user OR r.rolname::text IN (
                'pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files'))
@@ -77,13 +108,42 @@ BEGIN
             NULL;  -- PostgreSQL refuses it here. The login still inherits the owner's privileges.
         END;
     END IF;
-    EXECUTE format('ALTER ROLE %I VALID UNTIL %L PASSWORD %L', login,
+    EXECUTE format('ALTER ROLE %I LOGIN VALID UNTIL %L PASSWORD %L', login,
         to_char((clock_timestamp() + interval '15 minutes') AT TIME ZONE 'UTC',
                 'YYYY-MM-DD HH24:MI:SS"+00"'), in_verifier);
     RETURN login;
 END
 $$;
 REVOKE EXECUTE ON FUNCTION sched.open_login FROM PUBLIC;
+
+-- Disables the logins of owners that are locked out or gone, and enables those of all others. It
+-- ends the sessions of the logins that an earlier call has disabled. True: call it again.
+CREATE OR REPLACE FUNCTION sched.align_logins()
+RETURNS bool LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    login   record;
+    changed bool := false;
+BEGIN
+    FOR login IN SELECT r.rolname::text AS name, r.rolcanlogin AS is_enabled, EXISTS (
+                     SELECT 1 FROM pg_auth_members m JOIN pg_roles o ON o.oid = m.roleid
+                     WHERE m.member = r.oid
+                       AND (o.rolcanlogin OR NOT sched.is_locked_out(o.rolname::text))) AS is_allowed
+                 FROM pg_roles r
+                 WHERE r.rolname::text ~ '^dbos_task_[0-9a-f]{32}$' AND r.rolvaliduntil >= now()
+    LOOP
+        IF login.is_enabled <> login.is_allowed THEN
+            EXECUTE format('ALTER ROLE %I %s', login.name,
+                           CASE WHEN login.is_allowed THEN 'LOGIN' ELSE 'NOLOGIN' END);
+            changed := true;
+        ELSIF NOT login.is_enabled THEN
+            PERFORM pg_terminate_backend(a.pid) FROM pg_stat_activity a
+            WHERE a.usename::text = login.name;
+        END IF;
+    END LOOP;
+    RETURN changed;
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.align_logins FROM PUBLIC;
 
 -- Drops up to 32 expired logins. One that owns an object stays, but nobody can log in with it.
 CREATE OR REPLACE FUNCTION sched.drop_expired_logins()

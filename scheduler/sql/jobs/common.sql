@@ -36,6 +36,14 @@ BEGIN
 END
 $$;
 
+-- S4: true if the client decides when the transaction ends. PostgreSQL cannot tell, so a session
+-- there sets the setting itself.
+CREATE OR REPLACE FUNCTION sched.in_explicit_transaction() RETURNS bool LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce(current_setting('dbos.in_explicit_transaction', true) = 'on', false);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION sched.require_job(in_pool int4, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,6 +1,9 @@
 -- Schedules. A due time fires once, because its job and the schedule's next time commit together.
+--
+-- Users change a schedule under the lock of its row, and sched.fire_schedules skips such a row (S4).
 
--- The sorted values of one field of a cron line. in_names spells the values from in_low on.
+-- The sorted values of one field of a cron line. in_names spells the values from in_low on; a
+-- line may cut a name to three letters.
 CREATE OR REPLACE FUNCTION sched.cron_values(
     in_field text, in_what text, in_low int4, in_high int4, in_names text[])
 RETURNS int4[] LANGUAGE plpgsql IMMUTABLE AS $$
@@ -14,7 +17,8 @@ DECLARE
 BEGIN
     FOREACH item IN ARRAY string_to_array(lower(in_field), ',') LOOP
         FOR i IN 1 .. coalesce(cardinality(in_names), 0) LOOP
-            item := regexp_replace(item, '\m' || in_names[i] || '\M', (in_low + i - 1)::text, 'g');
+            item := regexp_replace(item, format('\m(%s|%s)\M', in_names[i], left(in_names[i], 3)),
+                                   (in_low + i - 1)::text, 'g');
         END LOOP;
         part := regexp_match(item, '^(?:(\*)|([0-9]{1,4})(?:-([0-9]{1,4}))?)(?:/([0-9]{1,4}))?$');
         low := coalesce(part[2]::int4, in_low);
@@ -48,14 +52,48 @@ BEGIN
         WHEN '@annually' THEN '0 0 1 1 *' ELSE line END, '\s+');
     PERFORM sched.require(cardinality(fields) IN (5, 6) AND length(line) <= 1000,
         'a schedule has five fields (minute, hour, day, month, weekday), such as ''30 2 * * *''');
-    RETURN CASE cardinality(fields) WHEN 5 THEN ARRAY['0'] || fields ELSE fields END;
+    -- Quartz writes ? for a day or a weekday that is not restricted.
+    RETURN array_replace(
+        CASE cardinality(fields) WHEN 5 THEN ARRAY['0'] || fields ELSE fields END, '?', '*');
 END
 $$;
 
--- The first due time after in_after.
+-- The moments at which the given hours and minutes of a day fire.
 --
--- A schedule with fixed hours follows the wall clock: a time that a change of offset skips or
--- repeats fires once. A schedule for every hour follows real time, and keeps its rhythm.
+-- With in_real_time, they fire whenever the clock shows them: not at all if a change of offset skips
+-- them, and twice if it repeats them. Otherwise each fires once. A skipped time then moves by the
+-- change, and by one more second if the schedule also names the time that it moves to.
+CREATE OR REPLACE FUNCTION sched.cron_moments(
+    in_day date, in_hours int4[], in_minutes int4[], in_time_zone text, in_real_time bool)
+RETURNS SETOF timestamptz LANGUAGE plpgsql AS $$
+DECLARE
+    -- How far the clocks are set back around this day.
+    change interval := make_interval(secs => date_part('epoch',
+        ((in_day + 2)::timestamp AT TIME ZONE in_time_zone)
+        - ((in_day - 1)::timestamp AT TIME ZONE in_time_zone)) - 3 * 86400);
+BEGIN
+    IF change = interval '0' THEN
+        RETURN QUERY SELECT (in_day + make_time(h, n, 0)) AT TIME ZONE in_time_zone
+        FROM unnest(in_hours) h, unnest(in_minutes) n;
+        RETURN;
+    END IF;
+    RETURN QUERY
+    WITH due AS (
+        SELECT x.wall, x.wall AT TIME ZONE in_time_zone AS moment
+        FROM (SELECT in_day + make_time(h, n, 0) AS wall
+              FROM unnest(in_hours) h, unnest(in_minutes) n) x)
+    SELECT d.moment + (row_number() OVER (PARTITION BY d.moment ORDER BY d.wall) - 1)
+        * interval '1 second'
+    FROM due d WHERE NOT in_real_time OR d.moment AT TIME ZONE in_time_zone = d.wall
+    UNION ALL
+    SELECT d.moment - change FROM due d
+    WHERE in_real_time AND (d.moment - change) AT TIME ZONE in_time_zone = d.wall
+      AND change > interval '0';
+END
+$$;
+
+-- The first due time after in_after. As in Vixie cron, a schedule whose minute or hour begins with
+-- * follows real time, and any other follows the wall clock.
 CREATE OR REPLACE FUNCTION sched.cron_next(in_schedule text, in_time_zone text, in_after timestamptz)
 RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE
@@ -65,13 +103,15 @@ DECLARE
     hours    int4[] := sched.cron_values(f[3], 'hour', 0, 23, NULL);
     days     int4[] := sched.cron_values(f[4], 'day', 1, 31, NULL);
     months   int4[] := sched.cron_values(f[5], 'month', 1, 12,
-                           '{jan,feb,mar,apr,may,jun,jul,aug,sep,oct,nov,dec}');
-    weekdays int4[] := sched.cron_values(f[6], 'weekday', 0, 7, '{sun,mon,tue,wed,thu,fri,sat}');
+                           ARRAY['january', 'february', 'march', 'april', 'may', 'june', 'july',
+                                 'august', 'september', 'october', 'november', 'december']);
+    weekdays int4[] := sched.cron_values(f[6], 'weekday', 0, 7,
+                           '{sunday,monday,tuesday,wednesday,thursday,friday,saturday}');
     -- As in Vixie cron, if both the day and the weekday are restricted, either may match.
     either   bool := left(f[4], 1) <> '*' AND left(f[6], 1) <> '*';
     first    date := (in_after AT TIME ZONE in_time_zone)::date;
     on_day   date;
-    minute   timestamptz;
+    due      timestamptz;
 BEGIN
     -- Eight years reach the next 29 February.
     FOR on_day IN SELECT d FROM (SELECT first + i AS d FROM generate_series(0, 366 * 8) i) x
@@ -79,21 +119,23 @@ BEGIN
           AND (date_part('day', d)::int4 = ANY (days))::int4
               + (ARRAY[date_part('dow', d), date_part('isodow', d)]::int4[] && weekdays)::int4
               >= CASE WHEN either THEN 1 ELSE 2 END
-        ORDER BY d LIMIT 2
+        ORDER BY d LIMIT 3
     LOOP
-        SELECT min(m) INTO minute FROM (
-            SELECT (on_day + make_time(h, n, 0)) AT TIME ZONE in_time_zone AS m
-            FROM unnest(hours) h, unnest(minutes) n WHERE cardinality(hours) < 24
+        SELECT min(m + make_interval(secs => s)) INTO due FROM unnest(seconds) s, (
+          SELECT m FROM (
+            SELECT m FROM sched.cron_moments(on_day, CASE WHEN cardinality(hours) < 24 THEN hours END,
+                minutes, in_time_zone, left(f[2], 1) = '*' OR left(f[3], 1) = '*') m
             UNION ALL
             SELECT t FROM generate_series(0, 70) i, LATERAL (SELECT date_trunc('minute',
                 greatest(in_after, on_day::timestamp AT TIME ZONE in_time_zone), 'UTC')
                 + i * interval '1 minute' AS t) x
             WHERE cardinality(hours) = 24 AND (t AT TIME ZONE in_time_zone)::date = on_day
               AND date_part('minute', t AT TIME ZONE in_time_zone)::int4 = ANY (minutes)
-        ) c WHERE m + make_interval(secs => seconds[cardinality(seconds)]) > in_after;
-        IF minute IS NOT NULL THEN
-            RETURN (SELECT min(minute + make_interval(secs => s)) FROM unnest(seconds) s
-                    WHERE minute + make_interval(secs => s) > in_after);
+          ) c WHERE m + make_interval(secs => seconds[cardinality(seconds)]) > in_after
+          ORDER BY m LIMIT 2
+        ) nearest WHERE m + make_interval(secs => s) > in_after;
+        IF due IS NOT NULL THEN
+            RETURN due;
         END IF;
     END LOOP;
     RAISE EXCEPTION 'the schedule ''%'' is not due in the next eight years', in_schedule
@@ -106,7 +148,7 @@ CREATE OR REPLACE FUNCTION sched.insert_schedule(
     in_pool int4, in_name text, in_schedule text, in_time_zone text, in_spec jsonb)
 RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
+    at_time timestamptz := clock_timestamp();
     job     jsonb := jsonb_build_object('name', in_name, 'user', current_user) || in_spec;
     due     timestamptz;
 BEGIN
@@ -122,6 +164,9 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'the schedule % exists', in_name USING ERRCODE = '42710';
     END IF;
+    IF NOT sched.in_explicit_transaction() THEN
+        PERFORM sched.lock_pool(in_pool);  -- This creates the pool on its first use.
+    END IF;
     RETURN due;
 END
 $$;
@@ -130,7 +175,7 @@ $$;
 CREATE OR REPLACE FUNCTION sched.set_paused(in_pool int4, in_name text, in_paused bool)
 RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
+    at_time timestamptz := clock_timestamp();
     due     timestamptz;
 BEGIN
     UPDATE sched.cron c SET error = NULL, next_at = CASE WHEN NOT in_paused THEN
@@ -146,7 +191,6 @@ $$;
 CREATE OR REPLACE FUNCTION sched.delete_schedule(in_pool int4, in_name text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM sched.lock_pool(in_pool);
     DELETE FROM sched.cron c WHERE c.pool = in_pool AND c.name = in_name;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'there is no schedule %', in_name USING ERRCODE = 'P0002';
@@ -164,7 +208,7 @@ DECLARE
 BEGIN
     FOR i IN 1 .. 20 LOOP
         SELECT * INTO c FROM sched.cron x WHERE x.pool = in_pool AND x.next_at <= in_now
-        ORDER BY x.next_at LIMIT 1;
+        ORDER BY x.next_at LIMIT 1 FOR UPDATE SKIP LOCKED;
         EXIT WHEN NOT FOUND;
         BEGIN
             id := sched.add_job(in_pool, in_now, c.spec || jsonb_build_object('env',

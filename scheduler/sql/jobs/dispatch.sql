@@ -30,7 +30,8 @@ BEGIN
 END
 $$;
 
--- How many tasks with the given needs a worker may take now, given the reservation.
+-- How many tasks with the given needs a worker may take now, given the reservation. Workers that
+-- share a machine have one reservation, under their budget_id.
 CREATE OR REPLACE FUNCTION sched.spare_slots(
     in_pool int4, in_worker_id int4, in_cpus int4, in_memory int8, in_resources jsonb)
 RETURNS int8 LANGUAGE plpgsql AS $$
@@ -42,10 +43,11 @@ END
 $$;
 
 -- Chooses a worker with room for one task, or NULL. in_alive excludes the workers whose lease ends
--- earlier. If in_late, the task may still run when the reservation begins.
+-- earlier. If in_late, the task may still run when the reservation begins. in_gang_id is the job if
+-- it is a gang.
 CREATE OR REPLACE FUNCTION sched.choose_worker(
     in_pool int4, in_alive timestamptz, in_placement text, in_shard int4, in_late bool,
-    in_cpus int4, in_memory int8, in_resources jsonb, in_labels text[])
+    in_cpus int4, in_memory int8, in_resources jsonb, in_labels text[], in_gang_id int8)
 RETURNS int4 LANGUAGE plpgsql AS $$
 BEGIN
     -- The three queries differ only in their order. The first two follow an index.
@@ -57,8 +59,10 @@ BEGIN
               AND (in_shard IS NULL OR in_shard = ANY (w.shards))
               AND (in_resources IS NULL
                    OR sched.slots(0, 0, w.free_resources, 0, 0, in_resources) > 0)
+              AND (w.budget_id IS NULL
+                   OR sched.shared_slots(in_pool, w.budget_id, in_cpus, in_memory, in_gang_id) > 0)
               AND (NOT in_late OR sched.spare_slots(
-                   in_pool, w.worker_id, in_cpus, in_memory, in_resources) > 0)
+                   in_pool, coalesce(w.budget_id, w.worker_id), in_cpus, in_memory, in_resources) > 0)
             ORDER BY w.free_cpus, w.worker_id LIMIT 1);
     ELSIF in_cpus > 0 THEN
         RETURN (SELECT w.worker_id FROM sched.worker w
@@ -68,8 +72,10 @@ BEGIN
               AND (in_shard IS NULL OR in_shard = ANY (w.shards))
               AND (in_resources IS NULL
                    OR sched.slots(0, 0, w.free_resources, 0, 0, in_resources) > 0)
+              AND (w.budget_id IS NULL
+                   OR sched.shared_slots(in_pool, w.budget_id, in_cpus, in_memory, in_gang_id) > 0)
               AND (NOT in_late OR sched.spare_slots(
-                   in_pool, w.worker_id, in_cpus, in_memory, in_resources) > 0)
+                   in_pool, coalesce(w.budget_id, w.worker_id), in_cpus, in_memory, in_resources) > 0)
             ORDER BY w.free_cpus DESC, w.worker_id DESC LIMIT 1);
     END IF;
     RETURN (SELECT w.worker_id FROM sched.worker w
@@ -78,8 +84,10 @@ BEGIN
           AND (in_labels IS NULL OR w.labels @> in_labels)
           AND (in_shard IS NULL OR in_shard = ANY (w.shards))
           AND sched.slots(0, 0, w.free_resources, 0, 0, in_resources) > 0
+          AND (w.budget_id IS NULL
+               OR sched.shared_slots(in_pool, w.budget_id, in_cpus, in_memory, in_gang_id) > 0)
           AND (NOT in_late OR sched.spare_slots(
-               in_pool, w.worker_id, in_cpus, in_memory, in_resources) > 0)
+               in_pool, coalesce(w.budget_id, w.worker_id), in_cpus, in_memory, in_resources) > 0)
         ORDER BY w.tasks, w.worker_id LIMIT 1);
 END
 $$;
@@ -109,18 +117,24 @@ BEGIN
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
     wanted := CASE j.kind WHEN 'gang' THEN q.members ELSE least(q.tasks, j.allowed, in_limit) END;
     IF q.members > 1 THEN
-        SELECT coalesce(sum(least(
-            sched.slots(w.free_cpus, w.free_memory, w.free_resources, q.cpus, q.memory, q.resources),
-            CASE WHEN in_late THEN
-                sched.spare_slots(in_pool, w.worker_id, q.cpus, q.memory, q.resources) END
-        )), 0) < q.members INTO blocked FROM sched.worker w
-        WHERE w.pool = in_pool AND w.state = 'ready' AND w.free_cpus >= q.cpus
-          AND w.lease_until >= in_alive AND (q.labels IS NULL OR w.labels @> q.labels)
-          AND (in_shard IS NULL OR in_shard = ANY (w.shards));
+        SELECT coalesce(sum(least(m.slots,
+            CASE WHEN m.budget_id IS NOT NULL THEN
+                sched.shared_slots(in_pool, m.budget_id, q.cpus, q.memory, in_job_id) END,
+            CASE WHEN in_late THEN sched.spare_slots(in_pool, m.id, q.cpus, q.memory, q.resources) END
+        )), 0) < q.members INTO blocked FROM (
+            SELECT coalesce(w.budget_id, w.worker_id) AS id, max(w.budget_id) AS budget_id,
+                   sum(sched.slots(w.free_cpus, w.free_memory, w.free_resources,
+                                   q.cpus, q.memory, q.resources)) AS slots
+            FROM sched.worker w
+            WHERE w.pool = in_pool AND w.state = 'ready' AND w.free_cpus >= q.cpus
+              AND w.lease_until >= in_alive AND (q.labels IS NULL OR w.labels @> q.labels)
+              AND (in_shard IS NULL OR in_shard = ANY (w.shards))
+            GROUP BY 1) m;
     END IF;
     WHILE started < wanted AND NOT blocked LOOP
         chosen := sched.choose_worker(in_pool, in_alive, in_placement, in_shard, in_late,
-                                      q.cpus, q.memory, q.resources, q.labels);
+                                      q.cpus, q.memory, q.resources, q.labels,
+                                      CASE j.kind WHEN 'gang' THEN in_job_id END);
         blocked := chosen IS NULL;
         EXIT WHEN blocked;
         IF started = 0 THEN
@@ -135,7 +149,9 @@ BEGIN
         IF in_late THEN
             UPDATE sched.reservation r SET cpus = r.cpus - q.cpus, memory = r.memory - q.memory,
                 resources = sched.add_resources(r.resources, q.resources, -1)
-            WHERE r.pool = in_pool AND r.worker_id = chosen;
+            WHERE r.pool = in_pool AND r.worker_id = (
+                SELECT coalesce(w.budget_id, w.worker_id) FROM sched.worker w
+                WHERE w.pool = in_pool AND w.worker_id = chosen);
         END IF;
         started := started + 1;
     END LOOP;
@@ -193,18 +209,25 @@ BEGIN
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index;
     DELETE FROM sched.reservation v WHERE v.pool = in_pool;
     INSERT INTO sched.reservation (pool, worker_id, cpus, memory, resources)
-    SELECT in_pool, w.worker_id, w.free_cpus, w.free_memory, w.free_resources FROM sched.worker w
+    SELECT in_pool, coalesce(w.budget_id, w.worker_id), coalesce(m.cpus, w.free_cpus),
+           coalesce(m.memory, w.free_memory),
+           CASE WHEN w.budget_id IS NULL THEN w.free_resources ELSE w.resources END
+    FROM sched.worker w CROSS JOIN LATERAL sched.shared_room(in_pool, w.budget_id) m
     WHERE w.pool = in_pool AND w.state = 'ready' AND w.lease_until >= in_alive
       AND (q.labels IS NULL OR w.labels @> q.labels)
       AND (in_shard IS NULL OR in_shard = ANY (w.shards))
-      AND sched.slots(w.cpus, w.memory, w.resources, q.cpus, q.memory, q.resources) > 0;
+      AND sched.slots(w.cpus, w.memory, w.resources, q.cpus, q.memory, q.resources) > 0
+    ON CONFLICT DO NOTHING;
     SELECT sum(sched.slots(v.cpus, v.memory, v.resources, q.cpus, q.memory, q.resources))
     INTO room FROM sched.reservation v WHERE v.pool = in_pool;
     -- Among tasks whose end is unknown the oldest count first, so that every pass drains the same
     -- workers.
-    FOR r IN SELECT x.worker_id, x.cpus, x.memory, x.resources, sched.remaining_s(
-                 date_part('epoch', in_now - x.started_at), x.estimate_s, x.time_limit_s) AS left_s
-             FROM sched.running x WHERE x.pool = in_pool AND NOT x.is_service AND room IS NOT NULL
+    FOR r IN SELECT coalesce(w.budget_id, w.worker_id) AS worker_id, x.cpus, x.memory, x.resources,
+                 sched.remaining_s(date_part('epoch', in_now - x.started_at), x.estimate_s,
+                                   x.time_limit_s) AS left_s
+             FROM sched.running x
+             JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = x.worker_id
+             WHERE x.pool = in_pool AND NOT x.is_service AND room IS NOT NULL
              ORDER BY left_s, x.started_at, x.job_id, x.task_index
     LOOP
         EXIT WHEN room >= q.members AND (r.left_s > wait_s OR wait_s = 'Infinity');
@@ -218,7 +241,13 @@ BEGIN
         room := coalesce(taken, room);
         wait_s := r.left_s;
     END LOOP;
-    IF room IS NULL OR room < q.members THEN
+    -- An entry that exceeds a shared machine's budget starts once the machine is idle.
+    IF room IS NULL OR room < q.members AND NOT (
+        EXISTS (SELECT 1 FROM sched.worker w JOIN sched.reservation v
+                ON v.pool = in_pool AND v.worker_id = w.budget_id WHERE w.pool = in_pool)
+        AND sched.misfit(in_pool, in_alive, q.members, q.cpus, q.memory, q.resources, q.labels)
+            IS NULL)
+    THEN
         RETURN NULL;
     END IF;
     needed := q.members;
@@ -228,7 +257,10 @@ BEGIN
         taken := least(needed,
                        sched.slots(r.cpus, r.memory, r.resources, q.cpus, q.memory, q.resources));
         needed := needed - taken;
-        IF taken = 0 THEN
+        IF room < q.members THEN
+            UPDATE sched.reservation v SET cpus = 0, memory = 0
+            WHERE v.pool = in_pool AND v.worker_id = r.worker_id;
+        ELSIF taken = 0 THEN
             DELETE FROM sched.reservation v WHERE v.pool = in_pool AND v.worker_id = r.worker_id;
         ELSE
             UPDATE sched.reservation v SET cpus = v.cpus - taken * q.cpus,
@@ -244,13 +276,24 @@ BEGIN
 END
 $$;
 
--- The most free cpus of any worker that takes tasks. NULL: there is no such worker.
+-- No worker that takes tasks has more free cpus than this. NULL: there is no such worker.
 CREATE OR REPLACE FUNCTION sched.most_free_cpus(in_pool int4, in_alive timestamptz)
 RETURNS int4 LANGUAGE plpgsql AS $$
+DECLARE
+    free   int4;
+    budget int4;
 BEGIN
-    RETURN (SELECT w.free_cpus FROM sched.worker w
-            WHERE w.pool = in_pool AND w.state = 'ready' AND w.lease_until >= in_alive
-            ORDER BY w.free_cpus DESC, w.worker_id DESC LIMIT 1);
+    SELECT w.free_cpus, w.budget_id INTO free, budget FROM sched.worker w
+    WHERE w.pool = in_pool AND w.state = 'ready' AND w.lease_until >= in_alive
+    ORDER BY w.free_cpus DESC, w.worker_id DESC LIMIT 1;
+    IF budget IS NULL THEN
+        RETURN free;
+    END IF;
+    RETURN greatest(least(free, nullif(sched.shared_slots(in_pool, budget, 1, 0, NULL), 256)), (
+        SELECT w.free_cpus FROM sched.worker w
+        WHERE w.pool = in_pool AND w.state = 'ready' AND w.lease_until >= in_alive
+          AND w.budget_id IS DISTINCT FROM budget
+        ORDER BY w.free_cpus DESC, w.worker_id DESC LIMIT 1));
 END
 $$;
 

@@ -1,6 +1,20 @@
 -- The public names of the procedures that change a job, a service or a schedule. The access rules
 -- replace these with versions that check the caller first.
 
+CREATE OR REPLACE FUNCTION sched.submit(in_pool int4, in_spec jsonb)
+RETURNS int8 LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.submit_job(in_pool, in_spec);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.cancel(in_pool int4, in_job_id int8)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.stop_job(in_pool, in_job_id);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION sched.retry(in_pool int4, in_job_id int8)
 RETURNS int8 LANGUAGE plpgsql AS $$
 BEGIN
@@ -63,5 +77,19 @@ CREATE OR REPLACE FUNCTION sched.remove_schedule(in_pool int4, in_name text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM sched.delete_schedule(in_pool, in_name);
+END
+$$;
+
+-- The procedures that end work, or keep it alive, go on while the journal of provenance events is
+-- full. PostgreSQL has no journal, and lets only a superuser store a custom setting.
+DO $$
+BEGIN
+    ALTER FUNCTION sched.sync SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.leave SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.tick SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.stop_job SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.deploy SET dbos_provenance.essential = 'on';
+EXCEPTION WHEN insufficient_privilege THEN
+    NULL;
 END
 $$;

@@ -26,6 +26,9 @@ BEGIN
     IF FOUND THEN
         RETURN true;
     END IF;
+    IF to_regclass('sched.output_reader') IS NOT NULL THEN
+        DELETE FROM sched.output_reader r WHERE r.job_id = in_job_id AND r.pool = in_pool;
+    END IF;
     DELETE FROM sched.output_size s WHERE s.job_id = in_job_id AND s.pool = in_pool;
     RETURN false;
 END
@@ -40,12 +43,13 @@ DECLARE
     readers jsonb := '[]';
 BEGIN
     SELECT to_jsonb(j) INTO whole FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
-    IF whole->>'owner' IS NOT NULL THEN
-        readers := jsonb_build_array(whole->>'owner');
-    END IF;
-    IF to_regclass('sched.job_reader') IS NOT NULL THEN
-        SELECT readers || coalesce(jsonb_agg(r.role_name), '[]') INTO readers
-        FROM sched.job_reader r WHERE r.pool = in_pool AND r.job_id = in_job_id;
+    IF to_regclass('sched.job_owner') IS NOT NULL THEN
+        SELECT coalesce(jsonb_agg(x.name), '[]') INTO readers FROM (
+            SELECT sched.owner_of(in_pool, in_job_id) AS name
+            UNION ALL
+            SELECT sched.same_role(r.role_name, r.role_id) FROM sched.job_reader r
+            WHERE r.pool = in_pool AND r.job_id = in_job_id) x
+        WHERE x.name IS NOT NULL;
     END IF;
     IF in_last IS NULL THEN
         INSERT INTO sched.expired VALUES (in_pool, in_job_id, 0, 0, 'sched.job', whole);

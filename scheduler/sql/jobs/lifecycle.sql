@@ -88,7 +88,12 @@ DECLARE
 BEGIN
     WHILE ids IS NOT NULL LOOP
         WITH hit AS (
-            UPDATE sched.job j SET state = 'aborted', aborted = j.tasks, finished_at = in_now
+            UPDATE sched.job j SET state = 'aborted', aborted = j.tasks, finished_at = in_now,
+                aborted_by = (
+                    SELECT min(d.after_job_id) FROM sched.dependency d
+                    WHERE d.pool = in_pool AND d.job_id = j.job_id AND NOT EXISTS (
+                        SELECT 1 FROM sched.job b WHERE b.pool = in_pool
+                        AND b.job_id = d.after_job_id AND b.finished_at IS NULL))
             WHERE j.pool = in_pool AND j.job_id = ANY (ids) AND j.finished_at IS NULL
             RETURNING j.job_id)
         SELECT array_agg(h.job_id) INTO ids FROM hit h;
@@ -275,27 +280,33 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.cancel(in_pool int4, in_job_id int8)
+-- Cancels a job, or in an explicit transaction requests that. False: it had ended.
+CREATE OR REPLACE FUNCTION sched.stop_job(in_pool int4, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
+    at_time timestamptz;
     active  bool;
 BEGIN
     PERFORM sched.require_job(in_pool, in_job_id);
+    IF sched.in_explicit_transaction() THEN
+        PERFORM sched.add_request(in_pool, in_job_id, 'cancel', NULL);
+        RETURN EXISTS (SELECT 1 FROM sched.job j
+                       WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL);
+    END IF;
+    at_time := sched.lock_pool(in_pool);
+    PERFORM sched.apply_requests(in_pool, at_time, in_job_id);
     active := sched.cancel_job(in_pool, at_time, in_job_id);
     PERFORM sched.dispatch(in_pool, at_time);
     RETURN active;
 END
 $$;
 
--- Runs the tasks of an ended job again that did not succeed; of a gang, all. Returns their number.
-CREATE OR REPLACE FUNCTION sched.retry_job(in_pool int4, in_job_id int8)
+-- Refuses a job that cannot be retried. Returns the number of tasks that would run again.
+CREATE OR REPLACE FUNCTION sched.check_retry(in_pool int4, in_job_id int8)
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
     j       record;
     blocker int8;
-    changed int8;
 BEGIN
     PERFORM sched.require_job(in_pool, in_job_id);
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
@@ -304,27 +315,64 @@ BEGIN
         RAISE EXCEPTION 'job % is %: only a failed, cancelled or aborted job can be retried',
             in_job_id, j.state USING ERRCODE = '55000';
     END IF;
+    -- A dependency whose retry has been requested is queued again before this job is.
     SELECT min(d.after_job_id) INTO blocker FROM sched.dependency d
     WHERE d.pool = in_pool AND d.job_id = in_job_id AND NOT EXISTS (
         SELECT 1 FROM sched.job b
-        WHERE b.pool = in_pool AND b.job_id = d.after_job_id AND b.finished_at IS NULL);
+        WHERE b.pool = in_pool AND b.job_id = d.after_job_id AND b.finished_at IS NULL)
+      AND NOT (sched.in_explicit_transaction() AND EXISTS (
+        SELECT 1 FROM sched.request r
+        WHERE r.pool = in_pool AND r.job_id = d.after_job_id AND r.action = 'retry'));
     IF blocker IS NOT NULL THEN
         RAISE EXCEPTION 'job % runs after job %, which did not succeed', in_job_id, blocker
             USING ERRCODE = '55000', HINT = format('retry job %s first', blocker);
     END IF;
-    -- The pool's workers cannot renew their leases while this transaction runs.
+    -- The pool is locked while these rows are rewritten.
     PERFORM sched.require(j.failed <= 5000 AND j.succeeded <= 200000,
         'a job with more than 5000 failed or 200000 finished tasks cannot be retried; '
         || 'submit its remaining indexes as a new array');
-    UPDATE sched.task t SET state = 'waiting', failures = 0, losses = 0
-    WHERE t.pool = in_pool AND t.job_id = in_job_id AND (t.state <> 'succeeded' OR j.kind = 'gang');
-    UPDATE sched.job x SET state = 'pending', failed = 0, cancelled = 0, aborted = 0,
+    RETURN j.tasks - CASE j.kind WHEN 'gang' THEN 0 ELSE j.succeeded END;
+END
+$$;
+
+-- Queues the tasks of an ended job again that did not succeed; of a gang, all. The caller holds the
+-- pool's lock.
+CREATE OR REPLACE FUNCTION sched.requeue_job(in_pool int4, in_now timestamptz, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    is_gang bool;
+BEGIN
+    UPDATE sched.job j SET state = 'pending', failed = 0, cancelled = 0, aborted = 0,
         succeeded = CASE j.kind WHEN 'gang' THEN 0 ELSE j.succeeded END,
-        cancelled_at = NULL, finished_at = NULL
-    WHERE x.pool = in_pool AND x.job_id = in_job_id RETURNING x.tasks - x.succeeded INTO changed;
-    PERFORM sched.release_job(in_pool, at_time, in_job_id);
+        cancelled_at = NULL, finished_at = NULL, aborted_by = NULL
+    WHERE j.pool = in_pool AND j.job_id = in_job_id RETURNING j.kind = 'gang' INTO is_gang;
+    UPDATE sched.task t SET state = 'waiting', failures = 0, losses = 0
+    WHERE t.pool = in_pool AND t.job_id = in_job_id AND (t.state <> 'succeeded' OR is_gang);
+    PERFORM sched.release_job(in_pool, in_now, in_job_id);
+END
+$$;
+
+-- Retries a job, or in an explicit transaction requests that. Returns the number of its tasks that
+-- run again.
+CREATE OR REPLACE FUNCTION sched.retry_job(in_pool int4, in_job_id int8)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz;
+    tasks   int8;
+BEGIN
+    IF sched.in_explicit_transaction() THEN
+        tasks := sched.check_retry(in_pool, in_job_id);
+        PERFORM sched.add_request(in_pool, in_job_id, 'retry', NULL);
+        RETURN tasks;
+    END IF;
+    at_time := sched.lock_pool(in_pool);
+    -- The requests may include the retry of a job that this one runs after.
+    PERFORM sched.apply_requests(in_pool, at_time, NULL);
+    PERFORM sched.apply_requests(in_pool, at_time, in_job_id);
+    tasks := sched.check_retry(in_pool, in_job_id);
+    PERFORM sched.requeue_job(in_pool, at_time, in_job_id);
     PERFORM sched.dispatch(in_pool, at_time);
-    RETURN changed;
+    RETURN tasks;
 END
 $$;
 

@@ -26,8 +26,8 @@ BEGIN
         SELECT min(coalesce((in_resources ->> n.key)::int8, 0) / n.value::int8) INTO named
         FROM jsonb_each_text(in_need_resources) n;
     END IF;
-    RETURN least(
-        in_cpus / nullif(in_need_cpus, 0), in_memory / nullif(in_need_memory, 0), named, 256);
+    RETURN greatest(0, least(
+        in_cpus / nullif(in_need_cpus, 0), in_memory / nullif(in_need_memory, 0), named, 256));
 END
 $$;
 

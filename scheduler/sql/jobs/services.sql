@@ -3,18 +3,20 @@
 -- A replica is a job of one task that is queued again whenever it ends. An update replaces the
 -- replica's job. The new job starts only after the old one has ended, so two processes never share
 -- an instance name.
+--
+-- Users change the desired state under the lock of the service's row. sched.reconcile never waits
+-- for such a row (S4).
 
--- Locks the pool, and checks that the service exists.
+-- Locks a service, and returns the time.
 CREATE OR REPLACE FUNCTION sched.lock_service(in_pool int4, in_name text)
 RETURNS timestamptz LANGUAGE plpgsql AS $$
-DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
 BEGIN
-    PERFORM 1 FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name AND NOT s.removed;
+    PERFORM 1 FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name AND NOT s.removed
+    FOR UPDATE;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'there is no service %', in_name USING ERRCODE = 'P0002';
     END IF;
-    RETURN at_time;
+    RETURN clock_timestamp();
 END
 $$;
 
@@ -68,8 +70,13 @@ BEGIN
     spare := n.old_healthy + n.new_healthy - (s.replicas - s.max_unavailable)
         + CASE WHEN wanted > s.replicas THEN extra.healthy ELSE 0 END;
     IF n.new_healthy = s.replicas AND s.replicas > 0 THEN
-        UPDATE sched.service_version v SET rolled_out = true
-        WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version AND NOT v.rolled_out;
+        PERFORM 1 FROM sched.service_version v
+        WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version AND NOT v.rolled_out
+        FOR UPDATE SKIP LOCKED;
+        IF FOUND THEN
+            UPDATE sched.service_version v SET rolled_out = true
+            WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version;
+        END IF;
     END IF;
     n.new_healthy := n.new_healthy + extra.healthy;
     FOR r IN SELECT * FROM sched.replicas(in_pool, in_name) x WHERE NOT x.stopping LOOP
@@ -104,8 +111,26 @@ BEGIN
     END LOOP;
     IF s.removed AND NOT EXISTS (SELECT 1 FROM sched.replica p
                                  WHERE p.pool = in_pool AND p.name = in_name) THEN
-        DELETE FROM sched.service_version v WHERE v.pool = in_pool AND v.name = in_name;
-        DELETE FROM sched.service x WHERE x.pool = in_pool AND x.name = in_name;
+        PERFORM 1 FROM sched.service x WHERE x.pool = in_pool AND x.name = in_name
+        FOR UPDATE SKIP LOCKED;
+        IF FOUND THEN
+            DELETE FROM sched.service_version v WHERE v.pool = in_pool AND v.name = in_name;
+            DELETE FROM sched.service x WHERE x.pool = in_pool AND x.name = in_name;
+        END IF;
+    END IF;
+END
+$$;
+
+-- Acts on a change of a service. After an explicit transaction, sched.maintain does that (S4).
+CREATE OR REPLACE FUNCTION sched.deploy(in_pool int4, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    at_time timestamptz;
+BEGIN
+    IF NOT sched.in_explicit_transaction() THEN
+        at_time := sched.lock_pool(in_pool);
+        PERFORM sched.reconcile(in_pool, at_time, in_name);
+        PERFORM sched.dispatch(in_pool, at_time);
     END IF;
 END
 $$;
@@ -124,9 +149,10 @@ RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_service(in_pool, in_name);
     job     jsonb;
+    current int4;
     number  int4;
 BEGIN
-    SELECT v.spec INTO job FROM sched.service s, sched.service_version v
+    SELECT v.spec, v.version INTO job, current FROM sched.service s, sched.service_version v
     WHERE s.pool = in_pool AND s.name = in_name
       AND v.pool = in_pool AND v.name = in_name AND v.version = s.version;
     job := jsonb_strip_nulls(coalesce(job, jsonb_build_object('user', current_user))
@@ -138,16 +164,16 @@ BEGIN
     PERFORM sched.check_job(in_pool, at_time, job, true);
     SELECT coalesce(max(v.version), 0) + 1 INTO number FROM sched.service_version v
     WHERE v.pool = in_pool AND v.name = in_name;
-    INSERT INTO sched.service_version (pool, name, version, spec)
-    VALUES (in_pool, in_name, number, job);
+    INSERT INTO sched.service_version (pool, name, version, spec, replaces, created_at)
+    VALUES (in_pool, in_name, number, job, current, at_time);
     UPDATE sched.service s SET version = number,
         max_unavailable = coalesce((in_spec ->> 'max_unavailable')::int4, s.max_unavailable),
         health_grace_s = coalesce((in_spec ->> 'health_grace_s')::float8, s.health_grace_s)
     WHERE s.pool = in_pool AND s.name = in_name;
     DELETE FROM sched.service_version v
-    WHERE v.pool = in_pool AND v.name = in_name AND v.version <= number - 100;
-    PERFORM sched.reconcile(in_pool, at_time, in_name);
-    PERFORM sched.dispatch(in_pool, at_time);
+    WHERE v.pool = in_pool AND v.name = in_name AND v.version <= number - 100
+      AND v.version <> current;
+    PERFORM sched.deploy(in_pool, in_name);
     RETURN number;
 END
 $$;
@@ -156,7 +182,6 @@ CREATE OR REPLACE FUNCTION sched.add_service(
     in_pool int4, in_name text, in_replicas int4, in_spec jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM sched.lock_pool(in_pool);
     PERFORM sched.check_name(in_name);
     PERFORM sched.require(in_replicas BETWEEN 0 AND 1000, 'a service has from 0 to 1000 replicas');
     INSERT INTO sched.service (pool, name, replicas) VALUES (in_pool, in_name, in_replicas)
@@ -171,35 +196,58 @@ $$;
 
 CREATE OR REPLACE FUNCTION sched.set_replicas(in_pool int4, in_name text, in_replicas int4)
 RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    at_time timestamptz := sched.lock_service(in_pool, in_name);
 BEGIN
+    PERFORM sched.lock_service(in_pool, in_name);
     PERFORM sched.require(in_replicas BETWEEN 0 AND 1000, 'a service has from 0 to 1000 replicas');
     UPDATE sched.service s SET replicas = in_replicas WHERE s.pool = in_pool AND s.name = in_name;
-    PERFORM sched.reconcile(in_pool, at_time, in_name);
-    PERFORM sched.dispatch(in_pool, at_time);
+    PERFORM sched.deploy(in_pool, in_name);
 END
 $$;
 
--- Rolls out in_version again, and returns it. NULL means the newest earlier version that was fully
--- healthy, or else the previous one.
+-- The version that a rollback returns to, or NULL. It follows the versions that the current one has
+-- replaced, back to the first that was fully healthy. If there is none, it goes back by one.
+CREATE OR REPLACE FUNCTION sched.rollback_target(in_pool int4, in_name text)
+RETURNS int4 LANGUAGE plpgsql AS $$
+DECLARE
+    current int4 := (SELECT s.version FROM sched.service s
+                     WHERE s.pool = in_pool AND s.name = in_name);
+    wanted  int4 := current;
+    nearest int4;
+    v       record;
+BEGIN
+    FOR v IN SELECT x.version, x.replaces, x.rolled_out FROM sched.service_version x
+             WHERE x.pool = in_pool AND x.name = in_name ORDER BY x.version DESC
+    LOOP
+        CONTINUE WHEN v.version <> wanted;
+        IF v.version <> current THEN
+            IF v.rolled_out THEN
+                RETURN v.version;
+            END IF;
+            nearest := coalesce(nearest, v.version);
+        END IF;
+        wanted := coalesce(v.replaces, v.version - 1);
+    END LOOP;
+    RETURN nearest;
+END
+$$;
+
+-- Rolls out in_version again, or with NULL that of sched.rollback_target. Returns the version.
 CREATE OR REPLACE FUNCTION sched.restore_version(in_pool int4, in_name text, in_version int4)
 RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_service(in_pool, in_name);
-    number  int4;
+    number int4;
 BEGIN
-    SELECT v.version INTO number FROM sched.service s, sched.service_version v
-    WHERE s.pool = in_pool AND s.name = in_name AND v.pool = in_pool AND v.name = in_name
-      AND coalesce(v.version = in_version, v.version < s.version)
-    ORDER BY v.rolled_out DESC, v.version DESC LIMIT 1;
+    PERFORM sched.lock_service(in_pool, in_name);
+    number := coalesce(in_version, sched.rollback_target(in_pool, in_name));
+    PERFORM 1 FROM sched.service_version v
+    WHERE v.pool = in_pool AND v.name = in_name AND v.version = number;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'the service % has no %', in_name,
-            coalesce('version ' || in_version, 'earlier version') USING ERRCODE = 'P0002';
+            coalesce('version ' || in_version, 'earlier version')
+            USING ERRCODE = 'P0002', HINT = format('`dbos service versions %s` lists them', in_name);
     END IF;
     UPDATE sched.service s SET version = number WHERE s.pool = in_pool AND s.name = in_name;
-    PERFORM sched.reconcile(in_pool, at_time, in_name);
-    PERFORM sched.dispatch(in_pool, at_time);
+    PERFORM sched.deploy(in_pool, in_name);
     RETURN number;
 END
 $$;
@@ -207,12 +255,11 @@ $$;
 -- Stops the replicas. The service's rows go when the last replica has ended.
 CREATE OR REPLACE FUNCTION sched.retire_service(in_pool int4, in_name text)
 RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    at_time timestamptz := sched.lock_service(in_pool, in_name);
 BEGIN
+    PERFORM sched.lock_service(in_pool, in_name);
     UPDATE sched.service s SET replicas = 0, removed = true
     WHERE s.pool = in_pool AND s.name = in_name;
-    PERFORM sched.reconcile(in_pool, at_time, in_name);
+    PERFORM sched.deploy(in_pool, in_name);
 END
 $$;
 
@@ -236,5 +283,62 @@ BEGIN
                count(*) FILTER (WHERE x.version = s.version) AS updated
         FROM sched.replicas(in_pool, s.name) x) n
     WHERE s.pool = in_pool ORDER BY s.name;
+END
+$$;
+
+-- A service's versions, newest first. The specification lacks the submitter's environment.
+CREATE OR REPLACE FUNCTION sched.service_versions(in_pool int4, in_name text)
+RETURNS TABLE (version int4, is_current bool, is_rollback_target bool, rolled_out bool,
+               replaces int4, created_at timestamptz, spec jsonb)
+LANGUAGE plpgsql AS $$
+DECLARE
+    current int4;
+    target  int4 := sched.rollback_target(in_pool, in_name);
+BEGIN
+    SELECT s.version INTO current FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'there is no service %', in_name USING ERRCODE = 'P0002';
+    END IF;
+    RETURN QUERY
+    SELECT v.version, v.version = current, (v.version = target) IS TRUE, v.rolled_out, v.replaces,
+           v.created_at, v.spec - 'environment'
+    FROM sched.service_version v WHERE v.pool = in_pool AND v.name = in_name
+    ORDER BY v.version DESC;
+    -- Only the access rules can hide all versions.
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'permission denied: the service % belongs to another role', in_name
+            USING ERRCODE = '42501';
+    END IF;
+END
+$$;
+
+-- sched.endpoint's columns for all replicas of a service, also those that do not run. The state is
+-- running, stopping, restarting (after an end, until its back-off is over) or waiting (for room).
+CREATE OR REPLACE FUNCTION sched.service_replicas(in_pool int4, in_name text)
+RETURNS TABLE (pool int4, service text, instance text, version int4, host text, port int4,
+               healthy bool, job_id int8, worker_id int4, state text, restarts int4, reason text)
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY
+    SELECT in_pool, in_name, in_name || '-' || p.number, p.version, w.host, r.port, p.healthy,
+           p.job_id, r.worker_id,
+           CASE WHEN r.stop IS NOT NULL THEN 'stopping' WHEN r.job_id IS NOT NULL THEN 'running'
+                WHEN q.hold = 'time' THEN 'restarting' ELSE 'waiting' END,
+           greatest(t.attempts - 1, 0),
+           CASE WHEN q.hold = 'time' THEN (
+                    SELECT CASE a.cause WHEN 'exit' THEN 'exit code ' || a.exit_code
+                                        WHEN 'signal' THEN 'signal ' || a.signal
+                                        ELSE coalesce(a.detail, replace(a.cause, '_', ' ')) END
+                    FROM sched.attempt a WHERE a.pool = in_pool AND a.job_id = p.job_id
+                      AND a.task_index = 0 AND a.attempt = t.attempts)
+                WHEN q.job_id IS NOT NULL THEN coalesce(
+                    sched.misfit(in_pool, now(), 1, q.cpus, q.memory, q.resources, q.labels),
+                    'other tasks hold the cpus, memory or resources that it needs') END
+    FROM sched.replicas(in_pool, in_name) p
+    JOIN sched.task t ON t.pool = in_pool AND t.job_id = p.job_id AND t.task_index = 0
+    LEFT JOIN sched.queue q ON q.pool = in_pool AND q.job_id = p.job_id AND q.task_index = 0
+    LEFT JOIN sched.running r ON r.pool = in_pool AND r.job_id = p.job_id AND r.task_index = 0
+    LEFT JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = r.worker_id
+    ORDER BY p.number;
 END
 $$;

@@ -84,7 +84,7 @@ DECLARE
     tasks int8 := jsonb_array_length(in_tasks);
 BEGIN
     PERFORM sched.require(tasks BETWEEN 1 AND 2000, 'a graph has from 1 to 2000 tasks');
-    -- Each task stores its own copy of the defaults, while the pool is locked.
+    -- Each task stores its own copy of the defaults, perhaps while the pool is locked.
     PERFORM sched.require(octet_length(in_defaults::text) * tasks <= 8388608,
         'the defaults of a graph, times its number of tasks, have at most 8 MiB');
     PERFORM sched.require(coalesce(sum(jsonb_array_length(e -> 'after')), 0) <= 10000,
@@ -122,13 +122,14 @@ BEGIN
 END
 $$;
 
--- Creates a job at the time in_now, and returns its id. The caller holds the pool's lock.
-CREATE OR REPLACE FUNCTION sched.add_job(
-    in_pool int4, in_now timestamptz, in_spec jsonb, in_is_service bool)
-RETURNS int8 LANGUAGE plpgsql AS $$
+-- Checks a specification and writes the job's own rows. It needs no lock, and reads no row that
+-- changes. Returns the ids of the jobs that it runs after.
+CREATE OR REPLACE FUNCTION sched.write_job(
+    in_pool int4, in_now timestamptz, in_job_id int8, in_spec jsonb, in_is_service bool)
+RETURNS int8[] LANGUAGE plpgsql AS $$
 DECLARE
     j         record;
-    id        int8;
+    missing   int8;
     total     int8 := 1;
     step_spec jsonb;
 BEGIN
@@ -152,66 +153,108 @@ BEGIN
         (cardinality(j.after) <= 1000, 'a job runs after at most 1000 others'),
         (jsonb_typeof(j.environment) = 'object', 'environment must be an object of strings')
     ) AS c (holds, message) WHERE NOT c.holds;
-    UPDATE sched.pool p SET last_job_id = p.last_job_id + 1 WHERE p.pool = in_pool
-    RETURNING p.last_job_id INTO id;
     IF j.tasks IS NOT NULL THEN
-        total := sched.add_graph(in_pool, id, j.tasks, step_spec);
+        total := sched.add_graph(in_pool, in_job_id, j.tasks, step_spec);
     ELSE
-        PERFORM sched.add_step(in_pool, id, 0, NULL, step_spec, in_is_service);
+        PERFORM sched.add_step(in_pool, in_job_id, 0, NULL, step_spec, in_is_service);
         IF j."array" IS NOT NULL THEN
-            total := sched.add_array(in_pool, id, j."array");
+            total := sched.add_array(in_pool, in_job_id, j."array");
         ELSE
             total := coalesce(j.gang, 1);
             INSERT INTO sched.task (pool, job_id, task_index, first_index)
-            SELECT in_pool, id, i, i FROM generate_series(0, total - 1) i;
+            SELECT in_pool, in_job_id, i, i FROM generate_series(0, total - 1) i;
         END IF;
     END IF;
-    PERFORM sched.require_job(in_pool, a) FROM unnest(j.after) a;
+    FOR missing IN SELECT a FROM unnest(j.after) a WHERE a = in_job_id OR NOT EXISTS (
+        SELECT 1 FROM sched.step s WHERE s.pool = in_pool AND s.job_id = a AND s.step = 0)
+    LOOP
+        RAISE EXCEPTION 'there is no job %', missing USING ERRCODE = 'P0002';
+    END LOOP;
     INSERT INTO sched.job (pool, job_id, name, user_name, kind, priority, throttle, shard,
                            not_before, tasks, submitted_at)
-    VALUES (in_pool, id,
+    VALUES (in_pool, in_job_id,
             coalesce(j.name, left(split_part(step_spec -> 'command' ->> 0, '/', -1), 255), 'graph'),
             coalesce(j."user", current_user),
             CASE WHEN in_is_service THEN 'service' WHEN j.tasks IS NOT NULL THEN 'graph'
                  WHEN j.gang IS NOT NULL THEN 'gang' WHEN j."array" IS NOT NULL THEN 'array'
                  ELSE 'single' END,
             coalesce(j.priority, 0), j.throttle, j.shard, j.at, total, in_now);
-    INSERT INTO sched.account (pool, user_name, updated_at)
-    VALUES (in_pool, coalesce(j."user", current_user), in_now) ON CONFLICT DO NOTHING;
     IF j.environment IS NOT NULL THEN
         INSERT INTO sched.environment (pool, job_id, variables)
-        VALUES (in_pool, id, j.environment::text);
+        VALUES (in_pool, in_job_id, j.environment::text);
     END IF;
-    IF j.after IS NOT NULL THEN
+    RETURN j.after;
+END
+$$;
+
+-- Lets a written job wait for its dependencies, or queues it. The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.admit_job(
+    in_pool int4, in_now timestamptz, in_job_id int8, in_after int8[])
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO sched.account (pool, user_name, updated_at)
+    SELECT in_pool, j.user_name, in_now FROM sched.job j
+    WHERE j.pool = in_pool AND j.job_id = in_job_id ON CONFLICT DO NOTHING;
+    IF in_after IS NOT NULL THEN
         INSERT INTO sched.dependency (pool, job_id, after_job_id)
-        SELECT in_pool, id, b.job_id FROM sched.job b
-        WHERE b.pool = in_pool AND b.job_id = ANY (j.after) AND b.state <> 'succeeded';
+        SELECT in_pool, in_job_id, a FROM unnest(in_after) a WHERE NOT EXISTS (
+            SELECT 1 FROM sched.job b
+            WHERE b.pool = in_pool AND b.job_id = a AND b.state = 'succeeded')
+        ON CONFLICT DO NOTHING;
     END IF;
-    PERFORM sched.release_job(in_pool, in_now, id);
+    PERFORM sched.release_job(in_pool, in_now, in_job_id);
+END
+$$;
+
+-- Creates a job at the time in_now, and returns its id. The caller holds the pool's lock.
+CREATE OR REPLACE FUNCTION sched.add_job(
+    in_pool int4, in_now timestamptz, in_spec jsonb, in_is_service bool)
+RETURNS int8 LANGUAGE plpgsql AS $$
+DECLARE
+    id    int8;
+    after int8[];
+BEGIN
+    -- The multiples of 1000 are reserved for explicit transactions.
+    UPDATE sched.pool p SET last_job_id = p.last_job_id + 1 + (p.last_job_id % 1000 = 999)::int4
+    WHERE p.pool = in_pool RETURNING p.last_job_id INTO id;
+    after := sched.write_job(in_pool, in_now, id, in_spec, in_is_service);
+    PERFORM sched.require_job(in_pool, a) FROM unnest(after) a;
+    PERFORM sched.admit_job(in_pool, in_now, id, after);
     RETURN id;
 END
 $$;
 
--- Checks a specification that will be submitted later, by submitting it and undoing that.
+-- Checks a specification that will be submitted later, by writing it and undoing that. The random
+-- id keeps two checks from waiting for each other.
 CREATE OR REPLACE FUNCTION sched.check_job(
     in_pool int4, in_now timestamptz, in_spec jsonb, in_is_service bool)
 RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    id int8 := -1 - floor(random() * 1e15)::int8;
 BEGIN
     PERFORM sched.require(NOT in_spec ?| ARRAY['at', 'after'],
         'a service or a schedule has no start time and no dependency');
-    PERFORM sched.add_job(in_pool, in_now, in_spec, in_is_service);
+    PERFORM sched.write_job(in_pool, in_now, id, in_spec, in_is_service);
     RAISE EXCEPTION 'valid' USING ERRCODE = 'SC000';
 EXCEPTION WHEN SQLSTATE 'SC000' THEN
     RETURN;
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.submit(in_pool int4, in_spec jsonb)
+CREATE OR REPLACE FUNCTION sched.submit_job(in_pool int4, in_spec jsonb)
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
-    id      int8 := sched.add_job(in_pool, at_time, in_spec, false);
+    at_time timestamptz;
+    id      int8;
 BEGIN
+    IF sched.in_explicit_transaction() THEN
+        id := sched.take_reserved_id();
+        PERFORM sched.add_request(in_pool, id, 'admit',
+                                  sched.write_job(in_pool, clock_timestamp(), id, in_spec, false));
+        RETURN id;
+    END IF;
+    at_time := sched.lock_pool(in_pool);
+    id := sched.add_job(in_pool, at_time, in_spec, false);
     PERFORM sched.dispatch(in_pool, at_time);
     RETURN id;
 END

@@ -1,7 +1,8 @@
 -- The protocol of a worker: join, then sync at least once a second, and leave.
 --
 -- Each sync renews the worker's lease. A worker kills its tasks before the lease can run out, and
--- the pool requeues them only after it has (S2). A worker that was lost joins under a new id.
+-- the pool requeues them only after it has (S2). A worker that was lost joins under a new id. A sync
+-- needs the pool's lock, so a worker whose sync is late calls sched.renew on another connection.
 
 CREATE OR REPLACE FUNCTION sched.join(in_pool int4, in_spec jsonb)
 RETURNS int4 LANGUAGE plpgsql AS $$
@@ -10,20 +11,28 @@ DECLARE
     w       record;
     p       record;
     named   jsonb;
+    budget  int4;
 BEGIN
     PERFORM sched.check_keys(in_spec,
-        ARRAY['name', 'host', 'cpus', 'memory', 'resources', 'labels', 'shards', 'limits']);
+        ARRAY['name', 'host', 'cpus', 'memory', 'resources', 'labels', 'shards', 'limits',
+              'machine', 'unix_user']);
     SELECT * INTO w FROM jsonb_to_record(in_spec) AS x (name text, host text, cpus int4,
-        memory int8, resources jsonb, labels text[], shards int4[], limits text);
+        memory int8, resources jsonb, labels text[], shards int4[], limits text, machine text,
+        unix_user text);
     PERFORM sched.require(w.cpus >= 1 AND w.memory >= 0, 'a worker needs cpus and memory');
     named := coalesce(sched.check_resources(w.resources), '{}') || '{"quarantine": 1}';
     UPDATE sched.pool x SET last_worker_id = x.last_worker_id + 1 WHERE x.pool = in_pool
     RETURNING x.last_worker_id AS id, x.lease_s INTO p;
+    budget := sched.join_machine(in_pool, w.machine);
     INSERT INTO sched.worker (pool, worker_id, name, host, cpus, memory, resources, labels, shards,
-        limits, free_cpus, free_memory, free_resources, last_seen, lease_until)
+        limits, free_cpus, free_memory, free_resources, last_seen, lease_until, machine, budget_id,
+        unix_user)
     VALUES (in_pool, p.id, coalesce(w.name, 'worker-' || p.id), coalesce(w.host, '127.0.0.1'),
         w.cpus, w.memory, named, coalesce(w.labels, '{}'), coalesce(w.shards, '{}'), w.limits,
-        w.cpus, w.memory, named, at_time, at_time + make_interval(secs => p.lease_s));
+        w.cpus, w.memory, named, at_time, at_time + make_interval(secs => p.lease_s), w.machine,
+        budget, w.unix_user);
+    INSERT INTO sched.lease (pool, worker_id) VALUES (in_pool, p.id)
+    ON CONFLICT (pool, worker_id) DO UPDATE SET lease_until = '-infinity';
     UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND q.hold = 'unfit';
     RETURN p.id;
 END
@@ -36,6 +45,7 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     r record;
 BEGIN
+    DELETE FROM sched.lease l WHERE l.pool = in_pool AND l.worker_id = in_worker_id;
     UPDATE sched.worker w SET state = in_state
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
     FOR r IN SELECT x.job_id, x.task_index, x.attempt FROM sched.running x
@@ -44,6 +54,33 @@ BEGIN
         PERFORM sched.end_attempt(in_pool, in_now, in_worker_id, r.job_id, r.task_index, r.attempt,
                                   'worker_' || in_state);
     END LOOP;
+END
+$$;
+
+-- Renews a worker's lease without the pool's lock, and returns its length in seconds. P0002: the
+-- worker was declared lost.
+CREATE OR REPLACE FUNCTION sched.renew(in_pool int4, in_worker_id int4)
+RETURNS float8 LANGUAGE plpgsql AS $$
+DECLARE
+    length_s float8 := (SELECT p.lease_s FROM sched.pool p WHERE p.pool = in_pool);
+    renewed  timestamptz;
+BEGIN
+    UPDATE sched.lease l
+    SET lease_until = greatest(l.lease_until, clock_timestamp() + make_interval(secs => length_s))
+    WHERE l.pool = in_pool AND l.worker_id = in_worker_id RETURNING l.lease_until INTO renewed;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'worker % is not in the pool', in_worker_id
+            USING ERRCODE = 'P0002', HINT = 'end its tasks, then call sched.join again';
+    END IF;
+    -- Listings and service discovery read the worker's own row.
+    PERFORM 1 FROM sched.worker w WHERE w.pool = in_pool AND w.worker_id = in_worker_id
+    FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+        UPDATE sched.worker w
+        SET last_seen = clock_timestamp(), lease_until = greatest(w.lease_until, renewed)
+        WHERE w.pool = in_pool AND w.worker_id = in_worker_id;
+    END IF;
+    RETURN length_s;
 END
 $$;
 
@@ -89,6 +126,7 @@ CREATE OR REPLACE FUNCTION sched.maintain(in_pool int4, in_now timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     dead    int4;
+    renewed timestamptz;
     due     record;
     service text;
 BEGIN
@@ -101,8 +139,17 @@ BEGIN
     FOR dead IN SELECT w.worker_id FROM sched.worker w WHERE w.pool = in_pool
                 AND w.state IN ('ready', 'draining') AND w.lease_until < in_now
     LOOP
-        PERFORM sched.remove_worker(in_pool, in_now, dead, 'lost');
+        -- S2: the lock orders this decision with a concurrent sched.renew.
+        SELECT l.lease_until INTO renewed FROM sched.lease l
+        WHERE l.pool = in_pool AND l.worker_id = dead FOR UPDATE;
+        IF renewed >= in_now THEN
+            UPDATE sched.worker w SET lease_until = renewed
+            WHERE w.pool = in_pool AND w.worker_id = dead;
+        ELSE
+            PERFORM sched.remove_worker(in_pool, in_now, dead, 'lost');
+        END IF;
     END LOOP;
+    PERFORM sched.apply_requests(in_pool, in_now, NULL);
     DELETE FROM sched.worker w WHERE w.pool = in_pool AND w.state IN ('stopped', 'lost')
         AND w.last_seen < in_now - interval '1 day';
     FOR due IN SELECT x.job_id, x.task_index, x.priority FROM sched.queue x
@@ -126,8 +173,17 @@ $$;
 -- worker runs.
 CREATE OR REPLACE FUNCTION sched.tick(in_pool int4) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    at_time timestamptz := sched.lock_pool(in_pool);
+    at_time timestamptz;
 BEGIN
+    -- S4
+    IF sched.in_explicit_transaction() AND EXISTS (
+        SELECT 1 FROM sched.worker w WHERE w.pool = in_pool AND w.state IN ('ready', 'draining')
+        AND w.lease_until >= now())
+    THEN
+        RETURN;
+    END IF;
+    at_time := sched.lock_pool(in_pool);
+    PERFORM sched.apply_requests(in_pool, at_time, NULL);
     PERFORM sched.maintain(in_pool, at_time);
     PERFORM sched.dispatch(in_pool, at_time);
 END
@@ -181,7 +237,12 @@ BEGIN
             USING ERRCODE = 'P0002', HINT = 'end its tasks, then call sched.join again';
     END IF;
     RETURN NEXT;
-    PERFORM sched.apply_events(in_pool, at_time, in_worker_id, in_events);
+    -- An idle worker may have been woken for a request. A busy one leaves that to sched.maintain.
+    IF in_events = '[]' THEN
+        PERFORM sched.apply_requests(in_pool, at_time, NULL);
+    ELSE
+        PERFORM sched.apply_events(in_pool, at_time, in_worker_id, in_events);
+    END IF;
     PERFORM sched.maintain(in_pool, at_time);
     PERFORM sched.dispatch(in_pool, at_time);
     lease_s := NULL;
@@ -204,7 +265,8 @@ BEGIN
 END
 $$;
 
--- Waits up to in_wait_s seconds for an order after the serial in_seen. False: there is none.
+-- Waits up to in_wait_s seconds for an order after the serial in_seen, or for a request that a sync
+-- would apply. False: there is neither.
 CREATE OR REPLACE FUNCTION sched.await_orders(
     in_pool int4, in_worker_id int4, in_seen int8, in_wait_s float8)
 RETURNS bool LANGUAGE plpgsql AS $$
@@ -212,6 +274,7 @@ BEGIN
     LOOP
         IF EXISTS (SELECT 1 FROM sched.running r
                    WHERE r.pool = in_pool AND r.worker_id = in_worker_id AND r.serial > in_seen)
+            OR EXISTS (SELECT 1 FROM sched.request q WHERE q.pool = in_pool)
         THEN
             RETURN true;
         ELSIF wait_for_change(in_wait_s) IS NOT TRUE THEN

@@ -61,6 +61,16 @@ impl Jobs {
         self.client.call(self.pool, sql, &params).await
     }
 
+    /// As [`Jobs::execute`], on a connection of its own. Responses come in order, so this is for
+    /// a statement that may wait for a lock, and for one that must not wait behind such a statement.
+    pub(super) async fn execute_alone(&self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
+        let params = self.with_pool(params);
+        let wait = Duration::from_millis(1);
+        self.client
+            .call_waiting(self.pool, sql, &params, wait)
+            .await
+    }
+
     /// Runs a query and returns its rows as JSON objects. `$1` is the pool.
     pub async fn query(&self, sql: &str, params: Params<'_>) -> Result<Vec<Value>> {
         let sql = format!("SELECT to_jsonb(q)::text FROM ({sql}) q");
@@ -131,15 +141,26 @@ impl Jobs {
         self.execute(sql, &[&name]).await.map(drop)
     }
 
-    /// Requeues the tasks of workers whose lease has run out. Live workers do this too, so it
-    /// matters only when none is left.
+    /// Requeues the tasks of workers whose lease has run out, and applies what explicit
+    /// transactions have requested. Live workers do this too, so it matters only when none is left.
     pub async fn notice_lost_workers(&self) -> Result<()> {
-        let sql = "SELECT 1 FROM sched.worker WHERE pool = $1 \
-                   AND state IN ('ready', 'draining') AND lease_until < now() LIMIT 1";
-        if !self.query(sql, &[]).await?.is_empty() {
+        let sql = "SELECT bool_or(lease_until < now()) AS has_lost, count(*) = 0 AS is_empty \
+                   FROM sched.worker WHERE pool = $1 AND state IN ('ready', 'draining')";
+        let workers = self.query(sql, &[]).await?.pop().unwrap_or_default();
+        if workers["has_lost"] == true || workers["is_empty"] == true && self.has_requests().await?
+        {
             self.execute("SELECT sched.tick($1)", &[]).await?;
         }
         Ok(())
+    }
+
+    async fn has_requests(&self) -> Result<bool> {
+        let sql = "SELECT 1 FROM sched.request WHERE pool = $1 LIMIT 1";
+        match self.query(sql, &[]).await {
+            // The service has not been migrated yet.
+            Err(error) if is_not_installed(&error) => Ok(false),
+            rows => Ok(!rows?.is_empty()),
+        }
     }
 
     /// Waits up to `wait` for the job to end, and returns its state. Keep `wait` below the

@@ -3,6 +3,7 @@
 mod access;
 mod jobs;
 mod leaders;
+mod owners;
 mod placement;
 mod tasks;
 mod workers;

@@ -38,6 +38,9 @@ pub struct WorkerArgs {
     /// Memory to offer to jobs, such as 16G [default: that of this machine]
     #[arg(long, value_name = "SIZE", value_parser = units::size)]
     pub memory: Option<u64>,
+    /// Share one budget of processors and memory with the pool's other workers that give this name
+    #[arg(long, value_name = "NAME")]
+    pub share_machine: Option<String>,
     /// A counted resource to offer, such as gpu=2. May be repeated
     #[arg(long, value_name = "NAME=N", value_parser = units::resource)]
     pub resource: Vec<(String, u64)>,
@@ -106,6 +109,7 @@ pub async fn run_as(urls: Vec<String>, args: WorkerArgs, role: Role) -> Result<(
         None => Delegation::detect(),
     };
     let client = client_at(&urls, &args.target).await?;
+    let task_client = client_at(&urls, &args.target).await?;
     let logins = Arc::new(TaskLogins::new(&urls, &args.target, client.kind())?);
     let mut interrupts = Interrupts::listen()?;
     let (mode, receiver) = watch::channel(Mode::Run);
@@ -115,6 +119,7 @@ pub async fn run_as(urls: Vec<String>, args: WorkerArgs, role: Role) -> Result<(
             .hiding(hidden_variables(&urls)),
         logins,
         client,
+        task_client,
         args,
         role,
         mode: receiver,
@@ -174,6 +179,8 @@ struct Worker {
     args: WorkerArgs,
     role: Role,
     client: Client,
+    /// For `dbos task`. Its calls may wait for a lock, and must not hold up those of jobs.
+    task_client: Client,
     runners: Runners,
     logins: Arc<TaskLogins>,
     mode: watch::Receiver<Mode>,
@@ -224,8 +231,10 @@ impl Worker {
             log: |line| tell(line),
         };
         let jobs = Jobs::new(self.client.clone(), args.pool);
+        let shared = args.share_machine.as_deref();
+        let work = agent::run_sharing(&jobs, &options, shared, self.mode.clone());
         tokio::select! {
-            finished = agent::run(&jobs, &options, self.mode.clone()) => finished.map_err(failure),
+            finished = work => finished.map_err(failure),
             never = recovery::run(&jobs, &args.target) => match never {},
             never = self.logins.follow_rotations() => match never {},
         }
@@ -300,7 +309,7 @@ impl Worker {
                 url: None,
             })
         };
-        let scheduler = Scheduler::new(self.client.clone());
+        let scheduler = Scheduler::new(self.task_client.clone());
         let stop = self.reaches(|mode| *mode != Mode::Run);
         tokio::select! {
             report = worker::run_supervised(&scheduler, &options, self.runners.clone(), stop) => report,

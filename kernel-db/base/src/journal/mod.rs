@@ -27,6 +27,7 @@ const PAGE: u8 = b'p';
 const INBOX: u8 = b'i';
 const COMMAND: u8 = b'x';
 const KIND_OFFSET: usize = 6;
+const ESSENTIAL_KEY_BYTES: usize = KIND_OFFSET + 1 + 3 * size_of::<u64>();
 
 fn key(kind: u8, numbers: &[u64]) -> Bytes {
     let mut key = JOURNAL_ID.to_be_bytes().to_vec();
@@ -45,9 +46,16 @@ pub fn is_command_key(key: &[u8]) -> bool {
 }
 
 /// The key under which a gateway transaction writes a record. No other transaction uses it, so it
-/// needs no lock.
-pub fn inbox_key(transaction: u64, sequence: u64) -> Bytes {
-    key(INBOX, &[transaction, sequence])
+/// needs no lock. The key of an essential record has a third number, which older leaders ignore.
+pub fn inbox_key(transaction: u64, sequence: u64, is_essential: bool) -> Bytes {
+    let numbers = [transaction, sequence, 1];
+    key(INBOX, &numbers[..2 + usize::from(is_essential)])
+}
+
+/// True if a full journal refuses a write to this key.
+pub fn needs_room(key: &[u8]) -> bool {
+    let is_essential = || key.len() == ESSENTIAL_KEY_BYTES && key[KIND_OFFSET] == INBOX;
+    is_journal_key(key) && !is_essential()
 }
 
 pub fn control_key() -> Bytes {

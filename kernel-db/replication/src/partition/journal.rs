@@ -15,6 +15,8 @@ use kernel_storage::{Op, StateStore};
 
 /// Events of reads wait for the next entry or tick, unless they reach this size.
 const WAITING_BYTES_MAX: usize = 64 << 10;
+/// How far essential writes may grow a full journal. Their further events become a gap.
+const RESERVE_BYTES: u64 = 256 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
@@ -31,6 +33,8 @@ pub(crate) struct Journal {
     /// Earlier pages that the next entry replaces.
     rewritten: Vec<RewrittenPage>,
     head: Mark,
+    /// `head.bytes` when this leader first sealed an entry of the full journal.
+    full_at_bytes: Option<u64>,
     control: Control,
     /// The control row as the last entry left it.
     sealed: Control,
@@ -142,6 +146,12 @@ impl Journal {
         Ok(())
     }
 
+    fn is_reserve_used_up(&mut self) -> bool {
+        let full_at = self.full_at_bytes.unwrap_or(self.head.bytes);
+        self.full_at_bytes = self.control.is_full.then_some(full_at);
+        self.control.is_full && self.head.bytes - full_at > RESERVE_BYTES
+    }
+
     /// Adds the open batch's page and the control row to `ops`, which become the entry of `ts`.
     pub fn seal(&mut self, ts: u64, ops: &mut Vec<Op>) {
         if std::mem::take(&mut self.is_due) && self.control != self.sealed {
@@ -166,6 +176,10 @@ impl Journal {
                 }
             }
             self.sealed = self.control.clone();
+        }
+        if self.is_reserve_used_up() {
+            self.lost += self.writes.events();
+            self.writes.clear();
         }
         if self.lost > 0 {
             self.reads.push_gap(std::mem::take(&mut self.lost));
@@ -197,6 +211,28 @@ impl Journal {
 mod tests {
     use super::*;
     use kernel_base::journal::Trim;
+
+    #[test]
+    fn essential_events_become_a_gap_once_the_reserve_is_used_up() {
+        let mut journal = Journal::default();
+        journal.control.is_full = true;
+        let positions_taken = |journal: &mut Journal| {
+            let before = journal.head.position;
+            journal.writes.push(Entry {
+                ts: 0,
+                events: 3,
+                shapes: &[],
+                body: b"events",
+            });
+            journal.seal(1, &mut Vec::new());
+            journal.head.position - before
+        };
+        assert_eq!(positions_taken(&mut journal), 3);
+        journal.head.bytes += RESERVE_BYTES;
+        assert_eq!(positions_taken(&mut journal), 1);
+        journal.control.is_full = false;
+        assert_eq!(positions_taken(&mut journal), 3);
+    }
 
     #[test]
     fn a_rewrite_neither_overwrites_another_nor_revives_a_removed_page() {

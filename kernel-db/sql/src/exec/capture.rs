@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::arena::Pooled;
 use super::{ExecCtx, keys};
 use crate::Value;
-use crate::catalog::{Capture, CaptureLevel, Object, Table};
+use crate::catalog::{Capture, CaptureLevel, FunctionDef, Object, Table};
 use crate::provenance::{ACTS_FOR, CALL, EventKind, Origin, put_event};
 use kernel_base::error::{Class, Result};
 use kernel_base::journal::Entry;
@@ -23,6 +23,16 @@ use kernel_base::transaction::Slot;
 
 /// A record ends with the event that exceeds this size.
 const RECORD_BYTES: usize = 256 << 10;
+/// The `SET` clause that marks a function as essential. It is a custom setting, so PostgreSQL and
+/// older nodes accept it.
+const ESSENTIAL: &str = "dbos_provenance.essential TO 'on'";
+
+/// True if the function's writes pass a full journal. Only a superuser can exempt a function.
+pub(super) fn is_essential(def: &FunctionDef, ctx: &ExecCtx<'_>) -> bool {
+    let clauses = &def.options.settings;
+    clauses.iter().any(|clause| clause == ESSENTIAL)
+        && ctx.catalog().is_superuser_role(def.meta.owner)
+}
 
 /// What a transaction's records share from statement to statement.
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,6 +77,7 @@ pub(super) struct Pending {
 struct Draft {
     partition: u32,
     procedure: u32,
+    is_essential: bool,
     shapes: Pooled<Bytes>,
     body: Pooled<u8>,
     events: u32,
@@ -95,6 +106,7 @@ impl Draft {
         Self {
             partition,
             procedure: ctx.procedure,
+            is_essential: ctx.is_essential,
             shapes: Pooled::new(),
             body,
             events: 0,
@@ -158,7 +170,11 @@ impl Pending {
         let slot = slot.and_then(|row| keys::slot_of(table.0, row));
         let partition = u32::from(slot.unwrap_or(0)) % ctx.env.partitions;
         let mut found = self.writes.iter().position(|d| d.partition == partition);
-        let is_complete = |d: &Draft| d.procedure != ctx.procedure || d.body.len() > RECORD_BYTES;
+        let is_complete = |d: &Draft| {
+            d.procedure != ctx.procedure
+                || d.is_essential != ctx.is_essential
+                || d.body.len() > RECORD_BYTES
+        };
         if let Some(index) = found.take_if(|index| is_complete(&self.writes[*index])) {
             store(&self.writes.swap_remove(index), self.transaction, ctx)?;
         }
@@ -219,7 +235,8 @@ fn store(draft: &Draft, transaction: u64, ctx: &mut ExecCtx<'_>) -> Result<()> {
     ctx.state.captured.records += 1;
     let id = (transaction, ctx.state.captured.records);
     // Partition p owns the slot p.
-    (ctx.store).journal_writes(draft.entry(), id, draft.partition as Slot)
+    let slot = draft.partition as Slot;
+    (ctx.store).journal_writes(draft.entry(), id, slot, draft.is_essential)
 }
 
 /// Records the insertion, update or deletion of a row.
@@ -270,6 +287,9 @@ pub(super) fn call(
         let outer = std::mem::replace(&mut ctx.procedure, function);
         let mut draft = Draft::new(partition, pending.transaction, ctx);
         ctx.procedure = outer;
+        if let Some(Object::Function(def)) = ctx.catalog().object(function) {
+            draft.is_essential = is_essential(def, ctx);
+        }
         draft.events = 1;
         draft.body.push(CALL);
         put(&mut draft.body);

@@ -213,6 +213,9 @@ fn eval_array(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
             Ok(found.cloned().unwrap_or(Value::Null))
         }
         Expr::Lookup { lookup, args } => {
+            if lookup.computes_sequence(args) {
+                ctx.leave_partition()?;
+            }
             let values = eval_all(args, frame, ctx)?;
             lookup.eval(&values, ctx)
         }
@@ -461,8 +464,11 @@ pub(super) fn invoke(
     let clauses = &def.options.settings;
     let overridden =
         (!clauses.is_empty()).then(|| Overridden::enter(&mut ctx.env.context, clauses));
+    let was_essential = ctx.is_essential;
+    ctx.is_essential |= overridden.is_some() && super::capture::is_essential(def, ctx);
     let call = || compiled.call(ctx, args);
     let returned = stacker::maybe_grow(CALL_STACK_BYTES, 4 * CALL_STACK_BYTES, call);
+    ctx.is_essential = was_essential;
     if let Some(overridden) = overridden {
         overridden.leave(&mut ctx.env.context);
     }

@@ -128,6 +128,8 @@ pub struct ExecCtx<'a> {
     statement: Option<Box<statement::StatementState>>,
     /// The `Meta::oid` of the outermost function being called, or 0.
     procedure: u32,
+    /// A function is being called whose writes pass a full journal.
+    is_essential: bool,
     captured: Option<Box<capture::Pending>>,
     /// Present while a call is replayed.
     pub(super) trace: Option<Box<replay::Trace>>,
@@ -167,6 +169,7 @@ impl<'a> ExecCtx<'a> {
             working: Vec::new(),
             statement: None,
             procedure: 0,
+            is_essential: false,
             captured: None,
             trace: None,
         }

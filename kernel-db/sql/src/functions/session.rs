@@ -193,6 +193,11 @@ fn current_schemas(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 
 fn current_setting(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let name = args.text(0)?;
+    if name.eq_ignore_ascii_case(settings::IN_EXPLICIT_TRANSACTION) {
+        // Only the statements of an explicit transaction have a start time of their own.
+        let is_explicit = ctx.clock.statement_us.is_some();
+        return Ok(if is_explicit { "on" } else { "off" }.into());
+    }
     match settings::shown(ctx.context(), name) {
         Some(value) => Ok(value.into()),
         None if args.get(1) == Some(&Value::Bool(true)) => Ok(Value::Null),

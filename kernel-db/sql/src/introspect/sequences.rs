@@ -9,12 +9,19 @@ use super::model::{Class, object_by_oid};
 use crate::Value;
 use crate::catalog::{Object, Privileges, Sequence};
 use crate::exec::{ExecCtx, sequences};
+use crate::plan::Expr;
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::Position;
 
 impl Lookup {
     pub fn changes_sequence(self) -> bool {
         matches!(self, Self::NextVal | Self::SetVal | Self::SetValCalled)
+    }
+
+    /// True for `nextval` of a sequence that a subquery names. Such a call takes its statement off
+    /// the single-partition path only if it is reached.
+    pub(crate) fn computes_sequence(self, args: &[Expr]) -> bool {
+        self == Self::NextVal && args.iter().any(Expr::has_subquery)
     }
 
     /// No argument is NULL.

@@ -374,6 +374,10 @@ impl<'a> Found<'a> {
 
     fn lookup(&mut self, lookup: Lookup, args: &[Expr]) {
         match lookup {
+            _ if lookup.computes_sequence(args) => {
+                self.writes = true;
+                self.sites.push(Site::Computed);
+            }
             _ if lookup.changes_sequence() => self.sequence_site(),
             Lookup::Notify | Lookup::Notifications => {
                 self.calls = true;

@@ -36,6 +36,9 @@ pub const WITH_COMMIT_ACTIONS: &str = "commit actions";
 /// A hidden setting: the channels that the connection listens to.
 pub const LISTENING: &str = "dbos.listening";
 
+/// `current_setting` gives `on` for this name between BEGIN and COMMIT. It cannot be set.
+pub const IN_EXPLICIT_TRANSACTION: &str = "dbos.in_explicit_transaction";
+
 /// The setting of SET ROLE.
 pub const ROLE: &str = "role";
 pub const SESSION_AUTHORIZATION: &str = "session_authorization";

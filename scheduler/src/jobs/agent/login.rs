@@ -5,17 +5,21 @@
 //! one of them runs. The database sees only a verifier of the password.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use dbos_client::{Params, Result};
+use dbos_client::{Params, Result, first_field};
 use uuid::Uuid;
 
 use super::attempt::Context;
+use crate::jobs::Jobs;
 use crate::runner::Deadline;
 
 /// `sched.open_login` makes a login valid for three times as long.
 const RENEW_AFTER: Duration = Duration::from_secs(300);
+/// How soon a login follows when its owner is locked out, or let in again.
+const ALIGN_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How a task logs in to the database. It has no `Debug`, which keeps the password out of logs.
 #[derive(Clone)]
@@ -29,6 +33,8 @@ pub struct TaskLogin {
 pub struct Logins {
     worker_id: i32,
     by_owner: Mutex<HashMap<String, SharedLogin>>,
+    /// When the last login that this worker has issued expires.
+    valid_until: Mutex<Deadline>,
 }
 
 /// One owner's login. Its password stays the same for as long as a task holds this.
@@ -47,7 +53,13 @@ impl Logins {
         Self {
             worker_id,
             by_owner,
+            valid_until: Mutex::new(Deadline::PAST),
         }
+    }
+
+    fn valid_until(&self) -> MutexGuard<'_, Deadline> {
+        let locked = self.valid_until.lock();
+        locked.unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn of(&self, owner: &str) -> SharedLogin {
@@ -86,22 +98,54 @@ impl Slot {
         let verifier = postgres_protocol::password::scram_sha_256(self.password.as_bytes());
         let sql = "SELECT sched.open_login($1, $2, $3, $4)";
         let params: Params<'_> = &[&context.logins.worker_id, &job_id, &verifier];
-        let open = || jobs.call::<Option<String>>(sql, params);
+        // A change of a role waits for any transaction that has changed the same roles.
+        let open =
+            || async { first_field::<Option<String>>(&jobs.execute_alone(sql, params).await?) };
         // PostgreSQL fails a change of a role that another worker drops at the same moment.
         let user = match context.while_leased(open).await {
             Ok(user) => user,
             Err(_) => context.while_leased(open).await?,
         };
+        if user.is_some() {
+            *context.logins.valid_until() = Deadline::now().plus(RENEW_AFTER * 3);
+        }
         let login = TaskLogin {
             password: user.is_some().then(|| self.password.clone()),
             user: user.unwrap_or_else(|| self.owner.clone()),
         };
         *issued = Some((login.clone(), due));
         drop(issued);
-        let sql = "SELECT sched.drop_expired_logins()";
-        if let Err(error) = jobs.client().call(jobs.pool(), sql, &[]).await {
+        let (sql, pool) = ("SELECT sched.drop_expired_logins()", jobs.pool());
+        if let Err(error) = jobs
+            .client()
+            .call_waiting(pool, sql, &[], ALIGN_INTERVAL)
+            .await
+        {
             tracing::debug!(%error, "cannot drop expired logins");
         }
         Ok(login)
     }
+}
+
+/// Disables the logins of owners that are locked out, for as long as one of this worker's is valid.
+pub async fn follow_owners(context: &Context) -> Infallible {
+    loop {
+        tokio::time::sleep(ALIGN_INTERVAL).await;
+        let valid_until = *context.logins.valid_until();
+        if !valid_until.left().is_zero()
+            && let Err(error) = align(&context.jobs).await
+        {
+            tracing::debug!(%error, "cannot align the tasks' logins with their owners");
+        }
+    }
+}
+
+async fn align(jobs: &Jobs) -> Result<()> {
+    let (client, sql) = (jobs.client(), "SELECT sched.align_logins()");
+    while first_field(
+        &client
+            .call_waiting(jobs.pool(), sql, &[], ALIGN_INTERVAL)
+            .await?,
+    )? {}
+    Ok(())
 }

@@ -7,6 +7,7 @@
 mod attempt;
 mod expiry;
 mod health;
+mod lease;
 mod login;
 mod order;
 mod output;
@@ -23,12 +24,13 @@ use tokio::sync::watch;
 
 use super::{Jobs, is_not_installed};
 use crate::NOT_THERE;
-use crate::runner::Runners;
+use crate::runner::{Account, Runners};
 use crate::worker::may_pass;
 pub use login::TaskLogin;
 use session::Session;
 
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
+const INVALID_ARGUMENT: &str = "22023";
 
 /// What a worker offers: the argument of `sched.join`.
 #[derive(Clone, Debug, Serialize)]
@@ -78,21 +80,51 @@ pub enum Mode {
 /// Runs until `mode` asks it to stop, and returns the number of attempts that it has reported.
 /// It waits out an unreachable database and a scheduler that is not installed.
 pub async fn run(jobs: &Jobs, options: &Options, mode: watch::Receiver<Mode>) -> Result<u64> {
+    run_sharing(jobs, options, None, mode).await
+}
+
+/// As [`run`]. The workers that name the same `machine` share its cpus and memory, which each of
+/// them offers in full.
+pub async fn run_sharing(
+    jobs: &Jobs,
+    options: &Options,
+    machine: Option<&str>,
+    mode: watch::Receiver<Mode>,
+) -> Result<u64> {
     tokio::select! {
-        finished = serve(jobs, options, mode) => finished,
+        finished = serve(jobs, options, machine, mode) => finished,
         never = expiry::run(jobs) => match never {},
     }
 }
 
-async fn serve(jobs: &Jobs, options: &Options, mut mode: watch::Receiver<Mode>) -> Result<u64> {
+/// Returns the worker's id.
+async fn join(jobs: &Jobs, options: &Options, machine: Option<&str>) -> Result<i32> {
+    let sql = "SELECT sched.join($1, $2::text::jsonb)";
     let mut spec = serde_json::json!(options.offer);
     spec["limits"] = options.runners.limits().into();
+    let older_spec = spec.to_string();
+    spec["machine"] = machine.into();
+    spec["unix_user"] = Account::own().map(|account| account.name).into();
     let spec = spec.to_string();
+    match jobs.call::<i32>(sql, &[&spec]).await {
+        // A service that has not been migrated yet refuses the last two keys.
+        Err(error) if error.sqlstate() == Some(INVALID_ARGUMENT) => {
+            jobs.call(sql, &[&older_spec]).await
+        }
+        joined => joined,
+    }
+}
+
+async fn serve(
+    jobs: &Jobs,
+    options: &Options,
+    machine: Option<&str>,
+    mut mode: watch::Receiver<Mode>,
+) -> Result<u64> {
     let (mut finished, mut last_problem) = (0, String::new());
     while *mode.borrow() == Mode::Run {
-        let params: dbos_client::Params<'_> = &[&spec];
         let joined = tokio::select! {
-            joined = jobs.call("SELECT sched.join($1, $2::text::jsonb)", params) => joined,
+            joined = join(jobs, options, machine) => joined,
             _ = mode.changed() => break,
         };
         match joined {

@@ -40,7 +40,7 @@ impl Owner {
     /// Fails if this worker must not run the job. `log` learns who may read the reason.
     pub async fn of(context: &Context, job_id: i64, log: &mut Log<'_>) -> io::Result<Self> {
         let mapping = Mapping::read(context, job_id).await;
-        let mapping = mapping.map_err(|e| Error::other(format!("cannot find the owner: {e}")))?;
+        let mapping = mapping.map_err(|e| Error::other(format!("cannot run as the owner: {e}")))?;
         let role = mapping.role.clone();
         log.reader = Some(role.clone());
         let own_uid = rustix::process::geteuid().as_raw();

@@ -10,7 +10,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::attempt::{self, Context, Event};
-use super::login::Logins;
+use super::lease::Lease;
+use super::login::{self, Logins};
 use super::order::{AttemptId, Order};
 use super::{Mode, Options, log_once};
 use crate::NOT_THERE;
@@ -22,11 +23,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// A busy worker gets its orders with each sync. Only an idle one waits for them.
 const IDLE_AFTER: Duration = Duration::from_millis(5);
 const AWAIT_ORDERS: Duration = Duration::from_secs(5);
-/// The share of the lease after which the runners kill. The rest covers the killing, and the drift
-/// between the clocks.
-const LEASE_SHARE: f64 = 0.85;
-/// Renewals that extend the lease by less are not passed on to the runners.
-const RENEWAL_MIN: Duration = Duration::from_millis(250);
 /// `sched.sync` returns at most this many orders.
 const ORDERS_MAX: usize = 32;
 const EVENTS_MAX: usize = 256;
@@ -47,7 +43,7 @@ pub struct Session<'a> {
     worker_id: i32,
     /// The serial of the last order that was carried out.
     seen: i64,
-    lease: watch::Sender<Deadline>,
+    lease: Lease,
     running: HashMap<AttemptId, Running>,
     incoming: mpsc::UnboundedReceiver<Event>,
     unreported: Vec<Event>,
@@ -62,7 +58,7 @@ pub struct Session<'a> {
 
 impl<'a> Session<'a> {
     pub fn new(jobs: &Jobs, options: &'a Options, worker_id: i32) -> Self {
-        let (lease, lease_receiver) = watch::channel(Deadline::PAST);
+        let lease = Lease::new();
         let (events, incoming) = mpsc::unbounded_channel();
         let context = Context {
             jobs: jobs.clone(),
@@ -72,7 +68,7 @@ impl<'a> Session<'a> {
             task_url: options.task_url.clone(),
             logins: Logins::new(worker_id),
             has_provenance: tokio::sync::OnceCell::new(),
-            lease: lease_receiver,
+            lease: lease.subscribe(),
             events,
         };
         Self {
@@ -95,11 +91,15 @@ impl<'a> Session<'a> {
     /// Returns the number of reported attempts. No process of the session is left by then.
     pub async fn run(mut self, mode: &mut watch::Receiver<Mode>) -> u64 {
         let mut abort = mode.clone();
+        let (lease, context, worker_id) =
+            (self.lease.clone(), self.context.clone(), self.worker_id);
         tokio::select! {
             () = self.work(mode) => {}
+            never = lease.renew_when_late(&context.jobs, worker_id) => match never {},
+            never = login::follow_owners(&context) => match never {},
             _ = abort.wait_for(|mode| *mode == Mode::Abort) => {}
         }
-        self.lease.send_replace(Deadline::PAST);
+        self.lease.end();
         while !self.running.is_empty()
             && let Some(event) = self.incoming.recv().await
         {
@@ -177,17 +177,12 @@ impl<'a> Session<'a> {
         let json = serde_json::to_string(events).map_err(|e| Error::request(e.to_string()))?;
         let sql = "SELECT * FROM sched.sync($1, $2, $3, $4::text::jsonb, $5)";
         let params: Params<'_> = &[&self.worker_id, &self.seen, &json, &self.draining];
-        // S2: the pool's lease begins later than this one, so it also ends later.
         let sent = Deadline::now();
-        let rows = self.context.jobs.execute(sql, params).await?;
+        let rows = self.context.jobs.execute_alone(sql, params).await?;
         let reported = self.unreported.drain(..events.len());
         self.finished += reported.filter(|event| event.ended.is_some()).count() as u64;
-        let lease = Duration::from_secs_f64(first_field::<f64>(&rows)? * LEASE_SHARE);
-        if sent.plus(lease) > self.lease.borrow().plus(RENEWAL_MIN) {
-            self.lease.send_replace(sent.plus(lease));
-        }
         // After a slow response, a new task would be killed almost at once.
-        if sent.plus(lease).left() < lease / 2 {
+        if !self.lease.extend(sent, first_field(&rows)?) {
             return Ok(true);
         }
         for row in &rows[1..] {
@@ -236,7 +231,7 @@ impl<'a> Session<'a> {
         let shards: Vec<i32> = led.map(|(partition, _)| partition).collect();
         if shards != self.shards {
             let sql = "SELECT sched.set_shards($1, $2, $3)";
-            jobs.execute(sql, &[&self.worker_id, &shards]).await?;
+            jobs.execute_alone(sql, &[&self.worker_id, &shards]).await?;
             self.shards = shards;
         }
         Ok(())

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{Pool, on_both_engines};
 
 /// A line, a zone, and a time in UTC followed by the due times after it.
-const CASES: [(&str, &str, &[&str]); 8] = [
+const CASES: [(&str, &str, &[&str]); 13] = [
     (
         "*/20 9-10 * * mon-fri",
         "UTC",
@@ -49,6 +49,43 @@ const CASES: [(&str, &str, &[&str]); 8] = [
         "Europe/Berlin",
         &["2030-10-27 00:00", "2030-10-27 00:30", "2030-10-27 01:30"],
     ),
+    // A * in the minute follows real time through the repeated hour, and past the skipped one.
+    (
+        "*/30 0-5 * * *",
+        "Europe/Berlin",
+        &[
+            "2027-10-30 23:30",
+            "2027-10-31 00:00",
+            "2027-10-31 00:30",
+            "2027-10-31 01:00",
+        ],
+    ),
+    (
+        "*/30 2 * * *",
+        "Europe/Berlin",
+        &["2027-03-27 01:30", "2027-03-29 00:00"],
+    ),
+    // The skipped 02:30 moves to 03:30, which is due too.
+    (
+        "30 2,3 * * *",
+        "Europe/Berlin",
+        &[
+            "2027-03-28 00:00",
+            "2027-03-28 01:30",
+            "2027-03-28 01:30:01",
+            "2027-03-29 00:30",
+        ],
+    ),
+    (
+        "0 0 ? January Sunday",
+        "UTC",
+        &["2030-01-01 00:00", "2030-01-06 00:00"],
+    ),
+    (
+        "0 0 0 13 * ?",
+        "UTC",
+        &["2030-01-01 00:00", "2030-01-13 00:00"],
+    ),
 ];
 
 #[tokio::test]
@@ -63,8 +100,8 @@ async fn schedules_fire_once_at_their_times() {
 }
 
 async fn due_times_follow_the_zone(pool: &Pool) {
-    let sql = "SELECT to_char(sched.cron_next($1, $2, ($3 || '+00')::timestamptz) \
-               AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI')";
+    let sql = "SELECT regexp_replace(to_char(sched.cron_next($1, $2, ($3 || '+00')::timestamptz) \
+               AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS'), ':00$', '')";
     for (line, zone, times) in CASES {
         for pair in times.windows(2) {
             let rows = pool

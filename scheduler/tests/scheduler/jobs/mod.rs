@@ -3,9 +3,11 @@
 mod cron;
 mod dispatch;
 mod lifecycle;
+mod machines;
 mod policies;
 mod scale;
 mod services;
+mod transactions;
 
 use dbos_client::{Client, Params};
 use scheduler::jobs::Jobs;

@@ -5,7 +5,10 @@ SELECT p.policy, p.last_job_id AS jobs,
 FROM sched.pool p,
      (SELECT coalesce(sum(tasks), 0)::int8 AS tasks, count(*) AS entries
       FROM (SELECT tasks FROM sched.queue WHERE pool = $1 LIMIT 10000) x) q,
-     (SELECT count(*) AS workers, coalesce(sum(cpus), 0) AS cpus,
-             coalesce(sum(cpus - free_cpus), 0) AS busy_cpus
-      FROM sched.worker_list WHERE pool = $1 AND state IN ('ready', 'draining')) w
+     (SELECT coalesce(sum(workers), 0)::int8 AS workers, coalesce(sum(cpus), 0)::int8 AS cpus,
+             coalesce(sum(busy), 0)::int8 AS busy_cpus
+      FROM (SELECT count(*) AS workers, max(cpus) AS cpus, sum(cpus - free_cpus) AS busy
+            FROM sched.worker
+            WHERE pool = $1 AND state IN ('ready', 'draining') AND lease_until >= now()
+            GROUP BY coalesce(budget_id, worker_id)) budgets) w
 WHERE p.pool = $1::int4

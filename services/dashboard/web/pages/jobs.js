@@ -67,7 +67,7 @@ function summary([row]) {
     ["Queued tasks", format.count(row.queued) + (row.is_partial ? "+" : "")],
     ["Busy processors", `${format.count(row.busy_cpus)} of ${format.count(row.cpus)}`],
     ["Workers", link(row.workers, "workers", { pool: pool() })],
-    ["Jobs submitted", format.count(row.jobs)],
+    ["Last job id", format.count(row.jobs)],
     ["Policy", row.policy],
   ]);
 }

@@ -1,7 +1,7 @@
 //! The workers that `dbos up` runs in the background, one per node.
 //!
-//! All of them run jobs. The first also takes the tasks of `dbos task`. Only a command that holds
-//! the cluster's lock starts or stops them.
+//! All of them run jobs, within one budget of the machine's processors and memory. The first also
+//! takes the tasks of `dbos task`. Only a command that holds the cluster's lock starts or stops them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -137,6 +137,7 @@ pub async fn run(spec: &ClusterSpec, data: &Path, node: Option<u16>) -> Result<(
         node: Some(node.into()),
         worker_name: Some(format!("node-{node}")),
         address: spec.ip().to_string(),
+        share_machine: Some(format!("{}@{}", spec.name, spec.ip())),
         target: spec.target(),
         ..WorkerArgs::default()
     };

@@ -5,7 +5,7 @@ use scheduler::jobs::Jobs;
 use serde_json::json;
 
 use super::{failure, report, table};
-use crate::exit::{Failure, Result};
+use crate::exit::{Failure, Result, tell};
 
 const UNIX_USERS: &str = "SELECT role_name, unix_user FROM sched.unix_user \
     WHERE $1::text IS NULL OR role_name = $1 ORDER BY role_name";
@@ -41,6 +41,15 @@ pub async fn run_as(
     let params: Params<'_> = &[&role, &unix_user];
     let set = jobs.client().call(role, sql, params).await;
     set.map_err(failure)?;
+    if let Some(user) = &unix_user
+        && is_privileged(jobs, user).await
+    {
+        tell(format!(
+            "warning: a task that runs as {user} can read a worker's credentials and, on a node's \
+             machine, the cluster's keys and data; give {role} another Unix user unless you trust it \
+             as an administrator"
+        ));
+    }
     let text = match &unix_user {
         Some(user) => format!("the jobs of {role} run as the Unix user {user}"),
         None => format!("the role {role} has no Unix user"),
@@ -51,6 +60,13 @@ pub async fn run_as(
         text,
     );
     Ok(())
+}
+
+/// True for root, and for the Unix user of a worker of any pool.
+async fn is_privileged(jobs: &Jobs, user: &str) -> bool {
+    let sql = "SELECT 1 FROM sched.worker WHERE unix_user = $1 LIMIT 1";
+    let workers = jobs.client().read_all(sql, &[&user]).await;
+    user == "root" || workers.is_ok_and(|rows| !rows.is_empty())
 }
 
 async fn require_rules(jobs: &Jobs) -> Result<()> {

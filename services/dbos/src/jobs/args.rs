@@ -298,11 +298,17 @@ pub enum ServiceCommand {
     Rollback {
         #[command(flatten)]
         name: ServiceName,
-        /// The version [default: the newest earlier one that was fully healthy]
+        /// The version [default: the last fully healthy one that ran before the current one]
         #[arg(long, value_name = "VERSION")]
         to: Option<i32>,
     },
-    /// List the services, or the running replicas of one with their addresses
+    /// List a service's versions and what is in them, newest first
+    Versions {
+        /// The service's name
+        #[arg(value_name = "NAME")]
+        service: String,
+    },
+    /// List the services, or the replicas of one with their states and addresses
     #[command(alias = "ls")]
     List {
         /// The service whose replicas to list

@@ -150,7 +150,12 @@ pub async fn outcome(jobs: &Jobs, id: i64) -> Result<Outcome> {
             message += &format!(": {}", failure_text(&task, job["counts"]["total"] != 1));
         }
     } else if state == "aborted" {
-        message += &format!(": job {} did not succeed", table::cell("", &job["after"]));
+        // A job that an older scheduler has aborted lacks the field `aborted_by`.
+        let cause = job["aborted_by"].as_i64().or(job["after"][0].as_i64());
+        message += &match cause {
+            Some(cause) => format!(": job {cause} did not succeed"),
+            None => ": a job that it runs after did not succeed".to_owned(),
+        };
     }
     Ok(Outcome {
         state,

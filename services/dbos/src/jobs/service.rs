@@ -16,6 +16,10 @@ use crate::exit::{Failure, Result, tell};
 use crate::output::late_spinner;
 
 const POLL: Duration = Duration::from_millis(200);
+const REPLICAS: &str = "SELECT * FROM sched.service_replicas($1, $2)";
+const VERSIONS: &str = "SELECT * FROM sched.service_versions($1, $2)";
+const REPLACE_IN_PLACE: &str = "an update starts a new replica before it stops an old one; \
+    with `--max-unavailable 1` it stops an old one first";
 
 pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
     let jobs = &connect(args).await?;
@@ -63,6 +67,7 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
             (name, "removed")
         }
         ServiceCommand::List { service } => return list(jobs, service, args.json).await,
+        ServiceCommand::Versions { service } => return versions(jobs, &service, args.json).await,
         ServiceCommand::Logs {
             service,
             follow,
@@ -136,6 +141,10 @@ async fn warn_of_misfit(jobs: &Jobs, name: &str) {
         tell(format!(
             "warning: the replicas wait for a worker that fits: {problem}"
         ));
+        let status = status(jobs, name).await.ok().flatten().unwrap_or_default();
+        if status["state"] == "updating" && problem.starts_with("services hold") {
+            tell(format!("hint: {REPLACE_IN_PLACE}"));
+        }
     }
 }
 
@@ -170,14 +179,62 @@ async fn settle(jobs: &Jobs, name: &ServiceName) -> Result<Value> {
             status["replicas"]
         );
         if began.elapsed() > name.timeout {
-            break Err(Failure::new(text)
-                .hint("the change goes on; `dbos service logs` may say why it is slow"));
+            let is_update = status["state"] == "updating";
+            break Err(Failure::new(text).hint(why_slow(jobs, &name.service, is_update).await));
         }
         progress.set_message(text);
         tokio::time::sleep(POLL).await;
     };
     progress.finish_and_clear();
     result
+}
+
+/// A hint for a change that has not finished in time.
+async fn why_slow(jobs: &Jobs, name: &str, is_update: bool) -> String {
+    let replicas = jobs.query(REPLICAS, &[&name]).await.unwrap_or_default();
+    let Some(waiting) = replicas.iter().find(|row| row["state"] == "waiting") else {
+        return format!(
+            "the change goes on; `dbos service list {name}` and `dbos service logs {name}` may say \
+             why it is slow"
+        );
+    };
+    let [instance, reason] = ["instance", "reason"].map(|key| table::cell("", &waiting[key]));
+    let mut hint = format!("the change goes on, but {instance} waits: {reason}");
+    if is_update {
+        hint += &format!("; {REPLACE_IN_PLACE}");
+    }
+    hint
+}
+
+async fn versions(jobs: &Jobs, name: &str, json: bool) -> Result<()> {
+    let mut rows = jobs.query(VERSIONS, &[&name]).await.map_err(failure)?;
+    if json {
+        return table::print(&rows, &[], true);
+    }
+    for row in &mut rows {
+        let notes = [
+            ("is_current", "current"),
+            ("is_rollback_target", "rollback target"),
+        ];
+        let note = notes.into_iter().find(|(key, _)| row[*key] == true);
+        row["note"] = note.map(|(_, text)| text).into();
+        for key in ["command", "env", "cpus", "memory", "resources"] {
+            let value = row["spec"][key].clone();
+            row[key] = value;
+        }
+    }
+    let columns = [
+        "version",
+        "note",
+        "rolled_out",
+        "created_at",
+        "cpus",
+        "memory",
+        "resources",
+        "env",
+        "command",
+    ];
+    table::print(&rows, &columns, false)
 }
 
 async fn list(jobs: &Jobs, service: Option<String>, json: bool) -> Result<()> {
@@ -189,8 +246,6 @@ async fn list(jobs: &Jobs, service: Option<String>, json: bool) -> Result<()> {
         return table::print(&rows.map_err(failure)?, &columns, json);
     };
     require(jobs, &name).await?;
-    let sql = "SELECT * FROM sched.endpoint WHERE pool = $1 AND service = $2 \
-               ORDER BY length(instance), instance";
     let columns = [
         "instance",
         "version",
@@ -199,16 +254,31 @@ async fn list(jobs: &Jobs, service: Option<String>, json: bool) -> Result<()> {
         "healthy",
         "job_id",
         "worker_id",
+        "state",
+        "restarts",
+        "reason",
     ];
     table::print(
-        &jobs.query(sql, &[&name]).await.map_err(failure)?,
+        &jobs.query(REPLICAS, &[&name]).await.map_err(failure)?,
         &columns,
         json,
     )
 }
 
+/// Fails with 42501 unless the role owns the service, or one of its replicas is shared with it.
+async fn require_reader(jobs: &Jobs, name: &str) -> Result<()> {
+    let sql = "SELECT 1 FROM sched.replica r, sched.step s \
+               WHERE r.pool = $1 AND r.name = $2 AND s.pool = $1 AND s.job_id = r.job_id LIMIT 1";
+    let params: Params<'_> = &[&name];
+    if patiently(|| jobs.query(sql, params)).await?.is_empty() {
+        patiently(|| jobs.query(VERSIONS, params)).await?;
+    }
+    Ok(())
+}
+
 async fn logs(jobs: &Jobs, name: &str, follow: bool, mut printer: Printer) -> Result<()> {
     require(jobs, name).await?;
+    require_reader(jobs, name).await?;
     let mut readers: BTreeMap<i64, Reader> = BTreeMap::new();
     let sql = "SELECT number, job_id FROM sched.replica WHERE pool = $1 AND name = $2";
     let params: Params<'_> = &[&name];

@@ -309,8 +309,8 @@ impl<S: StateStore> Executor<S> {
             let max = config.write_set_bytes_max;
             return Err(crate::partition::tip::view::write_set_too_large(max));
         }
-        let is_event = |write: &Write| journal::is_journal_key(&write.key);
-        if self.tip.journal.is_full() && part.writes.iter().any(is_event) {
+        let needs_room = |write: &Write| journal::needs_room(&write.key);
+        if self.tip.journal.is_full() && part.writes.iter().any(needs_room) {
             return Err(journal::full());
         }
         let new = |write: &&Write| self.locks.mode_of(txn, &write.key).is_none();

@@ -174,8 +174,7 @@ impl<S: StateStore> Executor<S> {
         if !prepared.is_some_and(|p| p.record.staged && p.settled_to.is_none()) {
             return Err(crate::txn::stays::lost());
         }
-        let has_events =
-            |chunk: Chunk| chunk.writes.iter().any(|w| journal::is_journal_key(&w.key));
+        let has_events = |chunk: Chunk| chunk.writes.iter().any(|w| journal::needs_room(&w.key));
         if self.tip.journal.is_full() && Chunk::decode(append.chunk.clone()).is_ok_and(has_events) {
             return Err(journal::full());
         }

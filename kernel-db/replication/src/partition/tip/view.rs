@@ -482,8 +482,14 @@ impl<S: StateStore> Store for TxnView<'_, S> {
         }
     }
 
-    fn journal_writes(&mut self, entry: Entry<'_>, _: (u64, u64), _: PartitionSlot) -> Result<()> {
-        if self.tip.journal.is_full() {
+    fn journal_writes(
+        &mut self,
+        entry: Entry<'_>,
+        _: (u64, u64),
+        _: PartitionSlot,
+        is_essential: bool,
+    ) -> Result<()> {
+        if self.tip.journal.is_full() && !is_essential {
             return Err(journal::full());
         }
         self.check_room(entry.body.len())?;

@@ -152,7 +152,7 @@ impl Store for Player<'_> {
         Ok(())
     }
 
-    fn journal_writes(&mut self, _: Entry<'_>, _: (u64, u64), _: Slot) -> Result<()> {
+    fn journal_writes(&mut self, _: Entry<'_>, _: (u64, u64), _: Slot, _: bool) -> Result<()> {
         Ok(())
     }
 }

@@ -427,8 +427,14 @@ impl Store for Recorder<'_> {
         self.checked(result)
     }
 
-    fn journal_writes(&mut self, entry: Entry<'_>, id: (u64, u64), slot: Slot) -> Result<()> {
-        let result = self.inner.journal_writes(entry, id, slot);
+    fn journal_writes(
+        &mut self,
+        entry: Entry<'_>,
+        id: (u64, u64),
+        slot: Slot,
+        is_essential: bool,
+    ) -> Result<()> {
+        let result = self.inner.journal_writes(entry, id, slot, is_essential);
         self.checked(result)
     }
 

@@ -3,8 +3,10 @@
 mod access;
 mod batch;
 mod faults;
+mod liveness;
 mod services;
 mod standby;
+mod versions;
 mod workers;
 
 use std::fs;
