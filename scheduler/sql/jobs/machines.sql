@@ -7,7 +7,7 @@
 -- What the tasks of a machine's workers leave of its cpus and memory. Either may be negative.
 CREATE OR REPLACE FUNCTION sched.shared_room(
     in_pool int4, in_budget_id int4, OUT cpus int4, OUT memory int8)
-LANGUAGE plpgsql AS $$
+LANGUAGE plpgsql STRICT AS $$
 BEGIN
     SELECT max(w.cpus) - sum(w.cpus - w.free_cpus), max(w.memory) - sum(w.memory - w.free_memory)
     INTO cpus, memory FROM sched.worker w

@@ -238,7 +238,7 @@ BEGIN
     END IF;
     RETURN NEXT;
     -- An idle worker may have been woken for a request. A busy one leaves that to sched.maintain.
-    IF in_events = '[]' THEN
+    IF in_events::text = '[]' THEN
         PERFORM sched.apply_requests(in_pool, at_time, NULL);
     ELSE
         PERFORM sched.apply_events(in_pool, at_time, in_worker_id, in_events);

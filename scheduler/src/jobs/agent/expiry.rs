@@ -32,12 +32,8 @@ async fn remove_due_jobs(jobs: &Jobs) -> Result<()> {
         };
         let sql = "SELECT sched.purge_output($1, $2)";
         let params: Params<'_> = &[&job_id, &jobs.pool()];
-        while first_field(
-            &jobs
-                .client()
-                .call_waiting(job_id, sql, params, INTERVAL)
-                .await?,
-        )? {}
+        let purge_output = || jobs.client().call_waiting(job_id, sql, params, INTERVAL);
+        while first_field(&purge_output().await?)? {}
         let sql = "SELECT sched.purge($1, $2)";
         while first_field(&jobs.execute_alone(sql, &[&job_id]).await?)? {}
     }

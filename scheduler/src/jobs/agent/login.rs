@@ -142,10 +142,7 @@ pub async fn follow_owners(context: &Context) -> Infallible {
 
 async fn align(jobs: &Jobs) -> Result<()> {
     let (client, sql) = (jobs.client(), "SELECT sched.align_logins()");
-    while first_field(
-        &client
-            .call_waiting(jobs.pool(), sql, &[], ALIGN_INTERVAL)
-            .await?,
-    )? {}
+    let call = || client.call_waiting(jobs.pool(), sql, &[], ALIGN_INTERVAL);
+    while first_field(&call().await?)? {}
     Ok(())
 }
