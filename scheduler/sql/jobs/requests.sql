@@ -7,14 +7,6 @@
 -- nor read it without a conflict. The two sources never meet: the sequence gives the multiples of
 -- 1000, and the counter skips them. Each follows the other, so ids stay in order of submission.
 
--- The argument of nextval is a subquery, so that the callers stay on the single-partition path in
--- all other cases.
-CREATE OR REPLACE FUNCTION sched.take_reserved_id() RETURNS int8 LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN 1000 * nextval((SELECT 'sched.job_thousands'::regclass));
-END
-$$;
-
 -- Moves the sequence up to the pool's counter. A worker calls this when the counter has passed a
 -- multiple of 1000. It does not use setval, which could undo a concurrent nextval.
 CREATE OR REPLACE FUNCTION sched.advance_reserved_ids(in_pool int4)

@@ -248,7 +248,8 @@ DECLARE
     id      int8;
 BEGIN
     IF sched.in_explicit_transaction() THEN
-        id := sched.take_reserved_id();
+        -- The subquery keeps this function on the single-partition path in all other cases.
+        id := 1000 * nextval((SELECT 'sched.job_thousands'::regclass));
         PERFORM sched.add_request(in_pool, id, 'admit',
                                   sched.write_job(in_pool, clock_timestamp(), id, in_spec, false));
         RETURN id;

@@ -25,7 +25,7 @@ fn a_rollback_skips_a_version_that_was_rolled_back(site: &Site) {
     let values: Vec<_> = versions.iter().map(|v| &v["spec"]["env"]["V"]).collect();
     assert_eq!(values, ["3", "bad", "good"]);
     assert!(versions[2]["is_current"] == true && !versions[2].to_string().contains("secret"));
-    assert!(site.ok("service versions s").contains("V=bad"));
+    assert!(site.ok("service versions s").contains("V=\"bad\""));
     site.assert_fails("service versions other", 4, "there is no service other");
 }
 
