@@ -56,3 +56,7 @@ ALTER TABLE sched.service_version ADD COLUMN IF NOT EXISTS replaces int4,
 -- It has one more argument now.
 DROP FUNCTION IF EXISTS
     sched.choose_worker(int4, timestamptz, text, int4, bool, int4, int8, jsonb, text[]);
+
+-- The procedures follow in this transaction. Compiling each with all that it calls would take most
+-- of the installation's time.
+SET LOCAL check_function_bodies = off;
