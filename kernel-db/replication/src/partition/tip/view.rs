@@ -1,5 +1,7 @@
 //! One transaction's view of the tip: its reads and writes, savepoints, and its bound on bytes written.
 
+mod events;
+
 use std::cmp::Ordering;
 
 use bytes::Bytes;
@@ -193,27 +195,6 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             true => Error::retry(TOO_LONG, "the writes do not fit into one log entry"),
             false => write_set_too_large(max),
         })
-    }
-
-    /// A command takes effect at once. Records from the inbox are undone with the transaction.
-    #[cold]
-    fn write_journal(&mut self, key: &[u8], value: Bytes) -> Result<bool> {
-        match journal::is_command_key(key) {
-            true => self.tip.journal.run(value)?,
-            false => {
-                self.mark_journal(value.len());
-                self.tip.journal.receive(value)?;
-            }
-        }
-        Ok(true)
-    }
-
-    /// Comes before `bytes` are added to the journal's writes.
-    fn mark_journal(&mut self, bytes: usize) {
-        let writes = &self.tip.journal.writes;
-        let (size, events) = (writes.size(), writes.events());
-        self.tip.undo.push(Undo::Journal { size, events });
-        self.tip.txn_bytes += bytes;
     }
 
     /// False if `presence` cancels the write.
