@@ -213,6 +213,9 @@ fn eval_array(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
             Ok(found.cloned().unwrap_or(Value::Null))
         }
         Expr::Lookup { lookup, args } => {
+            if lookup.computes_sequence(args) {
+                ctx.leave_partition()?;
+            }
             let values = eval_all(args, frame, ctx)?;
             lookup.eval(&values, ctx)
         }
@@ -461,6 +464,8 @@ pub(super) fn invoke(
     let clauses = &def.options.settings;
     let overridden =
         (!clauses.is_empty()).then(|| Overridden::enter(&mut ctx.env.context, clauses));
+    let was_essential = ctx.is_essential;
+    ctx.is_essential |= overridden.is_some() && super::capture::is_essential(def, ctx);
     // Only a stable function shares the snapshot of the statement that calls it.
     let view = ctx.snapshots.view;
     if def.options.volatility == Volatility::Volatile {
@@ -469,6 +474,7 @@ pub(super) fn invoke(
     let call = || compiled.call(ctx, args);
     let returned = stacker::maybe_grow(CALL_STACK_BYTES, 4 * CALL_STACK_BYTES, call);
     ctx.snapshots.view = view;
+    ctx.is_essential = was_essential;
     if let Some(overridden) = overridden {
         overridden.leave(&mut ctx.env.context);
     }

@@ -131,6 +131,8 @@ pub struct ExecCtx<'a> {
     snapshots: snapshot::Snapshots,
     /// The `Meta::oid` of the outermost function being called, or 0.
     procedure: u32,
+    /// A function is being called whose writes pass a full journal.
+    is_essential: bool,
     captured: Option<Box<capture::Pending>>,
     /// Present while a call is replayed.
     pub(super) trace: Option<Box<replay::Trace>>,
@@ -171,6 +173,7 @@ impl<'a> ExecCtx<'a> {
             statement: None,
             snapshots: snapshot::Snapshots::default(),
             procedure: 0,
+            is_essential: false,
             captured: None,
             trace: None,
         }

@@ -40,6 +40,9 @@ pub const LISTENING: &str = "dbos.listening";
 pub const EXTRA_ERRORS: &str = "plpgsql.extra_errors";
 pub const EXTRA_WARNINGS: &str = "plpgsql.extra_warnings";
 
+/// `current_setting` gives `on` for this name between BEGIN and COMMIT. It cannot be set.
+pub const IN_EXPLICIT_TRANSACTION: &str = "dbos.in_explicit_transaction";
+
 /// The setting of SET ROLE.
 pub const ROLE: &str = "role";
 pub const SESSION_AUTHORIZATION: &str = "session_authorization";

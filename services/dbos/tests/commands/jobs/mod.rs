@@ -6,10 +6,12 @@ mod faults;
 mod output;
 mod processes;
 mod scripts;
+mod liveness;
 mod services;
 mod slurm;
 mod standby;
 mod times;
+mod versions;
 mod workers;
 
 use std::fs;
