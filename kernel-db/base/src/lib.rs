@@ -4,6 +4,7 @@
 //! * [`transaction`]: the store that a transaction sees, and its environment.
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
+//! * [`fingerprint`]: the owner and the statements of a request with an id.
 //! * [`journal`]: each partition's log of provenance events.
 //! * [`locks`]: row lock modes.
 //! * [`notifications`]: the log of committed notifications.
@@ -16,6 +17,7 @@
 pub mod clock;
 pub mod context;
 pub mod error;
+pub mod fingerprint;
 pub mod journal;
 pub mod lease_holder;
 pub mod locks;

@@ -458,6 +458,10 @@ pub trait Transaction: Send + Sync {
     fn read_only(&self) -> bool {
         false
     }
+    /// What is stored with the response if the request has an id (I11).
+    fn fingerprint(&self) -> Option<crate::fingerprint::Fingerprint> {
+        None
+    }
     /// True if a client waits for the reply, and not the node itself.
     fn is_for_client(&self) -> bool {
         false

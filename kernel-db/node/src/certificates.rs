@@ -23,6 +23,10 @@ const AUTHORITIES: &str = "ca.crt";
 const OWN: &str = "node.pem";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A node warns once a day from so long before its certificate expires.
+const WARNING_DAYS: i64 = 30;
+const DAY_S: i64 = 86_400;
+const RENEWAL: &str = "run `dbos cluster cert rotate` on this machine, or replace the file";
 /// The group may read the key. Others may do nothing.
 const FORBIDDEN_MODE: u32 = 0o037;
 
@@ -69,10 +73,12 @@ impl Certificates {
         self.with(|current| Arc::clone(&current.connector))
     }
 
-    /// Reloads the files whenever they change. It logs an error once, and keeps trying.
+    /// Reloads the files whenever they change. It logs an error once, and keeps trying. It also
+    /// reports when the node's certificate is about to expire.
     pub async fn watch(self: Arc<Self>) {
-        let mut logged = None;
+        let (mut logged, mut reported_day) = (None, None);
         loop {
+            self.report_expiry(&mut reported_day);
             tokio::time::sleep(POLL_INTERVAL).await;
             let own = Arc::clone(&self);
             let Ok(reloaded) = tokio::task::spawn_blocking(move || own.reload()).await else {
@@ -83,6 +89,27 @@ impl Certificates {
                 tracing::warn!("keeping the old certificates: {error}");
             }
             logged = error;
+        }
+    }
+
+    /// Logs at most once for each day, counted from the expiry.
+    fn report_expiry(&self, reported_day: &mut Option<i64>) {
+        let left_s = self.acceptor().expires_s() as i64 - UnixTime::now().as_secs() as i64;
+        let day = left_s.div_euclid(DAY_S);
+        if reported_day.replace(day) == Some(day) || day >= WARNING_DAYS {
+            return;
+        }
+        let path = self.dir.join(OWN);
+        let path = path.display();
+        if left_s < 0 {
+            tracing::error!(
+                "the certificate in {path} has expired, so clients and other nodes cannot connect; {RENEWAL}"
+            );
+        } else {
+            let hours = left_s % DAY_S / 3_600;
+            tracing::warn!(
+                "the certificate in {path} expires in {day} days and {hours} hours; {RENEWAL}"
+            );
         }
     }
 

@@ -47,6 +47,12 @@ impl NodeConfig {
         !self.tls_dir.as_os_str().is_empty()
     }
 
+    /// Whether every Unix user of the machine may connect without a login.
+    pub fn admits_local_users(&self) -> bool {
+        let is_old = || crate::datadir::predates_owner_check(&self.data_dir);
+        !self.is_secure() && self.allow_local_users.unwrap_or_else(is_old)
+    }
+
     /// The topology of a new cluster with these nodes, partitions and replicas.
     pub(crate) fn first_topology(&self) -> Topology {
         Topology::new(self.nodes.clone(), self.partitions, self.replicas)
@@ -107,8 +113,12 @@ settings! {
     /// Directory with the trusted authorities `ca.crt` and this node's certificate and key
     /// `node.pem`, resolved like `data_dir`. If it is set, clients need TLS and must log in, nodes
     /// use mutual TLS, and `socket_directory` and `database_fallback` are off. Empty: no
-    /// encryption and no authentication.
+    /// encryption and no logins.
     tls_dir: PathBuf = PathBuf::new();
+    /// Whether a node without `tls_dir` admits every Unix user of the machine. Each of them can
+    /// then run commands as the user of the workers. false: it admits only its own user, root and
+    /// the cluster's tasks. Unset: true if release 0.1 created the data directory, else false.
+    allow_local_users: Option<bool> = None;
     /// Port on 127.0.0.1 that serves Prometheus metrics (`GET /metrics`). 0: disabled.
     metrics_port: u16 = 0;
     /// Directory for this node's Raft log and tables. Only one node may use it at a time. A
@@ -319,8 +329,10 @@ impl NodeConfig {
             for line in *docs {
                 text.push_str(&format!("#{line}\n"));
             }
-            if let Some(value) = values.get(*name) {
-                text.push_str(&format!("{name} = {}\n", inline(value)));
+            match values.get(*name) {
+                Some(value) => text.push_str(&format!("{name} = {}\n", inline(value))),
+                // An unset flag stays a comment, which an older program can read too.
+                None => text.push_str(&format!("# {name} = false\n")),
             }
         }
         text
@@ -405,7 +417,8 @@ mod tests {
             "{text}"
         );
         for (name, docs) in SETTINGS {
-            assert!(text.contains(&format!("\n{name} = ")), "{name} is missing");
+            let is_listed = |start| text.contains(&format!("\n{start}{name} = "));
+            assert!(is_listed("") || is_listed("# "), "{name} is missing");
             assert!(
                 docs.iter().any(|d| d.len() > 20),
                 "{name} has no explanation"

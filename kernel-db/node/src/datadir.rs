@@ -6,6 +6,7 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use super::NodeConfig;
@@ -17,6 +18,9 @@ use kernel_storage::format::wrong_directory;
 const FORMAT: u32 = 1;
 
 const LOG: &str = "log";
+
+/// A line of `NODE` in every directory that was created since nodes check their clients' Unix user.
+const OWNER_CHECK: &str = "owner-check 1";
 
 /// Present while a node runs with durability `memory`; holds the identity of the operating system's boot.
 const OPEN_MARK: &str = "OPEN";
@@ -57,6 +61,11 @@ impl DataDir {
             }
             Err(e) => return Err(io_error("read", &stamp, &e)),
         };
+        // It fails for a directory of another user, and on some file systems.
+        if let Err(error) = std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o700))
+        {
+            tracing::warn!("cannot close {} to other users: {error}", path.display());
+        }
         Ok(Self {
             path,
             disk,
@@ -141,6 +150,12 @@ pub fn check(config: &NodeConfig) -> Result<()> {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound && !path.join(LOG).exists() => Ok(()),
         Err(e) => Err(io_error("read", &stamp, &e)),
     }
+}
+
+/// True if a release that admitted every local user has created the directory.
+pub fn predates_owner_check(data_dir: &Path) -> bool {
+    let stamp = std::fs::read_to_string(data_dir.join("NODE"));
+    stamp.is_ok_and(|text| !text.lines().any(|line| line == OWNER_CHECK))
 }
 
 fn topology_path(data_dir: &Path) -> PathBuf {
@@ -230,7 +245,7 @@ impl Stamp {
 
     fn text(&self) -> String {
         format!(
-            "format {}\ncluster {:032x}\nnode {}\npartitions {}\ndisk {:016x}\n",
+            "format {}\ncluster {:032x}\nnode {}\npartitions {}\ndisk {:016x}\n{OWNER_CHECK}\n",
             self.format, self.cluster, self.node, self.partitions, self.disk
         )
     }

@@ -270,6 +270,7 @@ impl Metrics {
 
     fn sizes(&self, registry: &Registry, samples: &[Sample]) -> Result<()> {
         let tick_cpu = samples.iter().map(|s| s.counters.tick_cpu_max.get()).max();
+        let certificates = self.loops.certificates.as_ref();
         for (name, help, value) in [
             (
                 "event_loops",
@@ -310,6 +311,11 @@ impl Metrics {
                 "tick_cpu_microseconds_max",
                 "The most processor time that an event loop has used between two ticks",
                 tick_cpu.map(|time| time.as_micros() as u64),
+            ),
+            (
+                "certificate_expiry_timestamp_seconds",
+                "When the certificate of a secure node expires, in seconds since the Unix epoch",
+                certificates.map(|own| own.acceptor().expires_s()),
             ),
             (
                 "process_resident_memory_bytes",

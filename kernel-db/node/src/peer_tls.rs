@@ -1,7 +1,7 @@
 //! Mutual TLS between nodes. Each side requires a node's certificate of the other.
 //!
 //! The accepting side decodes no frame before that. It sends the cause of a refusal, so that the
-//! connecting side can report it.
+//! connecting side can report it. A node without certificates checks the caller's Unix user instead.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::certificates::Certificates;
 use crate::protocol::{Answer, REFUSAL_ID, answer, encode_frame, frame, to_failure};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::tls::{Identity, TlsStream, cause_of, node_name};
-use kernel_pg_server::{Guest, Socket};
+use kernel_pg_server::{Guest, Socket, check_local_user};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first byte of TLS. No frame begins with it, because that frame would exceed the limit.
@@ -49,6 +49,27 @@ pub async fn accept(certificates: &Certificates, tcp: TcpStream, guest: Guest) -
     let accepted = guest.run(HANDSHAKE_TIMEOUT, identify(certificates, tcp));
     let late = || Err(Error::retry("08006", "the TLS handshake took too long"));
     accepted.await.unwrap_or_else(late)
+}
+
+/// Accepts a connection without TLS from the node's own Unix user or root.
+pub async fn accept_local(tcp: TcpStream, guest: Guest) -> Result<Socket> {
+    let check = async {
+        let socket = Socket::Tcp(tcp);
+        match check_local_user(&socket, None).await {
+            Ok(()) => Ok(socket),
+            Err(error) => Err(refuse(socket, error).await),
+        }
+    };
+    let late = || {
+        Err(Error::retry(
+            "08006",
+            "the check of the Unix user took too long",
+        ))
+    };
+    guest
+        .run(HANDSHAKE_TIMEOUT, check)
+        .await
+        .unwrap_or_else(late)
 }
 
 async fn identify(certificates: &Certificates, tcp: TcpStream) -> Result<Socket> {

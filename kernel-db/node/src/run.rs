@@ -108,7 +108,12 @@ where
         loops.restart.preflight.get_or_init(|| preflight);
     }
     let (limits, stop) = (limits(&config, &loops.unsent), CancellationToken::new());
-    let clients = secure(clients, &config, &loops);
+    let owner_only = !config.is_secure() && !config.admits_local_users();
+    let clients = if owner_only {
+        clients.for_owner_only(own.sql)
+    } else {
+        secure(clients, &config, &loops)
+    };
     let owners = loops.partition_owners();
     let servers = pg::Server::for_loops(clients, loops.count(), owners, &limits, &stop);
     let mut parts = planned.into_iter().zip(servers);
@@ -120,7 +125,7 @@ where
     storage.remove_orphans();
     let first = EventLoop::start(first, server);
     let recorder = Recorder::start(&config, &first);
-    tokio::task::spawn_local(Rc::clone(&first.server).run(peers, disks));
+    tokio::task::spawn_local(Rc::clone(&first.server).run(peers, disks, owner_only));
     if let Some(listener) = metrics {
         let metrics = Metrics {
             loops: Arc::clone(&loops),
@@ -149,6 +154,10 @@ where
 /// On a secure node, requires logins of the clients and starts to watch the certificates.
 fn secure(clients: pg::Listener, config: &NodeConfig, loops: &Loops) -> pg::Listener {
     let Some(certificates) = loops.certificates.clone() else {
+        tracing::warn!(
+            "every Unix user of this machine may connect as a superuser; to prevent that, set \
+             allow_local_users = false on all nodes"
+        );
         return clients;
     };
     tokio::task::spawn_local(Arc::clone(&certificates).watch());

@@ -27,7 +27,7 @@ use crate::protocol::{
     frame, to_failure, write_frames,
 };
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::{Guest, Lobby, ReadHalf, Socket, WriteHalf};
+use kernel_pg_server::{Guest, Lobby, ReadHalf, Socket, WriteHalf, keep_alive};
 use kernel_replication::partition::Input;
 use kernel_storage::transfer::read_piece;
 
@@ -59,8 +59,9 @@ pub struct PeerServer {
 }
 
 impl PeerServer {
-    /// Accepts connections for ever; they end with this.
-    pub async fn run(self: Rc<Self>, listener: TcpListener, disks: Disks) {
+    /// Accepts connections for ever; they end with this. With `owner_only`, it refuses all Unix
+    /// users but its own and root.
+    pub async fn run(self: Rc<Self>, listener: TcpListener, disks: Disks, owner_only: bool) {
         let disks = Rc::new(disks);
         let mut connections = JoinSet::new();
         let lobby = Lobby::new();
@@ -73,7 +74,7 @@ impl PeerServer {
                     let _ = stream.set_nodelay(true);
                     let (server, disks) = (Rc::clone(&self), Rc::clone(&disks));
                     let is_secure = self.core.loops().certificates.is_some();
-                    let guest = is_secure.then(|| lobby.enter());
+                    let guest = (is_secure || owner_only).then(|| lobby.enter());
                     connections.spawn_local(async move {
                         if let Some(socket) = server.authenticate(stream, guest).await
                             && let Err(error) = server.greet(socket, &disks).await
@@ -91,14 +92,17 @@ impl PeerServer {
         }
     }
 
-    /// On a secure node, returns the connection only if it comes from a node.
+    /// Returns the connection if it may come from a node. Without `guest`, any connection may.
     async fn authenticate(&self, stream: TcpStream, guest: Option<Guest>) -> Option<Socket> {
-        let Some(certificates) = &self.core.loops().certificates else {
-            return Some(Socket::Tcp(stream));
+        let accepted = match (&self.core.loops().certificates, guest) {
+            (Some(certificates), guest) => peer_tls::accept(certificates, stream, guest?).await,
+            (None, Some(guest)) => peer_tls::accept_local(stream, guest).await,
+            (None, None) => Ok(Socket::Tcp(stream)),
         };
-        let accepted = peer_tls::accept(certificates, stream, guest?).await;
         // Strangers must not fill the log. A refused node logs the cause itself.
-        (accepted.inspect_err(|error| tracing::debug!("peer connection refused: {error}"))).ok()
+        let accepted =
+            accepted.inspect_err(|error| tracing::debug!("peer connection refused: {error}"));
+        accepted.inspect(keep_alive).ok()
     }
 
     /// Checks the handshake, and serves the connection on the loop that matches the caller's. With

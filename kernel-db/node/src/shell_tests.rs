@@ -96,7 +96,7 @@ impl Node {
         peers.start();
         let tasks = vec![
             tokio::task::spawn_local(Rc::clone(&core).run(reports)),
-            tokio::task::spawn_local(server.run(listener, Disks::open(dir.path()).unwrap())),
+            tokio::task::spawn_local(server.run(listener, Disks::open(dir.path()).unwrap(), true)),
             tokio::task::spawn_local(Rc::clone(&upkeep).tick()),
             tokio::task::spawn_local(upkeep.run()),
         ];

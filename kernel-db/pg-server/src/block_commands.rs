@@ -31,9 +31,12 @@ impl Reader {
         self.block.as_ref().is_some_and(|open| open.failed)
     }
 
-    /// How long the client may leave its block alone.
+    /// How long the client may stay silent.
     pub(super) fn idle_limit(&self) -> Option<Duration> {
-        self.block.as_ref()?;
+        if self.block.is_none() {
+            let awaits_sync = || self.part.bytes > 0 || self.skipping || self.load.is_some();
+            return self.idle_session_timeout.filter(|_| !awaits_sync());
+        }
         let ms = self.settings.get("idle_in_transaction_session_timeout");
         match ms.ok()?.parse() {
             Ok(0) | Err(_) => None,

@@ -1,7 +1,10 @@
 //! Executes statements about the connection itself.
 
+use std::time::Duration;
+
 use super::backend::{Access, Isolation, Outcome};
 use super::block::{BlockCommand, Modes, aborted, done};
+use super::keepalive;
 use super::queue::Reply;
 use super::reader::Reader;
 use super::session::{Command, NEW_REQUEST, REQUEST, SEEN, SESSION};
@@ -74,7 +77,7 @@ impl Reader {
             Command::Unlisten { channel } => self.unlisten(channel.as_deref())?,
             Command::ShowAll => rows = self.show_all(),
             Command::DiscardAll => self.discard_all().await?,
-            Command::Deallocate { name } => self.deallocate(name.as_deref())?,
+            Command::Deallocate { name } => self.deallocate(name.as_deref()).await?,
             Command::Characteristics(modes) => {
                 self.run_under_this_context().await?;
                 self.characteristics(*modes)?;
@@ -99,7 +102,7 @@ impl Reader {
         self.unlisten(None)?;
         self.backend.unlock_all(&self.info);
         self.cursors.close(None);
-        self.deallocate(None)
+        self.deallocate(None).await
     }
 
     async fn set_any(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
@@ -248,6 +251,11 @@ impl Reader {
                 .queue
                 .min_severity
                 .set(severity_rank(&value).unwrap_or(0)),
+            "idle_session_timeout" => {
+                let ms = value.parse::<u64>().ok().filter(|ms| *ms > 0);
+                self.idle_session_timeout = ms.map(Duration::from_millis);
+            }
+            name if keepalive::SETTINGS.contains(&name) => self.is_keepalive_stale = true,
             "dbos.pipeline_flush" => self.queue.flushes_last.set(value == "last"),
             "dbos.pipeline_order" => self.info.ordered.set(value == "connection"),
             AS_OF | "default_transaction_read_only" => self.info.access.set(self.access()),

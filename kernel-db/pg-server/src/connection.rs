@@ -10,6 +10,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -17,10 +18,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::backend::ConnInfo;
 use super::frame;
+use super::keepalive::Keepalive;
 use super::queue::{Part, Queue, Reply};
-use super::reader::{Next, Reader};
+use super::reader::{Next, Reader, wait};
 use super::reply;
-use super::socket::{ReadHalf, Socket, WriteHalf};
+use super::socket::{ReadHalf, Socket, WriteHalf, set_keepalive};
 use kernel_base::error::Error;
 
 /// Read buffer to begin with; it grows for large messages.
@@ -95,12 +97,13 @@ async fn serve(
                 info.hung_up.store(true, Ordering::Relaxed);
                 reading = None;
             }
-            let answered = queue.answered.get();
+            let progress = || (queue.answered.get(), queue.is_writing.get());
+            let before = progress();
             if writing.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(());
             }
             // The reader may wait for replies to get out of its way: it has no waker of its own for that.
-            if reading.is_none() || queue.answered.get() == answered {
+            if reading.is_none() || progress() == before {
                 return Poll::Pending;
             }
         }
@@ -128,7 +131,11 @@ async fn read(
                     Ok(None) => break,
                     Err(error) => return reader.fatal(error),
                 };
-                if let Err(error) = reader.admit(head).await {
+                let admission = match head.check_size(message_bytes_max) {
+                    Ok(()) => reader.admit(head).await,
+                    too_long => too_long,
+                };
+                if let Err(error) = admission {
                     if !throw_away(&mut socket, &mut input, &mut reader, head.total).await
                         || reader.handle(head.refused(error), 0).await == Next::End
                     {
@@ -167,13 +174,17 @@ fn let_go(input: &mut BytesMut, size: usize) {
 /// Adds what has arrived to `input`, waiting for it. False if nothing more is to be read.
 async fn receive(socket: &mut ReadHalf<'_>, input: &mut BytesMut, reader: &mut Reader) -> bool {
     input.reserve(READ_BYTES);
+    if std::mem::take(&mut reader.is_keepalive_stale) {
+        set_keepalive(socket, Keepalive::of(&reader.settings));
+    }
     let reading = socket.read_buf(input);
     let got = match reader.idle_limit() {
         None => reading.await,
-        Some(limit) => match tokio::time::timeout(limit, reading).await {
-            Ok(got) => got,
-            Err(_) => {
-                reader.fatal(idle_too_long());
+        Some(limit) => tokio::select! {
+            biased;
+            got = reading => got,
+            error = idle_too_long(reader, limit) => {
+                reader.fatal(error);
                 return false;
             }
         },
@@ -201,10 +212,19 @@ async fn throw_away(
     }
 }
 
-fn idle_too_long() -> Error {
+/// Resolves after `limit`. Outside a transaction, the time starts once all responses are written.
+async fn idle_too_long(reader: &Reader, limit: Duration) -> Error {
+    if reader.block.is_none() {
+        wait(|| reader.queue.is_idle() && !reader.queue.is_writing.get()).await;
+    }
+    tokio::time::sleep(limit).await;
+    let (sqlstate, timeout) = match reader.block {
+        Some(_) => ("25P03", "idle-in-transaction"),
+        None => ("57P05", "idle-session"),
+    };
     Error::new(
-        "25P03",
-        "terminating connection due to idle-in-transaction timeout",
+        sqlstate,
+        format!("terminating connection due to {timeout} timeout"),
     )
 }
 
@@ -225,9 +245,11 @@ async fn write(mut socket: WriteHalf<'_>, info: Rc<ConnInfo>, queue: Rc<Queue>) 
                 return;
             }
         }
+        queue.is_writing.set(true);
         if socket.write_all(&out).await.is_err() || socket.flush().await.is_err() {
             return;
         }
+        queue.is_writing.set(false);
         if !matches!(ended, Ok(false)) {
             // The last bytes were given to the kernel; an error here means the client went first.
             let _ = socket.shutdown().await;

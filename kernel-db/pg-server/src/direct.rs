@@ -106,7 +106,10 @@ impl Reader {
     /// its messages.
     pub(super) fn submit_direct(&mut self, input: &[u8], body_bytes_max: usize) -> Option<usize> {
         let mut messages = Messages::at_start_of(input, body_bytes_max)?;
-        if !self.is_between_transactions() || !self.settings_allow_direct() {
+        if !self.is_between_transactions()
+            || self.is_unsettled(messages.bind.statement)
+            || !self.settings_allow_direct()
+        {
             return None;
         }
         let (queue, info) = (&self.queue, &self.info);

@@ -15,6 +15,8 @@ use kernel_base::error::{Error, Result};
 
 /// Type byte and length.
 const HEADER: usize = 5;
+/// PostgreSQL's own limit. A longer message is taken for a broken stream.
+const DISCARDED_BYTES_MAX: usize = 1 << 30;
 
 /// A message of the client after startup.
 #[derive(Debug)]
@@ -56,6 +58,17 @@ impl Head {
         b"SHX".contains(&self.kind) || self.kind == b'c' && self.total == HEADER
     }
 
+    /// 54000 if its body is longer than `max_bytes`.
+    pub fn check_size(self, max_bytes: usize) -> Result<()> {
+        let body = self.total - HEADER;
+        if body <= max_bytes {
+            return Ok(());
+        }
+        let message = format!("message of {body} bytes exceeds the limit of {max_bytes} bytes");
+        Err(Error::new("54000", message)
+            .hint("split the work into smaller statements, or raise message_bytes_max"))
+    }
+
     /// In the place of the message, which was thrown away.
     pub fn refused(self, error: Error) -> Frontend {
         if b"dcf".contains(&self.kind) {
@@ -69,6 +82,9 @@ impl Head {
 }
 
 /// The head of the next message, or `None` if more bytes are needed. An error is fatal.
+///
+/// A message with a statement or data may exceed `max_bytes`. The caller must then discard it,
+/// because a client that is still sending would not see an error before the connection closes.
 pub fn head(input: &[u8], max_bytes: usize) -> Result<Option<Head>> {
     if input.is_empty() {
         return Ok(None);
@@ -84,22 +100,20 @@ pub fn head(input: &[u8], max_bytes: usize) -> Result<Option<Head>> {
     let Some(body) = usize::try_from(length).ok().and_then(|n| n.checked_sub(4)) else {
         return Err(protocol("invalid message length"));
     };
-    if body > max_bytes {
-        return Err(Error::new(
-            "54000",
-            format!("message of {body} bytes exceeds the limit of {max_bytes} bytes"),
-        )
-        .hint("split the work into smaller statements"));
-    }
     let total = HEADER + body;
-    Ok(Some(Head { kind, total }))
+    let head = Head { kind, total };
+    if body > DISCARDED_BYTES_MAX || !b"QPBFd".contains(&kind) {
+        head.check_size(max_bytes)?;
+    }
+    Ok(Some(head))
 }
 
 /// The next whole message and its size on the wire, or `None` if more bytes are needed. An error is fatal.
 pub fn next(input: &mut BytesMut, max_bytes: usize) -> Result<Option<(Frontend, usize)>> {
-    let Some(Head { kind, total }) = head(input, max_bytes)? else {
+    let Some(head @ Head { kind, total }) = head(input, max_bytes)? else {
         return Ok(None);
     };
+    head.check_size(max_bytes)?;
     if input.len() < total {
         // One allocation for a large message instead of one for each read, with room for the last read too.
         input.reserve(total - input.len() + READ_BYTES);

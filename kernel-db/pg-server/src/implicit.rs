@@ -100,9 +100,8 @@ impl Reader {
         };
         let (error, rest) = self.part.cut(shown, error);
         self.part.replies.extend(rest);
-        for name in self.part.taken_back(shown) {
-            self.prepared.remove(&name);
-        }
+        let skipped = self.part.taken_back(shown);
+        self.undo_names(skipped);
         self.part.cursors.clear();
         Err(error)
     }
@@ -218,6 +217,7 @@ impl Reader {
         let shows = |bound: &Bound| bound.statement.columns.is_some();
         let shows = self.txn.iter().any(shows);
         wait(|| queue.has_room() && (!shows || queue.may_ask())).await;
+        self.submit_names();
         let part = std::mem::take(&mut self.part);
         let txn = std::mem::take(&mut self.txn);
         if txn.is_empty() {

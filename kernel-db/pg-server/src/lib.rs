@@ -5,7 +5,8 @@
 //! into one transaction (`implicit`), hands it to the [`Backend`] and reads on; `queue` sends replies in order as transactions commit.
 //! A plain prepared call takes a shorter path (`direct`).
 //!
-//! On a secure node, `login` first requires [`tls`] and a proof of the user's name.
+//! On a secure node, `login` first requires [`tls`] and a proof of the user's name. On any other
+//! node, `local_users` can require that the client runs as the node's Unix user.
 //!
 //! Left out: GSSAPI, TLS without a preceding SSLRequest, FunctionCall.
 
@@ -18,6 +19,7 @@ mod commands;
 mod connection;
 mod context;
 mod copy;
+mod descriptors;
 mod direct;
 mod dispatch;
 mod format;
@@ -26,14 +28,18 @@ mod frame;
 pub mod fuzz;
 mod identity;
 mod implicit;
+mod keepalive;
 mod listen;
+mod local_users;
 mod login;
+mod names;
 mod outcome;
 mod portals;
 mod queue;
 mod reader;
 mod reply;
 mod reshape;
+mod results;
 mod running;
 mod server;
 mod session;
@@ -53,6 +59,8 @@ pub use backend::{
 };
 pub use budget::Budget;
 pub use direct::{DirectCalls, DirectReply};
+pub use keepalive::keep_alive;
+pub use local_users::check_local_user;
 pub use login::{Guest, Lobby, Security};
 pub use outcome::read as read_outcomes;
 pub use server::{Limits, Server, serve};

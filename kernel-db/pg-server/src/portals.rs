@@ -1,12 +1,16 @@
-//! Portals of one connection: statements that were bound to parameters.
+//! Portals of one connection: statements that were bound to parameters. Also the messages Describe,
+//! Execute and Close, which take a cursor in place of a portal.
 
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use pgwire::messages::extendedquery::{Close, Describe, Execute};
+
 use super::budget::Held;
 use super::format::Formats;
-use super::queue::Cursor;
-use super::reader::Prepared;
+use super::queue::{Cursor, Reply};
+use super::reader::{PREPARED_OVERHEAD, Plan, Prepared, Reader, no_statement};
+use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
 
 pub(super) struct Portal {
@@ -30,6 +34,22 @@ pub(super) struct Portals {
 }
 
 impl Portals {
+    pub fn get(&self, name: &str) -> Option<&Portal> {
+        if name.is_empty() {
+            self.unnamed.as_ref()
+        } else {
+            self.named.get(name)
+        }
+    }
+
+    pub fn take_named(&mut self, name: &str) -> Option<Portal> {
+        self.named.remove(name)
+    }
+
+    pub fn clear_named(&mut self) {
+        self.named.clear();
+    }
+
     pub fn get_mut(&mut self, name: &str) -> Option<&mut Portal> {
         match name.is_empty() {
             true => self.unnamed.as_mut(),
@@ -68,4 +88,102 @@ impl Portals {
         drop(self.unnamed.take_if(|portal| !keep(portal)));
         self.named.retain(|_, portal| keep(portal));
     }
+}
+
+impl Reader {
+    pub(super) async fn describe(&mut self, describe: Describe) -> Result<()> {
+        let name = describe.name.unwrap_or_default();
+        if describe.target_type == b'S' {
+            self.settle_name(&name).await;
+            let prepared = self
+                .prepared
+                .get(&name)
+                .ok_or_else(|| no_statement(&name))?;
+            self.part
+                .replies
+                .push(Reply::ParameterDescription(prepared.shape.params.clone()));
+            self.part.replies.push(Reply::Rows {
+                columns: prepared.shape.columns.clone(),
+                formats: Formats::TEXT,
+            });
+        } else if let Some(cursor) = self.cursors.get(&name) {
+            self.part.replies.push(Reply::Rows {
+                columns: Some(Rc::clone(&cursor.columns)),
+                formats: cursor.formats.clone(),
+            });
+        } else {
+            let portal = self
+                .portals
+                .get_mut(&name)
+                .ok_or_else(|| no_portal(&name))?;
+            let columns = portal.prepared.shape.columns.clone();
+            self.part.replies.push(Reply::Rows {
+                columns,
+                formats: portal.formats.clone(),
+            });
+        }
+        Ok(())
+    }
+
+    pub(super) async fn execute(&mut self, execute: Execute) -> Result<()> {
+        let name = execute.name.unwrap_or_default();
+        let max_rows = usize::try_from(execute.max_rows).unwrap_or(0);
+        if !name.is_empty() && self.cursors.get(&name).is_some() {
+            return Box::pin(self.execute_cursor(&name, max_rows)).await;
+        }
+        let portal = self
+            .portals
+            .get_mut(&name)
+            .ok_or_else(|| no_portal(&name))?;
+        let prepared = portal.prepared.clone();
+        let formats = portal.formats.clone();
+        if let Some(cursor) = portal.cursor.clone() {
+            if prepared.shape.columns.is_none() {
+                return Err(Error::new(
+                    "55000",
+                    format!("portal \"{name}\" cannot be run"),
+                ));
+            }
+            self.result(&prepared, cursor, formats, max_rows, false);
+            return Ok(());
+        }
+        let params = std::mem::take(&mut portal.params);
+        if let Some(held) = &mut portal.held {
+            held.resize(PREPARED_OVERHEAD)?;
+        }
+        let cursor = self.run_portal(&prepared, params, max_rows).await?;
+        if let Some(cursor) = &cursor {
+            cursor.keep_rest(max_rows, &self.remembered)?;
+        }
+        if let (Some(cursor), Some(portal)) = (&cursor, self.portals.get_mut(&name)) {
+            portal.cursor = Some(cursor.clone());
+        }
+        match cursor {
+            Some(cursor) => self.result(&prepared, cursor, formats, max_rows, false),
+            None if matches!(prepared.plan, Plan::Empty) => {
+                self.part.replies.push(Reply::EmptyQuery);
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    pub(super) async fn close(&mut self, close: Close) -> Result<()> {
+        let name = close.name.unwrap_or_default();
+        // Closing what does not exist is no error.
+        if close.target_type == b'S' {
+            self.settle_name(&name).await;
+            self.set_name(&name, None);
+        } else {
+            Box::pin(self.run_before_cursor(Some(&name))).await?;
+            self.portals.remove(&name);
+            self.cursors.close(Some(&name));
+        }
+        self.part.replies.push(Reply::CloseComplete);
+        Ok(())
+    }
+}
+
+fn no_portal(name: &str) -> Error {
+    Error::new("34000", format!("portal \"{name}\" does not exist"))
 }

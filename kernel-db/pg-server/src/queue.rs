@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use futures::future::LocalBoxFuture;
 use pgwire::messages::extendedquery::{
     BindComplete, CloseComplete, ParseComplete, PortalSuspended,
@@ -19,20 +19,22 @@ use pgwire::messages::extendedquery::{
 use pgwire::messages::response::{EmptyQueryResponse, TransactionStatus};
 
 use super::backend::{Column, ConnInfo, Failed, Lane, Notice, Outcome, Statement};
-use super::budget::{Held, Share};
+use super::budget::Share;
 use super::copy;
 use super::direct::{Call, DirectReply};
 use super::format::Formats;
+use super::names::NameChange;
 use super::outcome;
 use super::reply;
+use super::results::CursorState;
+pub(super) use super::results::{Cursor, kept_bytes};
 use super::running::Running;
 use super::settings::severity_rank;
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Drawn, SessionValues};
 use kernel_base::unsent::{Taken, Unsent};
-use kernel_sql::exec::row_bytes;
+use kernel_sql::DataType;
 use kernel_sql::time::style;
-use kernel_sql::{DataType, Value};
 
 type Observer = Box<dyn Fn(&Error)>;
 
@@ -44,97 +46,6 @@ const ANSWER_BYTES: usize = 64 << 20;
 const FIRST_ANSWER_BYTES: usize = 4 << 20;
 /// Replies are written when so many bytes are ready.
 const WRITE_BYTES: usize = 256 << 10;
-
-/// Result of one Execute, kept while its portal may ask for more rows.
-#[derive(Default)]
-pub struct Cursor {
-    state: RefCell<CursorState>,
-    /// Characters before the statement in the text it was sent in.
-    offset: u32,
-    /// As `Outcome::columns`.
-    columns: OnceCell<Arc<Vec<Column>>>,
-}
-
-#[derive(Default)]
-enum CursorState {
-    #[default]
-    Running,
-    Open {
-        rows: std::vec::IntoIter<Vec<Value>>,
-        tag: String,
-        notices: Vec<Notice>,
-        /// Memory of rows that stay behind the first Execute.
-        held: Option<Held>,
-        /// Memory of the result until it is written.
-        unsent: Option<Box<Bytes>>,
-    },
-}
-
-impl Cursor {
-    /// Of a statement that has not run.
-    pub fn new(offset: u32) -> Rc<Self> {
-        Rc::new(Self {
-            offset,
-            ..Self::default()
-        })
-    }
-
-    pub fn done(outcome: Outcome) -> Rc<Self> {
-        let cursor = Rc::new(Self::default());
-        cursor.fill(outcome);
-        cursor
-    }
-
-    pub(super) fn fill(&self, outcome: Outcome) {
-        let Outcome {
-            rows,
-            tag,
-            notices,
-            unsent,
-            columns,
-        } = outcome;
-        if let Some(columns) = columns {
-            self.columns.get_or_init(|| columns);
-        }
-        *self.state.borrow_mut() = CursorState::Open {
-            rows: rows.into_iter(),
-            tag,
-            notices,
-            held: None,
-            unsent,
-        };
-    }
-
-    /// The columns of the result, if a schema change has replaced those that were planned.
-    pub(super) fn reshaped(&self) -> Option<&[Column]> {
-        self.columns.get().map(|columns| columns.as_slice())
-    }
-
-    /// Takes memory for what an Execute of `max_rows` (0: all) leaves behind. An error if there is no room; then all rows go.
-    pub(super) fn keep_rest(&self, max_rows: usize, share: &Rc<Share>) -> Result<()> {
-        let mut state = self.state.borrow_mut();
-        let CursorState::Open { rows, held, .. } = &mut *state else {
-            return Ok(());
-        };
-        if max_rows == 0 || rows.len() <= max_rows || held.is_some() {
-            return Ok(());
-        }
-        let bytes = rows.as_slice().iter().map(|row| kept_bytes(row)).sum();
-        match share.hold(bytes) {
-            Ok(memory) => *held = Some(memory),
-            Err(error) => {
-                *rows = Vec::new().into_iter();
-                return Err(error);
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Memory that a row of values takes.
-pub(super) fn kept_bytes(row: &[Value]) -> usize {
-    size_of_val(row) + usize::try_from(row_bytes(row)).unwrap_or(usize::MAX)
-}
 
 /// One reply or group of replies.
 pub enum Reply {
@@ -191,9 +102,8 @@ pub struct Part {
     pub replies: Vec<Reply>,
     /// Results to fill from the transaction's outcomes, in order. Empty: nothing was submitted.
     pub cursors: Vec<Rc<Cursor>>,
-    /// Statements named after so many of `cursors`: a transaction that fails before takes them back, as PostgreSQL never gets
-    /// there.
-    pub named: Vec<(usize, String)>,
+    /// The changes of statements' names that followed some of `cursors`.
+    pub named: Vec<NameChange>,
     /// A call on the short path, in place of the fields above.
     pub call: Option<Call>,
     /// Request bytes, for the bound.
@@ -220,13 +130,13 @@ impl Part {
         (error, rest)
     }
 
-    /// Names that a failure after `done` statements takes back.
-    pub fn taken_back(&mut self, done: usize) -> impl Iterator<Item = String> {
-        let named = std::mem::take(&mut self.named);
+    /// The changes of names that a failure after `done` statements undoes. As in [`Self::cut`], a
+    /// failed commit counts as a failure of the last statement.
+    pub fn taken_back(&mut self, done: usize) -> Vec<NameChange> {
+        let done = done.min(self.cursors.len().saturating_sub(1));
+        let mut named = std::mem::take(&mut self.named);
+        named.retain(|change| change.after > done);
         named
-            .into_iter()
-            .filter(move |(after, _)| *after > done)
-            .map(|(_, name)| name)
     }
 }
 
@@ -262,8 +172,10 @@ pub struct Queue {
     pub on_denied: OnceCell<Observer>,
     /// Answered parts, so that the reader can see progress.
     pub answered: Cell<u64>,
-    /// Names to be taken back by the reader.
-    pub forgotten: RefCell<Vec<String>>,
+    /// Responses are on their way into the socket.
+    pub is_writing: Cell<bool>,
+    /// The changes of names that the reader must undo.
+    pub forgotten: RefCell<Vec<NameChange>>,
     /// Lowest severity of notices that the client wants.
     pub min_severity: Cell<u8>,
     /// What the statements answered so far have drawn from sequences.
@@ -287,6 +199,7 @@ impl Queue {
             has_error: Cell::new(false),
             on_denied: OnceCell::new(),
             answered: Cell::new(0),
+            is_writing: Cell::new(false),
             forgotten: RefCell::default(),
             min_severity: Cell::new(severity_rank("notice").unwrap_or(0)),
             sequences: RefCell::default(),
@@ -550,7 +463,9 @@ impl Queue {
                 sent += 1;
             }
         }
-        if !whole && sent == max_rows && rows.len() > 0 {
+        cursor.sent.set(cursor.sent.get() + sent);
+        // As in PostgreSQL, only a later Execute finds out that there are no more rows.
+        if !whole && sent == max_rows {
             return reply::put(out, &PortalSuspended::new());
         }
         if rows.len() == 0 {

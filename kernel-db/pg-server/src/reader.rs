@@ -8,10 +8,11 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use foldhash::HashMap;
-use pgwire::messages::extendedquery::{Close, Describe, Execute, Parse};
+use pgwire::messages::extendedquery::Parse;
 
 use super::backend::{Backend, Bound, ConnInfo, Effect, Statement};
 use super::block::{OpenBlock, aborted};
@@ -19,6 +20,7 @@ use super::budget::{Held, Share};
 use super::copy::Load;
 use super::format::{self, Formats};
 use super::frame::{Bind, Frontend, Head, protocol};
+use super::names::Unsettled;
 use super::portals::{Portal, Portals};
 use super::queue::{Cursor, Part, Queue, Reply, Shape, kept_bytes, shifted};
 use super::session::{self, Command};
@@ -31,7 +33,7 @@ use kernel_sql::Value;
 /// Prepared statements of one connection.
 const PREPARED_MAX: usize = 10_000;
 /// What one takes beside its text and its plan, which connections share; a portal takes as much beside its parameters.
-const PREPARED_OVERHEAD: usize = 512;
+pub(super) const PREPARED_OVERHEAD: usize = 512;
 
 /// What a prepared statement does.
 pub(super) enum Plan {
@@ -89,6 +91,10 @@ pub struct Reader {
     /// Number of the session's next transaction (I11). `None` until the client sets it: something that it may have counted was not.
     pub(super) next_request: Option<u64>,
     pub(super) prepared: HashMap<String, Rc<Prepared>>,
+    pub(super) unsettled: Unsettled,
+    pub(super) idle_session_timeout: Option<Duration>,
+    /// The socket lacks the current keepalive settings.
+    pub(super) is_keepalive_stale: bool,
     pub(super) portals: Portals,
     pub(super) cursors: Cursors,
     /// The COPY FROM whose data the client is sending.
@@ -130,6 +136,9 @@ impl Reader {
             owes_commit_actions: false,
             next_request: Some(next_request),
             prepared: HashMap::default(),
+            unsettled: Unsettled::default(),
+            idle_session_timeout: None,
+            is_keepalive_stale: true,
             portals: Portals::default(),
             cursors: Cursors::default(),
             load: None,
@@ -179,7 +188,7 @@ impl Reader {
             _ if self.skipping => self.queue.share.give_back(size),
             _ => self.part.bytes += size,
         }
-        self.forget();
+        self.undo_failed_names();
         match message {
             Frontend::Terminate => return Next::End,
             Frontend::Sync => {
@@ -241,10 +250,15 @@ impl Reader {
     async fn extended(&mut self, message: Frontend) -> Result<()> {
         match message {
             Frontend::Parse(parse) => self.parse(parse).await,
-            Frontend::Bind(message) => self.bind(&message),
-            Frontend::Describe(describe) => self.describe(describe),
+            Frontend::Bind(message) => {
+                if !self.unsettled.is_empty() {
+                    self.settle_name(Bind::read(&message)?.statement).await;
+                }
+                self.bind(&message)
+            }
+            Frontend::Describe(describe) => self.describe(describe).await,
             Frontend::Execute(execute) => self.execute(execute).await,
-            Frontend::Close(close) => self.close(close),
+            Frontend::Close(close) => self.close(close).await,
             Frontend::Flush => self.flush().await,
             Frontend::Refused { error, .. } => Err(error),
             other => Err(protocol(format!("unexpected message {other:?}"))),
@@ -253,10 +267,14 @@ impl Reader {
 
     async fn parse(&mut self, parse: Parse) -> Result<()> {
         let name = parse.name.unwrap_or_default();
+        // A replacement of the unnamed statement that nothing can undo needs no earlier outcome.
+        if !name.is_empty() || !self.part.cursors.is_empty() {
+            self.settle_name(&name).await;
+        }
         // There is one without a name, whose message was counted as it came.
         let held = match name.is_empty() {
             true => {
-                self.prepared.remove("");
+                self.set_name("", None);
                 None
             }
             false => Some(self.reserve_name(&name, &parse.query)?),
@@ -272,11 +290,7 @@ impl Reader {
             }
         };
         prepared.held = held;
-        if !self.part.cursors.is_empty() && !name.is_empty() {
-            let after = self.part.cursors.len();
-            self.part.named.push((after, name.clone()));
-        }
-        self.prepared.insert(name, Rc::new(prepared));
+        self.set_name(&name, Some(Rc::new(prepared)));
         self.part.replies.push(Reply::ParseComplete);
         Ok(())
     }
@@ -344,7 +358,9 @@ impl Reader {
             .get(statement)
             .ok_or_else(|| no_statement(statement))?
             .clone();
-        if !name.is_empty() && self.portals.get_mut(name).is_some() {
+        if !name.is_empty()
+            && (self.portals.get(name).is_some() || self.cursors.get(name).is_some())
+        {
             return Err(Error::new(
                 "42P03",
                 format!("portal \"{name}\" already exists"),
@@ -397,79 +413,6 @@ impl Reader {
             },
         );
         self.part.replies.push(Reply::BindComplete);
-        Ok(())
-    }
-
-    fn describe(&mut self, describe: Describe) -> Result<()> {
-        let name = describe.name.unwrap_or_default();
-        if describe.target_type == b'S' {
-            let prepared = self
-                .prepared
-                .get(&name)
-                .ok_or_else(|| no_statement(&name))?;
-            self.part
-                .replies
-                .push(Reply::ParameterDescription(prepared.shape.params.clone()));
-            self.part.replies.push(Reply::Rows {
-                columns: prepared.shape.columns.clone(),
-                formats: Formats::TEXT,
-            });
-        } else if let Some(cursor) = self.cursors.get(&name) {
-            self.part.replies.push(Reply::Rows {
-                columns: Some(Rc::clone(&cursor.columns)),
-                formats: Formats::All(cursor.is_binary),
-            });
-        } else {
-            let portal = self
-                .portals
-                .get_mut(&name)
-                .ok_or_else(|| no_portal(&name))?;
-            let columns = portal.prepared.shape.columns.clone();
-            self.part.replies.push(Reply::Rows {
-                columns,
-                formats: portal.formats.clone(),
-            });
-        }
-        Ok(())
-    }
-
-    async fn execute(&mut self, execute: Execute) -> Result<()> {
-        let name = execute.name.unwrap_or_default();
-        let max_rows = usize::try_from(execute.max_rows).unwrap_or(0);
-        let portal = self
-            .portals
-            .get_mut(&name)
-            .ok_or_else(|| no_portal(&name))?;
-        let prepared = portal.prepared.clone();
-        let formats = portal.formats.clone();
-        if let Some(cursor) = portal.cursor.clone() {
-            if prepared.shape.columns.is_none() {
-                return Err(Error::new(
-                    "55000",
-                    format!("portal \"{name}\" cannot be run"),
-                ));
-            }
-            self.result(&prepared, cursor, formats, max_rows, false);
-            return Ok(());
-        }
-        let params = std::mem::take(&mut portal.params);
-        if let Some(held) = &mut portal.held {
-            held.resize(PREPARED_OVERHEAD)?;
-        }
-        let cursor = self.run_portal(&prepared, params, max_rows).await?;
-        if let Some(cursor) = &cursor {
-            cursor.keep_rest(max_rows, &self.remembered)?;
-        }
-        if let (Some(cursor), Some(portal)) = (&cursor, self.portals.get_mut(&name)) {
-            portal.cursor = Some(cursor.clone());
-        }
-        match cursor {
-            Some(cursor) => self.result(&prepared, cursor, formats, max_rows, false),
-            None if matches!(prepared.plan, Plan::Empty) => {
-                self.part.replies.push(Reply::EmptyQuery);
-            }
-            None => {}
-        }
         Ok(())
     }
 
@@ -526,43 +469,10 @@ impl Reader {
         }
     }
 
-    fn close(&mut self, close: Close) -> Result<()> {
-        let name = close.name.unwrap_or_default();
-        // Closing what does not exist is no error.
-        if close.target_type == b'S' {
-            self.prepared.remove(&name);
-        } else {
-            self.portals.remove(&name);
-            self.cursors.close(Some(&name));
-        }
-        self.part.replies.push(Reply::CloseComplete);
-        Ok(())
-    }
-
     async fn refuse(&mut self, error: Error) {
         self.lose_count();
         self.fail(error).await;
         self.finish().await;
-    }
-
-    /// Takes back statements that a failed transaction had named.
-    fn forget(&mut self) {
-        for name in self.queue.forgotten.borrow_mut().drain(..) {
-            self.prepared.remove(&name);
-        }
-    }
-
-    /// DEALLOCATE; `None`: all.
-    pub(super) fn deallocate(&mut self, name: Option<&str>) -> Result<()> {
-        match name {
-            None => self.prepared.clear(),
-            Some(name) => {
-                self.prepared
-                    .remove(name)
-                    .ok_or_else(|| no_statement(name))?;
-            }
-        }
-        Ok(())
     }
 
     /// Ends the connection with an error that the client sees after all earlier replies.
@@ -593,8 +503,4 @@ pub(super) fn no_statement(name: &str) -> Error {
         format!("prepared statement \"{name}\" does not exist")
     };
     Error::new("26000", message)
-}
-
-fn no_portal(name: &str) -> Error {
-    Error::new("34000", format!("portal \"{name}\" does not exist"))
 }

@@ -1,8 +1,10 @@
 //! Accepts clients and starts their connections.
 //!
 //! Runs inside a `LocalSet` on the core's thread. Past the bound of connections new ones get 53300 after their startup
-//! message (cancel requests still work); far past it they are closed unheard.
+//! message (cancel requests still work); far past it they are closed unheard. The same holds when file
+//! descriptors run short (`descriptors`).
 
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +20,9 @@ use tokio_util::sync::CancellationToken;
 use super::backend::{Backend, ConnInfo, Login};
 use super::budget::{Budget, Share};
 use super::connection;
+use super::descriptors::{self, Room};
 use super::dispatch::{Arrival, Dispatcher, Seat, Transfer};
+use super::local_users::check_local_user;
 use super::login::{Gate, Guest, Lobby};
 use super::queue::Queue;
 use super::reader::Reader;
@@ -40,7 +44,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Limits {
     /// Connections of this node; past it 53300.
     pub connections: usize,
-    /// Bytes of one message; past it 54000 and the connection ends.
+    /// Bytes of one message; past it 54000.
     pub message_bytes: usize,
     /// Memory for the messages of all connections; past it 53200.
     pub requests: Arc<Budget>,
@@ -81,6 +85,7 @@ pub struct Server {
     limits: Limits,
     stop: CancellationToken,
     offer: Option<String>,
+    owner_only: Option<SocketAddr>,
 }
 
 struct Shared {
@@ -91,6 +96,8 @@ struct Shared {
     stop: CancellationToken,
     /// The Unix socket, as TCP clients are told of it.
     offer: Option<String>,
+    /// See [`Listener::for_owner_only`].
+    owner_only: Option<SocketAddr>,
     /// Only the accepting loop of a secure node has one.
     gate: Option<Gate>,
 }
@@ -117,6 +124,7 @@ impl Server {
         stop: &CancellationToken,
     ) -> Vec<Self> {
         let (dispatcher, queues) = Dispatcher::new(loops, owners);
+        let owner_only = listener.owner_only;
         let (offer, mut listener) = (listener.offer(), Some(listener));
         let server = |(event_loop, transfers)| Self {
             listener: listener.take(),
@@ -126,6 +134,7 @@ impl Server {
             limits: limits.clone(),
             stop: stop.clone(),
             offer: offer.clone(),
+            owner_only,
         };
         queues.into_iter().enumerate().map(server).collect()
     }
@@ -143,6 +152,7 @@ impl Server {
             // Each poll of a token takes its lock, which the loops must not share.
             stop: self.stop.child_token(),
             offer: self.offer,
+            owner_only: self.owner_only,
         });
         let lobby = shared.gate.as_ref().map(|gate| &gate.lobby);
         // Connections that have not logged in never take the seats of those that have.
@@ -152,9 +162,10 @@ impl Server {
         loop {
             tokio::select! {
                 (socket, peer) = accept(self.listener.as_ref(), lobby) => {
-                    if let Some(seat) = shared.dispatcher.seat(sockets_max) {
+                    let room = Room::of(&socket);
+                    if room != Room::None && let Some(seat) = shared.dispatcher.seat(sockets_max) {
                         let guest = lobby.map(Lobby::enter);
-                        clients.spawn_local(client(shared.clone(), socket, peer, seat, guest));
+                        clients.spawn_local(client(shared.clone(), socket, peer, seat, guest, room));
                     }
                 }
                 Some(transfer) = self.transfers.recv() => match transfer {
@@ -221,6 +232,14 @@ async fn open(
             (socket, opened)
         }
     };
+    // A cancel request has its key, and its sender may have closed the socket already.
+    let opened = match opened {
+        Ok(Opened::Hello(hello)) if shared.owner_only.is_some() => {
+            let admitted = check_local_user(&socket, shared.owner_only).await;
+            admitted.map(|()| Opened::Hello(hello))
+        }
+        other => other,
+    };
     match opened {
         Ok(opened) => Some((socket, opened)),
         Err(error) => {
@@ -237,6 +256,7 @@ async fn client(
     peer: String,
     mut seat: Seat,
     guest: Option<Guest>,
+    room: Room,
 ) {
     let mut input = BytesMut::with_capacity(1 << 10);
     let opening = async {
@@ -269,7 +289,11 @@ async fn client(
         }
         Opened::Tls | Opened::Gone => return,
     };
-    let event_loop = match seat.assign(hello.partition) {
+    let assigned = match room {
+        Room::Enough => seat.assign(hello.partition),
+        Room::ForRefusal | Room::None => Err(descriptors::exhausted()),
+    };
+    let event_loop = match assigned {
         Ok(event_loop) => event_loop,
         Err(error) => return refuse_login(&shared, socket, &hello.login(&peer), &error).await,
     };
@@ -350,7 +374,8 @@ async fn start(
         shared.backend.logged_in(login, pid);
     }
     let offer = (shared.offer.as_deref()).filter(|_| matches!(socket, Socket::Tcp(_)));
-    let greeting = greeting(&hello, BackendKeyData::new(pid, key), offer)?;
+    let owner = shared.owner_only.map(|_| socket_owner::own_uid());
+    let greeting = greeting(&hello, BackendKeyData::new(pid, key), offer, owner)?;
     if socket.send(&greeting).await.is_err() {
         return Ok(None);
     }
@@ -362,7 +387,12 @@ async fn start(
     )))
 }
 
-fn greeting(hello: &Hello, key: BackendKeyData, offer: Option<&str>) -> Result<BytesMut> {
+fn greeting(
+    hello: &Hello,
+    key: BackendKeyData,
+    offer: Option<&str>,
+    owner: Option<u32>,
+) -> Result<BytesMut> {
     let mut out = BytesMut::new();
     if let Some(negotiate) = &hello.negotiate {
         reply::put(&mut out, negotiate)?;
@@ -374,6 +404,9 @@ fn greeting(hello: &Hello, key: BackendKeyData, offer: Option<&str>) -> Result<B
     reply::parameter_status(&mut out, "session_authorization", &hello.user)?;
     if let Some(offer) = offer {
         reply::parameter_status(&mut out, OFFER, offer)?;
+    }
+    if let Some(uid) = owner {
+        reply::parameter_status(&mut out, socket_owner::PARAMETER, &uid.to_string())?;
     }
     reply::put(&mut out, &key)?;
     for warning in &hello.warnings {

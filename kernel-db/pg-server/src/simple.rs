@@ -21,7 +21,7 @@ pub(super) struct Suspended {
 
 impl Reader {
     pub(super) async fn query(&mut self, text: &str) {
-        self.prepared.remove("");
+        self.set_name("", None);
         self.portals.remove("");
         let statements = split::statements(text);
         if statements.is_empty() {

@@ -7,6 +7,7 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -17,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::either::Either;
 
+use super::keepalive::Keepalive;
 use super::login::Security;
 use super::tls::TlsStream;
 use kernel_base::error::{Error, Result};
@@ -35,6 +37,8 @@ pub struct Listener {
     tcp: TcpListener,
     unix: Option<Unix>,
     pub(super) security: Option<Security>,
+    /// The TCP address, if other Unix users are refused.
+    pub(super) owner_only: Option<SocketAddr>,
 }
 
 struct Unix {
@@ -56,6 +60,7 @@ impl From<TcpListener> for Listener {
             tcp,
             unix: None,
             security: None,
+            owner_only: None,
         }
     }
 }
@@ -67,6 +72,16 @@ impl Listener {
             tcp: self.tcp,
             unix: None,
             security: Some(security),
+            owner_only: None,
+        }
+    }
+
+    /// Admits only this process's Unix user, root, and the tasks of the workers that list the node
+    /// under `address`.
+    pub fn for_owner_only(self, address: SocketAddr) -> Self {
+        Self {
+            owner_only: Some(address),
+            ..self
         }
     }
 
@@ -171,7 +186,7 @@ fn bind_file(path: &str) -> io::Result<UnixListener> {
         std::fs::remove_file(path)?;
     }
     let listener = UnixListener::bind(path)?;
-    // Every local user reaches the TCP port too. The directory's permissions can restrict access.
+    // The node checks each client's Unix user itself, as it must on the TCP port.
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o777))?;
     Ok(listener)
 }
@@ -227,6 +242,18 @@ impl Socket {
         self.flush().await
     }
 
+    pub(super) fn with_descriptor<T>(
+        &self,
+        call: impl FnOnce(BorrowedFd<'_>) -> T,
+    ) -> io::Result<T> {
+        match self {
+            Self::Tcp(stream) => Ok(call(stream.as_fd())),
+            Self::Tls(stream) => stream.with_descriptor(call),
+            Self::Unix(stream) => Ok(call(stream.as_fd())),
+            Self::SharedMemory(stream) => Ok(call(stream.socket())),
+        }
+    }
+
     pub fn into_std(self) -> io::Result<StdSocket> {
         match self {
             Self::Tls(stream) => (stream.detach()).map(|(tcp, stream)| StdSocket::Tls(tcp, stream)),
@@ -268,6 +295,18 @@ impl Socket {
             Self::Unix(stream) => stream.try_write(bytes),
             Self::SharedMemory(stream) => stream.try_write(bytes),
         }
+    }
+}
+
+/// Does nothing unless the connection uses TCP.
+pub(super) fn set_keepalive(socket: &ReadHalf<'_>, keepalive: Keepalive) {
+    match socket {
+        Either::Left(tcp) => keepalive.apply(AsRef::<TcpStream>::as_ref(tcp).as_fd()),
+        Either::Right(Either::Left(Either::Right(tls))) => {
+            // A stream without a descriptor is already disconnected.
+            let _ = tls.with_descriptor(|descriptor| keepalive.apply(descriptor));
+        }
+        Either::Right(_) => {}
     }
 }
 

@@ -14,7 +14,7 @@ mod sys;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::net::Shutdown;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -94,6 +94,11 @@ impl Stream {
         let [memory, wakeup, peer_wakeup] = socket.async_io(Interest::READABLE, receive).await?;
         let rings = Rings::map(&memory, Side::Client)?;
         Detached::new(socket, rings, [wakeup, peer_wakeup], permit)?.attach()
+    }
+
+    /// The socket over which the stream was set up.
+    pub fn socket(&self) -> BorrowedFd<'_> {
+        self.socket.get_ref().as_fd()
     }
 
     pub fn detach(self) -> Detached {

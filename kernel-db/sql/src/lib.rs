@@ -16,6 +16,7 @@ pub mod compare;
 mod ddl;
 pub mod exec;
 mod explain;
+pub mod fingerprint;
 pub mod functions;
 pub mod governance;
 pub mod interval;

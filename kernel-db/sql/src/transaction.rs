@@ -11,9 +11,11 @@ use bytes::Bytes;
 use super::Value;
 use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
 use super::exec::{ExecCtx, Outcome, before_commit};
+use super::fingerprint::RequestHash;
 use super::prepare::Prepared;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
+use kernel_base::fingerprint::Fingerprint;
 use kernel_base::schema_version::{is_unaffected, version_of};
 use kernel_base::transaction::{LeaseAsk, Store, Transaction, TxnEnv};
 
@@ -57,6 +59,8 @@ pub struct SqlTransaction {
     pub label: Arc<str>,
     /// Becomes `TxnEnv::context`.
     pub context: Option<Arc<Context>>,
+    /// The hash of the statements' texts, without their parameters.
+    pub texts: RequestHash,
     runs: Runs,
 }
 
@@ -82,6 +86,7 @@ impl SqlTransaction {
             schema_version,
             label: label.into(),
             context: None,
+            texts: RequestHash::default(),
             runs: Runs::default(),
         }
     }
@@ -137,6 +142,14 @@ impl Transaction for SqlTransaction {
 
     fn read_only(&self) -> bool {
         self.statements.iter().all(|(p, _)| !p.writes())
+    }
+
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        let mut hash = self.texts;
+        for (_, params) in &self.statements {
+            hash.add_params(params);
+        }
+        Some(hash.finish(self.context.as_deref()?))
     }
 
     fn is_for_client(&self) -> bool {

@@ -107,6 +107,14 @@ pub(super) fn io_error(what: &str, path: &Path, error: &std::io::Error) -> Error
     storage_error(&format!("cannot {what} {}: {error}", path.display()))
 }
 
+/// The text of EMFILE, and the start of that of ENFILE.
+const NO_DESCRIPTOR: &str = "too many open files";
+
+fn lacks_descriptors() -> bool {
+    let opened = std::fs::File::open("/");
+    opened.is_err_and(|error| error.to_string().to_lowercase().contains(NO_DESCRIPTOR))
+}
+
 /// As `io_error`, for engines that report text.
 pub(super) fn storage_error(message: &str) -> Error {
     let lower = message.to_lowercase();
@@ -114,6 +122,12 @@ pub(super) fn storage_error(message: &str) -> Error {
     if lower.contains("no space left") || lower.contains("nospace") {
         return Error::new("53100", message)
             .hint("free space on the node's disk and start the node again");
+    }
+    // raft-engine drops the error number of a failed open.
+    if lower.contains(NO_DESCRIPTOR) || lower.contains("\"open\"") && lacks_descriptors() {
+        return Error::new("58030", format!("the node has too many open files: {message}")).hint(
+            "raise its hard limit of open files (ulimit -Hn, or LimitNOFILE in systemd) and start it again",
+        );
     }
     let damage = ["corrupt", "checksum", "decompress"];
     if damage.iter().any(|word| lower.contains(word)) {

@@ -29,6 +29,15 @@ impl Credential {
     }
 }
 
+fn node_params() -> CertificateParams {
+    let mut params = params(
+        "node",
+        &["node.dbos.invalid", "localhost", "127.0.0.1", "::1"],
+    );
+    params.extended_key_usages.push(ServerAuth);
+    params
+}
+
 fn params(common_name: &str, names: &[&str]) -> CertificateParams {
     let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
     let mut params = CertificateParams::new(names).expect("valid names");
@@ -53,11 +62,13 @@ impl Authority {
 
     /// For a node on loopback.
     pub fn node(&self) -> Credential {
-        let mut params = params(
-            "node",
-            &["node.dbos.invalid", "localhost", "127.0.0.1", "::1"],
-        );
-        params.extended_key_usages.push(ServerAuth);
+        self.sign(&node_params())
+    }
+
+    /// As [`Self::node`], valid until `end` after the Unix epoch.
+    pub fn node_until(&self, end: std::time::Duration) -> Credential {
+        let mut params = node_params();
+        params.not_after = rcgen::date_time_ymd(1970, 1, 1) + end;
         self.sign(&params)
     }
 

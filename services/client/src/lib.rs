@@ -53,7 +53,8 @@ pub use connection::Params;
 pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
 pub use login::{
-    CREDENTIAL_VARIABLES, Driver, Login, cancel, first_login, url_encode, without_password,
+    CREDENTIAL_VARIABLES, Driver, Login, cancel, first_login, url_encode,
+    without_inherited_demands, without_password,
 };
 pub use migrations::{Service, SqlFile};
 pub use rows::{field, first_field, first_row};

@@ -92,8 +92,13 @@ impl Access {
         Err(error.hint("open the address that `dbos up` or `dbos dashboard` printed"))
     }
 
-    /// On loopback, a local user who can reach the dashboard can also reach a database that has no
-    /// logins.
+    /// True if the client at `peer` runs as the dashboard's own Unix user or as root.
+    pub(crate) async fn is_own_user(&self, peer: SocketAddr) -> bool {
+        let owner = socket_owner::Owner::of_tcp(self.address, peer).await;
+        owner.is_ok_and(|owner| owner.is_own_or_root())
+    }
+
+    /// For a local user whom the database would admit too. On loopback, that user needs no token.
     pub(crate) fn check_reader(&self, headers: &HeaderMap) -> Result<()> {
         match self.address.ip().is_loopback() && self.hosts.is_empty() {
             true => Ok(()),

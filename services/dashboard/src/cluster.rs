@@ -18,6 +18,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// Connection strings that log in as `role`, if the dashboard has the means to.
     fn urls_as(&self, role: &str) -> Result<Vec<String>, String>;
 
+    /// True if the cluster is known to admit every Unix user of this machine without a login.
+    fn admits_local_users(&self) -> bool {
+        false
+    }
+
     /// The nodes' processes. Empty unless the cluster is local.
     fn processes(&self) -> Vec<Process>;
 

@@ -1,9 +1,10 @@
 //! The HTTP routes. docs/dashboard.md lists them.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::rejection::JsonRejection;
-use axum::extract::{DefaultBodyLimit, Path, Request, State};
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Path, Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
@@ -71,22 +72,49 @@ pub async fn serve(
         .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
         .layer(middleware::from_fn_with_state(Arc::clone(&server), guard))
         .with_state(server);
-    axum::serve(listener, router).await
+    axum::serve(
+        listener,
+        router.into_make_service_with_connect_info::<SocketAddr>(),
+    )
+    .await
 }
 
-/// Checks a request before its body is read. A new API route needs the token unless listed here.
-async fn guard(State(server): Shared, request: Request, next: Next) -> Response {
-    let (access, headers, path) = (&server.access, request.headers(), request.uri().path());
-    let is_page = path == "/" && request.method() == Method::GET;
-    let allowed = access
-        .check_origin(headers, is_page)
-        .and_then(|()| match path {
-            _ if server.has_credentials && path.starts_with("/api/") => access.check_token(headers),
-            "/api/state" | "/api/examples" => access.check_reader(headers),
-            _ if path.starts_with("/api/panels/") => access.check_reader(headers),
-            _ if path.starts_with("/api/") => access.check_token(headers),
-            _ => Ok(()),
-        });
+impl Server {
+    /// A new API route needs the token unless it is listed here.
+    async fn authorize(&self, path: &str, headers: &HeaderMap, peer: SocketAddr) -> Result<()> {
+        let token = self.access.check_token(headers);
+        if token.is_ok() || !path.starts_with("/api/") {
+            return Ok(());
+        }
+        let only_reads =
+            matches!(path, "/api/state" | "/api/examples") || path.starts_with("/api/panels/");
+        if !only_reads || self.has_credentials {
+            return token;
+        }
+        self.access.check_reader(headers)?;
+        if self.access.is_own_user(peer).await || self.cluster.admits_local_users() {
+            return Ok(());
+        }
+        token
+    }
+}
+
+/// Checks a request before its body is read.
+async fn guard(
+    State(server): Shared,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let is_page = request.uri().path() == "/" && request.method() == Method::GET;
+    let allowed = match server.access.check_origin(request.headers(), is_page) {
+        Ok(()) => {
+            server
+                .authorize(request.uri().path(), request.headers(), peer)
+                .await
+        }
+        refused => refused,
+    };
     let mut response = match allowed {
         Ok(()) => next.run(request).await,
         Err(error) => error.into_response(),

@@ -119,6 +119,10 @@ impl Cluster for Local {
         urls.map_err(|failure| failure.message)
     }
 
+    fn admits_local_users(&self) -> bool {
+        self.current().admits_local_users()
+    }
+
     fn processes(&self) -> Vec<Process> {
         let spec = self.current();
         let process = |node: u16| {

@@ -18,7 +18,7 @@ use crate::args::TargetArgs;
 use crate::db;
 use crate::exit::{Failure, Result, tell};
 use crate::interrupts::Interrupts;
-use crate::jobs::{task_login::TaskLogins, units};
+use crate::jobs::{sponsor::sponsor_tasks, task_login::TaskLogins, units};
 use crate::machine;
 use crate::provenance::alert;
 use crate::service::{client_at, failure};
@@ -146,6 +146,7 @@ pub async fn run_as(urls: Vec<String>, args: WorkerArgs, role: Role) -> Result<(
     };
     let (tasks, jobs) = tokio::select! {
         ended = both => ended,
+        never = sponsor_tasks(&worker.client) => match never {},
         () = signals => return Err(Failure::interrupted()),
         never = alert::watch(&worker.args.target), if role != Role::Foreground => match never {},
     };

@@ -12,6 +12,7 @@ use super::submit::Txn;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::catalog::{Catalog, NameScope};
+use kernel_sql::fingerprint::text_hash;
 use kernel_sql::prepare::{Kind, Prepared, prepare};
 use kernel_sql::subject::Subject;
 use kernel_sql::transaction::SqlTransaction;
@@ -24,6 +25,8 @@ const KEPT_BYTES_MAX: usize = 16 << 10;
 #[derive(Debug)]
 pub struct Plan {
     pub text: Arc<str>,
+    /// For the fingerprint of a request (I11).
+    pub text_hash: u64,
     /// PostgreSQL type oids the client gave; 0 for those it left open.
     pub param_oids: Vec<u32>,
     pub prepared: Arc<Prepared>,
@@ -41,6 +44,7 @@ impl Plan {
     pub fn new(text: &str, param_oids: &[u32], prepared: Prepared) -> Self {
         Self {
             text: text.into(),
+            text_hash: text_hash(text),
             param_oids: param_oids.to_vec(),
             system_tables: mentioned(text),
             subject: prepared.subject(),
@@ -55,6 +59,7 @@ impl Plan {
         self.prepared.dependencies.hold_in(catalog).then(|| {
             Arc::new(Self {
                 text: Arc::clone(&self.text),
+                text_hash: self.text_hash,
                 param_oids: self.param_oids.clone(),
                 prepared: Arc::clone(&self.prepared),
                 catalog: catalog.scoped(self.scope()),
@@ -110,6 +115,9 @@ pub(super) fn work_of(
     let statements = params.zip(plans);
     let statements = statements.map(|(params, plan)| (Arc::clone(&plan.prepared), params));
     let mut work = SqlTransaction::new(statements.collect(), label);
+    for plan in plans {
+        work.texts.add_text(plan.text_hash);
+    }
     if let Some(first) = plans.first() {
         work = work.in_catalog(Arc::clone(&first.catalog));
     }

@@ -47,6 +47,7 @@ pub struct Acceptor {
     config: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
     end_point: Option<Vec<u8>>,
+    expires_s: u64,
 }
 
 impl Acceptor {
@@ -60,6 +61,11 @@ impl Acceptor {
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
         let verifier = (verifier.build()).map_err(|error| Error::General(error.to_string()))?;
         let end_point = chain.first().and_then(end_point);
+        let not_after = |der: &CertificateDer<'_>| {
+            let (_, certificate) = parse_x509_certificate(der).ok()?;
+            u64::try_from(certificate.validity().not_after.timestamp()).ok()
+        };
+        let expires_s = chain.iter().filter_map(not_after).min().unwrap_or(0);
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_client_cert_verifier(Arc::new(KeyOnly(Arc::clone(&verifier))))
@@ -70,7 +76,13 @@ impl Acceptor {
             config: Arc::new(config),
             verifier,
             end_point,
+            expires_s,
         })
+    }
+
+    /// When the first certificate of the node's chain expires, in seconds since the Unix epoch.
+    pub fn expires_s(&self) -> u64 {
+        self.expires_s
     }
 
     /// Runs the handshake. It succeeds for any client, so the caller must check the identity.

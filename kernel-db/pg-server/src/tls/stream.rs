@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -45,6 +46,15 @@ impl TlsStream {
 
     fn transport(&mut self) -> &mut Transport {
         RefCell::get_mut(&mut self.0).get_mut().0.get_mut()
+    }
+
+    pub(crate) fn with_descriptor<T>(
+        &self,
+        call: impl FnOnce(BorrowedFd<'_>) -> T,
+    ) -> io::Result<T> {
+        let session = self.0.borrow();
+        let tcp = session.get_ref().0.get_ref().0.as_ref();
+        Ok(call(tcp.ok_or(ErrorKind::NotConnected)?.as_fd()))
     }
 
     /// Takes the socket away from this thread's runtime.

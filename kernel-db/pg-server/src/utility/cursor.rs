@@ -2,6 +2,9 @@
 //!
 //! DECLARE runs the query, and the connection holds its whole result. A cursor is therefore
 //! insensitive, can scroll, and counts against `kept_bytes_max`.
+//!
+//! Portals and cursors share their names, as in PostgreSQL. Execute reads from a cursor, and the
+//! first FETCH or MOVE turns a portal into a cursor.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -9,11 +12,12 @@ use std::rc::Rc;
 use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
 
-use crate::backend::{Bound, Column, Outcome};
-use crate::block::{OpenBlock, done};
+use crate::backend::{Bound, Column, Notice, Outcome};
+use crate::block::{OpenBlock, aborted, done};
 use crate::budget::Held;
-use crate::queue::kept_bytes;
-use crate::reader::Reader;
+use crate::format::Formats;
+use crate::queue::{Cursor, Reply, kept_bytes};
+use crate::reader::{Plan, Reader, wait};
 use crate::session::{end, syntax};
 use crate::words::Words;
 
@@ -138,6 +142,8 @@ fn number(words: &mut Words<'_>) -> Result<i64> {
 pub(crate) struct OpenCursor {
     pub columns: Rc<[Column]>,
     pub is_binary: bool,
+    /// Of the rows that Execute returns.
+    pub formats: Formats,
     rows: Vec<Vec<Value>>,
     /// The number of the current row, from 1. It is 0 before the first row, and one more than the
     /// number of rows after the last.
@@ -182,6 +188,10 @@ pub(crate) struct Cursors(HashMap<String, OpenCursor>);
 impl Cursors {
     pub fn get(&self, name: &str) -> Option<&OpenCursor> {
         self.0.get(name)
+    }
+
+    fn open(&mut self, name: &str) -> Result<&mut OpenCursor> {
+        self.0.get_mut(name).ok_or_else(|| no_cursor(name))
     }
 
     /// Closes one cursor, or all. Returns false if there is none of that name.
@@ -234,6 +244,7 @@ impl Reader {
         let cursor = OpenCursor {
             columns,
             is_binary: declare.is_binary,
+            formats: Formats::All(declare.is_binary),
             _held: self.remembered.hold(CURSOR_OVERHEAD + bytes)?,
             rows: outcome.rows,
             position: 0,
@@ -248,28 +259,122 @@ impl Reader {
         })
     }
 
-    pub(super) fn fetch(&mut self, fetch: &Fetch) -> Result<Outcome> {
-        let cursor = self.cursors.0.get_mut(&fetch.name);
-        let cursor = cursor.ok_or_else(|| no_cursor(&fetch.name))?;
-        let numbers = cursor.advance(fetch.direction)?;
-        if fetch.is_move {
-            return Ok(done(&format!("MOVE {}", numbers.len()), None));
+    /// Runs the statements that were collected before a use of the cursor `name`, or of any cursor.
+    /// If one of them fails, a cursor WITH HOLD must stay as it is.
+    pub(crate) async fn run_before_cursor(&mut self, name: Option<&str>) -> Result<()> {
+        let exists = |name: &str| self.cursors.get(name).is_some();
+        if self.txn.is_empty() || !name.map_or(!self.cursors.0.is_empty(), exists) {
+            return Ok(());
         }
+        self.run_schema_change().await
+    }
+
+    /// Replaces the portal `name`, if there is one, by a cursor at the same position.
+    async fn adopt_portal(&mut self, name: &str) -> Result<Vec<Notice>> {
+        let Some(portal) = self.portals.take_named(name) else {
+            return Ok(Vec::new());
+        };
+        let prepared = &portal.prepared;
+        let (Plan::Query(statement), Some(columns)) = (&prepared.plan, &prepared.shape.columns)
+        else {
+            return Err(Error::unsupported(
+                "FETCH or MOVE in a portal that is not a query",
+            ));
+        };
+        self.enter_transaction().await?;
+        let result = match portal.cursor {
+            Some(result) => {
+                // The responses to earlier Execute messages take their rows first.
+                self.flush_part().await;
+                wait(|| self.queue.is_idle()).await;
+                result
+            }
+            None => {
+                prepared.allow_reshape(false);
+                let (statement, params) = (Rc::clone(statement), portal.params);
+                self.run_query(Bound { statement, params }, prepared.sql.clone())
+                    .await?
+            }
+        };
+        let (rest, notices) = result.take_rest()?;
+        // The cursor cannot return to the rows that were sent.
+        let mut rows = vec![Vec::new(); result.sent.get()];
+        rows.extend(rest);
+        let bytes: usize = rows.iter().map(|row| kept_bytes(row)).sum();
+        let cursor = OpenCursor {
+            columns: Rc::clone(columns),
+            is_binary: false,
+            formats: portal.formats,
+            _held: self.remembered.hold(CURSOR_OVERHEAD + bytes)?,
+            rows,
+            position: result.sent.get() as i64,
+            forward_only: true,
+            with_hold: false,
+            savepoints: Some(portal.savepoints),
+        };
+        self.cursors.0.insert(name.to_owned(), cursor);
+        Ok(notices)
+    }
+
+    pub(super) async fn fetch(&mut self, fetch: &Fetch) -> Result<Outcome> {
+        self.run_before_cursor(Some(&fetch.name)).await?;
+        let notices = self.adopt_portal(&fetch.name).await?;
+        let outcome = if fetch.is_move {
+            let numbers = self.cursors.open(&fetch.name)?.advance(fetch.direction)?;
+            done(&format!("MOVE {}", numbers.len()), None)
+        } else {
+            self.read_cursor(&fetch.name, fetch.direction, "FETCH")?
+        };
+        Ok(Outcome { notices, ..outcome })
+    }
+
+    /// The message Execute on a cursor. With `max_rows` 0, it returns all remaining rows.
+    pub(crate) async fn execute_cursor(&mut self, name: &str, max_rows: usize) -> Result<()> {
+        if self.block_failed() {
+            return Err(aborted());
+        }
+        self.run_before_cursor(Some(name)).await?;
+        let count = if max_rows == 0 {
+            i64::MAX
+        } else {
+            max_rows as i64
+        };
+        let outcome = self.read_cursor(name, Direction::Rows(count), "SELECT")?;
+        let cursor = self.cursors.open(name)?;
+        self.part.replies.push(Reply::Result {
+            cursor: Cursor::done(outcome),
+            columns: Some(Rc::clone(&cursor.columns)),
+            formats: cursor.formats.clone(),
+            max_rows,
+            describe: false,
+            context: self.info.context(),
+        });
+        Ok(())
+    }
+
+    fn read_cursor(&mut self, name: &str, direction: Direction, verb: &str) -> Result<Outcome> {
+        let cursor = self.cursors.open(name)?;
+        let numbers = cursor.advance(direction)?;
         let rows = numbers.iter().map(|n| cursor.rows[*n as usize - 1].clone());
         let mut outcome = Outcome {
             rows: rows.collect(),
-            ..done(&format!("FETCH {}", numbers.len()), None)
+            ..done(&format!("{verb} {}", numbers.len()), None)
         };
         Outcome::hold(std::slice::from_mut(&mut outcome), &self.queue.unsent)?;
         Ok(outcome)
     }
 
-    pub(super) fn close_cursor(&mut self, name: Option<&str>) -> Result<Outcome> {
-        match (self.cursors.close(name), name) {
-            (false, Some(name)) => Err(no_cursor(name)),
-            (_, Some(_)) => Ok(done("CLOSE CURSOR", None)),
-            (_, None) => Ok(done("CLOSE CURSOR ALL", None)),
+    pub(super) async fn close_cursor(&mut self, name: Option<&str>) -> Result<Outcome> {
+        self.run_before_cursor(name).await?;
+        let was_cursor = self.cursors.close(name);
+        let Some(name) = name else {
+            self.portals.clear_named();
+            return Ok(done("CLOSE CURSOR ALL", None));
+        };
+        if !was_cursor && self.portals.take_named(name).is_none() {
+            return Err(no_cursor(name));
         }
+        Ok(done("CLOSE CURSOR", None))
     }
 }
 

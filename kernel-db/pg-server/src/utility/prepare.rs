@@ -67,8 +67,7 @@ impl Reader {
         let statement = statement.map_err(|error| shifted(error, self.offset + prepare.offset))?;
         let mut prepared = Prepared::query(statement, &prepare.statement);
         prepared.held = Some(held);
-        self.prepared
-            .insert(prepare.name.clone(), Rc::new(prepared));
+        self.set_name(&prepare.name, Some(Rc::new(prepared)));
         Ok(done("PREPARE", None))
     }
 

@@ -34,6 +34,7 @@ impl Planned {
 
 impl Reader {
     pub(crate) async fn plan_utility(&mut self, utility: Utility, oids: &[u32]) -> Result<Planned> {
+        self.settle_names().await;
         let query = match &utility {
             Utility::Copy(copy) => Some(self.plan_copy(copy).await?),
             Utility::Declare(declare) => {
@@ -85,9 +86,16 @@ impl Reader {
 
     fn result_columns(&self, utility: &Utility) -> Columns {
         match utility {
-            Utility::Fetch(fetch) if !fetch.is_move => {
-                Some(Rc::clone(&self.cursors.get(&fetch.name)?.columns))
-            }
+            Utility::Fetch(fetch) if !fetch.is_move => match self.cursors.get(&fetch.name) {
+                Some(cursor) => Some(Rc::clone(&cursor.columns)),
+                None => self
+                    .portals
+                    .get(&fetch.name)?
+                    .prepared
+                    .shape
+                    .columns
+                    .clone(),
+            },
             Utility::Execute(execute) => self.prepared.get(&execute.name)?.shape.columns.clone(),
             _ => None,
         }
@@ -111,6 +119,7 @@ impl Reader {
         if self.block_failed() {
             return Err(aborted());
         }
+        self.settle_names().await;
         let columns = self.result_columns(&planned.utility);
         if columns.is_some() && columns != planned.columns {
             return Err(Error::new(
@@ -125,8 +134,8 @@ impl Reader {
             Utility::Copy(copy) => return self.copy(copy, query?, text).await.map(|()| None),
             Utility::Execute(execute) => return self.execute_named(execute).await.map(Some),
             Utility::Declare(declare) => self.declare(declare, query?).await?,
-            Utility::Fetch(fetch) => self.fetch(fetch)?,
-            Utility::Close(name) => self.close_cursor(name.as_deref())?,
+            Utility::Fetch(fetch) => self.fetch(fetch).await?,
+            Utility::Close(name) => self.close_cursor(name.as_deref()).await?,
             Utility::Prepare(prepare) => self.prepare_named(prepare).await?,
             Utility::Maintenance(maintenance) => self.maintain(maintenance).await?,
         };

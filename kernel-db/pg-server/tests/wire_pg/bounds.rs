@@ -44,10 +44,25 @@ fn a_message_too_long_names_the_bound() {
     });
     let mut client = Client::connect(server.port);
     client.run("put 1").sync().query(&"x".repeat(1_001)).send();
-    let replies = client.until_closed();
-    assert_eq!(kinds(&replies), "12CZE");
+    let replies = client.replies(6);
+    assert_eq!(kinds(&replies), "12CZEZ");
     assert_eq!(replies[4].field('C').as_deref(), Some("54000"));
     assert!(replies[4].field('M').unwrap().contains("1000 bytes"));
+
+    // The client can send all of a parameter that exceeds the sockets' buffers.
+    let parameter = vec![b'x'; 32 << 20];
+    client
+        .parse("", "put 1")
+        .bind("", "", (0, 0), &[Some(&parameter)]);
+    let replies = client.execute("", 0).sync().ask();
+    assert_eq!(
+        (kinds(&replies), sqlstate(&replies)),
+        ("1EZ".into(), "54000".into())
+    );
+    assert_eq!(kinds(&client.query("put 1").ask()), "CZ");
+
+    client.socket.write_all(b"Q\x7f\xff\xff\xff").unwrap();
+    assert_eq!(sqlstate(&client.until_closed()), "54000");
 }
 
 const LARGE: usize = 1 << 20;

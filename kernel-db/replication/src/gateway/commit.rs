@@ -18,6 +18,7 @@ use crate::txn::messages::{
 use crate::txn::stays::{lost, still_there};
 use crate::txn::two_phase::{Ended, Turn, TwoPhase};
 use kernel_base::error::{Error, Result};
+use kernel_base::fingerprint::{self, Fingerprint};
 
 /// From the start of the commit to the time after which the coordinator refuses it.
 const DECIDE_WITHIN: Duration = Duration::from_secs(10);
@@ -235,11 +236,13 @@ impl TxnManager {
         &self,
         home: u32,
         (session, number): (u128, u64),
+        asker: Option<Fingerprint>,
         deadline: Instant,
     ) -> Result<Option<Bytes>> {
         let work = Message::LookUp(LookUp {
             session: Bytes::copy_from_slice(&session.to_be_bytes()),
             number,
+            fingerprint: fingerprint::append(Bytes::new(), asker),
         });
         loop {
             match self.call_once(home, work.clone()).await {

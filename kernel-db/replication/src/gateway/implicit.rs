@@ -20,10 +20,11 @@ use super::drive::{Failure, Work};
 use super::holds::Holds;
 use super::known::{Snapshot, View};
 use super::{Body, Job, TxnManager, cancelled, may_pass};
-use crate::partition::encode_outcome;
+use crate::partition::encode_outcome_for;
 use crate::txn::messages::{Guard, LockMode, Requester, YIELDED};
 use crate::txn::two_phase::Ended;
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::fingerprint::Fingerprint;
 
 /// Failed attempts on a snapshot after which the transaction waits for its read locks.
 const SNAPSHOT_FAILURES_MAX: u32 = 2;
@@ -36,6 +37,10 @@ pub trait Respond: Body {
 
     /// What is stored for a request with an id (I11).
     fn encode(&self, output: &Self::Output) -> Bytes;
+    /// What is stored with that response.
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        None
+    }
     /// Called before the commit, so that a lack of memory for the response changes nothing.
     fn admit(&self, output: Self::Output) -> Result<Self::Response>;
     /// The same for an error of the body.
@@ -195,7 +200,9 @@ impl TxnManager {
         );
         // Not before its rows are locked: an earlier attempt is over by now, or will be refused.
         if let Some(request) = txn.request.filter(|_| txn.may_have_moved) {
-            let stored = self.stored_anywhere(request, job.bounds.end()).await;
+            let stored = self
+                .stored_anywhere(request, body.fingerprint(), job.bounds.end())
+                .await;
             if let Some(stored) = stored.map_err(Failed::Final)? {
                 return Ok(Finished::Repeated(stored));
             }
@@ -216,7 +223,8 @@ impl TxnManager {
         let record = txn.request.map(|request| Recorded {
             request,
             home: txn.home,
-            outcome: encode_outcome(&Ok(body.encode(&output))).unwrap_or_default(),
+            outcome: encode_outcome_for(&Ok(body.encode(&output)), body.fingerprint())
+                .unwrap_or_default(),
         });
         let response = body.admit(output).map_err(Failed::Final)?;
         txn.harmless.set(false);
@@ -255,10 +263,11 @@ impl TxnManager {
     pub async fn stored_anywhere(
         &self,
         request: (u128, u64),
+        asker: Option<Fingerprint>,
         deadline: std::time::Instant,
     ) -> Result<Option<Bytes>> {
         let groups = 1..=self.partitions();
-        let asked = groups.map(|group| self.look_up(group, request, deadline));
+        let asked = groups.map(|group| self.look_up(group, request, asker, deadline));
         Ok(try_join_all(asked).await?.into_iter().flatten().next())
     }
 
@@ -275,10 +284,11 @@ impl TxnManager {
             return Err(error);
         };
         let (home, deadline) = (txn.home, txn.job.bounds.end());
-        if let Some(stored) = self.look_up(home, request, deadline).await? {
+        let asker = txn.job.body.fingerprint();
+        if let Some(stored) = self.look_up(home, request, asker, deadline).await? {
             return Ok(Finished::Repeated(stored));
         }
-        let Some(outcome) = encode_outcome(&Err(error.clone())) else {
+        let Some(outcome) = encode_outcome_for(&Err(error.clone()), asker) else {
             return Err(error);
         };
         let record = Some(Recorded {

@@ -345,9 +345,12 @@ impl<S: StateStore> Executor<S> {
                 return true;
             }
         };
-        let session = request.session.filter(|_| !txn.read_only());
-        if let Some((session, number)) = session {
-            match self.sessions.look_up(session, number) {
+        let mut session = request.session.filter(|_| !txn.read_only());
+        let asker = session.and_then(|_| txn.fingerprint());
+        if let Some((key, number)) = &mut session {
+            let seen;
+            (*key, seen) = self.sessions.find(*key, *number, asker);
+            match seen {
                 Seen::New => {}
                 Seen::Done(outcome) => {
                     let told = outcome.result().map(|reply| config.unsent.arrived(reply));
@@ -370,7 +373,7 @@ impl<S: StateStore> Executor<S> {
         };
         let mut rests = if wrote { Rests::Effect } else { Rests::Tip };
         if let Some((session, number)) = session
-            && let Some(outcome) = Outcome::of(&result)
+            && let Some(outcome) = Outcome::of(&result).map(|outcome| outcome.with(asker))
         {
             if config.planted.is(Mutation::ForgottenSessionWrite) {
                 self.sessions.record(session, number, outcome);

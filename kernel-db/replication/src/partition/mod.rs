@@ -44,6 +44,6 @@ pub use replica::{
     Durability, FollowerStatus, Input, MemberChange, Now, Output, Replica, ReplicaConfig,
     ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
-pub use sessions::{WINDOW as REQUEST_WINDOW, decode_outcome, encode_outcome};
+pub use sessions::{WINDOW as REQUEST_WINDOW, decode_outcome, encode_outcome, encode_outcome_for};
 pub use tip::view::TxnView;
 pub use tip::{Tip, TipLimits, TipStats};

@@ -5,6 +5,10 @@
 //! evicted, which the log records; a request under an evicted session is refused for ever, as the state store remembers.
 //! Outcomes that say "try again" are not kept: nothing was executed.
 //!
+//! In each partition, a session id belongs to the user and database that have used it first. Any
+//! other owner's requests are stored under a key that is derived from the id and that owner. The
+//! first owner keeps the plain id, so that its retry finds a response that an older node has stored.
+//!
 //! Outcomes take a bounded part of memory; past it those of the longest unused sessions are read from the state store.
 //!
 //! This is the leader's copy. At each opening it has of every session the newest number only, so that a new leader serves at once;
@@ -17,9 +21,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lru::LruCache;
 use prost::Message as _;
+use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use super::apply::payload::{self, ErrorReply};
 use kernel_base::error::{Class, Error, Result, Subject};
+use kernel_base::fingerprint::{self, Fingerprint};
 use kernel_base::unsent::Unsent;
 use kernel_storage::StateStore;
 
@@ -51,6 +57,8 @@ pub enum Seen {
 #[derive(Default)]
 struct Session {
     newest: u64,
+    /// As [`Fingerprint::owner`]. `None` until an outcome with a fingerprint has been seen.
+    owner: Option<u64>,
     /// The newest at the opening: of requests up to it the state store knows which were executed.
     opened_at: u64,
     /// By number modulo the window; grows to what the session uses. An outcome that is not here is in the state store.
@@ -92,7 +100,61 @@ impl<S: StateStore> Sessions<S> {
         Ok(sessions)
     }
 
-    pub fn look_up(&mut self, id: u128, number: u64) -> Seen {
+    /// Looks up a client's request. Also returns the key under which its outcome must be recorded.
+    pub fn find(&mut self, id: u128, number: u64, asker: Option<Fingerprint>) -> (u128, Seen) {
+        let key = match asker.map_or(Ok(id), |asker| self.key_of(id, asker.owner)) {
+            Ok(key) => key,
+            Err(error) => return (id, Seen::Refused(error)),
+        };
+        let seen = self.look_up(key, number);
+        if let (Seen::Done(outcome), Some(asker)) = (&seen, asker)
+            && outcome.fingerprint().is_some_and(|first| first != asker)
+        {
+            let message = format!(
+                "request id {number} of this session was used for another statement or other parameters"
+            );
+            let hint = "give each new request a new id, and each client its own dbos.session";
+            return (key, Seen::Refused(Error::new("22023", message).hint(hint)));
+        }
+        (key, seen)
+    }
+
+    fn key_of(&mut self, id: u128, owner: u64) -> Result<u128> {
+        let plain = self
+            .live
+            .peek(&id)
+            .map(|session| (session.owner, session.newest));
+        if plain.is_some_and(|(first, _)| first == Some(owner)) {
+            return Ok(id);
+        }
+        let derived = xxh3_128_with_seed(&id.to_be_bytes(), owner);
+        if self.live.contains(&derived) {
+            return Ok(derived);
+        }
+        let first = match plain {
+            Some((None, newest)) => self.load_owner(id, newest)?,
+            known => known.and_then(|(first, _)| first),
+        };
+        Ok(if first.is_some_and(|first| first != owner) {
+            derived
+        } else {
+            id
+        })
+    }
+
+    /// Reads the owner of a session that an earlier leader has served.
+    fn load_owner(&mut self, id: u128, newest: u64) -> Result<Option<u64>> {
+        let record = self.store.reply(id, newest).map_err(|error| {
+            Error::unknown(format!("cannot read the owner of this session: {error}"))
+        })?;
+        let owner = record.and_then(|record| Some(Fingerprint::of_stored(&record)?.owner));
+        if let Some(session) = self.live.peek_mut(&id) {
+            session.owner = owner;
+        }
+        Ok(owner)
+    }
+
+    fn look_up(&mut self, id: u128, number: u64) -> Seen {
         let Some(session) = self.live.get(&id) else {
             return match self.is_evicted(id) {
                 Ok(false) => Seen::New,
@@ -226,6 +288,7 @@ impl<S: StateStore> Sessions<S> {
 impl Session {
     fn put(&mut self, number: u64, outcome: Outcome) {
         self.newest = self.newest.max(number);
+        self.owner = self.owner.or_else(|| Some(outcome.fingerprint()?.owner));
         let place = (number % WINDOW) as usize;
         if self.ring.len() <= place {
             self.ring.resize(place + 1, None);
@@ -282,6 +345,17 @@ impl Outcome {
         }
     }
 
+    pub fn with(self, asker: Option<Fingerprint>) -> Self {
+        match self {
+            Self::Reply(reply) => Self::Reply(fingerprint::append(reply, asker)),
+            Self::Failed(error) => Self::Failed(fingerprint::append(error, asker)),
+        }
+    }
+
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        Fingerprint::of_stored(self.parts().1)
+    }
+
     fn len(&self) -> usize {
         self.parts().1.len()
     }
@@ -312,7 +386,7 @@ impl Outcome {
     /// What the request was answered.
     pub fn result(self) -> Result<Bytes> {
         let encoded = match self {
-            Self::Reply(reply) => return Ok(reply),
+            Self::Reply(reply) => return Ok(fingerprint::strip(reply)),
             Self::Failed(encoded) => encoded,
         };
         let reply = ErrorReply::decode(encoded).map_err(|error| {
@@ -342,7 +416,12 @@ impl Outcome {
 /// What a client will be told, as a commit records it for a numbered request; None if it must not be kept: the request may
 /// be tried again.
 pub fn encode_outcome(result: &Result<Bytes>) -> Option<Bytes> {
-    Outcome::of(result).map(|outcome| outcome.record())
+    encode_outcome_for(result, None)
+}
+
+/// As [`encode_outcome`], with the request's fingerprint.
+pub fn encode_outcome_for(result: &Result<Bytes>, asker: Option<Fingerprint>) -> Option<Bytes> {
+    Outcome::of(result).map(|outcome| outcome.with(asker).record())
 }
 
 /// The reverse of `encode_outcome`.

@@ -305,6 +305,9 @@ pub struct LookUp {
     pub session: Bytes,
     #[prost(uint64, tag = "2")]
     pub number: u64,
+    /// The trailer of the request's fingerprint, or empty. Older nodes ignore it.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub fingerprint: Bytes,
 }
 
 /// One piece of work at a partition's leader.

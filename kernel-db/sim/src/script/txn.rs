@@ -104,6 +104,7 @@ pub fn work(words: &[&str], known: Known) -> Result<Work> {
         "lookup" => Work::LookUp(LookUp {
             session: session(txn.start),
             number: words.number()?,
+            ..LookUp::default()
         }),
         other => return Err(unknown(other)),
     })

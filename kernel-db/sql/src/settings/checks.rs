@@ -158,6 +158,17 @@ pub(super) fn milliseconds(value: &str) -> Result<String> {
     quantity(value, TIME_UNITS)
 }
 
+/// A time with PostgreSQL's units; canonical in seconds.
+pub(super) fn seconds(value: &str) -> Result<String> {
+    match value.trim().strip_suffix("ms") {
+        Some(number) => {
+            let ms: f64 = milliseconds(number)?.parse().unwrap_or(0.0);
+            Ok((ms / 1_000.0).round().to_string())
+        }
+        None => quantity(value, &[("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1)]),
+    }
+}
+
 /// An amount of memory with PostgreSQL's units; canonical in kilobytes.
 pub(super) fn kilobytes(value: &str) -> Result<String> {
     quantity(value, MEMORY_UNITS)

@@ -2,7 +2,7 @@
 
 use super::checks::{
     any, boolean, encoding, float_digits, integer, isolation, kilobytes, milliseconds,
-    min_messages, one_of, only, positive_real, search_path, synchronous_commit,
+    min_messages, one_of, only, positive_real, search_path, seconds, synchronous_commit,
 };
 use super::path::DEFAULT_PATH;
 use super::{AS_OF, Check, Definition, SERVER_VERSION, as_of};
@@ -47,6 +47,13 @@ const fn time(name: &'static str, default: &'static str) -> Definition {
     Definition {
         unit: Some("ms"),
         ..free(name, default, "integer", milliseconds)
+    }
+}
+
+const fn time_in_seconds(name: &'static str, default: &'static str) -> Definition {
+    Definition {
+        unit: Some("s"),
+        ..free(name, default, "integer", seconds)
     }
 }
 
@@ -121,7 +128,7 @@ pub static DEFINITIONS: &[Definition] = &[
     flag("escape_string_warning", "on"),
     free("extra_float_digits", "1", "integer", float_digits),
     time("idle_in_transaction_session_timeout", "0"),
-    free("idle_session_timeout", "0", "integer", |v| only(v, &["0"])),
+    time("idle_session_timeout", "0"),
     reported(fixed("in_hot_standby", "off", "bool")),
     reported(fixed("integer_datetimes", "on", "bool")),
     reported(free(
@@ -169,6 +176,10 @@ pub static DEFINITIONS: &[Definition] = &[
     time("statement_timeout", "0"),
     flag("synchronize_seqscans", "on"),
     free("synchronous_commit", "on", "enum", synchronous_commit),
+    free("tcp_keepalives_count", "6", "integer", integer),
+    time_in_seconds("tcp_keepalives_idle", "60"),
+    time_in_seconds("tcp_keepalives_interval", "10"),
+    time("tcp_user_timeout", "0"),
     memory("temp_buffers", "8192"),
     reported(free("TimeZone", "UTC", "string", time_zone_setting)),
     flag("transaction_deferrable", "off"),

@@ -78,6 +78,8 @@ impl Definition {
     /// A stored value as SHOW prints it: in the largest unit that it is a whole number of.
     pub fn shown(&self, value: &str) -> String {
         match (self.unit, value.parse()) {
+            // PostgreSQL shows these without a unit.
+            _ if self.name.starts_with("tcp_") => value.to_owned(),
             (Some(unit), Ok(number)) => checks::in_units(number, unit),
             _ => value.to_owned(),
         }

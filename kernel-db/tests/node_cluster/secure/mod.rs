@@ -1,9 +1,11 @@
 //! Clusters with `tls_dir`.
 
 mod clients;
+mod expiry;
 mod logins;
 mod peers;
 mod purge;
+mod saslprep;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -3,6 +3,7 @@
 //! Left out: `~/.pgpass`, the default files in `~/.postgresql`, revocation lists, encrypted keys
 //! and `sslrootcert=system`.
 
+mod demands;
 mod failure;
 mod text;
 mod tls;
@@ -17,6 +18,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use crate::attribution;
 use crate::error::{Error, LOGIN_REFUSED, Result};
 use crate::stagger::first_success;
+pub use demands::without_inherited_demands;
 use failure::{TLS_FAILED, refused};
 pub use text::{url_encode, without_password};
 use tls::{Mode, Tls};
@@ -41,15 +43,21 @@ pub struct Login {
 
 impl Login {
     /// Parses a URL or a list of `key=value` pairs. `PGPASSWORD`, `PGSSLMODE`, `PGSSLROOTCERT`,
-    /// `PGSSLCERT` and `PGSSLKEY` supply the parameters that it lacks. Of `PGOPTIONS` it takes only
-    /// the [`attribution`]. An error never quotes the text.
+    /// `PGSSLCERT` and `PGSSLKEY` supply the parameters that it lacks. So do libpq's other
+    /// variables that demand security, and a demand that cannot be met is an error. Of `PGOPTIONS`
+    /// it takes only the [`attribution`]. An error never quotes the text.
     pub fn parse(text: &str) -> Result<Self> {
         Self::parse_with(text, |name| std::env::var(name).ok())
     }
 
     /// As [`Login::parse`], with `variable` in place of the environment.
     pub fn parse_with(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let (rest, given) = text::take_parameters(text, &TLS_PARAMETERS);
+        let keys = [
+            &TLS_PARAMETERS[..],
+            &demands::PARAMETERS.map(|(key, _)| key),
+        ]
+        .concat();
+        let (rest, given) = text::take_parameters(text, &keys);
         let mut config: Config = rest.parse().map_err(|error| failure::of_attempt(&error))?;
         let has_sign = |host: &Host| matches!(host, Host::Tcp(name) if name.contains('@'));
         if config.get_hosts().iter().any(has_sign) {
@@ -68,6 +76,7 @@ impl Login {
             ["sslrootcert", "sslcert", "sslkey"].map(|key| value(key).map(PathBuf::from));
         let mode = match value("sslmode") {
             Some(mode) => Mode::parse(&mode).map_err(Error::environment)?,
+            None if variable("PGREQUIRESSL").is_some_and(|on| on.starts_with('1')) => Mode::Require,
             None if roots.is_some() || certificate.is_some() => Mode::Prefer,
             None if config.get_password().is_some() => Mode::Prefer,
             // This spares the clients of a cluster without logins a round trip.
@@ -84,6 +93,7 @@ impl Login {
             certificate,
             key,
         };
+        demands::apply(&mut config, &tls, &given, &variable)?;
         let inherited = variable(attribution::VARIABLE).unwrap_or_default();
         let given = [&inherited, config.get_options().unwrap_or_default()];
         let attribution = given.map(attribution::of).join(" ").trim_start().to_owned();
@@ -258,7 +268,8 @@ mod tests {
     fn the_text_comes_before_the_environment() {
         let variable = |name: &str| match name {
             "PGSSLMODE" => Some("require".to_owned()),
-            other => Some(other.to_owned()),
+            "PGPASSWORD" | "PGSSLROOTCERT" | "PGSSLCERT" => Some(name.to_owned()),
+            _ => None,
         };
         for text in [
             "postgres://a:own@h/d?sslmode=verify-full&sslcert=%2Fa%20b&application_name=x",

@@ -117,12 +117,11 @@ impl ClusterSpec {
         self.url(self.first_node())
     }
 
-    /// The URL with which commands connect. A `PGSSLMODE` for other servers does not affect it.
+    /// The URL with which commands connect. A `PGSSLMODE` or a similar variable for other servers
+    /// does not affect it.
     pub fn command_url(&self, node: u16) -> String {
-        match self.secure {
-            true => self.url(node),
-            false => self.url(node) + "?sslmode=disable",
-        }
+        let mode = if self.secure { "" } else { "?sslmode=disable" };
+        self.url(node) + mode + &dbos_client::without_inherited_demands()
     }
 
     /// The URLs with which commands connect. This machine's nodes come first.
@@ -161,7 +160,8 @@ impl ClusterSpec {
     }
 
     fn urls_with(&self, credentials: &Credentials) -> Vec<String> {
-        let url = |node: u16| credentials.url(&self.sql_address(node).to_string());
+        let overrides = dbos_client::without_inherited_demands();
+        let url = |node: u16| credentials.url(&self.sql_address(node).to_string()) + &overrides;
         self.all_ids().map(url).collect()
     }
 

@@ -251,6 +251,12 @@ pub struct UpArgs {
     /// Require TLS and logins. The cluster remembers this, and a stopped one can switch to it
     #[arg(long)]
     pub secure: bool,
+    /// Admit every Unix user of this machine, each of whom can then run commands as you
+    ///
+    /// Without it, a new cluster that has no logins admits only your user, root and its tasks. The
+    /// cluster remembers this. A stopped one takes the new value, and =false closes it again.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", conflicts_with = "secure")]
+    pub allow_local_users: Option<bool>,
     /// Keep running, restart nodes and workers that die, and stop the cluster on SIGTERM or Ctrl-C
     #[arg(long)]
     pub foreground: bool,

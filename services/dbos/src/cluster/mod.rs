@@ -13,6 +13,7 @@ pub mod dashboard;
 mod environment;
 mod foreground;
 mod home;
+mod local_users;
 mod lock;
 mod machines;
 mod members;

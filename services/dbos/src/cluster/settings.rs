@@ -48,8 +48,8 @@ impl ClusterSpec {
         )
     }
 
-    /// The configuration of a node that is added: the defaults, with the durability, the cores and
-    /// the moved addresses of the other nodes.
+    /// The configuration of a node that is added: the defaults, with the durability, the cores, the
+    /// admitted users and the moved addresses of the other nodes.
     pub fn added_node_config(&self, node: u16) -> NodeConfig {
         let others = self.ids().into_iter().filter(|other| *other != node);
         let others: Vec<NodeConfig> = others.filter_map(|n| self.load_config(n).ok()).collect();
@@ -57,6 +57,8 @@ impl ClusterSpec {
         if let Some(first) = others.first() {
             config.durability = weakest(others.iter().map(|other| other.durability));
             config.cores = first.cores;
+            let is_open = others.iter().all(NodeConfig::admits_local_users);
+            config.allow_local_users = is_open.then_some(true);
             config.moved_nodes.clone_from(&first.moved_nodes);
         }
         config

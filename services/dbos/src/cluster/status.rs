@@ -80,6 +80,8 @@ pub fn print_security(spec: &ClusterSpec) {
         let end = certificates_expire(spec);
         let state = end.map_or("are damaged".into(), |end| format!("expire at {end}"));
         println!("TLS and logins are required; this machine's certificates {state}");
+    } else if spec.admits_local_users() {
+        println!("every Unix user of this machine may connect as a superuser");
     }
 }
 
@@ -157,6 +159,7 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
         "partitions": spec.current_partitions(),
         "durability": spec.durability(),
         "secure": spec.secure,
+        "allow_local_users": spec.admits_local_users(),
         "certificates_expire": certificates_expire(spec),
         "machine": spec.machine,
         "worker": worker(spec).map(|pid| background::as_json(spec, pid)),

@@ -9,7 +9,7 @@ use super::args::{self, UpArgs};
 use super::home::{ClusterSpec, FORMAT, check_name, home};
 use super::lock::{Lock, PORTS};
 use super::ports::{self, check_ports, free_base_port};
-use super::{background, cores, machines, process, security};
+use super::{background, cores, local_users, machines, process, security};
 use crate::db;
 use crate::exit::{Failure, INTERRUPTED, Result, tell};
 use crate::interrupts::Interrupts;
@@ -50,6 +50,7 @@ pub async fn up_locked(args: &UpArgs) -> Result<Started> {
             () = interrupts.recv() => return Err(Failure::interrupted()),
         },
     };
+    local_users::warn_if_open(&spec, args);
     let missing = to_start(&spec)?;
     if !created {
         check_ports(&spec, &missing)?;
@@ -92,6 +93,7 @@ fn existing(mut spec: ClusterSpec, args: &UpArgs) -> Result<ClusterSpec> {
     spec.check_agreement()?;
     security::renew_if_due(&spec)?;
     args.cores.map_or(Ok(()), |n| cores::set(&spec, n))?;
+    (args.allow_local_users).map_or(Ok(()), |allow| local_users::set(&spec, allow))?;
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
         spec.demo = false;
@@ -130,8 +132,13 @@ async fn create(args: &UpArgs) -> Result<ClusterSpec> {
     let spec = new_spec(args)?;
     check_ports(&spec, &spec.ids())?;
     let set_cores = |()| args.cores.map_or(Ok(()), |n| cores::set(&spec, n));
+    let set_users = |()| {
+        local_users::close_directory(&spec);
+        (args.allow_local_users).map_or(Ok(()), |allow| local_users::set(&spec, allow))
+    };
     spec.save()
         .and_then(set_cores)
+        .and_then(set_users)
         .inspect_err(|_| drop(spec.remove()))?;
     Ok(spec)
 }
@@ -156,7 +163,7 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
     if !lost.is_empty() && !spec.have_majority(&whole) {
         let folder = |(node, _): &(u16, _)| spec.data_dir(*node).display().to_string();
         let folders: Vec<String> = lost.iter().map(folder).collect();
-        return Err(majority_lost(spec, &folders.join(", ")));
+        return Err(majority_lost(spec, &folders.join(", "), &whole));
     }
     for (_, failure) in lost {
         Failure {
@@ -172,14 +179,27 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
     Ok(whole)
 }
 
-fn majority_lost(spec: &ClusterSpec, folders: &str) -> Failure {
+fn majority_lost(spec: &ClusterSpec, folders: &str, survivors: &[u16]) -> Failure {
+    let folder = |node: &u16| spec.data_dir(*node).display().to_string();
+    let remains = if survivors.is_empty() {
+        format!(
+            "No node has data left, and `dbos cluster destroy --name {}` removes the rest",
+            spec.name
+        )
+    } else {
+        let kept: Vec<String> = survivors.iter().map(folder).collect();
+        format!(
+            "Keep {}: it may hold the only copy of what was written since the last backup",
+            kept.join(", ")
+        )
+    };
     Failure::new(format!(
         "no node was started: the data in {folders} is missing, and it held the majority of a partition's replicas"
     ))
     .hint(format!(
-        "if a disk is not mounted, mount it and repeat this command. If the data is lost, the cluster cannot recover: \
-         `dbos cluster destroy --name {}` removes what is left",
-        spec.name
+        "if a disk is not mounted, mount it and repeat this command. If the data is lost, this \
+         cluster cannot start again: restore a backup into a new one with `dbos cluster up --name \
+         NEW` and `dbos backup restore DIRECTORY --name NEW`. {remains}"
     ))
 }
 

@@ -13,6 +13,7 @@ mod sbatch;
 pub mod service;
 mod show;
 mod spec;
+pub mod sponsor;
 pub mod table;
 pub mod task_login;
 pub mod units;

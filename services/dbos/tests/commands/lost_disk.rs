@@ -118,6 +118,12 @@ fn the_others_start_if_they_are_a_majority() {
     let refused = cluster.dbos(&["cluster", "up"]).unwrap_err().to_string();
     assert!(start.elapsed() < Duration::from_secs(30), "{refused}");
     assert!(refused.contains("the majority"), "{refused}");
+    let survivor = format!("Keep {}", cluster.data().join("node-1/data").display());
+    assert!(refused.contains(&survivor), "{refused}");
+    assert!(
+        refused.contains("backup restore") && !refused.contains("destroy"),
+        "{refused}"
+    );
     let status = cluster.dbos(&["cluster", "status"]).unwrap();
     assert!(status.contains("no node answers SQL"), "{status}");
 

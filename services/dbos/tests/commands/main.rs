@@ -13,6 +13,7 @@ mod governance;
 mod home;
 mod jobs;
 mod lifecycle;
+mod local_users;
 mod lost_disk;
 mod members;
 mod messages;

@@ -20,9 +20,10 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{Access, Block, BlockMode, Bound, ConnInfo, Isolation, Outcome};
 use kernel_replication::gateway::{self, Bounds, Recorded, cancelled, may_pass};
-use kernel_replication::partition::{TxnEnv, encode_outcome};
+use kernel_replication::partition::{TxnEnv, encode_outcome_for};
 use kernel_replication::txn::two_phase::Ended;
 use kernel_sql::Value;
+use kernel_sql::fingerprint::RequestHash;
 use kernel_sql::prepare::{Kind, Prepared, Route};
 use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED};
 
@@ -35,6 +36,8 @@ pub(super) struct GatewayBlock {
     state: Rc<RefCell<Option<OpenTxn>>>,
     /// The session and the request id to store with the commit (I11).
     request: Cell<Option<(u128, u64)>>,
+    /// Of the statements so far, if the connection has a session.
+    hash: Cell<RequestHash>,
     has_rows: Cell<bool>,
 }
 
@@ -56,6 +59,7 @@ impl Gateway {
             mode: Cell::new(mode),
             state,
             request: Cell::default(),
+            hash: Cell::default(),
             has_rows: Cell::default(),
         })
     }
@@ -210,6 +214,14 @@ impl Block for GatewayBlock {
         let connection = Rc::clone(&self.connection);
         let (cell, mode) = (Rc::clone(&self.state), self.mode.get());
         (self.has_rows).set(self.has_rows.get() || statement.statement.columns.is_some());
+        if connection.info.session.is_some()
+            && let Ok(plan) = plan_of(&statement)
+        {
+            let mut hash = self.hash.get();
+            hash.add_text(plan.text_hash);
+            hash.add_params(&statement.params);
+            self.hash.set(hash);
+        }
         async move {
             let plan = (plan_of(&statement)?, described(&statement));
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
@@ -272,10 +284,11 @@ impl Block for GatewayBlock {
     fn commit(&self) -> LocalBoxFuture<'static, Result<()>> {
         let gateway = Rc::clone(&self.gateway);
         let (cell, connection) = (Rc::clone(&self.state), Rc::clone(&self.connection));
+        let asker = || Some(self.hash.get().finish(&connection.info.context()));
         let record = self.request.get().map(|request| Recorded {
             request,
             home: gateway.lasting_home(None, Some(request)),
-            outcome: encode_outcome(&Ok(Outcomes::encode(&[]))).unwrap_or_default(),
+            outcome: encode_outcome_for(&Ok(Outcomes::encode(&[])), asker()).unwrap_or_default(),
         });
         let has_rows = self.has_rows.get();
         async move {

@@ -6,7 +6,8 @@ use bytes::Bytes;
 
 use super::super::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::WAITS;
+use kernel_base::fingerprint::Fingerprint;
+use kernel_base::transaction::{Transaction, WAITS};
 use kernel_replication::gateway::{Body, Respond};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn::messages::Guard;
@@ -87,6 +88,13 @@ impl Respond for SqlBody {
 
     fn encode(&self, outcomes: &Vec<Outcome>) -> Bytes {
         Outcomes::encode(outcomes)
+    }
+
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        match &self.program {
+            Program::Statements(work) => work.fingerprint(),
+            Program::Backfill(_) => None,
+        }
     }
 
     fn admit(&self, outcomes: Vec<Outcome>) -> Result<Self::Response> {

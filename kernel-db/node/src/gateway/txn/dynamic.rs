@@ -17,9 +17,11 @@ use super::open::{OpenTxn, Request};
 use super::session_locks::SessionCalls;
 use kernel_base::context::Context;
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::fingerprint::Fingerprint;
+use kernel_base::transaction::Transaction;
 use kernel_pg_server::Outcome;
 use kernel_replication::gateway::{Bounds, Isolation, Recorded, gone, may_pass};
-use kernel_replication::partition::encode_outcome;
+use kernel_replication::partition::encode_outcome_for;
 use kernel_replication::txn::two_phase::Ended;
 use kernel_sql::Value;
 use kernel_sql::catalog::IndexState;
@@ -38,6 +40,7 @@ struct Dynamic {
     /// The session and the request id, and the partition that stores the response.
     request: Option<(u128, u64)>,
     home: u32,
+    fingerprint: Option<Fingerprint>,
     may_repeat: bool,
     bounds: Bounds,
     /// As `Txn::harmless`.
@@ -71,6 +74,7 @@ impl Gateway {
             context: Some(txn.context()),
             request: txn.session,
             home,
+            fingerprint: txn.session.and_then(|_| txn.work.fingerprint()),
             may_repeat: txn.may_repeat,
             bounds: txn.bounds(),
             harmless: Rc::clone(&txn.harmless),
@@ -93,6 +97,7 @@ impl Gateway {
             context,
             request: None,
             home: self.any_group(None),
+            fingerprint: None,
             may_repeat: false,
             bounds: Bounds {
                 cancel: Arc::default(),
@@ -110,7 +115,10 @@ impl Gateway {
         let deadline = dynamic.bounds.end();
         dynamic.harmless.set(true);
         if let Some(request) = dynamic.request.filter(|_| dynamic.may_repeat)
-            && let Some(stored) = self.txns.stored_anywhere(request, deadline).await?
+            && let Some(stored) = self
+                .txns
+                .stored_anywhere(request, dynamic.fingerprint, deadline)
+                .await?
         {
             return self.repeated(&stored);
         }
@@ -138,7 +146,8 @@ impl Gateway {
         let record = dynamic.request.map(|request| Recorded {
             request,
             home: dynamic.home,
-            outcome: encode_outcome(&Ok(Outcomes::encode(&done))).unwrap_or_default(),
+            outcome: encode_outcome_for(&Ok(Outcomes::encode(&done)), dynamic.fingerprint)
+                .unwrap_or_default(),
         });
         let indexes = match &done[..] {
             [one] if one.tag == "CREATE INDEX" => self.unfinished_indexes(&mut open),
@@ -199,7 +208,8 @@ impl Gateway {
         let error = self.peers.unsent.told(error);
         let is_lasting = error.class() == Class::Request && error.sqlstate() != "57014";
         let request = dynamic.request.filter(|_| is_lasting);
-        let Some((request, outcome)) = request.zip(encode_outcome(&Err(error.clone()))) else {
+        let outcome = encode_outcome_for(&Err(error.clone()), dynamic.fingerprint);
+        let Some((request, outcome)) = request.zip(outcome) else {
             return Err(error);
         };
         let record = Recorded {

@@ -15,7 +15,7 @@ use super::super::plans::{Plan, system_tables};
 use super::super::submit::Txn;
 use super::body::{Program, SqlBody, schema_guard};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{WAITS, Wait};
+use kernel_base::transaction::{Transaction, WAITS, Wait};
 use kernel_pg_server::Outcome;
 use kernel_replication::gateway::{Bounds, Finished, Implicit, Job, SchemaCheck};
 use kernel_replication::partition::{Place, decode_outcome};
@@ -195,8 +195,12 @@ impl Gateway {
         let (gateway, txn) = (self.own(), txn.clone());
         async move {
             let deadline = txn.deadline.into_std();
+            let asker = txn.work.fingerprint();
             if let Some(request) = txn.session
-                && let Some(recorded) = gateway.txns.stored_anywhere(request, deadline).await?
+                && let Some(recorded) = gateway
+                    .txns
+                    .stored_anywhere(request, asker, deadline)
+                    .await?
             {
                 return gateway.repeated(&recorded);
             }

@@ -21,6 +21,7 @@ use crate::txn::messages::{
     Prepare, Requester, Resolve, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
 };
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::fingerprint::Fingerprint;
 use kernel_base::journal;
 use kernel_base::schema_version::version_of;
 use kernel_storage::StateStore;
@@ -106,10 +107,13 @@ impl<S: StateStore> Executor<S> {
             Some(Verdict::Abort) => return Err(decided_against()),
             None => {}
         }
-        let session = session_of(&commit.session, commit.number)?;
-        if let Some((session, number)) = session {
+        let mut session = session_of(&commit.session, commit.number)?;
+        if let Some((key, number)) = &mut session {
+            let asker = Fingerprint::of_stored(&commit.outcome);
+            let seen;
+            (*key, seen) = self.sessions.find(*key, *number, asker);
             // I11: the request was executed before, by another attempt.
-            match self.sessions.look_up(session, number) {
+            match seen {
                 Seen::New => {}
                 Seen::Done(recorded) => {
                     self.release(txn);
@@ -245,7 +249,8 @@ impl<S: StateStore> Executor<S> {
                 "a request to look up a result must name a session",
             ));
         };
-        match self.sessions.look_up(session, number) {
+        let asker = Fingerprint::of_stored(&ask.fingerprint);
+        match self.sessions.find(session, number, asker).1 {
             Seen::New => Ok(Step::Answer(Answer::Known(Outcome { recorded: None }))),
             Seen::Done(recorded) => {
                 let recorded = Some(recorded.record());

@@ -14,6 +14,7 @@ mod parse_policy;
 mod parse_role;
 mod policy;
 mod role;
+mod scram;
 
 pub(crate) use role::role_uses;
 

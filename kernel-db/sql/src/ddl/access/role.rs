@@ -345,6 +345,6 @@ fn verifier(password: &str) -> Result<String> {
         [iterations, _salt, _stored_key, _server_key] if iterations.parse::<u32>().is_ok() => {
             password.to_string()
         }
-        _ => postgres_protocol::password::scram_sha_256(password.as_bytes()),
+        _ => super::scram::verifier(password)?,
     })
 }

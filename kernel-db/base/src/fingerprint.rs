@@ -1,0 +1,70 @@
+//! Identifies who sent a request with an id, and what it asked for (I11).
+//!
+//! A partition stores the fingerprint as a trailer of the request's response. Older nodes ignore the
+//! trailer: they do not read past the end of a result, and in a stored error it is an unknown
+//! protobuf field. A response without a trailer never ends in 0xff, because its last field is UTF-8
+//! text or a varint.
+
+use bytes::Bytes;
+
+use crate::shared;
+
+/// The key of the length-delimited protobuf field 127, and its length.
+const HEAD: [u8; 3] = [0xfa, 0x07, 13];
+const END: u8 = 0xff;
+const TRAILER_BYTES: usize = 16;
+/// A response up to this length gets its trailer without an allocation.
+const SHORT_BYTES_MAX: usize = 112;
+
+/// Both hashes are stored, so their definitions must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fingerprint {
+    /// A hash of the user's and the database's names.
+    pub owner: u64,
+    /// A hash of the statements and their parameters.
+    pub statements: u32,
+}
+
+impl Fingerprint {
+    pub fn trailer(self) -> [u8; TRAILER_BYTES] {
+        let mut trailer = [END; TRAILER_BYTES];
+        trailer[..3].copy_from_slice(&HEAD);
+        trailer[3..11].copy_from_slice(&self.owner.to_be_bytes());
+        trailer[11..15].copy_from_slice(&self.statements.to_be_bytes());
+        trailer
+    }
+
+    /// The fingerprint at the end of `stored`, if there is one.
+    pub fn of_stored(stored: &[u8]) -> Option<Self> {
+        let trailer = stored.last_chunk::<TRAILER_BYTES>()?;
+        let fields = trailer.strip_prefix(&HEAD)?.strip_suffix(&[END])?;
+        let (owner, statements) = fields.split_first_chunk()?;
+        Some(Self {
+            owner: u64::from_be_bytes(*owner),
+            statements: u32::from_be_bytes(*statements.first_chunk()?),
+        })
+    }
+}
+
+/// `response` with the trailer of `fingerprint`.
+pub fn append(response: Bytes, fingerprint: Option<Fingerprint>) -> Bytes {
+    let Some(trailer) = fingerprint.map(Fingerprint::trailer) else {
+        return response;
+    };
+    let length = response.len();
+    if length > SHORT_BYTES_MAX {
+        return [&response[..], &trailer[..]].concat().into();
+    }
+    let mut buffer = [0; SHORT_BYTES_MAX + TRAILER_BYTES];
+    buffer[..length].copy_from_slice(&response);
+    buffer[length..length + TRAILER_BYTES].copy_from_slice(&trailer);
+    shared::copy(&buffer[..length + TRAILER_BYTES])
+}
+
+/// The reverse of [`append`].
+pub fn strip(mut stored: Bytes) -> Bytes {
+    if Fingerprint::of_stored(&stored).is_some() {
+        stored.truncate(stored.len() - TRAILER_BYTES);
+    }
+    stored
+}

@@ -1,0 +1,87 @@
+//! Asks Linux which Unix user owns the other end of a local connection.
+//!
+//! A server without logins admits its own user and root ([`Owner::is_own_or_root`]). A worker that
+//! is root also starts tasks as other users. It declares that with a [`Sponsor`], and the server
+//! then admits the worker's descendants ([`Owner::is_task_of`]).
+//!
+//! A connection that passes through a proxy or a tunnel belongs to the user of that program.
+
+mod tasks;
+mod tcp;
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::BorrowedFd;
+
+use tokio::net::UnixStream;
+
+pub use tasks::Sponsor;
+
+/// The ParameterStatus with which a node reports that it refuses other Unix users. Its value is the
+/// node's user id. A proxy for such a node must refuse them too.
+pub const PARAMETER: &str = "dbos.unix_owner";
+
+/// The other end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Owner {
+    pub uid: u32,
+    holder: Holder,
+}
+
+/// What identifies the process that holds the other end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Holder {
+    /// The inode of its TCP socket.
+    Socket(u64),
+    /// Its pid. `None` if it is outside this pid namespace.
+    Process(Option<i32>),
+}
+
+/// The effective user id of this process.
+pub fn own_uid() -> u32 {
+    rustix::process::geteuid().as_raw()
+}
+
+impl Owner {
+    /// The owner of the socket at `peer` that is connected to `local`.
+    ///
+    /// # Errors
+    /// `NotFound` if no process of this network namespace holds that socket.
+    pub async fn of_tcp(local: SocketAddr, peer: SocketAddr) -> io::Result<Self> {
+        let canonical = |a: SocketAddr| SocketAddr::new(a.ip().to_canonical(), a.port());
+        let (local, peer) = (canonical(local), canonical(peer));
+        match tcp::from_netlink(peer, local) {
+            Ok(found) => found,
+            Err(_) => tokio::task::spawn_blocking(move || tcp::from_proc(peer, local)).await??,
+        }
+        .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "no local process holds it"))
+    }
+
+    /// The owner of the other end of an accepted TCP connection.
+    pub async fn of_tcp_stream(stream: &tokio::net::TcpStream) -> io::Result<Self> {
+        let owner = Self::of_tcp(stream.local_addr()?, stream.peer_addr()?).await?;
+        // This fails after a reset, when another user's connection may have the same addresses.
+        stream.peer_addr().map(|_| owner)
+    }
+
+    /// The process that has connected a Unix socket.
+    pub fn of_unix(socket: BorrowedFd<'_>) -> io::Result<Self> {
+        let credentials = UnixStream::from_std(socket.try_clone_to_owned()?.into())?.peer_cred()?;
+        Ok(Self {
+            uid: credentials.uid(),
+            holder: Holder::Process(credentials.pid().filter(|pid| *pid > 0)),
+        })
+    }
+
+    pub fn is_own_or_root(&self) -> bool {
+        self.uid == 0 || self.uid == own_uid()
+    }
+
+    /// True if the process descends from the holder of a [`Sponsor`] for the server at `address`.
+    ///
+    /// Only root can see which process holds another user's TCP socket. For any other caller it
+    /// suffices that some process of that user is such a descendant.
+    pub async fn is_task_of(&self, address: SocketAddr) -> bool {
+        tasks::is_sponsored(*self, address).await
+    }
+}

@@ -1,0 +1,57 @@
+//! Computes the [`Fingerprint`] of a request. Partitions store it, so the hashes must not change.
+
+use xxhash_rust::xxh3::xxh3_64_with_seed as hash;
+
+use crate::Value;
+use crate::codec::value::encode;
+use kernel_base::context::Context;
+use kernel_base::fingerprint::Fingerprint;
+
+/// The hashes of the statements of a request so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RequestHash {
+    texts: u64,
+    params: u64,
+}
+
+/// The argument of [`RequestHash::add_text`].
+pub fn text_hash(text: &str) -> u64 {
+    hash(text.as_bytes(), 0)
+}
+
+impl RequestHash {
+    pub fn add_text(&mut self, text_hash: u64) {
+        self.texts = hash(&text_hash.to_le_bytes(), self.texts);
+    }
+
+    /// Leaves out what a schema change can alter between two attempts, such as an integer's width.
+    pub fn add_params(&mut self, params: &[Value]) {
+        for param in params {
+            let seed = self.params;
+            self.params = match param {
+                Value::Null => hash(&[], !seed),
+                Value::Int2(n) => hash(&i64::from(*n).to_le_bytes(), seed),
+                Value::Int4(n) => hash(&i64::from(*n).to_le_bytes(), seed),
+                Value::Int8(n) => hash(&n.to_le_bytes(), seed),
+                Value::Text(text) | Value::Json(text) | Value::Jsonb(text) => {
+                    hash(text.as_bytes(), seed)
+                }
+                Value::Enum { label, .. } => hash(label.as_bytes(), seed),
+                Value::Bytea(bytes) => hash(bytes, seed),
+                Value::Array { items, .. } => {
+                    self.add_params(items);
+                    hash(&(items.len() as u64).to_le_bytes(), self.params)
+                }
+                other => hash(&encode(other), seed),
+            };
+        }
+    }
+
+    /// The owner is taken from names, because a node that lags may not know their oids yet.
+    pub fn finish(self, context: &Context) -> Fingerprint {
+        Fingerprint {
+            owner: hash(context.database.as_bytes(), text_hash(&context.user)),
+            statements: hash(&self.params.to_le_bytes(), self.texts) as u32,
+        }
+    }
+}
