@@ -79,8 +79,10 @@ async fn i11_each_owner_has_its_own_ids_and_an_id_names_one_statement() {
             lengths
         );
     }
+    assert_parameters_and_errors_are_matched(connect(&cluster, 1, "ann", "dbos").await).await;
+}
 
-    let ann = connect(&cluster, 1, "ann", "dbos").await;
+async fn assert_parameters_and_errors_are_matched(ann: Client) {
     let set = ann
         .prepare("UPDATE t SET v = $1 WHERE k = 1")
         .await
