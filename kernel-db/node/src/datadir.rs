@@ -245,7 +245,7 @@ impl Stamp {
 
     fn text(&self) -> String {
         format!(
-            "format {}\ncluster {:032x}\nnode {}\npartitions {}\ndisk {:016x}\n{OWNER_CHECK}\n",
+            "format {}\n{OWNER_CHECK}\ncluster {:032x}\nnode {}\npartitions {}\ndisk {:016x}\n",
             self.format, self.cluster, self.node, self.partitions, self.disk
         )
     }
