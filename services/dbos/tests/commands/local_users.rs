@@ -109,11 +109,10 @@ fn assert_tasks_connect(site: &Site) {
     site.run(&format!(
         "job submit --target {ann} --cwd / --no-env -- sleep 600"
     ));
-    let psql = testkit::postgres_programs().join("psql");
-    let (psql, port) = (psql.display(), site.0.port());
+    let port = site.0.port();
     let script = format!(
-        "id -u; {psql} $DBOS_TASK_URL -XAtwc 'SELECT current_user'; \
-         {psql} -h @dbos -p {port} -U $DBOS_TASK_USER -XAtwc 'SELECT current_user' dbos"
+        "id -u; psql $DBOS_TASK_URL -XAtwc 'SELECT current_user'; \
+         psql -h @dbos -p {port} -U $DBOS_TASK_USER -XAtwc 'SELECT current_user' dbos"
     );
     let run = [
         "run", "--target", &ann, "--cwd", "/", "--no-env", "--", "sh", "-c", &script,
