@@ -14,6 +14,7 @@ pub mod dashboard;
 mod environment;
 mod foreground;
 mod home;
+mod local_users;
 mod lock;
 mod machines;
 mod members;

@@ -15,6 +15,7 @@ mod script;
 pub mod service;
 mod show;
 mod spec;
+pub mod sponsor;
 pub mod table;
 pub mod task_login;
 pub mod units;
