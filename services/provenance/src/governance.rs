@@ -17,6 +17,7 @@ pub const SERVICE: Service = Service {
     replaceable: &[],
 };
 
+pub const ADD_LINKS: &str = include_str!("../sql/governance/add_links.sql");
 pub const ARCHIVE_REQUEST: &str = include_str!("../sql/governance/archive_request.sql");
 pub const BACKUPS: &str = include_str!("../sql/governance/backups.sql");
 pub const ERASED: &str = include_str!("../sql/governance/erased.sql");
@@ -25,3 +26,4 @@ pub const MARK: &str = include_str!("../sql/governance/mark.sql");
 pub const PURPOSES: &str = include_str!("../sql/governance/purposes.sql");
 pub const REQUEST: &str = include_str!("../sql/governance/request.sql");
 pub const TABLES: &str = include_str!("../sql/governance/tables.sql");
+pub const TRAIL: &str = include_str!("../sql/governance/trail.sql");

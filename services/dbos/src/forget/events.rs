@@ -18,7 +18,7 @@ const READ_DELAY: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub struct Journals {
     pub subject: String,
-    /// The rows that got the subject after they were inserted, as `dbos_erase_events` names them.
+    /// The earlier subjects and keys of the subject's rows, as `dbos_erase_events` names them.
     pub linked: Vec<String>,
     /// The position up to which each partition is erased.
     erased: HashMap<i32, i64>,
@@ -36,7 +36,7 @@ pub async fn erase(
         let known = journals.linked.len();
         journals.advance(session, progress, report).await?;
         if journals.linked.len() > known {
-            // The earlier events of those rows have no subject, so they were passed over.
+            // The earlier events of those rows have another subject, so they were passed over.
             journals.erased.clear();
             journals.advance(session, progress, report).await?;
         }
@@ -45,9 +45,10 @@ pub async fn erase(
 }
 
 impl Journals {
-    pub fn of(subject: String) -> Self {
+    pub fn of(subject: String, linked: Vec<String>) -> Self {
         Self {
             subject,
+            linked,
             ..Self::default()
         }
     }

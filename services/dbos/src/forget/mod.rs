@@ -5,8 +5,10 @@
 
 mod archive;
 mod events;
+mod links;
 pub mod purge;
 mod report;
+mod trail;
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -24,8 +26,8 @@ use crate::output::{confirmed, spinner};
 use events::Journals;
 use report::{Backup, Report};
 
-const COMPLETE: &str =
-    "UPDATE governance.forgotten SET completed_at = now() WHERE subject = ANY ($1)";
+const COMPLETE: &str = "UPDATE governance.forgotten SET completed_at = now(), erasure = erasure - 'linked' \
+     WHERE subject = ANY ($1)";
 const AGAIN: &str = "the erasure is not complete: remove the cause, and run the same command again";
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
@@ -141,7 +143,11 @@ async fn erase_copies(
     report: &mut Report,
 ) -> Result<()> {
     let started = Instant::now();
-    let mut journals: Vec<_> = args.subjects.iter().cloned().map(Journals::of).collect();
+    let mut journals = Vec::new();
+    for subject in &args.subjects {
+        let linked = links::find(subject, session, progress).await?;
+        journals.push(Journals::of(subject.clone(), linked));
+    }
     events::erase(&mut journals, session, progress, report).await?;
     for round in 0.. {
         let left = args.timeout.saturating_sub(started.elapsed());

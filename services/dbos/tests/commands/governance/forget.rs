@@ -11,7 +11,7 @@ const PEOPLE: &str = "SELECT id, mail, photo, plan FROM person ORDER BY id";
 const ERASED: &str = "7,null,null,paid;8,REMEMBERED,photo,free";
 
 /// The files below `directory` that contain `marker`.
-fn files_with(site: &Site, directory: &str, marker: &str) -> String {
+pub(super) fn files_with(site: &Site, directory: &str, marker: &str) -> String {
     let mut grep = Command::new("grep");
     grep.args(["-rlaF", marker]).arg(site.path(directory));
     String::from_utf8(grep.env("LC_ALL", "C").output().unwrap().stdout).unwrap()

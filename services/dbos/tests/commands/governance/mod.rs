@@ -1,6 +1,7 @@
 //! `dbos governance` and `dbos forget`.
 
 mod forget;
+mod moved_rows;
 mod purposes;
 
 use crate::site::Site;

@@ -1,0 +1,79 @@
+//! Finds the events that hold a subject's values under another subject or key.
+
+use indicatif::ProgressBar;
+use provenance::governance as sql;
+
+use super::trail::{Event, Marks, Trail};
+use crate::exit::{Failure, Result};
+use crate::governance::Session;
+
+const RANGES: &str =
+    "SELECT partition_id, first_position - 1, last_position FROM dbos.provenance_partitions";
+/// The events that one statement decodes.
+const STEP_EVENTS: i32 = 10_000;
+
+/// Returns the subject's links, with those of an earlier attempt.
+///
+/// A change of a key is recognised by the values that the erasure removes. The links are therefore
+/// stored before any event is erased.
+pub async fn find(
+    subject: &str,
+    session: &mut Session<'_>,
+    progress: &ProgressBar,
+) -> Result<Vec<String>> {
+    let none: Vec<String> = Vec::new();
+    let request: String = session
+        .value(sql::ARCHIVE_REQUEST, &[&subject, &none])
+        .await?;
+    let marks: Marks = serde_json::from_str(&request)
+        .map_err(|error| Failure::new(format!("cannot read the tables' marks: {error}")))?;
+    let mut trail = Trail::new(marks);
+    loop {
+        search_journals(&mut trail, session, progress).await?;
+        if !trail.advance() {
+            break;
+        }
+    }
+    let found: Vec<String> = trail.links.into_iter().collect();
+    session.value(sql::ADD_LINKS, &[&subject, &found]).await
+}
+
+async fn search_journals(
+    trail: &mut Trail,
+    session: &mut Session<'_>,
+    progress: &ProgressBar,
+) -> Result<()> {
+    let (subject, others) = (trail.marks.subject.clone(), trail.marks.other_oids.clone());
+    let rows: Vec<String> = trail.wanted.rows.iter().cloned().collect();
+    let transactions: Vec<i64> = trail.wanted.transactions.iter().copied().collect();
+    for range in session.query(RANGES, &[]).await? {
+        let (partition, mut after, end): (i32, i64, i64) =
+            (range.get(0), range.get(1), range.get(2));
+        while after < end {
+            progress.set_message(format!(
+                "searching partition {partition}: event {after} of {end}"
+            ));
+            let params: dbos_client::Params<'_> = &[
+                &partition,
+                &after,
+                &STEP_EVENTS,
+                &others,
+                &subject,
+                &rows,
+                &transactions,
+            ];
+            for row in session.query(sql::TRAIL, params).await? {
+                trail.observe(&Event {
+                    oid: row.get(0),
+                    transaction: row.get(1),
+                    at_us: row.get(2),
+                    key: row.get(3),
+                    old_row: row.get(4),
+                    new_row: row.get(5),
+                });
+            }
+            after += i64::from(STEP_EVENTS);
+        }
+    }
+    Ok(())
+}

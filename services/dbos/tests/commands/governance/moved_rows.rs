@@ -1,0 +1,28 @@
+//! `dbos forget` follows a row back to its earlier subjects and keys.
+
+use super::forget::files_with;
+use super::{DEFAULT, rows};
+use crate::site::Site;
+
+const VALUES: &str = "SELECT coalesce(new_row->>'address', new_row->>'mail') AS value
+    FROM dbos.provenance_events WHERE kind IN ('insert', 'update')
+        AND coalesce(new_row->>'address', new_row->>'mail') IS NOT NULL ORDER BY 1";
+
+#[test]
+fn values_under_earlier_subjects_and_keys_are_erased_and_other_values_stay() {
+    let site = Site::new("--nodes 1 --partitions 2");
+    std::fs::write(site.path("rows.sql"), include_str!("moved_rows.sql")).unwrap();
+    site.run("sql --autocommit -f rows.sql");
+    assert_ne!(files_with(&site, "dbos", "MOVED"), "");
+
+    // The first attempt erases the journals, and then runs out of time.
+    site.output("forget 7 --yes --timeout 0s");
+    site.run("forget 7 --yes --timeout 5m");
+    assert_eq!(
+        rows(&site, DEFAULT, VALUES),
+        "KEPT earlier row;KEPT five;KEPT five;KEPT guest;KEPT next owner;KEPT six;KEPT six"
+    );
+    assert_eq!(files_with(&site, "dbos", "MOVED"), "");
+    let links = "SELECT erasure ? 'linked' AS has_links FROM governance.forgotten";
+    assert_eq!(rows(&site, DEFAULT, links), "false");
+}
