@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde_json::json;
-use tokio_postgres::error::{DbError, Severity};
+use tokio_postgres::error::{DbError, ErrorPosition, Severity};
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -19,6 +19,8 @@ pub struct Error {
     code: Option<Box<str>>,
     detail: Option<Box<str>>,
     hint: Option<Box<str>>,
+    /// The character of the statement at which the error is, counted from 1.
+    position: Option<u32>,
     /// The query of a failed panel.
     #[serde(skip)]
     sql: Option<Box<str>>,
@@ -32,6 +34,7 @@ impl Error {
             code: None,
             detail: None,
             hint: None,
+            position: None,
             sql: None,
         }
     }
@@ -82,6 +85,10 @@ impl Error {
             code: Some(error.code().code().into()),
             detail: error.detail().map(Into::into),
             hint: error.hint().map(Into::into),
+            position: match error.position() {
+                Some(ErrorPosition::Original(position)) => Some(*position),
+                _ => None,
+            },
             ..base
         }
     }

@@ -171,7 +171,7 @@ async function theConsoleWorksByKeyboard(page) {
     page.waitForEvent("download"),
     press(result, "Download CSV"),
   ]);
-  assert.match(fs.readFileSync(await download.path(), "utf8"), /\n300,90000,"'=1\+1"\n$/);
+  assert.match(fs.readFileSync(await download.path(), "utf8"), /\n300,90000,'=1\+1\n$/);
   await run("SELECT * FROM typed");
   await sees(result, "0 rows");
   await press(page, "Explain");

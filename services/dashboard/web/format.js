@@ -150,3 +150,17 @@ export function hexDump(data) {
   }
   return lines.join("\n");
 }
+
+/**
+ * The line of a statement that has an error, above a mark at the error, as psql prints them.
+ * @param {string} sql
+ * @param {number} position Counts characters from 1.
+ * @returns {string}
+ */
+export function errorPosition(sql, position) {
+  const characters = [...sql];
+  const before = characters.slice(0, position - 1).join("").split("\n");
+  const start = `LINE ${before.length}: ${before.at(-1)}`;
+  const [rest] = characters.slice(position - 1).join("").split(/\r?\n/);
+  return `${printable(start + rest)}\n${printable(start).replace(/[^\t]/gu, " ")}^`;
+}

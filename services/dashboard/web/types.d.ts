@@ -14,6 +14,8 @@ interface Failure {
   code?: string | null;
   detail?: string | null;
   hint?: string | null;
+  /** The character of the statement at which the error is, counted from 1. */
+  position?: number | null;
 }
 
 interface ResultTable {

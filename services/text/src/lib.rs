@@ -29,11 +29,35 @@ pub fn csv_field(cell: Option<&str>, exact: bool) -> String {
     let Some(text) = cell else {
         return String::new();
     };
-    let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r'])
-        && !text.parse::<f64>().is_ok_and(|_| text.starts_with('-'));
-    let mark = if is_formula && !exact { "'" } else { "" };
+    let mark = if !exact && is_formula(text) { "'" } else { "" };
     match text.is_empty() || text == r"\." || text.contains([',', ';', '"', '\n', '\r', '\t']) {
         true => format!("\"{mark}{}\"", text.replace('"', "\"\"")),
         false => format!("{mark}{text}"),
+    }
+}
+
+/// A spreadsheet may skip leading spaces, and accept the full-width signs. Negative numbers are no
+/// formulas.
+fn is_formula(text: &str) -> bool {
+    const SIGNS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+    let is_number = text.starts_with('-') && text.parse::<f64>().is_ok();
+    let visible = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control());
+    (visible.starts_with(SIGNS) && !is_number) || text.starts_with(['\t', '\r'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formulas_are_recognised_and_numbers_are_not() {
+        for formula in [
+            "=1+1", "+1", "-1+1", "@A1", " =1", "\n=1", "\tx", "\rx", "＝1",
+        ] {
+            assert!(is_formula(formula), "{formula:?}");
+        }
+        for plain in ["", "-1", "-1.5e3", "-Infinity", "a=b", "1-1"] {
+            assert!(!is_formula(plain), "{plain:?}");
+        }
     }
 }

@@ -1,5 +1,10 @@
 -- Where the data of node $1 came from: the nearest edges of its lineage.
+-- A path names a file of the user whose files `dbos fs` shows by default.
 SELECT depth, source, target, kind, at
-FROM provenance.upstream($1, $2::text::interval)
+FROM provenance.upstream(
+    CASE WHEN NOT starts_with($1::text, '/') THEN $1
+         WHEN to_regclass('fs.access') IS NULL THEN 'file:dbos:' || $1
+         ELSE 'file:' || current_user || ':' || $1 END,
+    $2::text::interval)
 ORDER BY depth, at, source, target
 LIMIT 201

@@ -107,7 +107,11 @@ function chart({ columns, rows }) {
  * @returns {View}
  */
 function content({ sent, reply, offsets }) {
-  if (reply.error) return failure(reply.error);
+  if (reply.error) {
+    const { position } = reply.error;
+    const place = position ? format.errorPosition(sent.sql, position) : null;
+    return [failure(reply.error), place ? html`<pre class="command">${place}</pre>` : nothing];
+  }
   const result = /** @type {ResultTable} */ (reply.value);
   const affected = result.affected > 0 ? `Rows changed: ${format.count(result.affected)}.` : "";
   if (result.columns.length === 0) return empty(`Done. ${affected}`);

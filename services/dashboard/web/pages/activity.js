@@ -27,7 +27,7 @@ export function hotKeysPanel(partition) {
   ];
   const source = query("activity/hot_keys", [partition], PRESENT);
   return panel("Hot keys", source, (rows) => table(columns, rows), {
-    half: true,
+    half: partition === null,
     empty: empty("No key is busy now.", BENCHMARK),
   });
 }
@@ -51,7 +51,6 @@ export function tablesPanel(partition) {
     query: "activity/tables",
     params: (offset) => [partition, offset],
     options: SIZES,
-    half: partition !== null,
     columns: (rows) => [
       { title: "Table", cell: tableLink },
       textColumn("Database", "database_name"),

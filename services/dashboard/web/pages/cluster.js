@@ -9,6 +9,7 @@ import { listPanel, numberColumn, table, textColumn } from "../ui/table.js";
 import { badge, empty, link, nodeLink, partitionLink } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { hotKeysPanel, tablesPanel } from "./activity.js";
+import { consumerWarnings } from "./consumers.js";
 import { eventPanels } from "./events.js";
 import { loadPanels } from "./load.js";
 
@@ -172,7 +173,13 @@ export function clusterPage() {
   return {
     title: "Cluster",
     section: "cluster",
-    body: [nodesPanel(null), loadPanels(null), partitions, eventPanels(null, null)],
+    body: [
+      consumerWarnings(),
+      nodesPanel(null),
+      loadPanels(null),
+      partitions,
+      eventPanels(null, null),
+    ],
   };
 }
 

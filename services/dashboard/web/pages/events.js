@@ -25,6 +25,8 @@ const KINDS = [
   "schema_change",
   "membership",
   "rollback",
+  "consumer_behind",
+  "consumers_caught_up",
 ];
 const TRACKS = ["Nodes", "Leaders", "Schema and data"];
 
@@ -34,7 +36,7 @@ const TRACKS = ["Nodes", "Leaders", "Schema and data"];
  */
 function trackOf({ kind }) {
   if (kind === "failover" || kind === "election") return TRACKS[1];
-  return kind === "schema_change" || kind === "rollback" ? TRACKS[2] : TRACKS[0];
+  return /^(schema_change|rollback|consumer)/.test(kind) ? TRACKS[2] : TRACKS[0];
 }
 
 /**

@@ -142,25 +142,25 @@ export function jobPage() {
       empty: empty("There is no such job. It may have expired."),
     }),
   ];
+  const tasks = job?.kind === "graph" ? query("jobs/graph", [pool(), id], { every: 1000 }) : null;
   if (job) {
     const waiting =
       job.tasks - job.running - job.succeeded - job.failed - job.cancelled - job.aborted;
     body.push(
-      job.kind === "graph"
-        ? panel("Graph", query("jobs/graph", [pool(), id], { every: 1000 }), graph)
-        : nothing,
+      tasks ? panel("Graph", tasks, graph) : nothing,
       waiting > 0 ? whyPanel(id) : nothing,
-      logPanel(id, task, job.tasks > 1 && task === null),
+      logPanel(id, task, job.tasks > 1 && task === null, tasks?.rows),
       attemptsPanel(id, task),
     );
   }
+  const taskName = tasks?.rows?.find((row) => String(row.task_index) === task)?.name;
   const name = `Job ${id}${job ? `: ${job.name}` : ""}`;
   const trail = [
     link("Jobs", "jobs", { pool: pool() }),
     ...(task === null ? [] : [jobLink(Number(id), name)]),
   ];
   return {
-    title: task === null ? name : `Task ${task}`,
+    title: task === null ? name : `Task ${format.printable(taskName ?? task)}`,
     section: "jobs",
     trail,
     actions: job && [link("Lineage", "provenance", { node: `job:${pool()}/${id}` }), button(job)],

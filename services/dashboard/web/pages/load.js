@@ -11,6 +11,8 @@ import { recentEvents } from "./events.js";
 /** The newest seconds are left out, because some nodes' samples of them are still on their way. */
 const DELAY_S = 3;
 const SPAN_S_MIN = 60;
+/** On a busy machine, samples come later than the delay. A figure may be this much older. */
+const FIGURE_AGE_S_MAX = 30;
 
 /** @typedef {{x: number[], nodes: number[], bySecond: Row[][]}} Samples */
 
@@ -46,6 +48,14 @@ function values({ bySecond }, column, combine, node) {
 }
 
 /**
+ * @param {(number | null)[]} series
+ * @returns {number | null | undefined}
+ */
+function newest(series) {
+  return series.slice(-FIGURE_AGE_S_MAX).findLast((value) => value !== null);
+}
+
+/**
  * @param {number[]} terms
  * @returns {number}
  */
@@ -69,8 +79,8 @@ function throughput(samples, marks) {
     })),
   ];
   return html`${figures([
-    ["Statements per second", format.count(total.at(-1))],
-    ["Errors per second", format.count(values(samples, "errors", sum).at(-1))],
+    ["Statements per second", format.count(newest(total))],
+    ["Errors per second", format.count(newest(values(samples, "errors", sum)))],
   ])}
   ${lineChart({ label: "Statements per second", x: samples.x, isTime: true, series, format: format.rounded, marks })}`;
 }
@@ -89,8 +99,8 @@ function latency(samples, marks) {
     { label: "p99", values: p99 },
   ];
   return html`${figures([
-    [`Median${suffix}`, format.duration(p50.at(-1))],
-    [`99th percentile${suffix}`, format.duration(p99.at(-1))],
+    [`Median${suffix}`, format.duration(newest(p50))],
+    [`99th percentile${suffix}`, format.duration(newest(p99))],
   ])}
   ${lineChart({ label: "Latency", x: samples.x, isTime: true, series, format: format.duration, marks })}`;
 }

@@ -3,11 +3,12 @@
 import * as format from "../format.js";
 import { param } from "../route.js";
 import { query } from "../store.js";
-import { lineage, parts } from "../ui/lineage.js";
+import { lineage, parts, shortName } from "../ui/lineage.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, textColumn } from "../ui/table.js";
 import { choiceFilter, code, empty, link, textFilter } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
+import { consumersPanel } from "./consumers.js";
 
 /** The queries return one more, which shows that edges are left out. */
 const EDGES_SHOWN = 200;
@@ -41,7 +42,7 @@ function graphPanel(node, direction) {
 
 /** @returns {View} */
 function tablesPanel() {
-  const forms = ["file:USER:/PATH", "job:POOL/ID", "message:QUEUE/ID", 'row:TABLE:{"id": 1}'];
+  const forms = ["/PATH", "file:USER:/PATH", "job:ID", "message:QUEUE/ID", "row:TABLE:KEY"];
   return html`${listPanel("Captured tables", {
       query: "provenance/tables",
       params: (offset) => [offset],
@@ -73,14 +74,28 @@ function ownPage(node) {
   return name ? link("Open the queue", "queue", { name }) : nothing;
 }
 
+/**
+ * @param {string} node
+ * @returns {string}
+ */
+function title(node) {
+  const name = shortName(node);
+  return name === parts(node)[1] ? parts(node).join(" ").trim() : name;
+}
+
 /** @returns {Page} */
 export function provenancePage() {
   const node = param("node");
-  const field = html`<span class="wide">${textFilter("node", "Node, such as job:0/1")}</span>`;
+  const field = html`<span class="wide">${textFilter("node", "Node, such as job:1 or /data/sales.csv")}</span>`;
   if (node === null)
-    return { title: "Provenance", section: "provenance", actions: field, body: tablesPanel() };
+    return {
+      title: "Provenance",
+      section: "provenance",
+      actions: field,
+      body: [consumersPanel(), tablesPanel()],
+    };
   return {
-    title: format.printable(parts(node).join(" ").trim()),
+    title: format.printable(title(node)),
     section: "provenance",
     trail: [link("Provenance", "provenance")],
     actions: [ownPage(node), field, choiceFilter("within", "Writes that count", WINDOWS)],

@@ -1,6 +1,7 @@
-// The workflows of DBOS Transact applications. Stored values are shown as text, never deserialised.
+// The workflows of DBOS Transact applications. Stored values are shown as text, and never loaded.
 
 import * as format from "../format.js";
+import { readable } from "../pickle.js";
 import { href, param } from "../route.js";
 import { query } from "../store.js";
 import { actionButton } from "../ui/actions.js";
@@ -123,7 +124,7 @@ export function workflowsPage() {
  */
 function details(workflow, scope) {
   const value = (/** @type {string} */ name) => {
-    const text = workflow[name.toLowerCase()];
+    const text = readable(workflow[name.toLowerCase()] ?? "");
     if (!text) return nothing;
     const shown =
       text.length > VALUE_CHARACTERS_SHOWN ? `${text.slice(0, VALUE_CHARACTERS_SHOWN)}…` : text;
@@ -190,8 +191,10 @@ export function workflowPage() {
       {
         title: "Result",
         kind: "text",
-        cell: (row) =>
-          row.child && !row.error ? workflowLink(row.child, scope) : code(row.error ?? row.output),
+        cell: ({ child, error, output }) => {
+          const stored = error ?? output;
+          return child && !error ? workflowLink(child, scope) : code(stored && readable(stored));
+        },
       },
       { title: "Action", cell: (row) => forkButton(scope, id, row.step, "Fork from here") },
     ],

@@ -27,6 +27,17 @@ export function parts(node) {
 }
 
 /**
+ * A node's name as other pages show it: a job of the default pool has no pool.
+ * @param {string} node
+ * @returns {string}
+ */
+export function shortName(node) {
+  const [, pool, id] = /^job:(-?\d+)\/(\d+)$/.exec(node) ?? [];
+  if (!id) return node.startsWith("/") ? node : parts(node)[1];
+  return pool === "0" ? `job ${id}` : `job ${id} in pool ${pool}`;
+}
+
+/**
  * Edges come by depth, so a node's first edge gives its distance.
  * @param {Row[]} edges
  * @param {boolean} isUpstream
@@ -82,8 +93,8 @@ function arrow({ source, target, kind, at }, boxes) {
  * @returns {View}
  */
 function node({ name, column, x, y }) {
-  const [kind, rest] = parts(name);
-  const characters = [...format.printable(rest)];
+  const [kind] = parts(name);
+  const characters = [...format.printable(shortName(name))];
   const isLong = characters.length > LABEL_CHARACTERS;
   const label = isLong ? ["…", ...characters.slice(1 - LABEL_CHARACTERS)] : characters;
   return svg`<a href=${changed({ node: name })} class=${TONES.get(kind) ?? "plain"} aria-current=${column === 0}>

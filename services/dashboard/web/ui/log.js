@@ -3,6 +3,7 @@
 import * as format from "../format.js";
 import { NEWEST, pool } from "../route.js";
 import { query, redraw } from "../store.js";
+import { Terminal } from "../terminal.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { panel } from "./panel.js";
 import { pager, trailOf } from "./table.js";
@@ -27,24 +28,32 @@ class Follower extends HTMLElement {
 customElements.define("dbos-follower", Follower);
 
 /**
- * A character may be split between two chunks of a stream, so each stream has a decoder.
+ * A character or a control sequence may be split between two chunks of a stream, so each stream has
+ * a decoder and a terminal.
  * @param {Row[]} chunks
  * @param {boolean} withLabels
+ * @param {Row[]} tasks The named tasks of a graph.
  * @returns {View[]}
  */
-function lines(chunks, withLabels) {
-  /** @type {Map<string, TextDecoder>} */
-  const decoders = new Map();
+function lines(chunks, withLabels, tasks) {
+  /** @type {Map<string, [TextDecoder, Terminal]>} */
+  const streams = new Map();
+  const names = new Map(tasks.map(({ task_index: index, name }) => [index, name]));
+  const keyOf = (/** @type {Row | undefined} */ chunk) =>
+    `${chunk?.task_index} ${chunk?.attempt} ${chunk?.stream}`;
   let previous = "";
-  return chunks.map(({ task_index: task, attempt, stream, data }) => {
-    const source = `task ${task}, attempt ${attempt}`;
-    const decoder = decoders.get(source + stream) ?? new TextDecoder();
-    decoders.set(source + stream, decoder);
-    const text = format.printable(decoder.decode(format.fromBase64(data), { stream: true }));
+  return chunks.map((chunk, index) => {
+    const { task_index: task, attempt, stream, data } = chunk;
+    const [decoder, terminal] = streams.get(keyOf(chunk)) ?? [new TextDecoder(), new Terminal()];
+    streams.set(keyOf(chunk), [decoder, terminal]);
+    terminal.write(decoder.decode(format.fromBase64(data), { stream: true }));
+    if (keyOf(chunks[index + 1]) === keyOf(chunk)) return nothing;
+    const source = `${format.printable(names.get(task) ?? `task ${task}`)}, attempt ${attempt}`;
     const label =
       source !== previous && (withLabels || attempt > 1) ? html`<b>${source}</b>` : nothing;
     previous = source;
-    return html`${label}<span data-stream=${stream}>${text}</span>`;
+    const pieces = terminal.take().map(({ text, style }) => html`<i class=${style}>${text}</i>`);
+    return html`${label}<span data-stream=${stream}>${pieces}</span>`;
   });
 }
 
@@ -52,9 +61,10 @@ function lines(chunks, withLabels) {
  * @param {Param} job
  * @param {Param} task Null for all tasks.
  * @param {boolean} withLabels
+ * @param {Row[]} tasks The named tasks of a graph.
  * @returns {View}
  */
-export function logPanel(job, task, withLabels) {
+export function logPanel(job, task, withLabels, tasks = []) {
   const trail = trailOf("jobs/log");
   const params = [pool(), job, trail.at(-1) ?? NEWEST];
   const options = { every: 1000 };
@@ -73,7 +83,7 @@ export function logPanel(job, task, withLabels) {
     };
     const hasEarlier = chunks.length > 0 && !chunks[0].is_first;
     return html`<dbos-follower class="log" role="log" tabindex="0" .end=${chunks.at(-1)?.position}
-        >${lines(chunks, withLabels)}</dbos-follower
+        >${lines(chunks, withLabels, tasks)}</dbos-follower
       >
       ${pager(trail.length > 0 ? "Earlier output" : "Latest output", hasEarlier ? earlier : null, trail.length > 0 ? later : null)}`;
   };

@@ -18,6 +18,7 @@ const TONES = {
     "unhealthy",
     "rollback",
     "failover",
+    "consumer_behind",
   ],
   bad: [
     "failed",

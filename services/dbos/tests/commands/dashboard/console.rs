@@ -17,6 +17,19 @@ fn the_console_works_on_the_kernel() {
         .dashboard
         .post("console", unknown)
         .fails(422, "there is no database mistyped");
+    for sql in [
+        "SELECT dbos_provenance_ack('c', 0, 0)",
+        "SELECT pg_terminate_backend(pg_backend_pid())",
+        "BACKUP SNAPSHOT",
+    ] {
+        let response = server.dashboard.post("console", json!({"sql": sql}));
+        response.fails(422, "Allow writes");
+    }
+    let values = r#"SELECT 1 AS id, NULL::int AS n, '' AS e, true AS b, 'a,"b' AS t, ' =1' AS f"#;
+    let file = server.dashboard.post("console.csv", json!({"sql": values}));
+    let expected = "id,n,e,b,t,f\n1,,\"\",t,\"a,\"\"b\",' =1\n";
+    assert_eq!(file.body, format!("\u{feff}{expected}"));
+    assert_eq!(home.dbos(&["sql", "--csv", "-c", values]), expected);
     // A panel of a service that is not installed reports its error with its SQL.
     let response = server.dashboard.post("panels/jobs/pools", json!({}));
     assert!(response.body.contains("FROM sched.pool"), "{response:?}");
@@ -62,6 +75,7 @@ fn check_console(dashboard: &Dashboard) {
     read("CREATE DATABASE other").fails(422, "Allow writes");
     read("-- a\n/* b */ COPY t TO STDOUT").fails(422, "COPY");
     read("SELECT nothing FROM t").fails(422, "42703");
+    read("SELECT nothing FROM t").fails(422, "\"position\":8");
 
     let typed =
         read("SELECT 9007199254740993, 1.50, NULL::text, 1 AS a, 2 AS a, ARRAY[1]; -- end").ok();
@@ -127,7 +141,7 @@ fn check_pages_and_downloads(dashboard: &Dashboard) {
     let download = |body: Value| dashboard.post("console.csv", body);
     let file =
         download(json!({"sql": "SELECT k AS \"@k\", v FROM t WHERE k IN (2, 450) ORDER BY 1"}));
-    assert_eq!(file.body, "\u{feff}\"'@k\",\"v\"\n2,-1\n450,\"'=450\"\n");
+    assert_eq!(file.body, "\u{feff}'@k,v\n2,-1\n450,'=450\n");
     download(json!({"sql": "SELECT generate_series(0, 100000)"})).fails(422, "100000 rows");
     download(json!({"sql": "DELETE FROM t", "write": true})).fails(400, "cannot write");
 }

@@ -59,6 +59,15 @@ fn populate(home: &Home) {
     );
 }
 
+#[test]
+fn the_modules_that_need_no_browser_pass_their_tests() {
+    let mut node = Command::new("node");
+    succeed(
+        &Home::new(),
+        node.arg("--test").arg(script("modules.test.js")),
+    );
+}
+
 /// Leaves a screenshot of each page in `target/tmp/dashboard`.
 #[test]
 #[ignore = "long: make test-long"]

@@ -32,6 +32,8 @@ fn present_cases() -> Vec<Case> {
         ("console/columns", json!(["public", HOSTILE]), json!({"column_name": HOSTILE, "type": "text"})),
         ("provenance/tables", json!(["0"]), json!({"table_name": "mq.message", "omitted": "payload, headers"})),
         ("provenance/upstream", json!([hostile_file, null]), json!({"depth": 1, "target": hostile_file})),
+        ("provenance/upstream", json!([format!("/{HOSTILE}/{HOSTILE}"), null]), json!({"target": hostile_file})),
+        ("provenance/consumers", json!([]), json!({"consumer": "peek", "held_percent": 0, "is_full": false})),
         ("provenance/downstream", json!(["user:dbos", "1 minute"]), json!({"target": hostile_file})),
         ("workflows/schemas", json!([]), json!({"name": "dbos"})),
     ]
@@ -105,6 +107,7 @@ fn every_panel_shows_its_data_and_every_button_works() {
     let home = Home::new();
     let dashboard = up(&home, "1");
     populate(&home);
+    home.dbos(&["sql", "-c", "SELECT dbos_provenance_ack('peek', 0, 0)"]);
     let files_home = &dashboard.panel("files/home", json!({"params": ["dbos"]}))[0]["home"];
     let with_history = cases_with_history(files_home.to_string().trim_matches('"'));
     let all = [present_cases(), with_history.clone()].concat();
