@@ -19,6 +19,10 @@ pub enum AuditEvent {
     Denied,
     /// A statement has changed a role, an owner, a privilege or a policy.
     AccessChanged,
+    /// A statement has dropped a table whose writes were captured.
+    TableDropped,
+    /// A statement has turned the capture of a table off.
+    CaptureStopped,
     /// A backup has taken its snapshot.
     Backup,
     /// A directory holds a backup of this cluster. `dbos forget` needs it, so it does not expire.
@@ -34,6 +38,8 @@ impl AuditEvent {
             Self::LoginRefused => "login_refused",
             Self::Denied => "denied",
             Self::AccessChanged => "access_changed",
+            Self::TableDropped => "table_dropped",
+            Self::CaptureStopped => "capture_stopped",
             Self::Backup => "backup",
             Self::BackupDirectory => "backup_directory",
             Self::Gap => "gap",

@@ -12,7 +12,10 @@ pub const SERVICE: Service = Service {
         "provenance.alert_cursor",
         "provenance.alert_state",
     ],
-    migrations: &[sql_file!("alerts/0001_tables.sql")],
+    migrations: &[
+        sql_file!("alerts/0001_tables.sql"),
+        sql_file!("alerts/0002_default_rules.sql"),
+    ],
     procedures: &[sql_file!("alerts/procedures.sql")],
     replaceable: &[],
 };

@@ -23,3 +23,5 @@ pub const DOWNSTREAM: &str = include_str!("../sql/commands/downstream.sql");
 pub const LEAK: &str = include_str!("../sql/commands/leak.sql");
 pub const SINCE: &str = include_str!("../sql/commands/since.sql");
 pub const LOST: &str = include_str!("../sql/commands/lost.sql");
+/// A warning for each consumer that holds back much of a journal.
+pub const LAGGING_CONSUMERS: &str = include_str!("../sql/commands/lagging_consumers.sql");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
-use super::{COMMAND, damaged, key};
+use super::{COMMAND, Writers, damaged, key};
 use crate::error::{Error, Result};
 use crate::transaction::{Store, Transaction, TxnEnv};
 
@@ -31,6 +31,10 @@ pub struct Control {
     /// The number of [`Rewrite`] commands so far.
     #[prost(uint64, tag = "6")]
     pub rewrites: u64,
+    /// A leader of an earlier release drops this field when it writes the row. Read it through
+    /// [`Control::removed_writers`].
+    #[prost(message, optional, tag = "20")]
+    writers: Option<Writers>,
 }
 
 impl Control {
@@ -66,9 +70,25 @@ impl Control {
         Ok(())
     }
 
+    /// Whose writes the removed pages had.
+    pub fn removed_writers(&self) -> Writers {
+        self.writers.clone().unwrap_or_else(|| Writers {
+            known: Vec::new(),
+            unknown_ts: self.trimmed_ts,
+        })
+    }
+
     /// Returns how many events the slowest consumer has lost.
     pub fn trim(&mut self, trim: &Trim) -> u64 {
         let lost = trim.position.saturating_sub(self.acknowledged());
+        if trim.position > self.trimmed_position {
+            self.writers = trim.writers.as_ref().map(|added| {
+                let mut all = self.removed_writers();
+                all.unknown_ts = all.unknown_ts.max(added.unknown_ts);
+                all.add(added.known.iter().cloned());
+                all
+            });
+        }
         self.trimmed_position = self.trimmed_position.max(trim.position);
         self.trimmed_bytes = self.trimmed_bytes.max(trim.bytes);
         self.trimmed_ts = self.trimmed_ts.max(trim.ts);
@@ -141,6 +161,9 @@ pub struct Trim {
     pub is_full: bool,
     #[prost(uint64, tag = "4")]
     pub ts: u64,
+    /// Whose writes those pages have. None if that is not known.
+    #[prost(message, optional, tag = "20")]
+    pub writers: Option<Writers>,
 }
 
 impl Command {

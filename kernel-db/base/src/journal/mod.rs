@@ -10,13 +10,15 @@
 mod command;
 mod page;
 mod reader;
+mod writers;
 
 use bytes::Bytes;
 
 use crate::error::Error;
 pub use command::{Acknowledge, Action, Command, Control, Rewrite, RewrittenPage, Trim};
 pub use page::{Entry, Page, PageBuilder, Record};
-pub use reader::{Limits, Reader};
+pub use reader::{Backlog, Limits, Reader, WARNING_PERCENT};
+pub use writers::{Writer, Writers};
 
 pub const JOURNAL_ID: u32 = 0x7fff_0001;
 

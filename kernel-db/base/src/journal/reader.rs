@@ -23,6 +23,24 @@ pub struct Limits {
     pub allows_gaps: bool,
 }
 
+/// A consumer that holds back this share of [`Limits::bytes_max`] causes a warning.
+pub const WARNING_PERCENT: u64 = 50;
+
+/// The events that a consumer has not acknowledged.
+pub struct Backlog {
+    pub consumer: String,
+    /// The last position that it has acknowledged.
+    pub position: u64,
+    /// The size of the pages that it needs.
+    pub bytes: u64,
+}
+
+impl Backlog {
+    pub fn percent_of(&self, bytes_max: u64) -> u64 {
+        self.bytes.saturating_mul(100) / bytes_max.max(1)
+    }
+}
+
 impl Reader<'_> {
     /// Partition p owns the slot p.
     fn slot(&self) -> Option<Slot> {
@@ -85,6 +103,27 @@ impl Reader<'_> {
         Ok(found)
     }
 
+    /// The backlog of each consumer, by name.
+    pub fn backlogs(&mut self) -> Result<Vec<Backlog>> {
+        let (control, mut backlogs) = (self.control()?, Vec::new());
+        if control.consumers.is_empty() {
+            return Ok(backlogs);
+        }
+        let head = self.head(&control)?;
+        for (consumer, position) in control.consumers {
+            let first = self.pages_after(position, 1)?.pop();
+            let bytes = first.map_or(0, |(mark, page)| {
+                head.bytes.saturating_sub(mark.bytes) + page.len() as u64
+            });
+            backlogs.push(Backlog {
+                consumer,
+                position,
+                bytes,
+            });
+        }
+        Ok(backlogs)
+    }
+
     /// The command that brings the journal within its limits. None if nothing must change.
     pub fn plan_trim(&mut self, limits: Limits, wall_us: u64) -> Result<Option<Trim>> {
         let control = self.control()?;
@@ -117,6 +156,7 @@ impl Reader<'_> {
             bytes: last.map_or(control.trimmed_bytes, |mark| mark.bytes),
             ts: last.map_or(control.trimmed_ts, |mark| mark.ts),
             is_full: is_over(last.map_or(control.trimmed_bytes, |mark| mark.bytes)),
+            writers: None,
         };
         Ok((last.is_some() || trim.is_full != control.is_full).then_some(trim))
     }

@@ -121,6 +121,10 @@ impl SystemTables for ClusterView {
     fn change_journal(&self, partition: u32, action: Action) -> Result<()> {
         self.ask(async move |gateway| gateway.change_journal(partition + 1, action).await)
     }
+
+    fn journal_bytes_max(&self) -> Result<u64> {
+        self.ask(async |gateway| Ok(gateway.config.provenance_bytes_max))
+    }
 }
 
 impl Gateway {

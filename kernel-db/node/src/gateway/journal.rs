@@ -16,6 +16,7 @@ use crate::protocol::maintain;
 use kernel_base::error::Result;
 use kernel_base::journal::{Action, Command, Entry, Limits, PageBuilder, Reader};
 use kernel_replication::partition::AppliedRows;
+use kernel_sql::provenance::writers_up_to;
 
 const PAGE_BYTES: usize = 512 << 10;
 const QUEUED_PAGES_MAX: usize = 64;
@@ -101,8 +102,10 @@ impl Gateway {
 
     /// Applies the limits to the journals of the partitions that this event loop leads.
     pub(super) async fn trim_journals(self: Rc<Self>) {
+        let mut warnings = super::journal_backlog::Warnings::default();
         loop {
             sleep(TRIM_INTERVAL).await;
+            self.report_backlogs(&mut warnings).await;
             for group in self.placement.partition_groups() {
                 if self.core.leads(group)
                     && let Err(error) = self.trim_journal(group).await
@@ -127,7 +130,12 @@ impl Gateway {
                 store: &mut AppliedRows(&*state),
                 partition: group - 1,
             };
-            reader.plan_trim(limits, wall_us().cast_unsigned())
+            let mut trim = reader.plan_trim(limits, wall_us().cast_unsigned())?;
+            if let Some(trim) = &mut trim {
+                // A damaged page must not prevent its own removal.
+                trim.writers = writers_up_to(&mut reader, trim.position).ok();
+            }
+            Result::Ok(trim)
         };
         let planned = tokio::task::spawn_blocking(plan).await;
         match planned.map_err(|_| gone())?? {

@@ -17,6 +17,7 @@ mod counting;
 mod databases;
 mod direct;
 mod journal;
+mod journal_backlog;
 mod leader;
 mod listeners;
 mod logins;

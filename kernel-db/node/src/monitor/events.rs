@@ -25,6 +25,8 @@ pub enum EventKind {
     SchemaChange,
     Membership,
     Rollback,
+    ConsumerBehind,
+    ConsumersCaughtUp,
 }
 
 impl EventKind {
@@ -38,6 +40,8 @@ impl EventKind {
             Self::SchemaChange => "schema_change",
             Self::Membership => "membership",
             Self::Rollback => "rollback",
+            Self::ConsumerBehind => "consumer_behind",
+            Self::ConsumersCaughtUp => "consumers_caught_up",
         }
     }
 

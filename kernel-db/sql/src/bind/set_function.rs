@@ -23,6 +23,9 @@ impl Binder<'_> {
     /// A call of a function for which `returns_rows` holds.
     pub(super) fn built_in_rows(&mut self, name: &str, args: Vec<Typed>) -> Result<RowsCall> {
         let types: Vec<DataType> = args.iter().map(|arg| arg.data_type).collect();
+        if name == crate::provenance::ERASE_EVENTS {
+            crate::catalog::Flag::SESSION.note();
+        }
         let call = match name {
             SERIES => self.series(SERIES, args)?,
             SUBSCRIPTS => self.subscripts(args)?,

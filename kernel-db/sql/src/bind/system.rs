@@ -5,6 +5,7 @@ use sqlparser::ast::BinaryOperator;
 use super::{Binder, Typed};
 use crate::DataType;
 use crate::cast::{CastContext, can_cast, cannot_cast};
+use crate::catalog::Flag;
 use crate::functions::does_not_exist;
 use crate::introspect::Lookup;
 use crate::plan::Expr;
@@ -64,6 +65,9 @@ impl Binder<'_> {
             let from = arg.data_type;
             let cast = self.coerce(arg, *to, CastContext::Implicit)?;
             args.push(cast.ok_or_else(|| cannot_cast(from, *to))?);
+        }
+        if lookup.bypasses_transaction() {
+            Flag::SESSION.note();
         }
         Ok(Typed::new(Expr::Lookup { lookup, args }, lookup.returns()))
     }

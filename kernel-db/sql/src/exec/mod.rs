@@ -12,6 +12,7 @@ pub(super) mod capture;
 pub(super) mod compiled;
 mod cost;
 mod counters;
+mod effects;
 mod entries;
 mod eval;
 mod foreign_keys;

@@ -34,6 +34,14 @@ impl ExecCtx<'_> {
 
     pub(crate) fn check_lookup(&self, lookup: Lookup) -> Result<()> {
         match lookup {
+            Lookup::RestartNode => self.require_read_write("restart a node"),
+            Lookup::Acknowledge | Lookup::DropConsumer => {
+                self.require_read_write("change a consumer")
+            }
+            // PostgreSQL allows signals in a read-only transaction.
+            Lookup::Cancel | Lookup::Terminate | Lookup::TerminateWithin => {
+                self.require_side_effects("signal a connection")
+            }
             _ if !self.reads_past => Ok(()),
             Lookup::Notify => Err(write_in_the_past("send a notification")),
             Lookup::SequenceValue | Lookup::SequenceIsCalled => Err(only_present("a sequence")),

@@ -58,6 +58,11 @@ pub trait SystemTables: Send + Sync {
 
     /// Changes a partition's journal, outside of the transaction.
     fn change_journal(&self, partition: u32, action: Action) -> Result<()>;
+
+    /// This node's setting `provenance_bytes_max`.
+    fn journal_bytes_max(&self) -> Result<u64> {
+        Err(Error::unsupported("provenance events without a node"))
+    }
 }
 
 /// One partition outside of any node, as in tests.
@@ -188,6 +193,19 @@ impl Lookup {
 
     pub fn is_advisory(self) -> bool {
         self.name().contains("_advisory_")
+    }
+
+    /// Whether a call changes the cluster outside of its transaction.
+    pub fn bypasses_transaction(self) -> bool {
+        matches!(
+            self,
+            Self::Cancel
+                | Self::Terminate
+                | Self::TerminateWithin
+                | Self::RestartNode
+                | Self::Acknowledge
+                | Self::DropConsumer
+        )
     }
 
     pub fn is_transaction_lock(self) -> bool {

@@ -3,9 +3,10 @@
 //! An event keeps its position, key and origin, so lineage stays whole. A recorded call loses all of
 //! its content, because nothing says whose values its arguments are.
 //!
-//! A row is **linked** if an update has given it the subject in place of NULL. Its events without a
-//! subject are that person's too. A call returns the linked rows that it has found, each as its table's
-//! oid and its key. The caller passes them back, and starts again.
+//! A **link** says that a row's events under another subject are this person's too, because the row
+//! later became theirs. It is the table's oid, the row's key and, unless that was NULL, the former
+//! subject, separated by spaces. A call adds a link for each update that gives a row the subject. The
+//! caller passes the links back, and starts again if there are new ones.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -23,6 +24,8 @@ use crate::{Value, array, codec, text};
 use kernel_base::error::Result;
 use kernel_base::journal::{Action, Page, PageBuilder, Reader, Rewrite, RewrittenPage, damaged};
 
+pub(crate) const ERASE_EVENTS: &str = "dbos_erase_events";
+
 const PAGES_AT_ONCE: usize = 32;
 /// One call ends when it has read or rewritten this much.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -37,7 +40,7 @@ pub(super) fn function(args: &[DataType]) -> Option<SetFunction> {
         ("linked", Text.array_of()),
     ];
     (args.len() == 4).then(|| SetFunction {
-        name: "dbos_erase_events",
+        name: ERASE_EVENTS,
         args: vec![Text, Int4, Int8, Text.array_of()],
         columns: columns.map(|(name, of)| (name.to_string(), of)).into(),
         strict: true,
@@ -49,6 +52,7 @@ pub(super) fn function(args: &[DataType]) -> Option<SetFunction> {
 fn step(args: &[Value], ctx: &ExecCtx<'_>) -> Result<Rows> {
     let catalog = ctx.acting_catalog();
     catalog.require_superuser("erase provenance events")?;
+    ctx.require_read_write("erase provenance events")?;
     let partition = partition_id(&args[1], ctx)?;
     let mut position = not_negative(&args[2], "position")?;
     let mut eraser = Eraser::new(&catalog, args[0].as_str().unwrap_or_default());
@@ -203,12 +207,21 @@ impl<'a> Eraser<'a> {
 }
 
 impl Rule {
-    fn row_name(&self, image: &Bytes) -> Result<String> {
+    /// The link that covers an image with these values.
+    fn link(&self, image: &Bytes, values: &[Value]) -> Result<String> {
         let key = text::to_text(&self.decoder.row(image)?.0).unwrap_or_default();
-        Ok(format!(
-            "{} {key}",
-            oid::object(&Meta::new(self.decoder.oid, 0))
+        let table = oid::object(&Meta::new(self.decoder.oid, 0));
+        let subject = self.subject_field.and_then(|at| text::to_text(&values[at]));
+        Ok(subject.map_or_else(
+            || format!("{table} {key}"),
+            |subject| format!("{table} {key} {subject}"),
         ))
+    }
+
+    /// If the subject's field is unknown, any link of the row counts.
+    fn is_linked(&self, link: &String, linked: &BTreeSet<String>) -> bool {
+        let next = linked.range::<String, _>(link..).next();
+        next.is_some_and(|own| own == link || self.subject_field.is_none() && own.starts_with(link))
     }
 
     /// Returns true if the event held a personal value of `subject`.
@@ -228,16 +241,12 @@ impl Rule {
             };
             rows.push((image, values));
         }
-        let lacks_subject =
-            |values: &[Value]| self.subject_field.is_none_or(|at| values[at].is_null());
-        match &rows[..] {
-            [(image, old), _] if is_own && self.subject_field.is_some() && lacks_subject(old) => {
-                linked.insert(self.row_name(image)?);
+        match (&rows[..], self.subject_field) {
+            ([(image, old), _], Some(field)) if is_own && !is_subject(&old[field]) => {
+                linked.insert(self.link(image, old)?);
             }
-            [(image, _), ..]
-                if !linked.is_empty() && rows.iter().all(|row| lacks_subject(&row.1)) =>
-            {
-                is_own |= linked.contains(&self.row_name(image)?);
+            ([.., (image, values)], _) if !is_own && !linked.is_empty() => {
+                is_own = self.is_linked(&self.link(image, values)?, linked);
             }
             _ => {}
         }

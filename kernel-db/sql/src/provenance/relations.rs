@@ -12,13 +12,13 @@ use crate::governance::{PURPOSE, personal_tables, purpose};
 use crate::introspect::{cluster, oid};
 use crate::{Value, array};
 use kernel_base::error::{Error, Result};
-use kernel_base::journal::{Acknowledge, Action, Reader};
+use kernel_base::journal::{Acknowledge, Action, Backlog, Reader};
 use kernel_base::transaction::Store;
 
 const EVENTS: &str = "provenance_events";
 
 pub(crate) const SETS: &[(&str, Resolver)] = &[
-    ("dbos_erase_events", super::erase::function),
+    (super::ERASE_EVENTS, super::erase::function),
     ("dbos_provenance_between", between),
     ("dbos_provenance_feed", feed),
 ];
@@ -34,7 +34,14 @@ pub(crate) fn rows(table: &Table, ctx: &ExecCtx<'_>) -> Result<Option<Rows>> {
         "personal_tables" => personal_tables(ctx.catalog())?,
         "provenance_tables" => tables(ctx.catalog())?,
         "provenance_partitions" => of_each_partition(ctx, partition)?,
-        "provenance_consumers" => of_each_partition(ctx, consumers)?,
+        "provenance_consumers" => {
+            let bytes_max = cluster(ctx)?.journal_bytes_max()?;
+            of_each_partition(ctx, |reader| consumers(reader, bytes_max))?
+        }
+        "provenance_removed" => {
+            let catalog = ctx.acting_catalog();
+            of_each_partition(ctx, |reader| super::removed::rows(reader, &catalog))?
+        }
         _ => return Ok(None),
     };
     Ok(Some(Box::new(listed.into_iter().map(Ok))))
@@ -78,7 +85,7 @@ fn tables(catalog: &Catalog) -> Result<Vec<Vec<Value>>> {
 
 fn of_each_partition(
     ctx: &ExecCtx<'_>,
-    rows_of: fn(&mut Reader<'_>) -> Result<Vec<Vec<Value>>>,
+    rows_of: impl Fn(&mut Reader<'_>) -> Result<Vec<Vec<Value>>>,
 ) -> Result<Vec<Vec<Value>>> {
     let (mut store, mut rows) = (snapshot(ctx)?, Vec::new());
     for partition in 0..ctx.env.partitions {
@@ -112,16 +119,18 @@ fn partition(reader: &mut Reader<'_>) -> Result<Vec<Vec<Value>>> {
     ]])
 }
 
-fn consumers(reader: &mut Reader<'_>) -> Result<Vec<Vec<Value>>> {
+fn consumers(reader: &mut Reader<'_>, bytes_max: u64) -> Result<Vec<Vec<Value>>> {
     let partition = Value::Int4(reader.partition.cast_signed());
-    let row = |(name, position): (String, u64)| {
+    let row = |backlog: Backlog| {
         vec![
-            Value::text(name.as_str()),
+            Value::text(backlog.consumer.as_str()),
             partition.clone(),
-            number(position),
+            number(backlog.position),
+            number(backlog.bytes),
+            number(backlog.percent_of(bytes_max)),
         ]
     };
-    Ok(reader.control()?.consumers.into_iter().map(row).collect())
+    Ok(reader.backlogs()?.into_iter().map(row).collect())
 }
 
 fn event_columns() -> Vec<(String, DataType)> {
@@ -183,7 +192,6 @@ pub(super) fn partition_id(value: &Value, ctx: &ExecCtx<'_>) -> Result<u32> {
 
 /// A consumer can stop all writers of captured tables.
 fn consumer(name: &Value, ctx: &ExecCtx<'_>) -> Result<String> {
-    ctx.require_present("change a consumer")?;
     match ctx.catalog().is_superuser_role(ctx.role()) {
         true => Ok(name.as_str().unwrap_or_default().to_string()),
         false => Err(denied(

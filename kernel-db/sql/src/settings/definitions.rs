@@ -89,6 +89,7 @@ pub static DEFINITIONS: &[Definition] = &[
         only(v, &["connection", "partition"])
     }),
     free(crate::governance::PURPOSE, "", "string", any),
+    flag(super::SIDE_EFFECTS, "on"),
     free("dbos.workflow", "", "string", any),
     free("default_statistics_target", "100", "integer", integer),
     free("default_table_access_method", "heap", "string", |v| {

@@ -36,6 +36,18 @@ pub const WITH_COMMIT_ACTIONS: &str = "commit actions";
 /// A hidden setting: the channels that the connection listens to.
 pub const LISTENING: &str = "dbos.listening";
 
+/// `off` refuses what a read-only transaction allows, but what still changes the cluster.
+pub const SIDE_EFFECTS: &str = "dbos.side_effects";
+
+/// 25006 if `setting`, the value of [`SIDE_EFFECTS`], is off. `what` completes "cannot ...".
+pub fn require_side_effects(setting: Option<&str>, what: &str) -> Result<()> {
+    if setting == Some("off") {
+        let message = format!("cannot {what} while {SIDE_EFFECTS} is off");
+        return Err(Error::new("25006", message));
+    }
+    Ok(())
+}
+
 /// The setting of SET ROLE.
 pub const ROLE: &str = "role";
 pub const SESSION_AUTHORIZATION: &str = "session_authorization";

@@ -1,5 +1,7 @@
 //! `cluster status`: what the processes are, and what the cluster's own tables say.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::home::ClusterSpec;
@@ -12,6 +14,10 @@ use crate::output::{ColumnType, Rows};
 const NODES: &str = "SELECT * FROM dbos.nodes ORDER BY node_id";
 const PARTITIONS: &str = "SELECT * FROM dbos.partitions ORDER BY partition_id";
 const REPLICAS: &str = "SELECT * FROM dbos.replicas ORDER BY partition_id, node_id";
+/// The name under which [`tables`] returns the warnings, which are no table of the kernel.
+const WARNINGS: &str = "warnings";
+/// A partition without a leader would hold up the warnings, and the status must not wait for that.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
     if let Err(disagreement) = spec.check_agreement() {
@@ -58,13 +64,21 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
     if let Some(url) = dashboard::url(spec) {
         println!("dashboard: {url}");
     }
-    match tables {
-        Some(tables) => tables
-            .iter()
-            .for_each(|(name, rows)| println!("dbos.{name}\n{}", rows.table())),
-        None => println!("no node answers SQL"),
+    if tables.is_none() {
+        println!("no node answers SQL");
+    }
+    for (name, rows) in tables.iter().flatten() {
+        if *name == WARNINGS {
+            warnings(rows).for_each(|text| println!("warning: {}", escape::line(text)));
+        } else {
+            println!("dbos.{name}\n{}", rows.table());
+        }
     }
     Ok(())
+}
+
+fn warnings(rows: &Rows) -> impl Iterator<Item = &String> {
+    rows.rows.iter().flatten().flatten()
 }
 
 /// The number of nodes, for a heading.
@@ -111,6 +125,10 @@ async fn tables(spec: &ClusterSpec) -> Option<Vec<(&'static str, Rows)>> {
         ("replicas", REPLICAS),
     ] {
         tables.push((name, db::rows(&client, sql).await.ok()?));
+    }
+    let lagging = db::rows(&client, provenance::statements::LAGGING_CONSUMERS);
+    if let Ok(Ok(rows)) = tokio::time::timeout(WARNINGS_TIMEOUT, lagging).await {
+        tables.push((WARNINGS, rows));
     }
     Some(tables)
 }
@@ -167,7 +185,11 @@ fn as_json(spec: &ClusterSpec, tables: &Option<Vec<(&'static str, Rows)>>) -> Va
         "answers": tables.is_some(),
     });
     for (name, rows) in tables.iter().flatten() {
-        status[format!("dbos.{name}")] = Value::Array(rows.json());
+        if *name == WARNINGS {
+            status[WARNINGS] = json!(warnings(rows).collect::<Vec<_>>());
+        } else {
+            status[format!("dbos.{name}")] = Value::Array(rows.json());
+        }
     }
     status
 }

@@ -46,6 +46,10 @@ BEGIN
         WITH alert_feed AS MATERIALIZED (
             SELECT e.partition_id, e.position, e.at, e.transaction_id, e.kind, e.database_name, e.table_name,
                    e.table_oid, e.key, %s e.user_name, e.procedure_name, e.job, e.workflow, e.mount, e.lost,
+                   CASE WHEN e.table_name = 'public.directory' AND e.kind IN ('insert', 'delete') AND e.key ? 'home'
+                             AND coalesce(e.new_row, e.old_row) ->> 'kind' <> '0'
+                             AND NOT provenance.is_hidden(e.key ->> 'parent', e.key ->> 'name')
+                        THEN coalesce(e.new_row, e.old_row) ->> 'file_id' END AS file_id,
                    e.procedure_name = 'provenance.run_alerts' OR e.table_name LIKE 'mq.%%'
                        AND (coalesce(e.new_row, e.old_row, e.key) ->> 'topic' LIKE 'alerts.%%'
                             OR e.kind = 'read' AND e.key::text LIKE '%%"sub:%%') AS is_echo

@@ -7,6 +7,7 @@
 mod apply;
 mod change;
 mod later;
+mod missing;
 mod report;
 mod statements;
 mod table;
@@ -28,7 +29,6 @@ const ATTEMPTS_MAX: usize = 5;
 
 const SUMMARY: &str = include_str!("../../sql/undo/summary.sql");
 const CHANGES: &str = include_str!("../../sql/undo/changes.sql");
-const COMPLETE_SINCE: &str = include_str!("../../sql/undo/complete_since.sql");
 const TASK_PREFIX: &str = include_str!("../../sql/undo/task_prefix.sql");
 /// Values are compared as text, and a policy must not hide a row from the comparison.
 const SETTINGS: &str = "SET TimeZone = 'UTC'; SET IntervalStyle = 'postgres'; \
@@ -93,6 +93,8 @@ pub struct Undo {
     request: Request,
     /// How the logins of the user's tasks begin.
     task_prefix: Option<String>,
+    /// The oids of [`Request::tables`].
+    wanted: Vec<u32>,
     tables: Vec<Table>,
     changes: Vec<Change>,
     /// What is known before any row is compared.
@@ -115,32 +117,32 @@ impl Undo {
                 .await?
                 .get(0),
             request,
+            wanted: Vec::new(),
             tables: Vec::new(),
             changes: Vec::new(),
             base: Report::default(),
         };
         undo.find_tables(client, until).await?;
-        let complete: Option<SystemTime> = client.query_one(COMPLETE_SINCE, &[]).await?.get(0);
-        if let Some(complete) = complete.filter(|complete| *complete > undo.request.since) {
-            let time = text_of(client, complete).await?;
-            undo.base.refusals.push(format!(
-                "events before {time} may have expired, so the period may not be complete"
-            ));
-        }
         if !undo.tables.is_empty() {
             undo.read_changes(client, until).await?;
         }
+        undo.check_removed(client).await?;
+        undo.check_captures(client, until).await?;
         Ok(undo)
+    }
+
+    fn is_wanted(&self, oid: u32) -> bool {
+        self.wanted.is_empty() || self.wanted.contains(&oid)
     }
 
     async fn find_tables(&mut self, client: &Client, until: SystemTime) -> Result<()> {
         let Request {
             since, user, job, ..
         } = &self.request;
-        let mut wanted: Vec<u32> = Vec::new();
         for name in &self.request.tables {
             let sql = "SELECT $1::text::regclass::oid";
-            wanted.push(client.query_one(sql, &[name]).await?.get(0));
+            self.wanted
+                .push(client.query_one(sql, &[name]).await?.get(0));
         }
         let mut total = 0;
         let summary = client
@@ -154,7 +156,7 @@ impl Undo {
                 continue;
             }
             let (oid, name, count): (u32, String, i64) = (row.get(1), row.get(2), row.get(3));
-            if !wanted.is_empty() && !wanted.contains(&oid) {
+            if !self.is_wanted(oid) {
                 continue;
             }
             match Table::load(client, oid).await? {

@@ -33,8 +33,10 @@ pub struct Report {
 
 impl Report {
     pub(super) fn refuse(&mut self, table: &str, why: &str) {
-        self.refusals
-            .push(format!("{table} cannot be restored: {why}"));
+        let refusal = format!("{table} cannot be restored: {why}");
+        if !self.refusals.contains(&refusal) {
+            self.refusals.push(refusal);
+        }
     }
 
     pub(super) fn depends(

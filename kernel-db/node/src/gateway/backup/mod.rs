@@ -18,6 +18,7 @@ use super::Gateway;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
 use kernel_sql::backup::Step;
+use kernel_sql::settings::{SIDE_EFFECTS, require_side_effects};
 use kernel_sql::{DataType, Value};
 pub(super) use restore::{check_ids, unfinished_warning};
 
@@ -93,6 +94,12 @@ impl Gateway {
         {
             let message = format!("cannot {write} in a read-only transaction");
             return Err(Error::new("25006", message));
+        }
+        if matches!(
+            step,
+            Step::Snapshot | Step::Hold | Step::Release | Step::Register
+        ) {
+            require_side_effects(info.context().setting(SIDE_EFFECTS), "take a backup")?;
         }
         match (step, params) {
             (Step::Snapshot, []) => return self.backup_snapshot(info, deadline).await,
