@@ -18,7 +18,11 @@ fn renamed_and_replaced_files_do_not_count_and_dropped_tables_do() {
     for name in ["a", "b", "inner/c"] {
         std::fs::write(site.path("tree").join(name), name).unwrap();
     }
-    for line in ["fs put -r tree /t1", "fs mv /t1 /t2", "fs put tree/b /t2/a"] {
+    for line in [
+        "fs put -r tree /t1",
+        "fs mv /t1 /t2",
+        "fs put --force tree/b /t2/a",
+    ] {
         site.run(line);
         assert_eq!(counted(), 0, "{line}");
     }
