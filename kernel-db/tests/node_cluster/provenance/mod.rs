@@ -3,6 +3,7 @@
 mod durability;
 mod limits;
 mod reads;
+mod removed;
 mod replay;
 mod writes;
 
