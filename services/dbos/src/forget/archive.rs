@@ -4,10 +4,12 @@ use std::process::Stdio;
 
 use provenance::governance as sql;
 use serde::Deserialize;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::Child;
 
 use super::events::Journals;
 use super::report::Report;
+use super::trail::Trail;
 use crate::cluster::ClusterSpec;
 use crate::exit::{Failure, Result};
 use crate::governance::Session;
@@ -20,7 +22,7 @@ struct Erased {
 }
 
 /// A rollback may have removed the table that names an archive.
-async fn may_exist(session: &mut Session<'_>) -> Result<bool> {
+pub async fn may_exist(session: &mut Session<'_>) -> Result<bool> {
     let mut is_local = false;
     if session.target.target.is_none() {
         let spec = ClusterSpec::existing(session.target.name.as_deref().unwrap_or("default"))?;
@@ -30,9 +32,6 @@ async fn may_exist(session: &mut Session<'_>) -> Result<bool> {
 }
 
 pub async fn erase(all: &[Journals], session: &mut Session<'_>, report: &mut Report) -> Result<()> {
-    if !may_exist(session).await? {
-        return Ok(());
-    }
     for Journals {
         subject, linked, ..
     } in all
@@ -40,16 +39,32 @@ pub async fn erase(all: &[Journals], session: &mut Session<'_>, report: &mut Rep
         let request: String = session
             .value(sql::ARCHIVE_REQUEST, &[subject, linked])
             .await?;
-        let erased = run(history::command(session.target)?, &request).await?;
+        let output = finish(start(session, "erase", &request).await?).await?;
+        let erased: Erased = serde_json::from_slice(&output).map_err(not_erased)?;
         report.parquet_files += erased.files_rewritten;
         report.archived_events += erased.events_erased;
     }
     Ok(())
 }
 
-async fn run(command: std::process::Command, request: &str) -> Result<Erased> {
-    let mut command = tokio::process::Command::from(command);
-    command.args(["erase", "--json"]).stdin(Stdio::piped());
+/// Passes the archived events that the trail wants to it. `request` is that of its erasure.
+pub async fn search(trail: &mut Trail, request: &str, session: &Session<'_>) -> Result<()> {
+    let mut request: serde_json::Value = serde_json::from_str(request).map_err(not_erased)?;
+    request["rows"] = serde_json::json!(trail.wanted.rows);
+    request["transactions"] = serde_json::json!(trail.wanted.transactions);
+    let mut child = start(session, "search", &request.to_string()).await?;
+    if let Some(output) = child.stdout.take() {
+        let mut lines = BufReader::new(output).lines();
+        while let Some(line) = lines.next_line().await? {
+            trail.observe(&serde_json::from_str(&line).map_err(not_erased)?);
+        }
+    }
+    finish(child).await.map(drop)
+}
+
+async fn start(session: &Session<'_>, verb: &str, request: &str) -> Result<Child> {
+    let mut command = tokio::process::Command::from(history::command(session.target)?);
+    command.args([verb, "--json"]).stdin(Stdio::piped());
     let mut child = command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -58,13 +73,18 @@ async fn run(command: std::process::Command, request: &str) -> Result<Erased> {
         // If the program has ended early, its own message says why.
         let _ = input.write_all(request.as_bytes()).await;
     }
+    Ok(child)
+}
+
+/// Returns the rest of the program's output.
+async fn finish(child: Child) -> Result<Vec<u8>> {
     let output = child.wait_with_output().await?;
-    let erased = serde_json::from_slice(&output.stdout).ok();
-    erased.filter(|_| output.status.success()).ok_or_else(|| {
-        let cause = String::from_utf8_lossy(&output.stderr);
-        Failure::new(format!(
-            "the Parquet files are not erased: {}",
-            cause.trim()
-        ))
-    })
+    if !output.status.success() {
+        return Err(not_erased(String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    Ok(output.stdout)
+}
+
+fn not_erased(cause: impl std::fmt::Display) -> Failure {
+    Failure::new(format!("the Parquet files are not erased: {cause}"))
 }

@@ -3,6 +3,7 @@
 use indicatif::ProgressBar;
 use provenance::governance as sql;
 
+use super::archive;
 use super::trail::{Event, Marks, Trail};
 use crate::exit::{Failure, Result};
 use crate::governance::Session;
@@ -16,8 +17,12 @@ const STEP_EVENTS: i32 = 10_000;
 ///
 /// A change of a key is recognised by the values that the erasure removes. The links are therefore
 /// stored before any event is erased.
+///
+/// `archive` says whether there is one. If it cannot be searched, this puts the failure there, and
+/// goes on with the journals.
 pub async fn find(
     subject: &str,
+    archive: &mut Result<bool>,
     session: &mut Session<'_>,
     progress: &ProgressBar,
 ) -> Result<Vec<String>> {
@@ -30,6 +35,11 @@ pub async fn find(
     let mut trail = Trail::new(marks);
     loop {
         search_journals(&mut trail, session, progress).await?;
+        if matches!(archive, Ok(true)) {
+            progress.set_message("searching the history's Parquet files");
+            let searched = archive::search(&mut trail, &request, session).await;
+            *archive = searched.map(|()| true);
+        }
         if !trail.advance() {
             break;
         }

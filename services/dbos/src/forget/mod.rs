@@ -143,9 +143,10 @@ async fn erase_copies(
     report: &mut Report,
 ) -> Result<()> {
     let started = Instant::now();
+    let mut has_archive = archive::may_exist(session).await;
     let mut journals = Vec::new();
     for subject in &args.subjects {
-        let linked = links::find(subject, session, progress).await?;
+        let linked = links::find(subject, &mut has_archive, session, progress).await?;
         journals.push(Journals::of(subject.clone(), linked));
     }
     events::erase(&mut journals, session, progress, report).await?;
@@ -170,7 +171,12 @@ async fn erase_copies(
         }
     }
     progress.set_message("rewriting the history's Parquet files");
-    if let Err(failure) = archive::erase(&journals, session, report).await {
+    // The archive may have been turned on meanwhile.
+    let erased = match has_archive.and(archive::may_exist(session).await) {
+        Ok(true) => archive::erase(&journals, session, report).await,
+        other => other.map(drop),
+    };
+    if let Err(failure) = erased {
         report.obstacles.push(failure.message);
     }
     Ok(())

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 type Image = Map<String, Value>;
@@ -44,7 +44,7 @@ pub struct Event {
 }
 
 /// The events that the trail needs, beside the inserts and updates whose new row has the subject.
-#[derive(Default, Serialize)]
+#[derive(Default)]
 pub struct Wanted {
     /// The inserts and updates of these rows, each given as its table's oid and its key.
     pub rows: BTreeSet<String>,

@@ -43,6 +43,9 @@ pub enum Command {
     /// Erase the values that the request on standard input describes; `dbos forget` runs this
     #[command(hide = true)]
     Erase,
+    /// Print the events that the request on standard input wants; `dbos forget` runs this
+    #[command(hide = true)]
+    Search,
 }
 
 #[derive(Args, Clone)]
@@ -116,9 +119,9 @@ pub async fn run(command: Command, global: &Global) -> Result<()> {
                 "the archive is off; its files stay",
             )
         }
+        Command::Search => erase::search(admin, &read_request()?).await,
         Command::Erase => {
-            let request = serde_json::from_reader(std::io::stdin().take(REQUEST_BYTES_MAX));
-            let request = request.context("standard input is not a request to erase")?;
+            let request = read_request()?;
             let text = || format!("segments searched: {}", count());
             let erased = with_progress(text, erase::erase(admin, &request, counter)).await?;
             print(
@@ -128,6 +131,11 @@ pub async fn run(command: Command, global: &Global) -> Result<()> {
             )
         }
     }
+}
+
+fn read_request() -> Result<erase::Request> {
+    let request = serde_json::from_reader(std::io::stdin().take(REQUEST_BYTES_MAX));
+    request.context("standard input is not a request to erase")
 }
 
 async fn round(admin: &Admin, drained: &AtomicUsize) -> Result<()> {

@@ -1,11 +1,13 @@
 //! Erases a person's values from the archive, for `dbos forget`.
 
 use std::collections::BTreeSet;
+use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Result, ensure};
 use datafusion::arrow::array::RecordBatch;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tokio::task::block_in_place;
 
 use super::columns::{Text, numbers, texts};
@@ -15,20 +17,29 @@ use super::segment::Segment;
 use super::setup::{Admin, not_ready};
 
 const IMAGES: [&str; 2] = ["old_row", "new_row"];
+/// `disable` drops this table. A job must not be erased because its id equals the subject.
+const EXPIRED_JOBS: &str = "sched.expired";
 
-#[derive(Clone, Deserialize)]
+#[derive(Deserialize)]
 pub struct Request {
     database: String,
     subject: String,
-    /// The rows that got the subject in place of NULL, each as its table's oid and its key.
+    /// The earlier subjects and keys of the subject's rows: a table's oid, a key and, unless that
+    /// was NULL, the former subject, separated by spaces.
     #[serde(default)]
     linked: BTreeSet<String>,
     tables: Vec<PersonalTable>,
     /// The tables that exist and hold no personal data.
     other_oids: BTreeSet<i64>,
+    /// [`search`] prints the inserts and updates of these rows, each given as an oid and a key.
+    #[serde(default)]
+    rows: BTreeSet<String>,
+    /// [`search`] prints the deletes of these transactions.
+    #[serde(default)]
+    transactions: BTreeSet<i64>,
 }
 
-#[derive(Clone, Deserialize)]
+#[derive(Deserialize)]
 struct PersonalTable {
     oid: i64,
     subject_column: String,
@@ -46,20 +57,44 @@ fn row_name(oid: i64, key: Option<&str>) -> String {
 }
 
 impl Request {
-    /// Adds the rows that these events link to the subject.
-    fn find_links(&mut self, events: &RecordBatch) {
-        let (oids, keys) = (numbers(events, "table_oid"), Text::of(events, "key"));
-        let [old, new] = IMAGES.map(|name| Text::of(events, name));
-        for row in (0..events.num_rows()).filter(|row| old.get(*row).is_some()) {
-            if let Some(table) = self.tables.iter().find(|table| table.oid == oids[row])
-                && Fields::parse(new.get(row)).is(&table.subject_column, &self.subject)
-                && Fields::parse(old.get(row))
-                    .get(&table.subject_column)
-                    .is_none()
-            {
-                self.linked.insert(row_name(oids[row], keys.get(row)));
+    /// Prints the events from which `dbos forget` derives [`Request::linked`], as lines of JSON.
+    fn print_wanted(&self, events: &RecordBatch) -> Result<()> {
+        let [oids, transactions, times] =
+            ["table_oid", "transaction_id", "at"].map(|name| numbers(events, name));
+        let [kinds, keys, old, new] =
+            ["kind", "key", "old_row", "new_row"].map(|name| Text::of(events, name));
+        let (tables, mut out) = (Text::of(events, "table_name"), std::io::stdout().lock());
+        for row in (0..events.num_rows()).filter(|row| !self.other_oids.contains(&oids[*row])) {
+            let is_wanted = match kinds.value(row) {
+                _ if tables.value(row) == EXPIRED_JOBS => false,
+                "delete" => self.transactions.contains(&transactions[row]),
+                "insert" | "update" => {
+                    self.rows.contains(&row_name(oids[row], keys.get(row)))
+                        || Fields::parse(new.get(row)).any_is(&self.subject)
+                }
+                _ => false,
+            };
+            if is_wanted {
+                let event = json!({
+                    "oid": oids[row], "transaction": transactions[row], "at_us": times[row],
+                    "key": keys.value(row), "old_row": old.get(row), "new_row": new.get(row),
+                });
+                writeln!(out, "{event}")?;
             }
         }
+        Ok(())
+    }
+
+    /// `column` is None if the image has no subject column. Then any link of the row counts.
+    fn is_linked(&self, row: String, image: &Fields, column: Option<&str>) -> bool {
+        let Some(column) = column else {
+            let next = self.linked.range::<String, _>(&row..).next();
+            return next.is_some_and(|link| link.starts_with(&row));
+        };
+        self.linked.contains(&match image.get(column) {
+            Some(subject) => format!("{row} {subject}"),
+            None => row,
+        })
     }
 
     /// An event's new images, if they change.
@@ -79,10 +114,14 @@ impl Request {
             None => image.any_is(&self.subject),
         };
         let parsed = images.map(|image| image.map(|text| Fields::parse(Some(text))));
-        let lacks_subject =
-            |image: &Fields| table.is_none_or(|t| image.get(&t.subject_column).is_none());
-        let is_linked =
-            parsed.iter().flatten().all(lacks_subject) && self.linked.contains(&row_name(oid, key));
+        let is_linked = parsed.iter().flatten().last().is_some_and(|image| {
+            let column = table.map(|table| table.subject_column.as_str());
+            self.is_linked(
+                row_name(oid, key),
+                image,
+                column.filter(|own| image.has(own)),
+            )
+        });
         if !is_linked && !parsed.iter().flatten().any(names_subject) {
             return None;
         }
@@ -94,16 +133,15 @@ impl Request {
     }
 }
 
-/// Counts the segments that it has searched in `searched`. After a failure, it can run again.
-pub async fn erase(admin: &Admin, request: &Request, searched: &AtomicUsize) -> Result<Erased> {
+/// The archive and its earlier directories.
+async fn open(admin: &Admin, request: &Request) -> Result<Vec<Writer>> {
     let (wanted, own) = (&request.database, &admin.session.database);
     ensure!(
         wanted == own,
         "the request is for the database {wanted}, but the target is {own}"
     );
-    let mut erased = Erased::default();
     let Some(root) = admin.find(None).await? else {
-        return Ok(erased);
+        return Ok(Vec::new());
     };
     let lost = not_ready(format!("the archive is not in {}", root.display())).hint(
         "run this on its machine; if it was moved or deleted, run `dbos history enable --directory PATH`",
@@ -117,16 +155,26 @@ pub async fn erase(admin: &Admin, request: &Request, searched: &AtomicUsize) -> 
             writers.push(Writer::open(&earlier, admin.session.database_oid).await?);
         }
     }
-    let mut request = request.clone();
-    for writer in &writers {
+    Ok(writers)
+}
+
+/// Prints the events that show where the subject's rows came from. It changes no event.
+pub async fn search(admin: &Admin, request: &Request) -> Result<()> {
+    for writer in &open(admin, request).await? {
         for segment in &writer.manifest.segments {
-            request.find_links(&block_in_place(|| segment.events(&writer.root))?);
+            block_in_place(|| request.print_wanted(&segment.events(&writer.root)?))?;
             tokio::task::yield_now().await;
         }
     }
-    for writer in &mut writers {
+    Ok(())
+}
+
+/// Counts the segments that it has searched in `searched`. After a failure, it can run again.
+pub async fn erase(admin: &Admin, request: &Request, searched: &AtomicUsize) -> Result<Erased> {
+    let mut erased = Erased::default();
+    for writer in &mut open(admin, request).await? {
         for segment in writer.manifest.segments.clone() {
-            let count = block_in_place(|| erase_segment(writer, &request, segment))?;
+            let count = block_in_place(|| erase_segment(writer, request, segment))?;
             erased.events_erased += count;
             erased.files_rewritten += usize::from(count > 0);
             searched.fetch_add(1, Ordering::Relaxed);
@@ -144,8 +192,7 @@ fn erase_segment(writer: &mut Writer, request: &Request, segment: Segment) -> Re
     let images = IMAGES.map(|name| Text::of(&events, name));
     let tables = Text::of(&events, "table_name");
     let change = |row| match tables.value(row) {
-        // `disable` drops this table. A job must not be erased because its id equals the subject.
-        "sched.expired" => None,
+        EXPIRED_JOBS => None,
         _ => request.apply(oids[row], keys.get(row), images.map(|image| image.get(row))),
     };
     let changes: Vec<_> = (0..events.num_rows()).map(change).collect();

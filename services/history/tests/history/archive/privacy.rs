@@ -211,3 +211,39 @@ fn forget_reaches_linked_rows_and_replaced_directories_after_a_rollback() {
     fixture.home.dbos(&["cluster", "destroy", "--yes"]);
     assert!(!first.exists() && second.exists());
 }
+
+#[test]
+fn forget_follows_changes_of_subject_and_key_that_only_the_archive_still_shows() {
+    let fixture = &Fixture::start();
+    fixture.kernel(&format!(
+        "CREATE TABLE sale (id int PRIMARY KEY, who int, place text) {CAPTURED};
+         ALTER TABLE sale SET (dbos.subject = who, dbos.personal = place);
+         CREATE TABLE pad (id int PRIMARY KEY, v text) {CAPTURED};
+         INSERT INTO sale VALUES (1, 100, 'SEVEN'), (2, 100, 'GUEST')"
+    ));
+    fixture.kernel("UPDATE sale SET who = 101 WHERE id = 1");
+    fixture.kernel("UPDATE sale SET id = 3, who = 7 WHERE id = 1");
+    fixture.kernel("INSERT INTO pad SELECT n, repeat('x', 5000) FROM generate_series(1, 200) n");
+    fixture.history(&["drain"]);
+    let path = fixture.home.path().join("dbos/default/node-1/config.toml");
+    let config = fs::read_to_string(&path).unwrap();
+    let others = config
+        .lines()
+        .filter(|line| !line.starts_with("provenance_"));
+    let others = others.collect::<Vec<_>>().join("\n");
+    fs::write(&path, format!("provenance_bytes_max = 65536\n{others}")).unwrap();
+    fixture.home.dbos(&["cluster", "restart", "1"]);
+    let retained = "SELECT count(*) FROM dbos.provenance_events WHERE table_name = 'public.sale'";
+    testkit::wait_until("the events to expire", || value(fixture, retained) == "0");
+
+    let history = std::path::Path::new(env!("CARGO_BIN_EXE_dbos-history"));
+    let mut command = fixture.home.command(&["forget", "7", "--yes"]);
+    let ended = command
+        .env("PATH", history.parent().unwrap())
+        .output()
+        .unwrap();
+    assert!(ended.status.success(), "{ended:?}");
+    let left = pretty_format_batches(&decode(&root(fixture).join("events")));
+    let left = left.unwrap().to_string();
+    assert!(!left.contains("SEVEN") && left.contains("GUEST"));
+}
