@@ -96,6 +96,7 @@ pub(super) static GENERAL: &[Definition] = &[
         only(v, &["connection", "partition"])
     }),
     free(crate::governance::PURPOSE, "", "string", any),
+    flag(super::SIDE_EFFECTS, "on"),
     free("dbos.workflow", "", "string", any),
     free("default_statistics_target", "100", "integer", integer),
     free("default_table_access_method", "heap", "string", |v| {

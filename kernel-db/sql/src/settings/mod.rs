@@ -43,6 +43,18 @@ pub const EXTRA_WARNINGS: &str = "plpgsql.extra_warnings";
 /// `current_setting` gives `on` for this name between BEGIN and COMMIT. It cannot be set.
 pub const IN_EXPLICIT_TRANSACTION: &str = "dbos.in_explicit_transaction";
 
+/// `off` refuses what a read-only transaction allows, but what still changes the cluster.
+pub const SIDE_EFFECTS: &str = "dbos.side_effects";
+
+/// 25006 if `setting`, the value of [`SIDE_EFFECTS`], is off. `what` completes "cannot ...".
+pub fn require_side_effects(setting: Option<&str>, what: &str) -> Result<()> {
+    if setting == Some("off") {
+        let message = format!("cannot {what} while {SIDE_EFFECTS} is off");
+        return Err(Error::new("25006", message));
+    }
+    Ok(())
+}
+
 /// The setting of SET ROLE.
 pub const ROLE: &str = "role";
 pub const SESSION_AUTHORIZATION: &str = "session_authorization";

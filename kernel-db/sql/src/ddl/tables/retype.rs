@@ -71,7 +71,9 @@ pub(super) fn is_conversion_input(column: &str, actions: &[Action]) -> bool {
     };
     actions.iter().any(|action| match action {
         Action::AlterColumn(name, action) if name != column => match &**action {
-            ColumnAction::SetType(_, Some(using)) => crate::walk::expressions(using, find).is_break(),
+            ColumnAction::SetType(_, Some(using)) => {
+                crate::walk::expressions(using, find).is_break()
+            }
             _ => false,
         },
         _ => false,

@@ -3,10 +3,10 @@
 mod access;
 mod batch;
 mod faults;
+mod liveness;
 mod output;
 mod processes;
 mod scripts;
-mod liveness;
 mod services;
 mod slurm;
 mod standby;
