@@ -57,6 +57,6 @@ ALTER TABLE sched.service_version ADD COLUMN IF NOT EXISTS replaces int4,
 DROP FUNCTION IF EXISTS
     sched.choose_worker(int4, timestamptz, text, int4, bool, int4, int8, jsonb, text[]);
 
--- The procedures follow in this transaction. Compiling each with all that it calls would take most
--- of the installation's time.
+-- The procedures follow in this transaction. Nodes of release 0.1 would compile each with all that
+-- it calls, for long enough to lose their leaderships.
 SET LOCAL check_function_bodies = off;

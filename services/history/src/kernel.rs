@@ -16,17 +16,24 @@ pub struct Kernel {
     target: Target,
     sql: Arc<tokio_postgres::Client>,
     client: Arc<OnceCell<dbos_client::Client>>,
+    checks_unix_user: bool,
 }
 
 impl Kernel {
     /// Logs in at the first node that responds.
     pub async fn connect(target: Target) -> Result<Self> {
-        let sql = Arc::new(connect(&target).await?);
+        let (sql, checks_unix_user) = open(&target).await?;
         Ok(Self {
             target,
-            sql,
+            sql: Arc::new(sql),
+            checks_unix_user,
             client: Arc::default(),
         })
+    }
+
+    /// True if the node has no logins, and has admitted this process for its Unix user.
+    pub fn checks_unix_user(&self) -> bool {
+        self.checks_unix_user
     }
 
     pub fn target(&self) -> &Target {
@@ -63,12 +70,17 @@ impl fmt::Debug for Kernel {
 
 /// Opens a connection that is not shared, at the first node that responds.
 pub async fn connect(target: &Target) -> Result<tokio_postgres::Client> {
+    Ok(open(target).await?.0)
+}
+
+/// Also returns [`Kernel::checks_unix_user`].
+async fn open(target: &Target) -> Result<(tokio_postgres::Client, bool)> {
     let attempts: Vec<_> = target.logins().iter().cloned().map(log_in).collect();
     let connected = dbos_client::first_login(attempts).await;
     connected.context("cannot connect to the cluster")
 }
 
-async fn log_in(mut login: Login) -> Result<tokio_postgres::Client, Error> {
+async fn log_in(mut login: Login) -> Result<(tokio_postgres::Client, bool), Error> {
     login.config.application_name("dbos-history");
     if login.config.get_user().is_none() {
         login.config.user("dbos");
@@ -76,6 +88,7 @@ async fn log_in(mut login: Login) -> Result<tokio_postgres::Client, Error> {
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, login.connect()).await;
     let silent = |_| Error::environment(format!("no response within {CONNECT_TIMEOUT:?}"));
     let (client, driver) = connected.map_err(silent)??;
+    let checks_unix_user = driver.parameter(socket_owner::PARAMETER).is_some();
     tokio::spawn(driver);
-    Ok(client)
+    Ok((client, checks_unix_user))
 }

@@ -12,6 +12,7 @@ use pgwire::messages::{
     PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend, ProtocolVersion,
     SslNegotiationMetaMessage,
 };
+use socket_owner::Owner;
 use tokio_postgres::config::Host;
 
 use super::wire::{Reader, Writer, violation};
@@ -134,6 +135,21 @@ async fn authenticate(
     nodes
         .log_in(&[user, database, ("password", &password)])
         .await
+}
+
+/// A node without logins sees only the service's Unix user, so the port checks the client's.
+pub fn check_unix_user(kernel: &Kernel, client: Option<Owner>) -> Result<()> {
+    if !kernel.checks_unix_user() || client.is_some_and(|client| client.is_own_or_root()) {
+        return Ok(());
+    }
+    let who = client.map_or("an unknown Unix user".into(), |client| {
+        format!("Unix user {}", client.uid)
+    });
+    let message = format!("{who} may not connect: the cluster has no logins");
+    let error = SqlError::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message);
+    bail!(error.hint(
+        "connect as the service's Unix user, or start the cluster with --secure or --allow-local-users"
+    ))
 }
 
 /// The settings of a startup message. Drivers send their locale's encoding and time zone unasked.

@@ -11,6 +11,7 @@ use datafusion::execution::memory_pool::MemoryPool;
 use pgwire::messages::PgWireBackendMessage as Backend;
 use pgwire::messages::startup::{BackendKeyData, SecretKey};
 use serde_json::json;
+use socket_owner::Owner;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, Notify, Semaphore};
 use tokio::time::timeout;
@@ -98,8 +99,9 @@ impl Server {
     }
 
     async fn serve(&self, socket: TcpStream) {
+        let owner = Owner::of_tcp_stream(&socket).await.ok();
         let (mut reader, mut writer) = wire::split(socket);
-        if let Err(error) = self.converse(&mut reader, &mut writer).await {
+        if let Err(error) = self.converse(&mut reader, &mut writer, owner).await {
             tracing::debug!("a connection ended: {error:#}");
             // The client may have left.
             let _ = writer.error("FATAL", &error);
@@ -107,7 +109,12 @@ impl Server {
         }
     }
 
-    async fn converse(&self, reader: &mut Reader, writer: &mut Writer) -> Result<()> {
+    async fn converse(
+        &self,
+        reader: &mut Reader,
+        writer: &mut Writer,
+        owner: Option<Owner>,
+    ) -> Result<()> {
         let opening = timeout(LOGIN_TIMEOUT, login::open(reader, writer, &self.nodes)).await;
         let (kernel, settings) = match opening.context("the login took too long")?? {
             Opening::Session { kernel, settings } => (kernel, settings),
@@ -118,6 +125,7 @@ impl Server {
                 return Ok(());
             }
         };
+        login::check_unix_user(&kernel, owner)?;
         let _permit = self.sessions.try_acquire().map_err(|_| {
             SqlError::new(SqlState::TOO_MANY_CONNECTIONS, "too many connections")
                 .hint("try again later, or raise --connections-max")

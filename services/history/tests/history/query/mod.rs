@@ -3,6 +3,7 @@
 mod command;
 mod corrections;
 mod live;
+mod local_users;
 mod port;
 mod purpose;
 mod secure;
