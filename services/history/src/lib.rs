@@ -10,3 +10,4 @@ pub mod output;
 pub mod port;
 pub mod query;
 pub mod questions;
+mod zone;

@@ -114,7 +114,7 @@ impl Request {
             None => image.any_is(&self.subject),
         };
         let parsed = images.map(|image| image.map(|text| Fields::parse(Some(text))));
-        let is_linked = parsed.iter().flatten().last().is_some_and(|image| {
+        let is_linked = parsed.iter().flatten().next_back().is_some_and(|image| {
             let column = table.map(|table| table.subject_column.as_str());
             self.is_linked(
                 row_name(oid, key),

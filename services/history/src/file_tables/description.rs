@@ -9,12 +9,12 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use chrono::format::StrftimeItems;
 use clap::{Args, ValueEnum};
-use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use encoding_rs::Encoding;
 use serde::{Deserialize, Serialize};
 
 use super::excerpt;
+use crate::zone::Zone;
 
 /// As for a table of the kernel.
 pub const COLUMNS_MAX: usize = 1600;
@@ -133,9 +133,9 @@ impl Options {
         self.encoding.as_deref().map(find).transpose()
     }
 
-    pub fn time_zone(&self) -> Result<Option<Tz>> {
+    pub fn time_zone(&self) -> Result<Option<Zone>> {
         let find = |name: &str| {
-            let zone = name.parse::<Tz>().ok();
+            let zone = Zone::named(name);
             zone.with_context(|| format!("--time-zone: unknown zone {}", excerpt(name)))
         };
         self.time_zone.as_deref().map(find).transpose()

@@ -8,6 +8,7 @@
 
 mod catalog;
 pub mod command;
+mod corrections;
 mod json;
 mod live;
 mod parameters;

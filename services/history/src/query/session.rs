@@ -15,6 +15,7 @@ use datafusion::sql::parser::Statement;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use tokio_postgres::types::Type;
 
+use super::corrections::Corrections;
 use super::json::JsonOperators;
 use super::snapshot::Snapshot;
 use super::values::TIME_ZONE;
@@ -182,6 +183,7 @@ impl Session {
             .set_str("datafusion.execution.time_zone", TIME_ZONE);
         let mut context = SessionContext::new_with_config_rt(config, runtime.build_arc()?);
         context.register_expr_planner(Arc::new(JsonOperators))?;
+        context.register_function_rewrite(Arc::new(Corrections))?;
         Ok(context)
     }
 }

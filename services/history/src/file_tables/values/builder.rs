@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use chrono::{NaiveTime, TimeZone};
-use datafusion::arrow::array::timezone::Tz;
+use chrono::NaiveTime;
 use datafusion::arrow::array::{
     ArrayRef, Decimal128Builder, Float64Builder, Int64Builder, StringBuilder,
 };
@@ -15,6 +14,7 @@ use super::date::{self, Moment};
 use super::problem::Problem;
 use super::{Cell, Origin, boolean, number};
 use crate::file_tables::description::{Column, DateOrder, Decimal, Options, Type};
+use crate::zone::Zone;
 
 /// The values so far, in the representation that [`Builder::finish`] casts to the column's type.
 enum Values {
@@ -89,7 +89,7 @@ impl<'a> Builder<'a> {
 struct Parser<'a> {
     column: &'a Column,
     options: &'a Options,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 }
 
 /// Parses with the known spelling. If it is unknown, the value must have only one meaning.
@@ -184,14 +184,9 @@ impl Parser<'_> {
                 Ok(local_us - i64::from(offset.local_minus_utc()) * 1_000_000)
             }
             (Type::Timestamptz, None) => {
-                let instant = self
-                    .zone
-                    .ok_or(Problem::NoOffset)?
-                    .from_local_datetime(&local);
-                Ok(instant
-                    .single()
-                    .ok_or(Problem::ClockChange)?
-                    .timestamp_micros())
+                let zone = self.zone.as_ref().ok_or(Problem::NoOffset)?;
+                let offset = zone.offset_of_local(local).ok_or(Problem::ClockChange)?;
+                Ok(local_us - i64::from(offset) * 1_000_000)
             }
             _ => Err(Problem::Inexact),
         }

@@ -68,12 +68,13 @@ fn other_spellings_give_the_same_table() {
 
 /// The file, the start of its error, the options that resolve it, and the last row then.
 #[rustfmt::skip]
-const DOUBTFUL: [[&str; 4]; 22] = [
+const DOUBTFUL: [[&str; 4]; 23] = [
     ["d\n01/02/2024", r#"line 2, column "d": "01/02/2024" is ambiguous"#, "--date-order mdy", "2024-01-02"],
     ["d\n31/01/24", r#"line 2, column "d": "31/01/24""#, "--date-format %d/%m/%y", "2024-01-31"],
     ["d\n31/01/2024\n01/31/2024", r#"line 3, column "d": "01/31/2024""#, "--column d:text", "31/01/2024"],
     ["d\n2024-01-01\n45322", r#"line 3, column "d": "45322""#, "--date-format excel --column d:date", "2024-01-31"],
     ["d\n2024-01-01 00:00Z\n2024-07-01 1:30 PM", r#"line 3, column "d""#, "--time-zone Europe/Berlin", "2024-07-01 11:30:00+00"],
+    ["d\n2024-01-01 00:00Z\n2027-01-15 12:00", r#"line 3, column "d""#, "--time-zone America/Vancouver", "2027-01-15 19:00:00+00"],
     ["k;n\na;1.234", r#"line 2, column "n": "1.234" is ambiguous"#, "--decimal comma", "a,1234"],
     ["k,n\na,\"1,234\"", r#"line 2, column "n": "1,234" is ambiguous"#, "--decimal comma", "a,1.234"],
     ["k;n\na;1,5\nb;1.5", r#"line 2, column "n": "1,5""#, "--column n:text", "b,1.5"],

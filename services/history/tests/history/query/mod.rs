@@ -1,6 +1,7 @@
 //! `dbos history sql` and the port of `dbos history serve`.
 
 mod command;
+mod corrections;
 mod live;
 mod port;
 mod purpose;

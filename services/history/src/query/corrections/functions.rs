@@ -1,0 +1,138 @@
+//! The functions that corrected expressions call. A query cannot name them.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, StringArray};
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::compute::kernels::numeric;
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Float64Type, Int64Type, TimeUnit};
+use datafusion::error::Result;
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+    Signature, Volatility,
+};
+
+use super::pattern;
+use crate::error::{SqlError, external};
+use crate::zone::{Zone, offset_in_arrow};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Kind {
+    /// Integer arithmetic that fails on overflow.
+    Checked(Operator),
+    Round {
+        halves_to_even: bool,
+    },
+    /// Translates a pattern of `to_char`.
+    Pattern,
+    /// Returns its argument, unless Arrow has outdated rules for that time in its zone.
+    CheckZone,
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Function {
+    kind: Kind,
+    /// The type of the result, to which it also casts its arguments.
+    data_type: DataType,
+    signature: Signature,
+}
+
+impl Kind {
+    pub fn call(self, data_type: DataType, arguments: Vec<Expr>) -> Expr {
+        let function = Function {
+            kind: self,
+            data_type,
+            signature: Signature::any(arguments.len(), Volatility::Immutable),
+        };
+        ScalarUDF::new_from_impl(function).call(arguments)
+    }
+}
+
+impl ScalarUDFImpl for Function {
+    fn name(&self) -> &str {
+        match self.kind {
+            Kind::Checked(Operator::Plus) => "checked_add",
+            Kind::Checked(Operator::Minus) => "checked_subtract",
+            Kind::Checked(_) => "checked_multiply",
+            Kind::Round { .. } => "round_to_integer",
+            Kind::Pattern => "strftime_pattern",
+            Kind::CheckZone => "check_time_zone",
+        }
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(self.data_type.clone())
+    }
+
+    /// The rewritten expression must keep its nullability.
+    fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        let is_nullable = args.arg_fields.iter().any(|field| field.is_nullable());
+        let field = Field::new(self.name(), self.data_type.clone(), is_nullable);
+        Ok(Arc::new(field))
+    }
+
+    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let cast_one = |value: &ColumnarValue| value.cast_to(&self.data_type, None);
+        let values = args.args.iter().map(cast_one).collect::<Result<Vec<_>>>()?;
+        let arrays = ColumnarValue::values_to_arrays(&values)?;
+        let first = &arrays[0];
+        let result: ArrayRef = match self.kind {
+            Kind::Checked(Operator::Plus) => numeric::add(first, &arrays[1])?,
+            Kind::Checked(Operator::Minus) => numeric::sub(first, &arrays[1])?,
+            Kind::Checked(_) => numeric::mul(first, &arrays[1])?,
+            Kind::Round { halves_to_even } => {
+                let round = if halves_to_even {
+                    f64::round_ties_even
+                } else {
+                    f64::round
+                };
+                let numbers = first.as_primitive::<Float64Type>();
+                Arc::new(numbers.unary::<_, Float64Type>(round))
+            }
+            Kind::Pattern => {
+                let patterns = first.as_string::<i32>().iter();
+                let patterns = patterns.map(|own| own.map(pattern::strftime).transpose());
+                Arc::new(patterns.collect::<Result<StringArray>>()?)
+            }
+            Kind::CheckZone => check_zone(first).map(|()| first.clone())?,
+        };
+        if values
+            .iter()
+            .all(|value| matches!(value, ColumnarValue::Scalar(_)))
+        {
+            let scalar = datafusion::common::ScalarValue::try_from_array(&result, 0)?;
+            return Ok(ColumnarValue::Scalar(scalar));
+        }
+        Ok(ColumnarValue::Array(result))
+    }
+}
+
+fn check_zone(times: &ArrayRef) -> Result<()> {
+    let DataType::Timestamp(_, Some(name)) = times.data_type() else {
+        return Ok(());
+    };
+    let (Some(current), Ok(in_arrow)) = (Zone::named(name), name.parse()) else {
+        return Ok(());
+    };
+    let seconds = cast(
+        times,
+        &DataType::Timestamp(TimeUnit::Second, Some(name.clone())),
+    )?;
+    let seconds = cast(&seconds, &DataType::Int64)?;
+    for second in seconds.as_primitive::<Int64Type>().iter().flatten() {
+        let offsets = current
+            .offset_at(second)
+            .zip(offset_in_arrow(in_arrow, second));
+        if offsets.is_some_and(|(own, other)| own != other) {
+            let message = format!("DataFusion's rules for {name} are outdated for this time");
+            let hint =
+                "convert the time in a view of the kernel, or give an offset such as '-07:00'";
+            return Err(external(SqlError::unsupported(message).hint(hint)));
+        }
+    }
+    Ok(())
+}
