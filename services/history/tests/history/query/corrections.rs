@@ -16,7 +16,7 @@ fn numbers_and_times_agree_with_the_kernel_or_fail() {
         "SELECT d::int AS d, f::smallint AS f FROM t ORDER BY id",
         r#"SELECT to_char(at, 'YYYY-MM-DD"T"HH24:MI:SS.MS') AS a, to_char(at, p) AS b FROM t ORDER BY id"#,
         "SELECT id + 1 AS n, sum(id * 2 - 1) AS s FROM t WHERE id - 1 < 2 GROUP BY id + 1 ORDER BY id + 1",
-        "SELECT id, (SELECT max(u.id) FROM t u WHERE u.id - 1 = t.id) AS next FROM t ORDER BY id",
+        "SELECT id, (SELECT max(u.id) FROM t u WHERE u.id = t.id - 1) AS previous FROM t ORDER BY id",
         "WITH RECURSIVE r AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM r WHERE n < 3) SELECT n FROM r",
         "SELECT extract(hour FROM at AT TIME ZONE 'America/Vancouver') AS h FROM t WHERE id = 1",
     ] {
