@@ -46,8 +46,8 @@ has_libclang || missing+=(libclang-dev)
 [[ $goal != @(test|long) ]] || has_postgres || missing+=(postgresql)
 # The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
 [[ $goal == @(build|dist|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
-# The checks run ESLint and tsc.
-[[ $goal != @(check|long) ]] || command -v npm >/dev/null || missing+=(npm)
+# The checks run ESLint and tsc, and a test of the dashboard runs Node.js.
+[[ $goal != @(check|test|long) ]] || command -v npm >/dev/null || missing+=(npm)
 # .ci/run copies the clone with rsync.
 [[ $goal != @(check|long) ]] || command -v rsync >/dev/null || missing+=(rsync)
 if [ "$goal" = long ]; then

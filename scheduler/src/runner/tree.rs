@@ -10,7 +10,7 @@ fn processes() -> impl Iterator<Item = Stat> {
     all.filter_map(|process| process.ok()?.stat().ok())
 }
 
-fn send(pid: i32, signal: Signal) -> bool {
+pub fn send(pid: i32, signal: Signal) -> bool {
     Pid::from_raw(pid).is_some_and(|pid| kill_process(pid, signal).is_ok())
 }
 
