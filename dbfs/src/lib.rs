@@ -85,6 +85,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("0004_mount_procedures.sql"),
     ],
     procedures: &[
+        dbos_client::WAIT_FOR_CHANGE,
         FILES[1],
         FILES[2],
         sql_file!("parallel.sql"),
