@@ -10,6 +10,9 @@ use crate::governance::Session;
 
 const RANGES: &str =
     "SELECT partition_id, first_position - 1, last_position FROM dbos.provenance_partitions";
+const TABLE_NAME: &str = "SELECT $1::int8::oid::regclass::text";
+/// The uncertain rows that are reported for one subject.
+const UNCERTAIN_MAX: usize = 100;
 /// The events that one statement decodes.
 const STEP_EVENTS: i32 = 10_000;
 
@@ -19,12 +22,13 @@ const STEP_EVENTS: i32 = 10_000;
 /// stored before any event is erased.
 ///
 /// `archive` says whether there is one. If it cannot be searched, this puts the failure there, and
-/// goes on with the journals.
+/// goes on with the journals. `uncertain` gets the deleted rows that may have been the subject's.
 pub async fn find(
     subject: &str,
     archive: &mut Result<bool>,
     session: &mut Session<'_>,
     progress: &ProgressBar,
+    uncertain: &mut Vec<String>,
 ) -> Result<Vec<String>> {
     let none: Vec<String> = Vec::new();
     let request: String = session
@@ -43,6 +47,10 @@ pub async fn find(
         if !trail.advance() {
             break;
         }
+    }
+    for (oid, key) in trail.uncertain.iter().take(UNCERTAIN_MAX) {
+        let table: String = session.value(TABLE_NAME, &[oid]).await?;
+        uncertain.push(format!("{table} {key}"));
     }
     let found: Vec<String> = trail.links.into_iter().collect();
     session.value(sql::ADD_LINKS, &[&subject, &found]).await

@@ -146,7 +146,8 @@ async fn erase_copies(
     let mut has_archive = archive::may_exist(session).await;
     let mut journals = Vec::new();
     for subject in &args.subjects {
-        let linked = links::find(subject, &mut has_archive, session, progress).await?;
+        let uncertain = &mut report.uncertain;
+        let linked = links::find(subject, &mut has_archive, session, progress, uncertain).await?;
         journals.push(Journals::of(subject.clone(), linked));
     }
     events::erase(&mut journals, session, progress, report).await?;

@@ -12,6 +12,8 @@ pub struct Report {
     pub complete: bool,
     /// Why it is not complete.
     pub obstacles: Vec<String>,
+    /// Deleted rows that may have been a subject's under an earlier key. Their events stay.
+    pub uncertain: Vec<String>,
     pub rows: u64,
     pub events: i64,
     pub recorded_calls: i64,
@@ -49,6 +51,14 @@ impl Report {
                 backup.directory
             ));
         }
+        for row in &self.uncertain {
+            tell(format!(
+                "warning: the events of {} stay: the transaction that deleted this row inserted one \
+                 of the subject, with other values. If both are one person's, forget that row's \
+                 subject too",
+                escape::line(row)
+            ));
+        }
         if as_json {
             return println!("{}", serde_json::json!(self));
         }
@@ -63,8 +73,13 @@ impl Report {
             println!("the backups in {directory} keep their files; a restore repeats the erasure");
         }
         if self.complete {
+            let unless = if self.uncertain.is_empty() {
+                ""
+            } else {
+                ", unless a row in the warnings was theirs"
+            };
             println!(
-                "the erasure of {} is complete",
+                "the erasure of {} is complete{unless}",
                 escape::line(&self.subjects.join(", "))
             );
         }

@@ -2,8 +2,8 @@
 //!
 //! A row **arrives** at a subject and a key by an update of its subject, or by an insert. A change of
 //! the key is a delete and an insert in one transaction, and no event says which two belong together.
-//! The trail takes the most similar deleted row that has at least half of the inserted row's personal
-//! values.
+//! The trail takes a deleted row only if it has exactly the inserted row's personal values, because
+//! a wrong guess would erase another person's events. It reports the other deleted rows as uncertain.
 //!
 //! Events may come in any order, and more than once. The caller passes all events that [`Wanted`]
 //! describes, and repeats that until [`Trail::advance`] wants no more.
@@ -14,6 +14,9 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 type Image = Map<String, Value>;
+
+/// The deleted rows that are remembered for one transaction and table.
+const DELETED_MAX: usize = 10;
 
 /// The result of `governance/archive_request.sql`, as far as the trail needs it.
 #[derive(Deserialize)]
@@ -64,6 +67,7 @@ struct Version {
 
 struct Arrival {
     version: Version,
+    oid: i64,
     transaction: i64,
     at_us: i64,
     /// The personal values of an insert, as [`Marks::values`] names them. None for an update.
@@ -77,6 +81,10 @@ pub struct Trail {
     pub wanted: Wanted,
     /// In the format of `dbos_erase_events`.
     pub links: BTreeSet<String>,
+    /// Deleted rows that may be the subject's under an earlier key: the table's oid, and the key.
+    pub uncertain: BTreeSet<(i64, String)>,
+    /// The keys of other subjects' rows, by the transaction that deleted them and the table's oid.
+    deleted: HashMap<(i64, i64), BTreeSet<String>>,
     arrivals: Vec<Arrival>,
     by_row: HashMap<String, Vec<usize>>,
     /// The inserts that look for their deletes, by each of their personal values.
@@ -148,6 +156,8 @@ impl Trail {
             marks,
             wanted: Wanted::default(),
             links: BTreeSet::new(),
+            uncertain: BTreeSet::new(),
+            deleted: HashMap::new(),
             arrivals: Vec::new(),
             by_row: HashMap::new(),
             by_value: HashMap::new(),
@@ -183,6 +193,7 @@ impl Trail {
             let inserted = (origin.is_none()).then(|| self.marks.values(event, &version.image));
             self.arrivals.push(Arrival {
                 version,
+                oid: event.oid,
                 transaction: event.transaction,
                 at_us: event.at_us,
                 inserted,
@@ -192,16 +203,25 @@ impl Trail {
     }
 
     fn match_delete(&mut self, event: &Event, deleted: &Version) {
+        if !self.is_own(deleted) {
+            let keys = self.deleted.entry((event.transaction, event.oid));
+            let keys = keys.or_default();
+            if keys.len() < DELETED_MAX {
+                keys.insert(event.key.clone());
+            }
+        }
         let mut shared: HashMap<usize, usize> = HashMap::new();
-        for value in self.marks.values(event, &deleted.image) {
-            for index in self.by_value.get(&value).into_iter().flatten() {
+        let values = self.marks.values(event, &deleted.image);
+        for value in &values {
+            for index in self.by_value.get(value).into_iter().flatten() {
                 *shared.entry(*index).or_default() += 1;
             }
         }
         for (index, count) in shared {
             let arrival = &mut self.arrivals[index];
             let similarity = |other: &Version| equal_fields(&arrival.version.image, &other.image);
-            if 2 * count >= arrival.inserted.as_ref().map_or(0, Vec::len)
+            if count == values.len()
+                && Some(count) == arrival.inserted.as_ref().map(Vec::len)
                 && Some(similarity(deleted)) > arrival.origin.as_ref().map(similarity)
             {
                 arrival.origin = self.marks.version(event, event.old_row.as_deref());
@@ -215,10 +235,19 @@ impl Trail {
         let own = all.filter(|index| self.is_own(&self.arrivals[*index].version));
         let mut open: Vec<usize> = own.collect();
         let (mut reached, mut wants_more) = (BTreeSet::from_iter(open.clone()), false);
+        self.uncertain.clear();
         while let Some(index) = open.pop() {
             let arrival = &self.arrivals[index];
+            if arrival.inserted.is_some() {
+                wants_more |= self.wanted.transactions.insert(arrival.transaction);
+            }
+            if arrival.origin.is_none() {
+                let keys = self.deleted.get(&(arrival.transaction, arrival.oid));
+                let rows = keys.into_iter().flatten();
+                self.uncertain
+                    .extend(rows.map(|key| (arrival.oid, key.clone())));
+            }
             for value in arrival.inserted.iter().flatten() {
-                self.wanted.transactions.insert(arrival.transaction);
                 wants_more |= self
                     .by_value
                     .entry(value.clone())

@@ -26,3 +26,21 @@ fn values_under_earlier_subjects_and_keys_are_erased_and_other_values_stay() {
     let links = "SELECT erasure ? 'linked' AS has_links FROM governance.forgotten";
     assert_eq!(rows(&site, DEFAULT, links), "false");
 }
+
+#[test]
+fn a_deleted_row_with_other_values_is_named_and_not_erased() {
+    let site = Site::new("--nodes 1 --partitions 2");
+    let script = "CREATE TABLE person (id int PRIMARY KEY, mail text, city text)
+            WITH (dbos.provenance = 'write_data', dbos.subject = id, dbos.personal = 'mail,city');
+        INSERT INTO person VALUES (1, 'bob', 'Oslo');
+        BEGIN; DELETE FROM person; INSERT INTO person VALUES (2, 'ann', 'Oslo'); COMMIT;";
+    std::fs::write(site.path("rows.sql"), script).unwrap();
+    site.run("sql --autocommit -f rows.sql");
+
+    let report: serde_json::Value = site.run("forget 2 --yes --json").parse().unwrap();
+    let uncertain = report["uncertain"]
+        .to_string()
+        .replace(['\\', '"', ' '], "");
+    assert_eq!(uncertain, "[person{id:1}]");
+    assert_eq!(rows(&site, DEFAULT, VALUES), "bob");
+}
