@@ -4,8 +4,8 @@
 //! is written only if it changes.
 //!
 //! A subquery sees its tables as they were before the statement: with one in it, everything is evaluated before the first
-//! write. Without one, row after row. Under `RowRules::in_order`, each row is written as soon as it
-//! is found, and the search reads the statement's snapshot.
+//! write. Without one, row after row. Under `RowRules::interleaves_search`, each row is written as
+//! soon as it is found, and the search reads the statement's snapshot.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
@@ -484,7 +484,7 @@ pub fn update(update: &Update, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         }
         Ok(())
     };
-    if rules.in_order {
+    if rules.interleaves_search {
         search.stream(&frame, ctx, &mut write)?;
     } else {
         let mut found = search.collect(&frame, ctx)?;
@@ -532,7 +532,7 @@ pub fn delete(delete: &Delete, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         }
         Ok(())
     };
-    if rules.in_order {
+    if rules.interleaves_search {
         search.stream(&frame, ctx, &mut write)?;
     } else {
         let found = search.collect(&frame, ctx)?;

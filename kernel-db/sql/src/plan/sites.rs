@@ -128,7 +128,7 @@ impl<'a> Found<'a> {
         self.levels.pop();
     }
 
-    fn steps(&mut self, steps: &[Step]) {
+    pub(super) fn steps(&mut self, steps: &[Step]) {
         self.step_sites(steps);
         for step in steps {
             step.expressions(&mut |e| self.expr(e));

@@ -188,7 +188,7 @@ impl Plan {
             scans.swap_remove(target);
         }
         let reads = Tables::of(scans).union(&stable_reads(found));
-        let in_order = self.choose_order(found);
+        let in_order = self.choose_order(found, catalog);
         let Some(rules) = self.rules() else {
             return reads.intersection(&call_writes(found));
         };
@@ -217,8 +217,24 @@ impl Plan {
             .union(&late.intersection(&trigger_writes))
     }
 
-    /// Sets and returns [`RowRules::in_order`].
-    fn choose_order(&mut self, found: &Found<'_>) -> bool {
+    /// True if the search of an UPDATE or a DELETE calls a function that sees the statement's writes.
+    fn searches_with_volatile_call(&self, catalog: &Arc<Catalog>) -> bool {
+        let (steps, filter) = match self {
+            Self::Update(update) => (&update.steps, &update.filter),
+            Self::Delete(delete) => (&delete.steps, &delete.filter),
+            _ => return false,
+        };
+        let mut search = Found::new(catalog);
+        search.steps(steps);
+        filter.iter().for_each(|expr| search.expr(expr));
+        search.callees.iter().any(|callee| callee.is_volatile)
+    }
+
+    /// Sets [`RowRules::interleaves_search`]. Sets and returns [`RowRules::in_order`].
+    fn choose_order(&mut self, found: &Found<'_>, catalog: &Arc<Catalog>) -> bool {
+        let writes = |callee: &Callee| callee.writes && callee.caller != Caller::After;
+        let must_interleave =
+            found.callees.iter().any(writes) || self.searches_with_volatile_call(catalog);
         let (rules, subqueries) = match self {
             Self::Insert(insert) => (&mut insert.rules, &mut insert.subqueries),
             Self::Update(update) => (&mut update.rules, &mut update.subqueries),
@@ -243,6 +259,7 @@ impl Plan {
         };
         let in_order = found.callees.iter().any(needs_order);
         rules.in_order = in_order;
+        rules.interleaves_search = in_order && must_interleave;
         *subqueries &= !in_order;
         in_order
     }

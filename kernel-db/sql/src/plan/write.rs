@@ -36,6 +36,9 @@ pub struct RowRules {
     pub policies: Option<Arc<RowPolicies>>,
     /// Each row is written before the next one is computed, because a function may see it.
     pub in_order: bool,
+    /// In addition, UPDATE or DELETE writes each row before it searches for the next, and so cannot
+    /// lock rows in batches.
+    pub interleaves_search: bool,
 }
 
 /// What row-level security requires of the rows that a statement writes.
@@ -80,6 +83,7 @@ impl RowRules {
             triggers: Vec::new(),
             policies: None,
             in_order: false,
+            interleaves_search: false,
         }
     }
 
