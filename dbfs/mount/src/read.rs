@@ -1,10 +1,11 @@
 //! Reads of file content, and the mount's cache of it.
 //!
 //! Each read returns bytes of one version of its file. The cache is keyed by that version, so it
-//! needs no invalidation.
+//! needs no invalidation. Only a change of blocks by hand leaves the version as it is, so entries
+//! also expire.
 
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use dbfs::posix::{Inode, Volume};
@@ -20,16 +21,29 @@ use crate::state::State;
 /// The unit of the cache.
 const SEGMENT: i64 = 64 << 10;
 const CACHE_BYTES_MAX: usize = 64 << 20;
+const CACHE_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The inode, its version, its change time and the segment's index. A cluster rollback can make a
 /// version number recur, but not with the same time.
 type Key = (i64, i64, SystemTime, i64);
 
+#[derive(Clone)]
+struct Segment {
+    data: Bytes,
+    fetched: Instant,
+}
+
+impl AsRef<[u8]> for Segment {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
 /// Reads from the database through the cache. Clones share both.
 #[derive(Clone)]
 pub(crate) struct Contents {
     volume: Volume,
-    cache: Arc<Mutex<Cache<Key, Bytes>>>,
+    cache: Arc<Mutex<Cache<Key, Segment>>>,
 }
 
 impl Contents {
@@ -41,7 +55,10 @@ impl Contents {
     /// The bytes from `start` up to `stop`, which is within the file, if all are cached.
     fn cached(&self, file: &Inode, (start, stop): (i64, i64)) -> Option<Bytes> {
         let mut cache = lock(&self.cache);
-        let segment = |index| Some((index * SEGMENT, cache.get(key(file, index))?));
+        let segment = |index| {
+            let found = cache.get(key(file, index))?;
+            (found.fetched.elapsed() < CACHE_AGE_MAX).then_some((index * SEGMENT, found.data))
+        };
         let segments = (start / SEGMENT..=(stop - 1) / SEGMENT).map(segment);
         let segments: Vec<(i64, Bytes)> = segments.collect::<Option<_>>()?;
         drop(cache);
@@ -65,7 +82,8 @@ impl Contents {
             let mut cache = lock(&self.cache);
             for (index, segment) in (first..).zip(data.chunks(SEGMENT as usize)) {
                 // A slice would retain all of `data`.
-                cache.insert(key(file, index), Bytes::copy_from_slice(segment));
+                let (data, fetched) = (Bytes::copy_from_slice(segment), Instant::now());
+                cache.insert(key(file, index), Segment { data, fetched });
             }
         }
         let wanted = cut(&[(first * SEGMENT, data)], (start, stop));
