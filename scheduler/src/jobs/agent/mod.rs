@@ -104,7 +104,9 @@ async fn join(jobs: &Jobs, options: &Options, machine: Option<&str>) -> Result<i
     spec["limits"] = options.runners.limits().into();
     let older_spec = spec.to_string();
     spec["machine"] = machine.into();
-    spec["unix_user"] = Account::own().map(|account| account.name).into();
+    spec["unix_user"] = Account::own()
+        .map_or_else(String::new, |account| account.name)
+        .into();
     let spec = spec.to_string();
     match jobs.call::<i32>(sql, &[&spec]).await {
         // A service that has not been migrated yet refuses the last two keys.

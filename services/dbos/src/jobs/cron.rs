@@ -25,6 +25,7 @@ pub async fn run(command: CronCommand, args: &PoolArgs) -> Result<()> {
         } => {
             let mut job = Spec::of_batch(&job)?;
             job.locate(jobs).await;
+            super::old_workers::check(jobs, &job).await?;
             let sql = "SELECT sched.add_schedule($1, $2, $3, $4, $5::text::jsonb)";
             let job = job.to_json().to_string();
             let params: Params<'_> = &[&name.schedule, &spec, &time_zone, &job];

@@ -80,6 +80,7 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
 /// Returns the job's id, and warns if no worker could run it.
 pub async fn submit(jobs: &Jobs, mut spec: Spec) -> Result<i64> {
     spec.locate(jobs).await;
+    super::old_workers::check(jobs, &spec).await?;
     let job_id = jobs.submit(&spec.to_json()).await.map_err(failure)?;
     let at = spec.0.get("at").and_then(Value::as_str);
     if let Some(at) = at.and_then(|at| chrono::DateTime::parse_from_rfc3339(at).ok()) {

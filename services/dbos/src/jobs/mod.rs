@@ -7,6 +7,7 @@ mod graph;
 mod integrity;
 pub mod job;
 mod logs;
+mod old_workers;
 mod public_roots;
 pub mod replay;
 pub mod run;

@@ -130,3 +130,14 @@ fn files_and_exports_are_honoured(site: &Site) {
         "dbos: the task ended early: it reached its time limit\n"
     );
 }
+
+#[test]
+fn appending_is_refused_while_a_worker_would_empty_the_file() {
+    let site = &Site::new(1);
+    let join = r#"SELECT sched.join(0, '{"name": "old", "cpus": 1, "memory": 0}')"#;
+    site.write("join.sql", join);
+    script(site, "-o log --open-mode=append", "true");
+    site.ok("job submit s.sh");
+    site.ok("sql -f join.sql");
+    site.assert_fails("job submit s.sh", 1, "worker old is of an earlier release");
+}
