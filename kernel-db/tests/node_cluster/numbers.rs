@@ -77,6 +77,8 @@ async fn numbers_move_with_the_work() {
     let named: Vec<&str> = manual
         .split('`')
         .filter(|word| word.starts_with("dbos_"))
+        // Only a secure node has a certificate.
+        .filter(|word| !word.starts_with("dbos_certificate_"))
         .collect();
     assert!(named.len() > 5, "{named:?}");
     for name in named {

@@ -24,7 +24,7 @@ const ANSWERS: [&str; 20] = [
     "\n1,t,",
     "\nlocalized_file,",
     "\"SELECT pid, application_name",
-    "\nfiles,3,",
+    "\nfiles,4,",
     "\n0,2",
 ];
 

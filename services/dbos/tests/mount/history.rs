@@ -70,7 +70,7 @@ fn restore_brings_back_a_file_or_a_tree() {
     let refusal = system.refuse(&["restore", "/outside", "--to", &stamp]);
     assert!(refusal.contains("/outside"), "{refusal}");
     let refusal = system.refuse(&["restore", "/t", "--to", "sometime"]);
-    assert!(refusal.contains("teatime"), "{refusal}");
+    assert!(refusal.contains("sometime"), "{refusal}");
     assert_eq!(read(mount.join("outside")), "later");
     system.check();
 }
