@@ -5,8 +5,9 @@
 -- its own row. The new invariant is:
 --   S4  A user's procedure in an explicit transaction locks no row for which a worker would wait.
 
--- This also locks the table, so the read of last_job_id below cannot conflict with the workers.
-LOCK TABLE sched.pool IN EXCLUSIVE MODE;
+-- With this lock, the read of last_job_id below cannot conflict with the workers.
+-- The block lets the file load outside a transaction too.
+DO $$ BEGIN LOCK TABLE sched.pool IN EXCLUSIVE MODE; END $$;
 
 -- What an explicit transaction has asked for. jobs/requests.sql applies it after the commit.
 CREATE TABLE IF NOT EXISTS sched.request (
