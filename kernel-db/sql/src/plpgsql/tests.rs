@@ -12,8 +12,8 @@ fn catalog_of(texts: &[String]) -> Arc<Catalog> {
     let mut database = Database::new();
     for text in texts {
         for (_, statement) in parse_many(text).unwrap() {
-            // A file may look whether tables that were there already fit.
-            if statement.starts_with("SELECT") {
+            // A file may look whether tables that were there already fit. SET needs a session.
+            if statement.starts_with("SELECT") || statement.starts_with("SET ") {
                 continue;
             }
             database
