@@ -80,8 +80,8 @@ pub struct BatchArgs {
     /// Read standard input from this file on the worker [default: an empty input]
     #[arg(long, value_name = "FILE", value_parser = units::task_file)]
     pub input: Option<String>,
-    /// Write standard output to this file on the worker instead of storing it. Each attempt starts
-    /// the file anew. In the name, %a is the task's index and %A the job's id
+    /// Write standard output to this file on the worker instead of storing it. Each attempt
+    /// empties the file. In the name, %a is the task's index and %A the job's id
     #[arg(long, value_name = "FILE", value_parser = units::task_file)]
     pub output: Option<String>,
     /// For the locality policy, the partition to run near [default: that of your home directory]
@@ -355,7 +355,7 @@ pub struct ScheduleName {
 pub enum CronCommand {
     /// Submit a job at each time that a cron line names
     ///
-    /// A script with #SBATCH lines is stored now. Any other script is read anew at each run.
+    /// A script with #SBATCH lines is stored now. Any other script is read again at each run.
     Add {
         #[command(flatten)]
         name: ScheduleName,
