@@ -36,6 +36,28 @@ pub struct Scan<'a> {
     pub slot: Option<Slot>,
 }
 
+/// The primary key of a new row, or the range of its values in a unique index.
+#[derive(Clone, Debug)]
+pub struct NewKey {
+    pub key: Bytes,
+    /// The exclusive end of a range.
+    pub end: Option<Bytes>,
+    pub slot: Option<Slot>,
+}
+
+impl NewKey {
+    /// The scan that finds a row in the range. None for a primary key.
+    pub fn range(&self) -> Option<Scan<'_>> {
+        self.end.as_ref().map(|end| Scan {
+            from: &self.key,
+            to: end,
+            reverse: false,
+            limit: 1,
+            slot: self.slot,
+        })
+    }
+}
+
 /// A row lock that a statement asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowLock {
@@ -115,6 +137,15 @@ pub trait Store {
     /// As `expect`, of ranges for `scan_to_write`.
     fn expect_ranges(&mut self, _ranges: &[Scan<'_>]) -> Result<()> {
         Ok(())
+    }
+    /// True if the caller may write the key first, and pass it to `first_taken` later.
+    fn may_check_late(&mut self, _key: &NewKey) -> Result<bool> {
+        Ok(false)
+    }
+    /// Locks the keys as `get_to_write` and `scan_to_write` do. Returns the position of the first
+    /// one that holds a committed row.
+    fn first_taken(&mut self, _keys: &[NewKey]) -> Result<Option<usize>> {
+        Ok(None)
     }
     /// True if a read may be a request to another node, so that `prefetch` saves round trips.
     fn prefetches(&self) -> bool {

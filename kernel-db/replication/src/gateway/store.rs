@@ -13,7 +13,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{RowLock, Scan, Slot, Store, TOO_LONG};
+use kernel_base::transaction::{NewKey, RowLock, Scan, Slot, Store, TOO_LONG};
 
 pub type Row = (Bytes, Bytes);
 
@@ -327,6 +327,44 @@ impl Store for TxnStore<'_> {
             .collect();
         let mut pieces = ranges.chunks(RANGES_AT_ONCE);
         pieces.try_for_each(|some| self.rows.expect_ranges(some))
+    }
+
+    fn may_check_late(&mut self, new: &NewKey) -> Result<bool> {
+        let is_written = match &new.end {
+            Some(end) => self.buffer.range(&new.key, end, false).next().is_some(),
+            None => self.buffer.get(&new.key)?.is_some(),
+        };
+        Ok(new.slot.is_some() && !is_written)
+    }
+
+    fn first_taken(&mut self, new_keys: &[NewKey]) -> Result<Option<usize>> {
+        let group_of = |new: &NewKey| self.group_of(new.slot.unwrap_or_default());
+        let groups: Vec<u32> = new_keys.iter().map(group_of).collect();
+        let (mut keys, mut ranges) = (Vec::new(), Vec::new());
+        for (new, group) in new_keys.iter().zip(&groups) {
+            match new.range() {
+                Some(range) => ranges.push((*group, range)),
+                None => keys.push((*group, new.key.clone())),
+            }
+        }
+        self.rows.expect(&keys)?;
+        for some in ranges.chunks(RANGES_AT_ONCE) {
+            self.rows.expect_ranges(some)?;
+        }
+        for (position, (new, group)) in new_keys.iter().zip(groups).enumerate() {
+            let is_taken = match new.range() {
+                Some(range) => !self
+                    .rows
+                    .scan(&[group], range, Intent::Write)?
+                    .concat()
+                    .is_empty(),
+                None => self.rows.get(group, &new.key, Intent::Write)?.is_some(),
+            };
+            if is_taken {
+                return Ok(Some(position));
+            }
+        }
+        Ok(None)
     }
 
     fn prefetches(&self) -> bool {

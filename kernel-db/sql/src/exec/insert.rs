@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::counters::next_counter;
 use super::eval::eval_all;
+use super::late_checks::LateChecks;
 use super::policies::{self, Checked};
 use super::spool::Spool;
 use super::truth::truth;
@@ -21,25 +22,45 @@ use crate::Value;
 use crate::catalog::Table;
 use crate::codec;
 use crate::plan::{Assignment, ConflictAction, ConflictTarget, Expr, Insert, InsertSource};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Class, Error, Result};
 use kernel_base::transaction::SLOTS;
 
 pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
     let frame = Frame::new(params);
     let is_one = matches!(&insert.source, InsertSource::Values(rows) if rows.len() == 1);
+    let checks_late =
+        insert.rules.in_order && !is_one && insert.conflict.is_none() && ctx.store.takes_locks();
     let mut writer = Writer {
         insert,
         frame: &frame,
         updated: (!is_one).then(HashSet::new),
+        late_checks: checks_late.then(|| LateChecks::new(ctx)),
         returned: Vec::new(),
         count: 0,
     };
+    let written = write_rows(&mut writer, ctx);
+    // A duplicate key comes before an error in a later row.
+    if let Some(checks) = &mut writer.late_checks
+        && written.as_ref().err().is_none_or(is_about_a_row)
+    {
+        checks.run(&insert.rules, ctx)?;
+    }
+    written.map(|()| Done::new("INSERT 0", writer.count, writer.returned))
+}
+
+/// False for an error that stops the whole run, such as a cancel or a lost leader.
+fn is_about_a_row(error: &Error) -> bool {
+    error.class() == Class::Request && error.sqlstate() != "57014"
+}
+
+fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let (insert, frame) = (writer.insert, writer.frame);
     // Beside other transactions each key is locked, at another node perhaps: all of them at once.
     let in_order = insert.rules.in_order;
     let together = insert.subqueries || ctx.store.takes_locks() && !in_order;
     match &insert.source {
         InsertSource::Values(rows) if insert.subqueries || rows.len() > 1 && together => {
-            let made: Result<Vec<_>> = rows.iter().map(|e| eval_all(e, &frame, ctx)).collect();
+            let made: Result<Vec<_>> = rows.iter().map(|e| eval_all(e, frame, ctx)).collect();
             let made = made?;
             triggers::begin_statement(&insert.rules, ctx)?;
             writer.put_all(made, ctx)?;
@@ -47,13 +68,13 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         InsertSource::Values(rows) => {
             triggers::begin_statement(&insert.rules, ctx)?;
             for exprs in rows {
-                let row = eval_all(exprs, &frame, ctx)?;
+                let row = eval_all(exprs, frame, ctx)?;
                 writer.put_one(row, ctx)?;
             }
         }
         InsertSource::Query { query, columns } if in_order => {
             triggers::begin_statement(&insert.rules, ctx)?;
-            query::run(query, &frame, ctx, &mut |ctx, row| {
+            query::run(query, frame, ctx, &mut |ctx, row| {
                 let row = eval_all(columns, &frame.with_row(&row), ctx)?;
                 writer.put_one(row, ctx).map(|()| true)
             })?;
@@ -61,7 +82,7 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         InsertSource::Query { query, columns } => {
             // The query is read to its end before the first row is written.
             let mut spool = Spool::default();
-            query::run(query, &frame, ctx, &mut |ctx, row| {
+            query::run(query, frame, ctx, &mut |ctx, row| {
                 spool.push(row, ctx).map(|()| true)
             })?;
             triggers::begin_statement(&insert.rules, ctx)?;
@@ -85,7 +106,7 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
             }
         }
     }
-    Ok(Done::new("INSERT 0", writer.count, writer.returned))
+    Ok(())
 }
 
 /// An INSERT under way.
@@ -94,6 +115,8 @@ struct Writer<'a> {
     frame: &'a Frame<'a>,
     /// Keys of rows that ON CONFLICT DO UPDATE may not meet again; none where a single row is inserted.
     updated: Option<HashSet<Vec<u8>>>,
+    /// Present if the keys of a row may be checked after it is written.
+    late_checks: Option<LateChecks>,
     returned: Vec<Vec<Value>>,
     count: u64,
 }
@@ -199,7 +222,15 @@ impl Writer<'_> {
         check_row(rules, &row, self.frame, ctx)?;
         let key = keys::pooled_row_key(table, &row);
         let conflict = self.insert.conflict.as_ref();
-        let (row, early) = match conflict_of(rules, &row, &key, conflict, ctx)? {
+        let is_deferred = match &mut self.late_checks {
+            Some(checks) => checks.defer(rules, &row, &key, ctx)?,
+            None => false,
+        };
+        let found = match is_deferred {
+            true => None,
+            false => conflict_of(rules, &row, &key, conflict, ctx)?,
+        };
+        let (row, early) = match found {
             None => {
                 if let Some(updated) = &mut self.updated
                     && conflict.is_some_and(|c| matches!(c.action, ConflictAction::Update { .. }))

@@ -22,6 +22,7 @@ mod in_query;
 mod insert;
 mod kept;
 pub(super) mod keys;
+mod late_checks;
 mod limit;
 pub(super) mod notify;
 mod past;

@@ -49,3 +49,18 @@ INSERT INTO g VALUES (1, 0, 0), (2, 0, 0), (3, 0, 0) RETURNING seen, (SELECT cou
 UPDATE g SET n = (SELECT max(n) + 1 FROM g x WHERE x.id <= g.id) RETURNING seen, n;
 CREATE OR REPLACE FUNCTION count_g() RETURNS trigger LANGUAGE plpgsql STABLE AS $$ BEGIN NEW.seen := (SELECT count(*) FROM g WHERE n = NEW.n); RETURN NEW; END $$;
 UPDATE g SET n = 7 RETURNING seen;
+-- In row order, unique keys are checked late. The errors are those of an immediate check.
+CREATE TABLE late (k int PRIMARY KEY, u int UNIQUE, v int);
+CREATE FUNCTION run(q text) RETURNS int LANGUAGE plpgsql AS $$ DECLARE r int; BEGIN EXECUTE q INTO r; RETURN r; END $$;
+INSERT INTO late SELECT g, g, run('SELECT 1') FROM generate_series(1, 1200) g;
+INSERT INTO late SELECT g, -g, run('SELECT 1') FROM generate_series(2400, 1200, -1) g;
+INSERT INTO late SELECT -g, g, run('SELECT 1') FROM generate_series(1203, 1200, -1) g;
+INSERT INTO late SELECT g, NULL, run('SELECT 1 / ' || g - 1201) FROM generate_series(1200, 1201) g;
+INSERT INTO late SELECT g, NULL, run('SELECT 1 / ' || g - 1201) FROM generate_series(1201, 1200, -1) g;
+INSERT INTO late VALUES (2000, 2000, run('SELECT 1')), (2001, 2000, run('SELECT 1'));
+-- A later call cannot make room for an earlier row, but an earlier call can for a later one.
+INSERT INTO late VALUES (2000, 5, 0), (2001, NULL, run('DELETE FROM late WHERE k = 5 RETURNING 1'));
+INSERT INTO late VALUES (5, NULL, 0), (2001, NULL, run('DELETE FROM late WHERE k = 5 RETURNING 1'));
+INSERT INTO late VALUES (2001, NULL, run('DELETE FROM late WHERE k = 5 RETURNING 1')), (5, 5, run('SELECT count(*) FROM late'));
+DO $$ BEGIN INSERT INTO late VALUES (3000, 0, 0); BEGIN INSERT INTO late VALUES (3001, NULL, 0), (6, NULL, run('SELECT 1')); EXCEPTION WHEN unique_violation THEN INSERT INTO late VALUES (3002, NULL, 0); END; END $$;
+SELECT * FROM late WHERE k = 5 OR k NOT BETWEEN 1 AND 1200 ORDER BY k;
