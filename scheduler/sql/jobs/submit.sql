@@ -247,7 +247,8 @@ DECLARE
     at_time timestamptz;
     id      int8;
 BEGIN
-    IF sched.in_explicit_transaction() THEN
+    -- An implicit transaction that takes locks may last long too.
+    IF current_setting('dbos.takes_locks', true) = 'on' OR sched.in_explicit_transaction() THEN
         -- The subquery keeps this function on the single-partition path in all other cases.
         id := 1000 * nextval((SELECT 'sched.job_thousands'::regclass));
         PERFORM sched.add_request(in_pool, id, 'admit',

@@ -226,6 +226,7 @@ impl<'a> ExecCtx<'a> {
             context: &mut self.env.context,
             definer: self.definer.as_deref(),
             is_nested: self.depth > 0,
+            takes_locks: self.store.takes_locks(),
         }
     }
 

@@ -97,6 +97,8 @@ pub struct FnCtx<'a> {
     pub definer: Option<&'a crate::catalog::FunctionDef>,
     /// The caller is a function, a trigger or a DO block.
     pub is_nested: bool,
+    /// The transaction runs at a gateway, and keeps its locks until it ends.
+    pub takes_locks: bool,
 }
 
 impl FnCtx<'_> {

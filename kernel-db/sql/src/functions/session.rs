@@ -198,6 +198,9 @@ fn current_setting(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
         let is_explicit = ctx.clock.statement_us.is_some();
         return Ok(if is_explicit { "on" } else { "off" }.into());
     }
+    if name.eq_ignore_ascii_case(settings::TAKES_LOCKS) {
+        return Ok(if ctx.takes_locks { "on" } else { "off" }.into());
+    }
     match settings::shown(ctx.context(), name) {
         Some(value) => Ok(value.into()),
         None if args.get(1) == Some(&Value::Bool(true)) => Ok(Value::Null),

@@ -14,6 +14,7 @@ fn context(seed: &mut u64) -> FnCtx<'_> {
         ret: Unknown,
         wall_us: 1_000_000,
         is_nested: false,
+        takes_locks: false,
         seed,
         wait: None,
         lease: None,

@@ -43,6 +43,9 @@ pub const EXTRA_WARNINGS: &str = "plpgsql.extra_warnings";
 /// `current_setting` gives `on` for this name between BEGIN and COMMIT. It cannot be set.
 pub const IN_EXPLICIT_TRANSACTION: &str = "dbos.in_explicit_transaction";
 
+/// `current_setting` gives `on` for this name in a transaction that takes locks. It cannot be set.
+pub const TAKES_LOCKS: &str = "dbos.takes_locks";
+
 /// `off` refuses what a read-only transaction allows, but what still changes the cluster.
 pub const SIDE_EFFECTS: &str = "dbos.side_effects";
 

@@ -1,10 +1,13 @@
 //! S4: an open transaction that has called a user's procedure holds nobody up.
 
+use std::time::Duration;
+
 use dbos_client::ServerKind;
 use serde_json::json;
 use testkit::sql::{connect, query, state};
 use testkit::{Engine, engines};
-use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, NoTls};
 
 use super::{Pool, event};
 
@@ -24,6 +27,7 @@ async fn an_open_transaction_holds_up_no_other_call() {
         a_lease_outlasts_a_locked_pool(Pool::new(&client, 3).await, &one).await;
         the_two_sources_of_ids_follow_each_other(Pool::new(&client, 4).await, &one).await;
         if client.kind() == ServerKind::KernelDb {
+            a_long_implicit_submission_holds_nobody_up(Pool::new(&client, 5).await, &one).await;
             assert_single_partition(&one).await;
             scheduler::install_access(&client).await.unwrap();
             assert_single_partition(&one).await;
@@ -79,6 +83,36 @@ async fn submissions_go_side_by_side(pool: Pool, one: &Client, two: &Client) {
     query(one, "ROLLBACK").await;
     let wait = format!("SELECT sched.wait($1, {undone}, 0)");
     assert!(pool.refusal(&wait).await.starts_with("P0002"));
+    pool.assert_consistent().await;
+}
+
+async fn a_long_implicit_submission_holds_nobody_up(pool: Pool, session: &Client) {
+    let mut worker = pool.worker(json!({"cpus": 9})).await;
+    let asleep = "SELECT count(*) AS v FROM pg_locks WHERE $1::int4 = 5 AND locktype = 'advisory'";
+    let then_sleep = "pg_advisory_xact_lock(5), pg_sleep(600)";
+    for sql in [
+        format!("DO $$ BEGIN PERFORM sched.submit(5, {JOB}), {then_sleep}; END $$"),
+        format!("SELECT sched.submit(5, {JOB}); SELECT {then_sleep}"),
+        format!("SELECT sched.submit(5, {JOB}), {then_sleep}"),
+    ] {
+        let meanwhile = async {
+            while pool.values(asleep).await != json!([1]) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            let other = pool.submit(json!({})).await;
+            assert_eq!(worker.sync().await, [(other, 0, 1)]);
+            worker.exit((other, 0, 1), 0).await;
+            session.cancel_token().cancel_query(NoTls).await.unwrap();
+        };
+        let (ended, ()) = tokio::join!(session.batch_execute(&sql), meanwhile);
+        assert_eq!(ended.unwrap_err().code(), Some(&SqlState::QUERY_CANCELED));
+        while pool.values(asleep).await != json!([0]) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+    let sql = format!("SELECT sched.submit(5, {JOB}) FROM pg_sleep(0.01)");
+    let job = query(session, &sql).await.parse().unwrap();
+    assert_eq!(worker.sync().await, [(job, 0, 1)]);
     pool.assert_consistent().await;
 }
 
