@@ -19,6 +19,8 @@ use crate::rows::{field, first_field};
 pub type SqlFile = (&'static str, &'static str);
 
 const CREATE_RECORD: &str = include_str!("../sql/migration.sql");
+/// The tests check the bodies. A node compiles each one when it is first called.
+const UNCHECKED_BODIES: &str = "SET LOCAL check_function_bodies = off;\n";
 const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
 /// Those of the names in `$1` that exist. A name may have a schema.
 const TABLES: &str = "SELECT relname::text FROM pg_class \
@@ -139,6 +141,21 @@ impl Service {
             let sql = "SELECT coalesce(max(version), 0) FROM service_migration WHERE service = $1";
             version = first_field::<i32>(&client.read_all(sql, &[&self.name]).await?)?;
         }
+        let version = usize::try_from(version).unwrap_or(0);
+        // A last migration after the first one loads all procedures.
+        let loads_all = version < self.migrations.len() && self.migrations.len() > 1;
+        Ok(Installed {
+            version,
+            lacks_a_table: !self.tables.iter().all(|table| has_table(table)),
+            missing: match loads_all {
+                true => String::new(),
+                false => self.missing(client).await?,
+            },
+            replaced: self.replaced(client).await?,
+        })
+    }
+
+    async fn missing(&self, client: &Client) -> Result<String> {
         let is_kernel = client.kind() == ServerKind::KernelDb;
         let files = self.procedures.iter();
         // The kernel has this function built in.
@@ -147,18 +164,16 @@ impl Service {
         let names: Vec<&str> = procedures.iter().map(|(name, _)| *name).collect();
         let present = existing(client, PROCEDURES, &names).await?;
         procedures.retain(|(name, _)| !present.iter().any(|found| found == name));
-        Ok(Installed {
-            version: usize::try_from(version).unwrap_or(0),
-            lacks_a_table: !self.tables.iter().all(|table| has_table(table)),
-            missing: procedures
-                .iter()
-                .map(|(_, sql)| format!("{sql}\n"))
-                .collect(),
-            replaced: self.replaced(client).await?,
-        })
+        Ok(procedures
+            .iter()
+            .map(|(_, sql)| format!("{sql}\n"))
+            .collect())
     }
 
     async fn replaced(&self, client: &Client) -> Result<Vec<String>> {
+        if self.replaceable.is_empty() {
+            return Ok(Vec::new());
+        }
         let (names, bodies): (Vec<&str>, Vec<&str>) = self.replaceable.iter().copied().unzip();
         let sql = "SELECT proname::text FROM pg_proc WHERE proname::text = ANY ($1) \
                    AND pg_function_is_visible(oid) AND md5(prosrc) <> ALL ($2)";
@@ -183,7 +198,7 @@ impl Service {
             let procedures = (name, found.missing.clone());
             return Ok(Some(procedures).filter(|(_, sql)| !sql.is_empty()));
         };
-        let mut sql = CREATE_RECORD.to_owned();
+        let mut sql = format!("{CREATE_RECORD}{UNCHECKED_BODIES}");
         if start_over {
             sql += &format!("DELETE FROM service_migration WHERE service = '{name}';\n");
         }
