@@ -18,6 +18,7 @@ pub const SERVICE: Service = Service {
 };
 
 pub const ADD_LINKS: &str = include_str!("../sql/governance/add_links.sql");
+pub const ADD_UNCERTAIN: &str = include_str!("../sql/governance/add_uncertain.sql");
 pub const ARCHIVE_REQUEST: &str = include_str!("../sql/governance/archive_request.sql");
 pub const BACKUPS: &str = include_str!("../sql/governance/backups.sql");
 pub const ERASED: &str = include_str!("../sql/governance/erased.sql");

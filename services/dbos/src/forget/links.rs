@@ -1,7 +1,11 @@
 //! Finds the events that hold a subject's values under another subject or key.
 
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
 use indicatif::ProgressBar;
 use provenance::governance as sql;
+use serde_json::json;
 
 use super::archive;
 use super::trail::{Event, Marks, Trail};
@@ -48,12 +52,36 @@ pub async fn find(
             break;
         }
     }
-    for (oid, key) in trail.uncertain.iter().take(UNCERTAIN_MAX) {
-        let table: String = session.value(TABLE_NAME, &[oid]).await?;
-        uncertain.push(format!("{table} {key}"));
+    let found: Vec<&String> = trail.links.iter().collect();
+    let links = session.value(sql::ADD_LINKS, &[&subject, &found]).await?;
+    uncertain.extend(store_uncertain(&trail, archive.is_ok(), session).await?);
+    Ok(links)
+}
+
+/// Returns the rows that are still uncertain, with those of an earlier attempt.
+async fn store_uncertain(
+    trail: &Trail,
+    saw_all_events: bool,
+    session: &mut Session<'_>,
+) -> Result<Vec<String>> {
+    let (mut tables, mut rows) = (HashMap::<i64, String>::new(), Vec::new());
+    for row in &trail.uncertain {
+        if let Entry::Vacant(unknown) = tables.entry(row.oid) {
+            unknown.insert(session.value(TABLE_NAME, &[&row.oid]).await?);
+        }
+        let name = format!("{} {}", tables[&row.oid], row.key);
+        rows.push(json!({"transaction": row.transaction, "row": name, "subject": row.subject}));
     }
-    let found: Vec<String> = trail.links.into_iter().collect();
-    session.value(sql::ADD_LINKS, &[&subject, &found]).await
+    let examined = if saw_all_events {
+        trail.examined()
+    } else {
+        Vec::new()
+    };
+    let params: dbos_client::Params<'_> =
+        &[&trail.marks.subject, &json!(rows).to_string(), &examined];
+    let mut all: Vec<String> = session.value(sql::ADD_UNCERTAIN, params).await?;
+    all.truncate(UNCERTAIN_MAX);
+    Ok(all)
 }
 
 async fn search_journals(

@@ -26,9 +26,11 @@ use crate::output::{confirmed, spinner};
 use events::Journals;
 use report::{Backup, Report};
 
-const COMPLETE: &str = "UPDATE governance.forgotten SET completed_at = now(), erasure = erasure - 'linked' \
-     WHERE subject = ANY ($1)";
+const COMPLETE: &str = "UPDATE governance.forgotten SET completed_at = now(), \
+     erasure = erasure - 'linked' - 'uncertain' WHERE subject = ANY ($1)";
 const AGAIN: &str = "the erasure is not complete: remove the cause, and run the same command again";
+const UNCERTAIN: &str = "the rows in the warnings may have been the subject's: forget their subjects \
+     too, or pass --keep-uncertain if they are other people's";
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Args)]
@@ -39,6 +41,9 @@ pub struct ForgetArgs {
     /// Do not ask
     #[arg(long, short)]
     yes: bool,
+    /// Confirm that the rows which the command calls uncertain are other people's
+    #[arg(long)]
+    keep_uncertain: bool,
     /// How long to wait for the nodes to rewrite their files
     #[arg(long, default_value = "30m", value_parser = crate::times::span)]
     timeout: Duration,
@@ -129,6 +134,9 @@ async fn erase(
             .iter()
             .map(|found| format!("{found}, written during the erasure")),
     );
+    if !report.uncertain.is_empty() && !args.keep_uncertain {
+        report.obstacles.push(UNCERTAIN.into());
+    }
     report.complete = report.obstacles.is_empty();
     if report.complete {
         session.execute(COMPLETE, &[&args.subjects]).await?;

@@ -54,8 +54,7 @@ impl Report {
         for row in &self.uncertain {
             tell(format!(
                 "warning: the events of {} stay: the transaction that deleted this row inserted one \
-                 of the subject, with other values. If both are one person's, forget that row's \
-                 subject too",
+                 of the subject, with other values",
                 escape::line(row)
             ));
         }
@@ -73,13 +72,8 @@ impl Report {
             println!("the backups in {directory} keep their files; a restore repeats the erasure");
         }
         if self.complete {
-            let unless = if self.uncertain.is_empty() {
-                ""
-            } else {
-                ", unless a row in the warnings was theirs"
-            };
             println!(
-                "the erasure of {} is complete{unless}",
+                "the erasure of {} is complete",
                 escape::line(&self.subjects.join(", "))
             );
         }

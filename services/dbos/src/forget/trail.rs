@@ -76,15 +76,24 @@ struct Arrival {
     origin: Option<Version>,
 }
 
+/// A deleted row of another subject, or of none.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Deleted {
+    pub oid: i64,
+    pub key: String,
+    pub transaction: i64,
+    pub subject: Option<String>,
+}
+
 pub struct Trail {
     pub marks: Marks,
     pub wanted: Wanted,
     /// In the format of `dbos_erase_events`.
     pub links: BTreeSet<String>,
-    /// Deleted rows that may be the subject's under an earlier key: the table's oid, and the key.
-    pub uncertain: BTreeSet<(i64, String)>,
-    /// The keys of other subjects' rows, by the transaction that deleted them and the table's oid.
-    deleted: HashMap<(i64, i64), BTreeSet<String>>,
+    /// Deleted rows that may be the subject's under an earlier key.
+    pub uncertain: BTreeSet<Deleted>,
+    /// Other subjects' rows, by the transaction that deleted them and the table's oid.
+    deleted: HashMap<(i64, i64), BTreeSet<Deleted>>,
     arrivals: Vec<Arrival>,
     by_row: HashMap<String, Vec<usize>>,
     /// The inserts that look for their deletes, by each of their personal values.
@@ -204,10 +213,18 @@ impl Trail {
 
     fn match_delete(&mut self, event: &Event, deleted: &Version) {
         if !self.is_own(deleted) {
-            let keys = self.deleted.entry((event.transaction, event.oid));
-            let keys = keys.or_default();
-            if keys.len() < DELETED_MAX {
-                keys.insert(event.key.clone());
+            let rows = self.deleted.entry((event.transaction, event.oid));
+            let rows = rows.or_default();
+            if rows.len() <= DELETED_MAX {
+                // One entry without a subject stands for all further rows.
+                let is_named =
+                    rows.len() < DELETED_MAX || rows.iter().any(|row| row.key == event.key);
+                rows.insert(Deleted {
+                    oid: event.oid,
+                    key: if is_named { &event.key } else { "(more rows)" }.to_owned(),
+                    transaction: event.transaction,
+                    subject: deleted.subject.clone().filter(|_| is_named),
+                });
             }
         }
         let mut shared: HashMap<usize, usize> = HashMap::new();
@@ -229,6 +246,14 @@ impl Trail {
         }
     }
 
+    /// The transactions that have deleted rows of other subjects.
+    pub fn examined(&self) -> Vec<i64> {
+        self.deleted
+            .keys()
+            .map(|(transaction, _)| *transaction)
+            .collect()
+    }
+
     /// Derives the links from the events so far. Returns true if it wants more events.
     pub fn advance(&mut self) -> bool {
         let all = 0..self.arrivals.len();
@@ -242,10 +267,8 @@ impl Trail {
                 wants_more |= self.wanted.transactions.insert(arrival.transaction);
             }
             if arrival.origin.is_none() {
-                let keys = self.deleted.get(&(arrival.transaction, arrival.oid));
-                let rows = keys.into_iter().flatten();
-                self.uncertain
-                    .extend(rows.map(|key| (arrival.oid, key.clone())));
+                let rows = self.deleted.get(&(arrival.transaction, arrival.oid));
+                self.uncertain.extend(rows.into_iter().flatten().cloned());
             }
             for value in arrival.inserted.iter().flatten() {
                 wants_more |= self

@@ -1,8 +1,10 @@
--- Records that the live rows of $1 are erased, with the marks that applied. The links of an
--- unfinished attempt stay.
+-- Records that the live rows of $1 are erased, with the marks that applied. What an earlier
+-- attempt has found stays.
 UPDATE governance.forgotten SET erasure = jsonb_build_object(
     'subject', subject,
     'linked', coalesce(erasure -> 'linked', '[]'),
+    'uncertain', coalesce(erasure -> 'uncertain', '[]'),
+    'examined', coalesce(erasure -> 'examined', '[]'),
     'database_oid', (SELECT oid::int8 FROM pg_database WHERE datname = current_database()),
     'erased_at_us', (extract(epoch FROM clock_timestamp()) * 1000000)::int8,
     'tables', (

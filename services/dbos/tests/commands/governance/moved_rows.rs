@@ -28,19 +28,30 @@ fn values_under_earlier_subjects_and_keys_are_erased_and_other_values_stay() {
 }
 
 #[test]
-fn a_deleted_row_with_other_values_is_named_and_not_erased() {
+fn a_deleted_row_with_other_values_is_named_and_fails_the_command() {
     let site = Site::new("--nodes 1 --partitions 2");
     let script = "CREATE TABLE person (id int PRIMARY KEY, mail text, city text)
             WITH (dbos.provenance = 'write_data', dbos.subject = id, dbos.personal = 'mail,city');
         INSERT INTO person VALUES (1, 'bob', 'Oslo');
-        BEGIN; DELETE FROM person; INSERT INTO person VALUES (2, 'ann', 'Oslo'); COMMIT;";
+        BEGIN; DELETE FROM person; INSERT INTO person VALUES (2, 'ann', 'Oslo'); COMMIT;
+        INSERT INTO person VALUES (3, 'cat', 'Rome');
+        UPDATE person SET id = 4, mail = 'dan' WHERE id = 3;";
     std::fs::write(site.path("rows.sql"), script).unwrap();
     site.run("sql --autocommit -f rows.sql");
 
-    let report: serde_json::Value = site.run("forget 2 --yes --json").parse().unwrap();
-    let uncertain = report["uncertain"]
-        .to_string()
-        .replace(['\\', '"', ' '], "");
-    assert_eq!(uncertain, "[person{id:1}]");
+    // A second attempt can no longer compare the values, and still knows of the row.
+    for _ in 0..2 {
+        let output = site.output("forget 2 --yes --json");
+        assert_eq!(output.code, Some(1));
+        let report: serde_json::Value = output.stdout.parse().unwrap();
+        assert_eq!(report["complete"], false);
+        let uncertain = report["uncertain"].to_string();
+        assert_eq!(uncertain.replace(['\\', '"', ' '], ""), "[person{id:1}]");
+    }
+    site.run("forget 2 --yes --keep-uncertain");
+    site.run("forget 2 --yes");
+    assert_eq!(rows(&site, DEFAULT, VALUES), "bob;cat;dan");
+
+    site.run("forget 3 4 --yes");
     assert_eq!(rows(&site, DEFAULT, VALUES), "bob");
 }
