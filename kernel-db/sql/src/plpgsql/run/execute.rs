@@ -11,6 +11,8 @@ use kernel_base::error::{Error, Result};
 
 /// Parsing and planning this much text costs one step of the budget.
 const TEXT_BYTES_PER_STEP: usize = 4;
+/// The steps that even the shortest statement takes to parse and plan.
+const STATEMENT_STEPS: usize = 100;
 
 /// The result of a command's last statement.
 #[derive(Default)]
@@ -99,7 +101,7 @@ impl<'p> Run<'p> {
         let params = params.collect::<Result<Vec<Value>>>()?;
         let types: Vec<_> = code.using.iter().map(|v| Some(v.data_type)).collect();
         let scope = ParamScope::positional(&types);
-        let steps = command.len() / TEXT_BYTES_PER_STEP;
+        let steps = STATEMENT_STEPS + command.len() / TEXT_BYTES_PER_STEP;
         ctx.env.budget.step(steps as u64)?;
         let mut last = Executed::default();
         self.row_count = 0;
