@@ -14,6 +14,7 @@ mod grammar;
 mod session;
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::ops::Range;
 use std::path::Path;
 
@@ -25,6 +26,7 @@ const SHORT_SEEDS: Range<u64> = 0..120;
 const LONG_SEEDS: Range<u64> = 1000..5000;
 /// Failed seeds whose scripts are printed.
 const SHOWN_MAX: usize = 3;
+const PROGRESS_SEEDS: usize = 200;
 
 /// With these limits, a few hundred rows are a large transaction.
 const SETTINGS: &str = "durability = 'memory'\nlocks_max = 1000\nwrite_set_bytes_max = 65536";
@@ -81,7 +83,17 @@ fn check(seeds: Range<u64>) {
     let postgres = testkit::postgres(&[("timezone", "UTC")]);
     let (mut clusters, mut tally) = (BTreeMap::new(), Tally::default());
     let mut failed = Vec::new();
-    for seed in chosen_seeds().unwrap_or(seeds) {
+    let seeds = chosen_seeds().unwrap_or(seeds);
+    for (done, seed) in seeds.clone().enumerate() {
+        if done > 0 && done % PROGRESS_SEEDS == 0 {
+            // The test harness captures `eprintln!`, but not this.
+            let (all, failures) = (seeds.end - seeds.start, failed.len());
+            writeln!(
+                std::io::stderr(),
+                "{done} of {all} seeds, {failures} failed"
+            )
+            .unwrap();
+        }
         let layout = layout(seed);
         let cluster = clusters.entry(layout).or_insert_with(|| start(layout));
         let node = Session::of_node(cluster.configs().sql(1).port());
