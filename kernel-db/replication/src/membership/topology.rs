@@ -189,7 +189,10 @@ impl Topology {
     /// too, whose disks may be lost.
     fn turn_back(&mut self, node: u64) {
         let Some(moving) = &self.moving else { return };
-        if !moving.voters.contains(&node) || self.voters(moving.group).contains(&node) {
+        // Before a move was turned back, it may have removed one of the group's earlier voters.
+        let has_replica =
+            self.voters(moving.group).contains(&node) && moving.turned_back.is_empty();
+        if !moving.voters.contains(&node) || has_replica {
             return;
         }
         let voters = match self.planted.is(Mutation::BackToLostDisk) {
@@ -520,6 +523,20 @@ mod tests {
             assert!(third.concerns(1, node), "{third:?}");
             assert!(!third.settle().concerns(1, node));
         }
+    }
+
+    #[test]
+    fn a_move_that_is_turned_back_does_not_wait_for_an_earlier_voter_that_leaves() {
+        let mut five = topology(5, 1, 3);
+        five.groups = vec![vec![1, 2, 3]; 2];
+        let moving = five.begin(Move {
+            group: 1,
+            voters: vec![1, 2, 4],
+            ..Move::default()
+        });
+        let twice = moving.remove(4).unwrap().remove(3).unwrap();
+        assert_eq!(twice.moving.as_ref().unwrap().voters, [1, 2, 5]);
+        assert!(twice.concerns(1, 3) && twice.concerns(1, 4));
     }
 
     #[test]
