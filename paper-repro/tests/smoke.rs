@@ -115,7 +115,7 @@ fn long_every_experiment_runs_and_the_report_shows_it() {
         out.to_str().unwrap(),
     ];
     let listed = paper_repro(&["--scale", "smoke", "--list"]);
-    let listed = text(&listed);
+    let listed = String::from_utf8(listed.stdout).unwrap();
     let names: Vec<&str> = listed
         .lines()
         .filter_map(|l| l.split_whitespace().next())
