@@ -88,11 +88,8 @@ fn check(seeds: Range<u64>) {
         if done > 0 && done % PROGRESS_SEEDS == 0 {
             // The test harness captures `eprintln!`, but not this.
             let (all, failures) = (seeds.end - seeds.start, failed.len());
-            writeln!(
-                std::io::stderr(),
-                "{done} of {all} seeds, {failures} failed"
-            )
-            .unwrap();
+            let line = format!("{done} of {all} seeds, {failures} failed\n");
+            std::io::stderr().write_all(line.as_bytes()).unwrap();
         }
         let layout = layout(seed);
         let cluster = clusters.entry(layout).or_insert_with(|| start(layout));
