@@ -194,6 +194,12 @@ impl Plan {
         self.disasters % 16 == 8 || self.sought == Some(Mutation::TableLockedInOnePartition)
     }
 
+    /// The movers that wait for the schema's lock can fill a partition's whole queue, so few
+    /// operations may end. Such a run must still come to rest, and be right.
+    pub fn is_congested(&self) -> bool {
+        self.moves_slots() && self.queue_max <= 4
+    }
+
     /// A table's slots move beside its writers. Such a run has no other schema changes.
     pub fn moves_slots(&self) -> bool {
         let is_wanted =

@@ -337,7 +337,7 @@ fn check_slot_moves(runs: u64) {
         sought: Some(Mutation::ResolvedWritesNotCopied),
         ..Plan::of_seed(seed)
     };
-    let totals = run_all(0, runs, plan).unwrap_or_else(|failure| {
+    let totals = run_all(number("SEED", 0), runs, plan).unwrap_or_else(|failure| {
         show(&failure, &plan(failure.seed));
         panic!("seed {} failed", failure.seed);
     });

@@ -286,6 +286,7 @@ impl World {
     /// A run in which little happens shows little.
     fn is_enough(&self) -> bool {
         self.plan.only.is_some()
+            || self.plan.is_congested() && self.now >= 2 * self.plan.length_us
             || self.clients.operations.len() >= OPERATIONS_MIN
                 && self.totals.get("disasters") >= FAULTS_MIN
     }
