@@ -212,20 +212,18 @@ impl Trail {
     }
 
     fn match_delete(&mut self, event: &Event, deleted: &Version) {
-        if !self.is_own(deleted) {
-            let rows = self.deleted.entry((event.transaction, event.oid));
-            let rows = rows.or_default();
-            if rows.len() <= DELETED_MAX {
-                // One entry without a subject stands for all further rows.
-                let is_named =
-                    rows.len() < DELETED_MAX || rows.iter().any(|row| row.key == event.key);
-                rows.insert(Deleted {
-                    oid: event.oid,
-                    key: if is_named { &event.key } else { "(more rows)" }.to_owned(),
-                    transaction: event.transaction,
-                    subject: deleted.subject.clone().filter(|_| is_named),
-                });
-            }
+        let is_own = self.is_own(deleted);
+        let rows = self.deleted.entry((event.transaction, event.oid));
+        let rows = rows.or_default();
+        if !is_own && rows.len() <= DELETED_MAX {
+            // One entry without a subject stands for all further rows.
+            let is_named = rows.len() < DELETED_MAX || rows.iter().any(|row| row.key == event.key);
+            rows.insert(Deleted {
+                oid: event.oid,
+                key: if is_named { &event.key } else { "(more rows)" }.to_owned(),
+                transaction: event.transaction,
+                subject: deleted.subject.clone().filter(|_| is_named),
+            });
         }
         let mut shared: HashMap<usize, usize> = HashMap::new();
         let values = self.marks.values(event, &deleted.image);
@@ -246,7 +244,7 @@ impl Trail {
         }
     }
 
-    /// The transactions that have deleted rows of other subjects.
+    /// The transactions that have deleted any row: once erased, the subject's rows may look like others'.
     pub fn examined(&self) -> Vec<i64> {
         self.deleted
             .keys()
