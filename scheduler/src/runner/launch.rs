@@ -1,6 +1,5 @@
 //! Starts the first process of a task.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
@@ -15,6 +14,7 @@ use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, umask};
 
 use super::cgroup::Group;
+use super::environment::Variables;
 use super::protocol::{Cause, ScriptMode, Start, context};
 use super::redirect::{self, Pause};
 use super::script::{self, PrivateCopy};
@@ -52,8 +52,13 @@ impl Launched {
     }
 }
 
-/// The process leads a new process group.
-pub fn spawn(start: &Start, group: Option<&Group>, pause: &mut Pause<'_>) -> io::Result<Launched> {
+/// The process leads a new process group. `stored` is the parsed [`Start::environment`].
+pub fn spawn(
+    start: &Start,
+    stored: Option<&Variables>,
+    group: Option<&Group>,
+    pause: &mut Pause<'_>,
+) -> io::Result<Launched> {
     // Tasks share these descriptors, and an earlier one may have made them non-blocking.
     for output in [io::stdout().as_fd(), io::stderr().as_fd()] {
         let _ = rustix::io::ioctl_fionbio(output, false);
@@ -63,8 +68,8 @@ pub fn spawn(start: &Start, group: Option<&Group>, pause: &mut Pause<'_>) -> io:
         .umask
         .map(|mask| umask(Mode::from_bits_truncate(mask)));
     let launched = match &start.account {
-        Some(account) => account.act(|| start_process(start, procs, pause)),
-        None => start_process(start, procs, pause),
+        Some(account) => account.act(|| start_process(start, stored, procs, pause)),
+        None => start_process(start, stored, procs, pause),
     };
     own_umask.map(umask);
     launched
@@ -73,6 +78,7 @@ pub fn spawn(start: &Start, group: Option<&Group>, pause: &mut Pause<'_>) -> io:
 /// `procs` is the file through which the process enters its cgroup.
 fn start_process(
     start: &Start,
+    stored: Option<&Variables>,
     procs: Option<File>,
     pause: &mut Pause<'_>,
 ) -> io::Result<Launched> {
@@ -82,9 +88,7 @@ fn start_process(
     let cwd = start.cwd.as_deref().unwrap_or(Path::new("."));
     let unusable = format!("cannot enter the directory {}", cwd.display());
     fs::metadata(cwd.join(".")).map_err(context(unusable))?;
-    let stored = start.environment.as_deref().map(serde_json::from_str);
-    let stored: Option<BTreeMap<String, String>> = stored.transpose()?;
-    let search_path = match (start.variables.get("PATH"), &stored) {
+    let search_path = match (start.variables.get("PATH"), stored) {
         (Some(path), _) => Some(path.into()),
         (None, Some(stored)) => stored.get("PATH").map(Into::into),
         (None, None) => std::env::var_os("PATH"),

@@ -12,6 +12,7 @@
 
 mod account;
 mod cgroup;
+mod environment;
 mod fuse;
 mod launch;
 mod pool;

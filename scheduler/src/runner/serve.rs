@@ -12,6 +12,7 @@ use rustix::process::{
 };
 
 use super::cgroup::Group;
+use super::environment::LastEnvironment;
 use super::protocol::{Cause, Deadline, Ended, Request, Start, encode};
 use super::sys::{self, Reaped};
 use super::tree::Drain;
@@ -40,10 +41,11 @@ pub fn serve() -> io::Result<()> {
     rustix::thread::set_name(c"task-runner")?;
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut worker = Worker(BufReader::with_capacity(64 << 10, socket));
+    let mut environment = LastEnvironment::default();
     while let Some(request) = worker.receive() {
         // Any other request concerns a task that has ended meanwhile.
         if let Request::Start(start, lease) = request {
-            let ended = run(&mut worker, &start, lease);
+            let ended = run(&mut worker, &start, &mut environment, lease);
             let ended = ended.unwrap_or_else(|error| Ended::not_started(&error));
             if worker.0.get_mut().write_all(&encode(&ended)?).is_err() {
                 break;
@@ -107,10 +109,17 @@ impl Orders<'_> {
     }
 }
 
-fn run(worker: &mut Worker, start: &Start, lease: Deadline) -> io::Result<Ended> {
+fn run(
+    worker: &mut Worker,
+    start: &Start,
+    environment: &mut LastEnvironment,
+    lease: Deadline,
+) -> io::Result<Ended> {
     if lease.left().is_zero() {
         return Ok(Ended::because(Cause::WorkerLost));
     }
+    let stored = start.environment.as_deref();
+    let stored = stored.map(|text| environment.parse(text)).transpose()?;
     let group = start.cgroup.as_deref();
     let group = group.map(|path| Group::create(path, start.cpus, start.memory));
     let group = group.transpose()?;
@@ -120,7 +129,7 @@ fn run(worker: &mut Worker, start: &Start, lease: Deadline) -> io::Result<Ended>
         is_stopped: false,
     };
     let mut objection = None;
-    let launched = launch::spawn(start, group.as_ref(), &mut |timeout| {
+    let launched = launch::spawn(start, stored, group.as_ref(), &mut |timeout| {
         orders.update(None, timeout);
         objection = orders.objection();
         objection.map_or(Ok(()), |_| Err(io::ErrorKind::Interrupted.into()))
