@@ -13,6 +13,10 @@ use kernel_base::scratch::{Scratch, ScratchFile, too_large};
 
 use crate::NodeConfig;
 
+/// From this size on, another thread closes the file. Linux frees its pages and blocks in that
+/// call, which would stop an event loop for long enough to start an election.
+const CLOSE_ELSEWHERE_BYTES: u64 = 4 << 20;
+
 pub(crate) fn on_disk(config: &NodeConfig) -> Scratch {
     bounded(config, too_large)
 }
@@ -32,7 +36,7 @@ fn bounded(config: &NodeConfig, too_large: fn(u64) -> Error) -> Scratch {
     let (directory, bytes_max) = (config.data_dir.clone(), config.transaction_bytes_max);
     Arc::new(move || {
         Ok(Box::new(DiskFile {
-            file: tempfile::tempfile_in(&directory).map_err(failed)?,
+            file: Some(tempfile::tempfile_in(&directory).map_err(failed)?),
             bytes: 0,
             bytes_max,
             too_large,
@@ -41,10 +45,29 @@ fn bounded(config: &NodeConfig, too_large: fn(u64) -> Error) -> Scratch {
 }
 
 struct DiskFile {
-    file: File,
+    /// `None` only while this is dropped.
+    file: Option<File>,
     bytes: u64,
     bytes_max: u64,
     too_large: fn(u64) -> Error,
+}
+
+impl DiskFile {
+    fn file(&self) -> Result<&File> {
+        let closed = || Error::internal("a temporary file is closed");
+        self.file.as_ref().ok_or_else(closed)
+    }
+}
+
+impl Drop for DiskFile {
+    fn drop(&mut self) {
+        if self.bytes >= CLOSE_ELSEWHERE_BYTES {
+            let file = self.file.take();
+            // If no thread can be started, the closure is dropped here, and the file with it.
+            let closer = std::thread::Builder::new().name("scratch-closer".into());
+            let _ = closer.spawn(move || drop(file));
+        }
+    }
 }
 
 impl ScratchFile for DiskFile {
@@ -53,12 +76,14 @@ impl ScratchFile for DiskFile {
         if self.bytes > self.bytes_max {
             return Err((self.too_large)(self.bytes_max));
         }
-        self.file.write_all(data).map_err(failed)
+        self.file()?.write_all(data).map_err(failed)
     }
 
     fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
         let mut data = vec![0; length];
-        self.file.read_exact_at(&mut data, offset).map_err(failed)?;
+        self.file()?
+            .read_exact_at(&mut data, offset)
+            .map_err(failed)?;
         Ok(data.into())
     }
 }

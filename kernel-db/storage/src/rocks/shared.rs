@@ -128,6 +128,8 @@ impl RocksShared {
         options.set_max_background_jobs(2);
         // Files go to the disk as they are written: all at once they would keep the log's fdatasyncs waiting.
         options.set_bytes_per_sync(WRITE_BEHIND_BYTES);
+        // Otherwise the last iterator over compacted files deletes them, perhaps on an event loop.
+        options.set_avoid_unnecessary_blocking_io(true);
         options.set_log_level(LogLevel::Warn);
         options.set_keep_log_file_num(2);
         options.set_max_log_file_size(1 << 20);
