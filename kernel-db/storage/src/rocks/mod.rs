@@ -46,7 +46,7 @@ use self::keys::{
 };
 use self::past::AsOf;
 use self::reclaim::Reclaim;
-use self::rows::{Merged, ended, read_row, scan};
+use self::rows::{Merged, ended, read_row, read_rows, scan};
 use self::sessions::{complete_newest, note, read_newest};
 use self::shared::BLOB_BYTES_MIN;
 pub use self::shared::RocksShared;
@@ -271,11 +271,14 @@ impl RocksState {
                 }
             }
             drop(recent);
-            for (key, value) in unread {
-                // Without the lock: readers on the core would wait for the disk.
-                let stored = read_row(&self.db, key)?;
-                self.write_recent()
-                    .write(key, value, (ts, history), Some(stored));
+            if unread.is_empty() {
+                continue;
+            }
+            // Without the lock: readers on the core would wait for the disk.
+            let stored = read_rows(&self.db, unread.iter().map(|(key, _)| *key))?;
+            let mut recent = self.write_recent();
+            for ((key, value), stored) in unread.into_iter().zip(stored) {
+                recent.write(key, value, (ts, history), Some(stored));
             }
         }
         let mut recent = self.write_recent();

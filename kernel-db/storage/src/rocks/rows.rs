@@ -293,3 +293,19 @@ pub(crate) fn read_row(db: &DB, key: &[u8]) -> Result<Option<Versioned>> {
         None => Ok(None),
     }
 }
+
+/// The rows of `keys`, in their order. Keys that are read together share the search of each file.
+pub(super) fn read_rows<'k>(
+    db: &DB,
+    keys: impl Iterator<Item = &'k Bytes>,
+) -> Result<Vec<Option<Versioned>>> {
+    let found = db.multi_get(keys.map(|key| current_key(key))).into_iter();
+    found
+        .map(|row| {
+            row.map_err(rocks_error)?
+                .as_deref()
+                .map(decode_row)
+                .transpose()
+        })
+        .collect()
+}
