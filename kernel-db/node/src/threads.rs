@@ -363,7 +363,7 @@ fn sync_now(log: &dyn LogStore, state: &Arc<LogState>) -> Result<()> {
     Ok(())
 }
 
-/// One atomic write for everything that waits of one group.
+/// Merges everything that waits of one group into one job.
 fn apply_loop(
     jobs: &Receiver<(Arc<State>, ApplyJob)>,
     hurried: &AtomicBool,

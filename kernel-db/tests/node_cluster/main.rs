@@ -46,3 +46,7 @@ mod users;
 mod waits;
 
 use testkit::ports;
+
+// The nodes are processes of this binary, and need the allocator that `dbos` has. With the C
+// library's, freeing many small rows can stop an event loop for longer than an election timeout.
+use mimalloc as _;

@@ -10,6 +10,10 @@ use super::named::{Named, NamedValues};
 use kernel_base::error::{Error, Result};
 use kernel_storage::{AppliedEntry, Checkpoint, Op, Section, SessionRecord, StateStore};
 
+/// A write ends with the entry that brings it to this many changes. The store keeps a whole write
+/// in memory, and a follower that has fallen behind gets jobs of any size.
+const CHANGES_PER_WRITE: usize = 32_768;
+
 /// The log payload (`proto/log.proto`).
 #[allow(missing_docs)]
 pub mod payload {
@@ -49,7 +53,7 @@ pub struct AppliedReport {
     pub floor: u64,
 }
 
-/// Applies a job in one atomic write (I8).
+/// Applies a job in atomic writes of whole entries (I8).
 pub fn run<S: StateStore>(store: &S, job: ApplyJob) -> Result<AppliedReport> {
     if let Some(checkpoint) = &job.install {
         store.install(checkpoint)?;
@@ -57,7 +61,7 @@ pub fn run<S: StateStore>(store: &S, job: ApplyJob) -> Result<AppliedReport> {
     let applied_index = store.meta().applied_index;
     let mut decoded = Vec::with_capacity(job.entries.len());
     let mut values = NamedValues::new(store);
-    let (mut floor, mut last) = (0, None);
+    let (mut floor, mut last, mut changes) = (0, None, 0);
     let mut members = job.members.into_iter().peekable();
     for entry in job.entries {
         last = Some(entry.index);
@@ -69,7 +73,13 @@ pub fn run<S: StateStore>(store: &S, job: ApplyJob) -> Result<AppliedReport> {
         floor = floor.max(its_floor);
         if !again {
             values.note(&entry.ops);
+            changes += entry.ops.len() + entry.sections.iter().map(|s| s.ops.len()).sum::<usize>();
             decoded.push(entry);
+        }
+        if changes >= CHANGES_PER_WRITE {
+            store.apply(&decoded)?;
+            decoded.clear();
+            changes = 0;
         }
     }
     store.apply(&decoded)?;
@@ -231,6 +241,22 @@ mod tests {
             assert_eq!(store.replies().unwrap().len(), 1);
             assert_eq!((store.meta().applied_index, store.meta().ceiling), (2, 9));
         }
+    }
+
+    #[test]
+    fn a_job_of_many_changes_is_written_in_pieces_of_whole_entries() {
+        let mut half = put(b"k");
+        half.ops = vec![half.ops[0].clone(); CHANGES_PER_WRITE / 2];
+        let mut entries: Vec<Entry> = (1..=5).map(|i| entry(i, half.encode_to_vec())).collect();
+        // The damaged entry ends the job, and so shows what was written before it.
+        entries.push(entry(6, vec![0xff; 9]));
+        let store = MemState::new();
+        let job = ApplyJob {
+            entries,
+            ..ApplyJob::default()
+        };
+        assert!(run(&store, job).is_err());
+        assert_eq!(store.meta().applied_index, 4);
     }
 
     #[test]

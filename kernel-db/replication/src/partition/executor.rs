@@ -37,6 +37,7 @@ use super::queues::Queues;
 use super::reads::{Answer, Reads};
 use super::replica::{Now, Output, ReplicaConfig, Request, Task};
 use super::sessions::{Outcome, Seen, Sessions};
+use super::tip::table::SLOT_OVERHEAD;
 use super::tip::{Tip, TipLimits, TipStats};
 use super::waits::Waits;
 use crate::planted::Mutation;
@@ -60,6 +61,8 @@ pub struct Executor<S: StateStore> {
     in_flight: VecDeque<InFlight>,
     /// Requests that wait for room in a batch, not executed.
     queue: VecDeque<Request>,
+    /// Steps of large commits that wait for apply. Other requests pass them.
+    paced: VecDeque<Request>,
     reads: Reads,
     snapshots: Vec<SnapshotWait>,
     /// Who asked for the newest timestamp, and the newest prepare at that time, which must be settled first.
@@ -139,6 +142,7 @@ impl<S: StateStore> Executor<S> {
             batch: Batch::default(),
             in_flight: VecDeque::new(),
             queue: VecDeque::new(),
+            paced: VecDeque::new(),
             reads: Reads::new(
                 Lease::new(tick_us, lease_ticks),
                 2 * tick_us * config.heartbeat_ticks as u64,
@@ -190,6 +194,12 @@ impl<S: StateStore> Executor<S> {
 
     pub fn tip_stats(&self) -> TipStats {
         self.tip.stats()
+    }
+
+    /// The memory of the rows that wait for apply, without their keys and values. For small rows
+    /// it is several times the size of their entries.
+    pub(crate) fn unapplied_overhead(&self) -> u64 {
+        (self.tip.unapplied_rows * SLOT_OVERHEAD) as u64
     }
 
     pub fn committed_ts(&self) -> u64 {
@@ -495,6 +505,7 @@ impl<S: StateStore> Executor<S> {
         #[cfg(any(test, feature = "paranoid"))]
         self.tip.check();
         self.doubt.applied(index);
+        self.queue.append(&mut self.paced);
     }
 
     /// Work that can wait for a tick.
@@ -536,7 +547,7 @@ impl<S: StateStore> Executor<S> {
             reply(held.id, not_leader);
         }
         let parked = self.queues.into_requests().chain(self.waits.all());
-        for request in self.queue.into_iter().chain(parked) {
+        for request in self.queue.into_iter().chain(self.paced).chain(parked) {
             reply(request.id, not_leader);
         }
         out.extend(self.fresh.into_iter().map(|(id, _)| Output::SnapshotTs {

@@ -170,6 +170,9 @@ impl<S: StateStore> Executor<S> {
             return Ok(Step::Answer(Answer::Done(Nothing {})));
         };
         if prepared.record.staged {
+            if self.is_ahead_of_apply() {
+                return Ok(Step::ApplyFirst);
+            }
             return self.settle_staged(now, settle);
         }
         let mut rows = Vec::new();

@@ -35,6 +35,10 @@ const STEP_BYTES: usize = 1 << 20;
 /// Rows read together, if they are small, and the first ones of a step, which may be large.
 const READ_ROWS: usize = 32;
 const FIRST_ROWS: usize = 2;
+/// A step of a commit waits while the open batch has this many rows, or this many wait for apply.
+/// Recovery tasks send steps too, and without a bound all would run in one turn of the event loop.
+const OPEN_ROWS_MAX: usize = 4096;
+const UNAPPLIED_ROWS_MAX: usize = 32_768;
 
 /// What one step has found to write.
 #[derive(Default)]
@@ -326,6 +330,12 @@ impl<S: StateStore> Executor<S> {
             self.doubt.settle_up_to(txn, place);
         }
         Ok(Step::Settled(Answer::More(Nothing {})))
+    }
+
+    /// If this is true, an entry will be applied without any further request.
+    pub(super) fn is_ahead_of_apply(&self) -> bool {
+        (self.tip.records.len() >= OPEN_ROWS_MAX && self.has_batch())
+            || self.tip.unapplied_rows >= UNAPPLIED_ROWS_MAX
     }
 
     /// Moves the clock past a commit timestamp, so that every later commit here is above it.

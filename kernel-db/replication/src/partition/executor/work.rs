@@ -42,6 +42,8 @@ pub(super) enum Step {
     Wait(Wait),
     /// Run again when the open batch is closed.
     BatchFirst,
+    /// Run again when another entry has been applied.
+    ApplyFirst,
 }
 
 impl<S: StateStore> Executor<S> {
@@ -130,6 +132,7 @@ impl<S: StateStore> Executor<S> {
             Ok(Step::Stamped(answer)) => self.hold_stamped(id, answer),
             Ok(Step::Wait(wait)) => self.queues.park(request, wait, now.mono_us),
             Ok(Step::BatchFirst) => self.batch_first(request),
+            Ok(Step::ApplyFirst) => self.paced.push_back(request),
             Err(error) => self.hold(id, Err(error), Rests::Tip),
         }
     }

@@ -64,7 +64,7 @@ pub struct ReplicaConfig {
     /// Bytes of log: past half of it the log is cut although a member still needs it, which then gets a checkpoint; past
     /// all of it, when what is not flushed here holds the log, requests get 53100 (I10).
     pub log_bytes_max: u64,
-    /// Bytes of committed entries handed to apply and not applied yet; nothing more is proposed past it.
+    /// Bytes of entries that wait for apply, and of their rows in the overlay. Nothing more is proposed past it.
     pub apply_backlog_bytes_max: u64,
     /// Bytes of current state held in memory.
     pub tip_bytes_max: usize,

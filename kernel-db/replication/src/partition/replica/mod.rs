@@ -461,7 +461,7 @@ impl<S: StateStore> Replica<S> {
         }
         let backlog: u64 = self.applying.iter().map(|(_, bytes)| bytes).sum();
         let room = executor.in_flight() < self.config.batches_in_flight_max
-            && backlog < self.config.apply_backlog_bytes_max
+            && backlog + executor.unapplied_overhead() < self.config.apply_backlog_bytes_max
             && self.driver.can_propose();
         if !(room && (self.flush || executor.is_full(&self.config))) {
             return false;

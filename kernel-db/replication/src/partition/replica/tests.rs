@@ -113,6 +113,49 @@ fn a_transaction_that_panics_has_failed_and_others_go_on() {
     assert_eq!(add(false).unwrap()[..], [2]);
 }
 
+/// Writes 1,000 new rows of a few bytes.
+struct SmallRows(u8);
+
+impl Transaction for SmallRows {
+    fn run(&self, store: &mut dyn Store, _env: &mut TxnEnv) -> Result<Bytes> {
+        for number in 0..1000_u16 {
+            let key = [&b"\0\0\0\x63\0\0"[..], &[self.0], &number.to_be_bytes()].concat();
+            store.put(key.into(), Bytes::from_static(b"v"))?;
+        }
+        Ok(Bytes::new())
+    }
+}
+
+#[test]
+fn the_apply_backlog_counts_the_memory_of_small_rows() {
+    let mut replica = replica(vec![1]);
+    settle(&mut replica, Input::Campaign);
+    // An entry has about 20 kB, and its rows take 160 kB more.
+    replica.config.apply_backlog_bytes_max = 300_000;
+    let mut unapplied = Vec::new();
+    for number in 0..5 {
+        let request = asked(Task::Run(Arc::new(SmallRows(number))), 0);
+        let mut inputs = VecDeque::from([request, Input::Flush]);
+        while let Some(input) = inputs.pop_front() {
+            let mut out = Vec::new();
+            replica.step(NOW, input, &mut out).unwrap();
+            for output in out {
+                match output {
+                    Output::Write { token, .. } => inputs.push_back(Input::Persisted { token }),
+                    Output::Apply(job) => unapplied.push(job),
+                    _ => {}
+                }
+            }
+        }
+    }
+    assert_eq!(unapplied.len(), 2);
+    for job in unapplied {
+        let report = apply::run(&*replica.store, job).unwrap();
+        settle(&mut replica, Input::Applied(report));
+    }
+    assert_eq!(replica.store.meta().applied_index, 4);
+}
+
 /// Its node has seen that elsewhere, before the wall clock was set back by a minute.
 #[test]
 fn an_idle_partition_follows_its_node_however_far_ahead() {

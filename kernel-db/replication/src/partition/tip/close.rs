@@ -66,9 +66,11 @@ impl<S: StateStore> Tip<S> {
         }
         records.shrink_to(RECORDS_RESERVED_MAX);
         self.records = records;
+        self.unapplied_rows += ops.len();
         self.inflight.push_back(InFlight {
             batch: self.batch,
             index,
+            rows: ops.len(),
             deleted,
         });
         self.batch += 1;

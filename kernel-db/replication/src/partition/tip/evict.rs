@@ -10,6 +10,9 @@ use kernel_storage::StateStore;
 const EVICT_STEP: usize = 128;
 /// The same for each row that the transaction has written: large ones must not outrun eviction.
 const EVICT_PER_ROW: usize = 16;
+/// Slots dropped for each written row. Dropping costs far more than looking, and after a long apply
+/// all slots are old.
+const DROPPED_PER_ROW: usize = 4;
 
 /// One pass over a table that evicts its oldest rows. Rows of one age lie together in memory: with all of them gone, the allocator has
 /// whole pages to give, where rows evicted one by one would leave holes all over, each cold when it is filled.
@@ -75,8 +78,9 @@ impl<S: StateStore> Tip<S> {
         };
         // Tombstones may have been added.
         self.bytes_bound = usize::MAX;
-        let count = EVICT_STEP.max(written.saturating_mul(EVICT_PER_ROW));
-        let cursor = table.evict(pass.cursor, count, pass.upto);
+        let slots = |per_row| EVICT_STEP.max(written.saturating_mul(per_row));
+        let limits = (slots(EVICT_PER_ROW), slots(DROPPED_PER_ROW));
+        let cursor = table.evict(pass.cursor, limits, pass.upto);
         let bytes = self.bytes();
         if cursor.is_some() {
             if bytes > max - max / 3 {
@@ -181,6 +185,18 @@ mod tests {
         // Reads that were taken back, of more rows than there is room for.
         let bytes = tip.stats().bytes;
         assert!(bytes < MAX + MAX / 20, "{bytes}");
+    }
+
+    #[test]
+    fn one_transaction_drops_rows_in_proportion_to_its_writes() {
+        const WRITTEN: usize = 100;
+        let mut tip = tip(1 << 30);
+        for number in 0..3000 {
+            put(&mut tip, u64::from(number) + 1, number);
+        }
+        tip.limits.tip_bytes_max = 1;
+        tip.evict(WRITTEN);
+        assert_eq!(tip.stats().rows, 3000 - WRITTEN * DROPPED_PER_ROW);
     }
 
     #[test]

@@ -113,6 +113,8 @@ pub(crate) struct InFlight {
     pub(crate) batch: u64,
     /// Of the entry that carries it.
     index: u64,
+    /// The number of rows that it wrote. They cannot be evicted before the entry is applied.
+    rows: usize,
     /// Keys it deleted.
     pub(crate) deleted: Vec<Bytes>,
 }
@@ -154,6 +156,8 @@ pub struct Tip<S> {
     /// Values of the open batch that the log holds already.
     pub(crate) named: HashMap<Bytes, Named>,
     pub(crate) inflight: VecDeque<InFlight>,
+    /// The sum of [`InFlight::rows`].
+    pub(crate) unapplied_rows: usize,
     pub(crate) eviction: Option<Eviction>,
     pub(crate) journal: Journal,
     /// Dropped rows that nothing refers to any more. Freeing them takes as long as making them did: it is done in steps.
@@ -185,6 +189,7 @@ impl<S: StateStore> Tip<S> {
             rewritten: Vec::new(),
             named: HashMap::new(),
             inflight: VecDeque::new(),
+            unapplied_rows: 0,
             eviction: None,
             journal: Journal::default(),
             waste: Vec::new(),
@@ -245,6 +250,7 @@ impl<S: StateStore> Tip<S> {
                 break;
             };
             self.batch_applied = batch.batch;
+            self.unapplied_rows -= batch.rows;
             for key in &batch.deleted {
                 if let Some(table) = table_of(key).ok().and_then(|id| self.tables.get_mut(&id)) {
                     table.bury(key, batch.batch);

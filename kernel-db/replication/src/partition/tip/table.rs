@@ -385,12 +385,12 @@ impl Table {
         self.evicted = None;
     }
 
-    /// Looks at `count` slots from `cursor` on and drops those of batches up to `upto`, which are applied. Returns where to go on, `None` at
-    /// the end.
+    /// Looks at up to `count` slots from `cursor` on, and drops up to `dropped_max` of them: those
+    /// of batches up to `upto`, which are applied. Returns where to go on, `None` at the end.
     pub(crate) fn evict(
         &mut self,
         cursor: Option<RowKey>,
-        count: usize,
+        (count, dropped_max): (usize, usize),
         upto: u64,
     ) -> Option<RowKey> {
         let index = cursor.as_ref().map_or(0, RowKey::index);
@@ -399,7 +399,12 @@ impl Table {
         let cursor = cursor.filter(|row| row.index() == index);
         let start = cursor.map_or(Bound::Unbounded, Bound::Included);
         let mut behind = map.rows.range((start.clone(), Bound::Unbounded));
-        let next = behind.nth(count).map(|(row, _)| row.clone());
+        let mut old = behind
+            .by_ref()
+            .take(count)
+            .filter(|(_, slot)| slot.batch <= upto);
+        old.nth(dropped_max - 1);
+        let next = behind.next().map(|(row, _)| row.clone());
         let end = next.clone().map_or(Bound::Unbounded, Bound::Excluded);
         let clean = map
             .rows
