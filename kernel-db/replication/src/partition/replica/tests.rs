@@ -149,10 +149,10 @@ fn the_apply_backlog_counts_the_memory_of_small_rows() {
         }
     }
     assert_eq!(unapplied.len(), 2);
-    for job in unapplied {
-        let report = apply::run(&*replica.store, job).unwrap();
-        settle(&mut replica, Input::Applied(report));
-    }
+    let mut job = unapplied.remove(0);
+    job.merge(unapplied.remove(0));
+    let report = apply::run(&*replica.store, job).unwrap();
+    settle(&mut replica, Input::Applied(report));
     assert_eq!(replica.store.meta().applied_index, 4);
 }
 
