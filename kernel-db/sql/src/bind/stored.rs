@@ -42,6 +42,18 @@ pub fn parse_query(text: &str) -> Result<Box<ast::Query>> {
     query.ok_or_else(|| Error::internal("the definition of a view is not a query"))
 }
 
+/// The printed query of a view in PostgreSQL's syntax, without the parser's marks. Release 0.1.0
+/// stored the marks, and [`parse_query`] reads both forms.
+pub fn view_text(printed: String) -> String {
+    if !printed.contains('\0') {
+        return printed;
+    }
+    let standard = parse::standard_text(printed.clone());
+    // A view must never change its meaning, so text that parses differently keeps its marks.
+    let is_same = parse_query(&standard).is_ok_and(|query| query.to_string() == printed);
+    if is_same { standard } else { printed }
+}
+
 /// The schema, if given, and the name in a string such as `'app."My Table"'`.
 pub fn name_in_text(text: &str) -> Result<(Option<String>, String)> {
     let mut parts = identifier_list(text, '.').unwrap_or_default();

@@ -14,7 +14,7 @@ use super::NO_VARIABLES;
 use super::columns::constraints;
 use crate::bind::names::column_name;
 use crate::bind::scope::Scope;
-use crate::bind::stored::{identifier, parse_query, qualify_query};
+use crate::bind::stored::{identifier, parse_query, qualify_query, view_text};
 use crate::bind::{Binder, ident, object_name};
 use crate::catalog::{Catalog, ColumnDef};
 use crate::prepare::Prepared;
@@ -79,7 +79,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
         false => query.to_string(),
     };
     Ok(Definition {
-        text,
+        text: view_text(text),
         columns,
         depends,
     })

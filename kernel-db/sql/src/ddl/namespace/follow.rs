@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::target::describe;
-use crate::bind::stored::renamed;
+use crate::bind::stored::{renamed, view_text};
 use crate::bind::view::{ColumnUse, column_use, readers_through_functions, rename_column};
 use crate::catalog::{Catalog, ColumnDef, Object, Privileges, Table, View};
 use crate::ddl::Change;
@@ -38,8 +38,10 @@ impl Change<'_> {
         }
         for oid in stale {
             let mut object = self.stored(oid)?;
+            let is_view = object.as_view().is_some();
             for text in object.texts_mut() {
-                *text = renamed(&before, &self.catalog, text).0;
+                let printed = renamed(&before, &self.catalog, text).0;
+                *text = if is_view { view_text(printed) } else { printed };
             }
             self.catalog.put(object);
         }
@@ -125,7 +127,8 @@ impl Change<'_> {
                     }
                     (_, Some(new)) if is_retyped(new) => return Err(type_in_use(name, &user)),
                     (ColumnUse::Renamable, Some(new)) => {
-                        view.query = rename_column(before, &view.query, oid, name, &new.name)?.0;
+                        let renamed = rename_column(before, &view.query, oid, name, &new.name)?;
+                        view.query = view_text(renamed.0);
                         self.catalog.put(view);
                     }
                     (ColumnUse::Fixed, Some(_)) => {

@@ -16,7 +16,8 @@ use crate::functions::quoted_identifier;
 
 pub(in super::super) fn view(catalog: &Catalog, view: &View, pretty: bool) -> String {
     // The layout does not know the parser's marks, which contain a NUL character.
-    let text = (!view.query.contains('\0')).then(|| laid_out(catalog, view, pretty));
+    let is_plain = parse(view).is_some_and(|query| !query.to_string().contains('\0'));
+    let text = is_plain.then(|| laid_out(catalog, view, pretty));
     let text = text
         .flatten()
         .unwrap_or_else(|| standard_text(stored(view)));
@@ -56,11 +57,7 @@ fn has_own_names(view: &View) -> bool {
 }
 
 fn parse(view: &View) -> Option<Box<ast::Query>> {
-    let wrapped = crate::bind::parse::parse_expression(&format!("({})", view.query)).ok()?;
-    match wrapped {
-        Expr::Subquery(query) => Some(query),
-        _ => None,
-    }
+    crate::bind::stored::parse_query(&view.query).ok()
 }
 
 fn column_name(e: &Expr) -> Option<String> {
