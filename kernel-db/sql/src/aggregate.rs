@@ -6,11 +6,10 @@ use std::cmp::Ordering;
 use bigdecimal::BigDecimal;
 
 use super::compare::compare;
-use super::functions::{
-    Accumulator, check_size, does_not_exist, is_collecting, resolve_collecting,
-};
+use super::functions::{Accumulator, does_not_exist, is_collecting, resolve_collecting};
 use super::{DataType, Value, array, interval, numeric};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::size::check_size;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AggregateKind {

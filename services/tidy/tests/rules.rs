@@ -264,6 +264,7 @@ fn datafusion_and_the_kernel_are_built_apart() {
 fn the_kernel_crates_keep_their_layers() {
     let graph = dependency_graph(&metadata());
     for (layer, forbidden) in [
+        ("kernel-sql-types", ["kernel-sql", "rocksdb", "tokio"]),
         ("kernel-sql", ["rocksdb", "raft", "tokio"]),
         ("kernel-pg-server", ["rocksdb", "raft", "kernel-storage"]),
         (

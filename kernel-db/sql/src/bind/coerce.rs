@@ -58,7 +58,7 @@ impl Binder<'_> {
             }
             Expr::Const(name) if to.needs_catalog() => {
                 let session = Session {
-                    catalog: self.catalog,
+                    catalog: &**self.catalog,
                     now: None,
                 };
                 cast::cast_in(&name, to, CastContext::Explicit, Some(session)).map(Expr::Const)

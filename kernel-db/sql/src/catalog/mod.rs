@@ -11,6 +11,7 @@
 mod access;
 mod acl;
 mod audit;
+mod casts;
 mod dependencies;
 mod enums;
 mod function;

@@ -236,7 +236,7 @@ fn cast_value(
         CastContext::Assignment
     };
     let session = cast::Session {
-        catalog: ctx.catalog(),
+        catalog: &**ctx.catalog(),
         now: Some(ctx.env.wall_us),
     };
     let made = cast::cast_in(value, to, context, Some(session))?;

@@ -52,7 +52,6 @@ pub use resolve::{
 pub use session::{running_actor, uses_session};
 pub use split::match_each;
 pub use statistics::is_ordered_set;
-pub(super) use string::check_size;
 pub use subscripts::{array_element, array_slice, array_with_element, name_byte};
 
 use std::sync::Arc;
@@ -63,6 +62,7 @@ use super::{DataType, Value};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Lease, Wait};
+use kernel_sql_types::size::check_size;
 
 /// How much a function's result may change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

@@ -5,6 +5,7 @@ use super::{Args, FnCtx, mismatch};
 use crate::DataType::{Bool, Bpchar, Bytea, Int4, Text};
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::size::check_size;
 
 #[rustfmt::skip]
 pub(super) static FUNCTIONS: &[Overload] = &[
@@ -61,18 +62,6 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("||", &[Bytea, Bytea], Bytea, concat_bytes),
     f("^@", &[Text, Text], Bool, starts_with),
 ];
-
-/// The longest text or byte string a function makes. PostgreSQL stops at 1 GiB; here values are made on a partition's
-/// core and rows have at most 8 MiB, so that a loop that doubles a text must end sooner.
-const MAX_BYTES: usize = 64 << 20;
-
-pub(crate) fn check_size(bytes: usize) -> Result<()> {
-    if bytes > MAX_BYTES {
-        let hint = format!("a value in an expression has at most {MAX_BYTES} bytes");
-        return Err(Error::new("54000", "requested length too large").hint(hint));
-    }
-    Ok(())
-}
 
 fn length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {

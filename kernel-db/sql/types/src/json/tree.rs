@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::fmt::Write;
 
 use super::check_depth;
-use crate::functions::check_size;
+use crate::size::check_size;
 use kernel_base::error::Result;
 
 #[derive(Clone, Debug)]

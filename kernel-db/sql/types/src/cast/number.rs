@@ -84,7 +84,7 @@ fn float(value: &Value, to: DataType) -> Result<f64> {
 }
 
 /// The nearest double to any number.
-pub(crate) fn to_float(value: &Value) -> Option<f64> {
+pub fn to_float(value: &Value) -> Option<f64> {
     match value {
         Value::Float4(number) => Some(f64::from(*number)),
         Value::Float8(number) | Value::NonFinite(number) => Some(*number),

@@ -136,7 +136,7 @@ pub fn from_text(text: &str, to: DataType) -> Result<Value> {
     to.parse(text)
 }
 
-pub(crate) fn boolean(text: &str, to: DataType) -> Result<Value> {
+pub fn boolean(text: &str, to: DataType) -> Result<Value> {
     parse_bool(text)
         .map(Value::Bool)
         .ok_or_else(|| invalid(text, to))
@@ -197,7 +197,7 @@ pub(crate) fn one_byte(text: &str, _: DataType) -> Result<Value> {
 }
 
 /// A `"char"`, held as the text that it prints as.
-pub(crate) fn char_value(byte: u8) -> Value {
+pub fn char_value(byte: u8) -> Value {
     match byte {
         0 => Value::from(""),
         1..0x80 => Value::from(char::from(byte).to_string()),

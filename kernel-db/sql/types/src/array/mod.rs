@@ -23,7 +23,7 @@ pub const ELEMENTS_MAX: usize = 1 << 20;
 /// PostgreSQL's MAXDIM.
 pub const DIMENSIONS_MAX: usize = 6;
 /// Most bytes of the values of one array or row. They may all be the same text, which is there once until it is written out.
-pub(crate) const BYTES_MAX: usize = 256 << 20;
+pub const BYTES_MAX: usize = 256 << 20;
 
 /// The subscripts of one dimension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,14 +65,14 @@ pub fn check_bytes(items: &[Value]) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn too_many_elements() -> Error {
+pub fn too_many_elements() -> Error {
     Error::new(
         "54000",
         format!("an array of more than {ELEMENTS_MAX} elements"),
     )
 }
 
-pub(crate) fn too_many_dimensions(count: usize) -> Error {
+pub fn too_many_dimensions(count: usize) -> Error {
     let message = format!(
         "number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
     );
@@ -184,7 +184,7 @@ pub fn construct(element: DataType, parts: Vec<Value>) -> Result<Value> {
 }
 
 /// The type of an array value.
-pub(crate) fn type_of(element: DataType, shape: Option<&Shape>) -> DataType {
+pub fn type_of(element: DataType, shape: Option<&Shape>) -> DataType {
     match (element, shape.is_some_and(|shape| shape.is_vector)) {
         (DataType::Int2, true) => DataType::Int2Vector,
         (DataType::Oid, true) => DataType::OidVector,

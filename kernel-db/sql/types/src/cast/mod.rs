@@ -3,23 +3,27 @@
 //! Whether a cast is allowed where it stands is decided when a statement is bound ([`can_cast`]); [`cast`] converts.
 
 mod fit;
-mod named;
 mod number;
 
 pub use fit::fit;
-pub(crate) use number::to_float;
+pub use number::to_float;
 
-use super::catalog::Catalog;
 use super::compare::unpadded;
 use super::types::{json, temporal};
 use super::{Category, DataType, Value, array, text};
 use kernel_base::error::{Error, Result};
 
+/// The names that a catalogue gives to values.
+pub trait Names {
+    /// Makes a value of an enum from a text, or a value of a `reg` type from a text or an oid.
+    fn resolve(&self, value: &Value, to: DataType) -> Result<Value>;
+}
+
 /// What a cast may depend on beside the value and the session's time zone.
 #[derive(Clone, Copy)]
 pub struct Session<'a> {
     /// For the labels of enums and the names of objects.
-    pub catalog: &'a Catalog,
+    pub catalog: &'a dyn Names,
     /// The transaction's time in microseconds since the epoch, for `now`, `today` and the like.
     pub now: Option<i64>,
 }
@@ -154,7 +158,7 @@ fn from_string(text: &str, to: DataType, session: Option<Session<'_>>) -> Result
 
 fn resolve(value: &Value, to: DataType, session: Option<Session<'_>>) -> Result<Value> {
     match session {
-        Some(session) => named::resolve(value, to, session.catalog),
+        Some(session) => session.catalog.resolve(value, to),
         None => Err(
             Error::unsupported(format!("an implicit conversion to {to} in this place"))
                 .hint("write the cast out"),

@@ -17,7 +17,8 @@ use std::fmt;
 use crate::Value;
 use kernel_base::error::{Error, Result};
 
-pub(crate) use modifier::{interval_modifier, precision_and_scale};
+pub use modifier::interval_modifier;
+pub(crate) use modifier::precision_and_scale;
 
 /// The type of a column, a parameter or an expression. A modifier, as in `varchar(10)`, is kept
 /// beside it as an `Option<u32>`.

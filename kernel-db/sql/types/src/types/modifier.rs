@@ -151,7 +151,7 @@ pub(super) fn of_interval(
 }
 
 /// The fields and the precision that an interval's modifier stands for.
-pub(crate) fn interval_modifier(modifier: u32) -> Modifier {
+pub fn interval_modifier(modifier: u32) -> Modifier {
     let known = INTERVAL_FIELDS
         .iter()
         .find(|(_, bits, _)| *bits == modifier >> 16);

@@ -3,7 +3,7 @@
 use jiter::{Jiter, JiterError, JiterErrorType, JsonErrorType, Peek};
 
 use super::{Node, check_depth, number};
-use crate::functions::check_size;
+use crate::size::check_size;
 use kernel_base::error::{Error, Result};
 
 /// Checks the input of the type `json`.

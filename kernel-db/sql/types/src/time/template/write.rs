@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::Key::*;
 use super::{Case, Item, Pattern, ROMAN_MONTHS, items, ordinal_suffix};
-use crate::functions::check_size;
+use crate::size::check_size;
 use crate::time::arithmetic::Span;
 use crate::time::civil::{MONTHS, WEEKDAYS, clock};
 use crate::time::write::write_offset;

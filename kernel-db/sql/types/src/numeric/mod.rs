@@ -43,7 +43,7 @@ fn parts(number: &BigDecimal) -> (BigInt, i64) {
 }
 
 /// Digits and scale checked against the bounds; a negative scale becomes zeros.
-pub(crate) fn make(digits: BigInt, scale: i64) -> Result<BigDecimal> {
+pub fn make(digits: BigInt, scale: i64) -> Result<BigDecimal> {
     // 3.33 bits a decimal digit: a cheap bound before anything is printed.
     let most_bits = (MAX_INTEGER_DIGITS + scale.max(0)) * 10 / 3 + 8;
     let bits = i64::try_from(digits.bits()).unwrap_or(i64::MAX);
@@ -79,7 +79,7 @@ fn rounded_quotient(a: &BigInt, b: &BigInt) -> BigInt {
 }
 
 /// The digits of both numbers at the larger of their scales, and that scale.
-pub(crate) fn aligned(a: &BigDecimal, b: &BigDecimal) -> (BigInt, BigInt, i64) {
+pub fn aligned(a: &BigDecimal, b: &BigDecimal) -> (BigInt, BigInt, i64) {
     let (mut x, x_scale) = parts(a);
     let (mut y, y_scale) = parts(b);
     let scale = x_scale.max(y_scale);

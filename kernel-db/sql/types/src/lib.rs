@@ -1,0 +1,26 @@
+//! SQL's values and their types, with PostgreSQL's rules for them.
+//!
+//! A [`Value`] has a [`DataType`]. This crate reads and writes values as [`text`], in the protocol's
+//! [`binary`] format and as stored keys and rows ([`codec`]). It also compares and casts them.
+//!
+//! It knows no catalogue, plan or statement. A cast that needs a name, such as the label of an enum,
+//! asks its caller through [`cast::Names`].
+
+pub mod array;
+pub mod binary;
+pub mod cast;
+pub mod codec;
+pub mod compare;
+pub mod interval;
+pub mod json;
+pub mod like;
+pub mod numeric;
+pub mod record;
+pub mod size;
+pub mod text;
+pub mod time;
+pub mod types;
+pub mod value;
+
+pub use types::{Category, DataType};
+pub use value::Value;
