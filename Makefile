@@ -7,7 +7,7 @@
 #   make install     install both binaries, completions and man pages [PREFIX=/usr/local] [DESTDIR=] [NO_HISTORY=1]
 #   make uninstall   remove them [PREFIX=/usr/local]
 #   make dist        leave a .deb and a tarball in target/dist [NO_HISTORY=1]
-#   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/boot.md)
+#   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/operating/boot.md)
 #   make boot        start a cluster of three QEMU guests from that image [PORT=6440]; make boot-down stops them
 #
 #   make check       format, clippy, ruff, mypy, ESLint, tsc, licences and repository rules
@@ -22,7 +22,7 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       redraw the paper's figures within 30 minutes; FULL=1 adds all sweeps (docs/performance.md)
+#   make repro       redraw the paper's figures within 30 minutes; FULL=1 adds all sweeps (docs/performance/method.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes]
 #   make bench       run the micro-benchmarks and the engine benchmark
 #   make bench-compare BASE=rev   compare the micro-benchmarks of the working tree with a revision

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a cluster of three QEMU guests from the image of image.sh. docs/boot.md describes it.
+# Runs a cluster of three QEMU guests from the image of image.sh. docs/operating/boot.md describes it.
 #
 # usage: boot.sh up FOLDER IMAGE [PORT]   start the guests that do not run, and wait for the cluster
 #        boot.sh down FOLDER [GUEST]      press the power button of all guests, or of one

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the boot image of docs/boot.md: FOLDER/vmlinuz and FOLDER/initramfs.gz.
+# Builds the boot image of docs/operating/boot.md: FOLDER/vmlinuz and FOLDER/initramfs.gz.
 # The kernel and BusyBox are Debian packages that are unpacked, not installed. It needs no root.
 #
 # usage: image.sh DBOS FOLDER

@@ -1,5 +1,5 @@
 //! `paper-repro`: measures the experiments of the DBOS papers on this machine, beside what a user would pick instead, and
-//! writes one report. `make repro` runs it; docs/performance.md says how.
+//! writes one report. `make repro` runs it; docs/performance/method.md says how.
 //!
 //! * [`figures`]: the default report. [`experiments`]: the further sweeps. [`plan`] says which of them a scale runs.
 //! * [`runner`] runs their points, each when the processors are [`quiet`], and [`record`] keeps what they gave.

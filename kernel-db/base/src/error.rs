@@ -101,7 +101,7 @@ impl Error {
     /// Feature not built yet: 0A000.
     pub fn unsupported(what: impl fmt::Display) -> Self {
         Self::new("0A000", format!("{what} is not supported yet"))
-            .hint("docs/sql.md lists the supported SQL")
+            .hint("docs/reference/sql.md lists the supported SQL")
     }
 
     /// A bounded queue or buffer is full: 53000-class, try again.

@@ -72,8 +72,8 @@ async fn numbers_move_with_the_work() {
         assert!(of("applied_index") <= of("commit_index"));
     }
 
-    // What operations.md says to look at is there, and dbos.nodes agrees with it.
-    let manual = include_str!("../../../docs/operations.md");
+    // What the manual says to look at is there, and dbos.nodes agrees with it.
+    let manual = include_str!("../../../docs/operating/monitoring.md");
     let named: Vec<&str> = manual
         .split('`')
         .filter(|word| word.starts_with("dbos_"))

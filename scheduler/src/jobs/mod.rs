@@ -1,4 +1,4 @@
-//! Jobs, services and schedules: the procedures of the schema `sched` (docs/scheduler.md).
+//! Jobs, services and schedules: the procedures of the schema `sched` (docs/guides/jobs.md).
 //!
 //! * [`Jobs`] calls the procedures of one pool.
 //! * [`agent`] is the part of a worker that runs a pool's tasks.

@@ -106,7 +106,7 @@ fn created_objects(sql: &str) -> Vec<&str> {
 #[test]
 fn relative_links_and_anchors_resolve() {
     let pages = files(&root(), "md");
-    assert!(pages.contains(&root().join("docs/tutorial.md")));
+    assert!(pages.contains(&root().join("docs/start.md")));
     let mut broken = Vec::new();
     for page in pages {
         for link in relative_links(&read(&page)) {
@@ -121,11 +121,11 @@ fn relative_links_and_anchors_resolve() {
 #[test]
 fn the_service_reference_names_every_table_and_procedure() {
     let pages = [
-        "docs/services.md",
-        "docs/scheduler.md",
-        "docs/messages.md",
-        "docs/files.md",
-        "docs/files-sql.md",
+        "docs/reference/services.md",
+        "docs/guides/jobs.md",
+        "docs/guides/queues.md",
+        "docs/guides/files.md",
+        "docs/reference/files-sql.md",
     ];
     let reference = pages.map(|page| read(&root().join(page))).concat();
     let documented = |name: &str| {
@@ -154,11 +154,11 @@ fn the_service_reference_names_every_table_and_procedure() {
 
 #[test]
 fn a_missing_file_or_heading_is_a_broken_link() {
-    let page = root().join("docs/sql.md");
+    let page = root().join("docs/reference/sql.md");
     assert!(resolves(&page, "#plpgsql"));
-    assert!(resolves(&page, "../README.md#install"));
+    assert!(resolves(&page, "../../README.md#install"));
     assert!(!resolves(&page, "#no-such-heading"));
-    assert!(!resolves(&page, "../README.md#plpgsql"));
+    assert!(!resolves(&page, "../../README.md#plpgsql"));
     assert!(!resolves(&page, "README.md"));
 }
 

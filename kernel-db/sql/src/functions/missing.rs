@@ -11,7 +11,8 @@ use kernel_base::error::Error;
 /// indexes. Every name that begins with `pg_` counts as well.
 const NAMES: &str = include_str!("missing.txt");
 
-const HINT: &str = "PostgreSQL has this function; docs/functions.md lists those available here";
+const HINT: &str =
+    "PostgreSQL has this function; docs/reference/functions.md lists those available here";
 
 /// The error for a name that no function here has: 0A000 if PostgreSQL has it, else 42883.
 pub fn unknown_function(name: &str, args: &[DataType]) -> Error {

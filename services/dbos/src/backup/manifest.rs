@@ -1,4 +1,4 @@
-//! A manifest: the text file that lists the chunks of one backup. docs/backup.md has its format.
+//! A manifest: the text file that lists the chunks of one backup. docs/operating/backup.md has its format.
 //!
 //! It is written and read line by line, so that memory does not grow with the backup.
 

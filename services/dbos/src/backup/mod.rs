@@ -1,4 +1,4 @@
-//! `dbos backup`: consistent copies of a running cluster in a directory. See docs/backup.md.
+//! `dbos backup`: consistent copies of a running cluster in a directory. See docs/operating/backup.md.
 //!
 //! The command talks to any node over SQL (`session`). It owns the files: `directory` names them,
 //! `chunks` holds the data by checksum, and a `manifest` lists the chunks of one backup.

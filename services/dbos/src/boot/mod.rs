@@ -1,4 +1,4 @@
-//! Process 1 of the boot image, which docs/boot.md describes.
+//! Process 1 of the boot image, which docs/operating/boot.md describes.
 //!
 //! It prepares the machine and runs this program's own commands as children: `cluster init` or
 //! `cluster join` once, and then `up --foreground`. It never exits, because the kernel would panic.

@@ -1,4 +1,4 @@
-//! `dbos governance`: personal columns, purposes and opt-outs. See docs/governance.md.
+//! `dbos governance`: personal columns, purposes and opt-outs. See docs/guides/personal-data.md.
 
 mod session;
 

@@ -104,7 +104,7 @@ fn not_found(database: Option<&str>, schema: Option<&str>, others: &[Location]) 
     ));
     match others {
         [] => failure.hint(
-            "a DBOS Transact application creates them at its first launch: see docs/workflows.md",
+            "a DBOS Transact application creates them at its first launch: see docs/guides/workflows.md",
         ),
         _ => failure.hint(format!("try {}", flags(others))),
     }

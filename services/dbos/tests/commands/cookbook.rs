@@ -2,7 +2,7 @@
 
 use testkit::Home;
 
-const COOKBOOK: &str = include_str!("../../../../docs/cookbook.md");
+const COOKBOOK: &str = include_str!("../../../../docs/guides/cookbook.md");
 
 /// For each question, text that its CSV result contains.
 const ANSWERS: [&str; 20] = [

@@ -21,7 +21,7 @@ const COMMON_FILES: [&str; 13] = [
     "lib/systemd/system/dbos.service",
     "share/doc/dbos/LICENSE",
     "share/doc/dbos/README.md",
-    "share/doc/dbos/docs/operations.md",
+    "share/doc/dbos/docs/operating/running.md",
     "share/doc/dbos/docs/third-party-notices.txt",
 ];
 

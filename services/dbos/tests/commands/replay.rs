@@ -1,4 +1,4 @@
-//! `dbos replay` on the example of docs/replay.md.
+//! `dbos replay` on the example of docs/guides/replay.md.
 
 use std::process::Command;
 use std::time::{Duration, Instant};

@@ -10,8 +10,8 @@ use std::process::{Command, Stdio};
 use testkit::Home;
 
 const DBOS: &str = env!("CARGO_BIN_EXE_dbos");
-const TUTORIAL: &str = include_str!("../../../../docs/tutorial.md");
-const SCHEDULER: &str = include_str!("../../../../docs/scheduler.md");
+const TUTORIAL: &str = include_str!("../../../../docs/start.md");
+const SCHEDULER: &str = include_str!("../../../../docs/guides/jobs.md");
 const README: &str = include_str!("../../../../README.md");
 
 /// Printed after each block, to tell the blocks' outputs apart.

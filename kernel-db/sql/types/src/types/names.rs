@@ -146,7 +146,8 @@ fn custom(name: &ast::ObjectName, user_types: UserTypes<'_>) -> Result<DataType>
 }
 
 fn unsupported(name: &str) -> Error {
-    Error::unsupported(format!("type {name}")).hint("docs/sql.md lists the types available here")
+    Error::unsupported(format!("type {name}"))
+        .hint("docs/reference/sql.md lists the types available here")
 }
 
 fn characters(length: &Option<CharacterLength>) -> Option<i64> {

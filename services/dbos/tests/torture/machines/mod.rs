@@ -1,4 +1,4 @@
-//! A secure cluster on three machines in network namespaces, operated as `docs/machines.md` says.
+//! A secure cluster on three machines in network namespaces, operated as `docs/operating/machines.md` says.
 //!
 //! The torture test's clients work throughout, over TLS. Their histories are checked against the
 //! cluster, and against the clusters that its backups are restored into.

@@ -1,4 +1,4 @@
-"""Reads an archive of 50 insertions as docs/history.md shows."""
+"""Reads an archive of 50 insertions as docs/guides/history.md shows."""
 
 import json
 import sys
