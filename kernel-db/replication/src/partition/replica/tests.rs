@@ -22,6 +22,11 @@ fn replica(voters: Vec<u64>) -> Replica<MemState> {
 
 /// Gives an input, and does what is asked for until nothing is left. Returns all other outputs.
 fn settle(replica: &mut Replica<MemState>, input: Input) -> Vec<Output> {
+    drive(replica, input, true)
+}
+
+/// As [`settle`]. Unless it `applies`, the jobs of apply are among the outputs.
+fn drive(replica: &mut Replica<MemState>, input: Input, applies: bool) -> Vec<Output> {
     let (mut inputs, mut others) = (VecDeque::from([input]), Vec::new());
     while let Some(input) = inputs.pop_front() {
         let mut out = Vec::new();
@@ -29,7 +34,7 @@ fn settle(replica: &mut Replica<MemState>, input: Input) -> Vec<Output> {
         for output in out {
             match output {
                 Output::Write { token, .. } => inputs.push_back(Input::Persisted { token }),
-                Output::Apply(job) => {
+                Output::Apply(job) if applies => {
                     let report = apply::run(&*replica.store, job).unwrap();
                     inputs.push_back(Input::Applied(report));
                 }
@@ -135,16 +140,10 @@ fn the_apply_backlog_counts_the_memory_of_small_rows() {
     let mut unapplied = Vec::new();
     for number in 0..5 {
         let request = asked(Task::Run(Arc::new(SmallRows(number))), 0);
-        let mut inputs = VecDeque::from([request, Input::Flush]);
-        while let Some(input) = inputs.pop_front() {
-            let mut out = Vec::new();
-            replica.step(NOW, input, &mut out).unwrap();
-            for output in out {
-                match output {
-                    Output::Write { token, .. } => inputs.push_back(Input::Persisted { token }),
-                    Output::Apply(job) => unapplied.push(job),
-                    _ => {}
-                }
+        drive(&mut replica, request, false);
+        for output in drive(&mut replica, Input::Flush, false) {
+            if let Output::Apply(job) = output {
+                unapplied.push(job);
             }
         }
     }
