@@ -10,6 +10,8 @@
 //!   (That clock stands still while a machine is suspended; clients that are to survive that must not cache.)
 //! * A lease is given back only when its entry is gone, and no entry comes to be under a lease that was given back: what was
 //!   asked for before an unknown lease was recalled is not kept.
+//! * The client listens for recalls while a partition may still hold one of its leases. That includes
+//!   leases whose rows were never stored or were evicted, because they delay writers too.
 //! * Entries have at most `bytes_max` bytes; those not used for longest go first, to within an eighth of them.
 //! * What several look-ups under one lock give is of one moment: that at which the clock is read, behind the lock.
 
@@ -58,6 +60,13 @@ pub struct Question {
     pub params: Arc<[OwnedKey]>,
 }
 
+/// A partition whose recalls the client listens for.
+struct Listening {
+    question: Question,
+    /// When the partition's last lease has expired at its leader.
+    until: Instant,
+}
+
 struct Entry {
     rows: Arc<Rows>,
     until: Instant,
@@ -77,8 +86,7 @@ struct Entries {
     made: u64,
     /// Recalls of leases that no entry has.
     surprises: u64,
-    /// Partitions whose recalls are listened to.
-    listening: HashMap<Grantor, Question>,
+    listening: HashMap<Grantor, Listening>,
     hits: u64,
     misses: u64,
     recalls: u64,
@@ -193,10 +201,12 @@ impl Cache {
         let bytes = miss.key.len() + rows.size() + ENTRY_BYTES;
         let until = miss.sent + self.lease;
         let mut entries = lock(&self.entries);
+        let now = Instant::now();
+        // The leader adds an eighth to a lease, for clocks that differ in speed.
+        let first = entries.listen(lease.0, question, now + self.lease + self.lease / 8);
         // The lease may be the one that was given back without an entry.
-        if entries.surprises != miss.surprises || bytes > self.bytes_max || Instant::now() >= until
-        {
-            return false;
+        if entries.surprises != miss.surprises || bytes > self.bytes_max || now >= until {
+            return first;
         }
         entries.made += 1;
         let entry = Entry {
@@ -216,10 +226,6 @@ impl Cache {
                 break;
             };
             entries.dropped(&old);
-        }
-        let first = !entries.listening.contains_key(&lease.0);
-        if first {
-            entries.listening.insert(lease.0, question.clone());
         }
         first
     }
@@ -255,13 +261,12 @@ impl Cache {
     /// What to ask a partition with, whose recalls are listened to. None: there is nothing to listen for any more.
     pub fn question(&self, partition: Grantor) -> Option<Question> {
         let mut entries = lock(&self.entries);
-        let now = Instant::now();
-        let of_it = |entry: &Entry| entry.lease.0 == partition && now < entry.until;
-        if !entries.entries.iter().any(|(_, entry)| of_it(entry)) {
-            entries.listening.remove(&partition);
-            return None;
+        let listening = entries.listening.get(&partition)?;
+        if Instant::now() < listening.until {
+            return Some(listening.question.clone());
         }
-        entries.listening.get(&partition).cloned()
+        entries.listening.remove(&partition);
+        None
     }
 
     /// The question is refused: the next entry of the partition brings another.
@@ -271,6 +276,18 @@ impl Cache {
 }
 
 impl Entries {
+    /// Extends the time to listen for recalls. Returns true if the caller must start the listener.
+    fn listen(&mut self, partition: Grantor, question: &Question, until: Instant) -> bool {
+        if let Some(listening) = self.listening.get_mut(&partition) {
+            listening.until = until;
+            return false;
+        }
+        let question = question.clone();
+        let listening = Listening { question, until };
+        self.listening.insert(partition, listening);
+        true
+    }
+
     /// Puts the key into `self.key`, and looks for it.
     fn find(&mut self, sql: &str, params: &[PartitionKey<'_>], now: Instant) -> Option<Arc<Rows>> {
         put_key(&mut self.key, sql, params);
@@ -377,10 +394,21 @@ mod tests {
             panic!("a hit");
         };
         cache.recall((THIRD, 11));
-        assert!(!cache.keep(miss, &rows(100), (THIRD, 11), &question()));
+        let must_listen = cache.keep(miss, &rows(100), (THIRD, 11), &question());
         assert!(!hit(&cache, 1));
+        assert!(must_listen && cache.question(THIRD).is_some());
         read(&cache, 1, 12);
         assert!(hit(&cache, 1));
+    }
+
+    #[test]
+    fn the_listener_outlives_entries_whose_leases_the_leader_still_holds() {
+        let cache = Cache::new(500, Duration::from_secs(10));
+        assert!(read(&cache, 1, 11));
+        read(&cache, 2, 12);
+        cache.recall((THIRD, 12));
+        assert_eq!(cache.stats().entries, 0);
+        assert!(cache.question(THIRD).is_some(), "lease 11 is still held");
     }
 
     #[test]

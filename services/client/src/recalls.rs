@@ -1,5 +1,5 @@
-//! Listening to what a partition wants back: one call that waits at its leader, again and again, as long as the cache has
-//! something of it.
+//! Listening to what a partition wants back: one call that waits at its leader, again and again, as long as the leader may
+//! hold a lease of the cache.
 //!
 //! Nothing rests on it but how long writers wait: a cache that does not listen gives nothing back, and its leases end by
 //! themselves.
@@ -17,7 +17,7 @@ use crate::rows::first_field;
 /// How long one call waits: a cache that is gone stops listening after it.
 const LISTEN: Duration = Duration::from_secs(1);
 
-/// Ends when the cache is gone, or has nothing of the partition.
+/// Ends when the cache is gone, or its last lease of the partition has expired.
 pub fn listen(shared: &Arc<Shared>, cache: &Arc<Cache>, partition: Grantor) {
     let lane = Lane::without_session(
         shared.clone(),

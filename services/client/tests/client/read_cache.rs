@@ -356,6 +356,25 @@ async fn going_back_in_time_is_seen() {
 }
 
 #[tokio::test]
+async fn a_lease_whose_rows_were_not_stored_is_returned_to_a_writer() {
+    let engine = Engine::kernel().unwrap();
+    let too_small = Options {
+        cache_bytes: 1,
+        cache_lease: LEASE,
+        ..Options::default()
+    };
+    let reader = Client::connect_with(&engine.target, too_small);
+    let (reader, writer) = (reader.await.unwrap(), writing(&engine.target).await);
+    table(&writer).await;
+    assert_eq!(read(&reader, 1).await, Some(0));
+    let begun = Instant::now();
+    write(&writer, 1, 1).await;
+    assert!(begun.elapsed() < AT_ONCE);
+    let stats = reader.cache_stats().unwrap();
+    assert_eq!((stats.entries, stats.recalls), (0, 1));
+}
+
+#[tokio::test]
 async fn keys_of_any_type_are_kept_and_large_answers_are_not() {
     let engine = Engine::kernel().unwrap();
     let client = caching(&engine.target, Duration::from_secs(10)).await;
