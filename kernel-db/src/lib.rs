@@ -14,9 +14,10 @@
 //! # Internal
 //!
 //! The other paths serve this repository's tests and benchmarks, and may change in any release:
-//! [`storage`], [`raft`], [`partition`], [`txn`], [`sql`], [`wire`], [`node::protocol`]
+//! [`api`], [`storage`], [`raft`], [`partition`], [`txn`], [`sql`], [`wire`], [`node::protocol`]
 //! and [`node::threads`].
 
+pub use kernel_api as api;
 pub use kernel_base::error;
 pub use kernel_base::{Class, Error, Result};
 pub use kernel_node as node;
@@ -26,6 +27,6 @@ pub use kernel_storage as storage;
 
 /// Internal: the PostgreSQL protocol towards clients, and the protocol between nodes.
 pub mod wire {
-    pub use kernel_node::protocol as peer;
+    pub use kernel_api::protocol as peer;
     pub use kernel_pg_server as pg;
 }

@@ -5,6 +5,7 @@
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`fingerprint`]: the owner and the statements of a request with an id.
+//! * [`injected_bugs`]: the bugs that the simulator can inject.
 //! * [`journal`]: each partition's log of provenance events.
 //! * [`locks`]: row lock modes.
 //! * [`notifications`]: the log of committed notifications.
@@ -12,12 +13,14 @@
 //! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
 //! * [`shared`]: copies of short byte strings.
+//! * [`topology`]: the nodes of a cluster, and the replicas that each holds.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
 pub mod clock;
 pub mod context;
 pub mod error;
 pub mod fingerprint;
+pub mod injected_bugs;
 pub mod journal;
 pub mod lease_holder;
 pub mod locks;
@@ -27,7 +30,17 @@ pub mod schema_version;
 pub mod scratch;
 pub mod sequence;
 pub mod shared;
+pub mod topology;
 pub mod transaction;
 pub mod unsent;
 
 pub use error::{Class, Error, Result};
+
+/// The format of the log store, the state stores and the rows of a backup.
+///
+/// * 2: the members of a group are numbered.
+/// * 3: the resolution of a transaction may refer to values in the log.
+/// * 4: large values are in blob files, and the catalogue may have `bytea[]`.
+/// * 5: old row versions are in pages.
+/// * 6: the catalogue is one row per object.
+pub const FORMAT_VERSION: u32 = 6;

@@ -8,9 +8,8 @@
 #![no_main]
 
 // A dependency on the node's crate would build RocksDB.
-#[allow(unused, unexpected_cfgs)]
-#[path = "../../node/src/protocol/mod.rs"]
-mod protocol;
+#[path = "../../node/src/peers/fuzz.rs"]
+mod peers;
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -26,7 +25,7 @@ libfuzzer_sys::fuzz_target!(init: select_target(), |bytes: &[u8]| {
 });
 
 fn select_target() {
-    let targets = [kernel_pg_server::fuzz::targets(), protocol::fuzz::targets()].concat();
+    let targets = [kernel_pg_server::fuzz::targets(), peers::targets()].concat();
     if let Some(directory) = env::var_os("FUZZ_SAMPLES") {
         write_samples(&targets, directory.as_ref()).expect("the samples are written");
         process::exit(0);

@@ -7,9 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio_util::sync::CancellationToken;
 
-use super::certificates::Certificates;
-use super::{NodeConfig, datadir, logging, versions};
+use super::NodeConfig;
 use crate::clock::wall_us;
+use crate::disk::datadir;
+use crate::monitor::logging;
+use crate::peers::versions;
+use kernel_api::certificates::Certificates;
 use kernel_base::error::{Error, Result};
 
 /// Fails if the node could not start again. It runs on a thread that may block.

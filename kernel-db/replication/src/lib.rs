@@ -4,14 +4,12 @@
 //! * [`partition`] executes transactions on a group's leader and applies them on every replica.
 //! * [`txn`] holds the protocol of transactions over several partitions.
 //! * [`gateway`] runs such transactions, and explicit ones, for a node's clients.
-//! * [`membership`] places replicas on nodes and moves them.
-//! * [`planted`] names the bugs that the simulator can inject.
+//! * [`membership`] moves a group's replicas to other nodes.
 //!
 //! This crate knows no SQL.
 
 pub mod gateway;
 pub mod membership;
 pub mod partition;
-pub mod planted;
 pub mod raft;
 pub mod txn;

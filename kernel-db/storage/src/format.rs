@@ -7,16 +7,12 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+pub use kernel_base::FORMAT_VERSION;
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 
 use super::files::{replace_text, sync_dir, temporary_path};
 
-/// Version of everything that this program writes below a stamp. 2: members of groups are numbered, so that a program that does not
-/// know that must not open it. 3: so may settlements name values in the log. 4: large values are in files
-/// of their own, and the catalogue may know bytea[]. 5: history is in pages.
-/// 6: the catalogue is one row per object.
-pub const FORMAT_VERSION: u32 = 6;
-/// The oldest that it reads; what is opened gets the new stamp.
+/// The oldest format that this program reads; what is opened gets the new stamp.
 const FORMAT_OLDEST: u32 = 1;
 const FILE: &str = "FORMAT";
 

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::{Connection, Gateway};
-use crate::event_loop::EventLoop;
+use crate::event_loop::tasks::EventLoop;
 use crate::peers::OnLoss;
 use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
@@ -42,7 +42,7 @@ impl Connection {
 
 impl Gateway {
     /// Signals the connection with this pid on any node. Returns false if there is none.
-    pub(super) async fn signal(&self, pid: i32, signal: Signal) -> Result<bool> {
+    pub(crate) async fn signal(&self, pid: i32, signal: Signal) -> Result<bool> {
         let request = SignalBackend {
             pid,
             terminate: signal == Signal::Terminate,
@@ -86,14 +86,14 @@ impl Gateway {
     }
 
     /// This loop's rows of [`kernel_sql::introspect::ACTIVITY`].
-    pub(super) fn activity_rows(&self) -> Vec<Vec<Value>> {
+    pub(crate) fn activity_rows(&self) -> Vec<Vec<Value>> {
         let connections = self.connections.borrow();
         connections.values().map(|c| activity(&c.info)).collect()
     }
 
     /// The cluster's rows of [`kernel_sql::introspect::LOCKS`]. A lock that a transaction holds in
     /// several partitions has one row.
-    pub(super) async fn lock_rows(&self) -> Vec<Vec<Value>> {
+    pub(crate) async fn lock_rows(&self) -> Vec<Vec<Value>> {
         let (mut rows, mut listed) = (Vec::new(), HashSet::new());
         for lock in self.txns.locks().await {
             let is_exclusive = !matches!(lock.mode, LockMode::KeyShare | LockMode::Share);
@@ -117,7 +117,7 @@ impl Gateway {
     }
 
     /// The cluster's rows of [`kernel_sql::introspect::BLOCKERS`].
-    pub(super) async fn blocker_rows(&self) -> Vec<Vec<Value>> {
+    pub(crate) async fn blocker_rows(&self) -> Vec<Vec<Value>> {
         let locks = self.txns.locks().await;
         let pairs = locks.iter().flat_map(|lock| {
             let row = |(_, pid): &(u64, i32)| vec![Value::Int4(lock.pid), Value::Int4(*pid)];

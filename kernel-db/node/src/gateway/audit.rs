@@ -31,7 +31,7 @@ const EXPIRED_ROWS_MAX: u32 = 10_000;
 const DAY_US: i64 = 86_400_000_000;
 
 #[derive(Default)]
-pub(super) struct AuditQueue {
+pub(crate) struct AuditQueue {
     rows: RefCell<VecDeque<String>>,
     /// Events that found the queue full since the last `gap` row.
     dropped: Cell<u64>,
@@ -39,7 +39,7 @@ pub(super) struct AuditQueue {
 }
 
 /// A record of this moment, without any texts.
-pub(super) fn record(event: AuditEvent) -> AuditRecord<'static> {
+pub(crate) fn record(event: AuditEvent) -> AuditRecord<'static> {
     AuditRecord {
         at_us: wall_us(),
         id: rand::random(),
@@ -122,7 +122,7 @@ impl Gateway {
         }
     }
 
-    pub(super) async fn run_as_auditor(&self, sql: &str) -> Result<()> {
+    pub(crate) async fn run_as_auditor(&self, sql: &str) -> Result<()> {
         let prepared = prepare(&self.catalog().acting_as(Actor::auditor()), sql, &[])?;
         let deadline = Instant::now() + STATEMENT_TIMEOUT;
         self.run_internal(prepared, None, deadline).await

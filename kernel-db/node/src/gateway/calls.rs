@@ -14,18 +14,18 @@ use tokio::time::Instant;
 use super::Gateway;
 use super::cluster_store::spawn_slice;
 use super::leader::gone;
-use super::members::{ReadTopology, WriteTopology};
 use super::plans::work_of;
-use super::purge::PurgeWork;
 use super::schema::stored_version;
 use crate::State;
+use crate::admin::members::{ReadTopology, WriteTopology};
+use crate::admin::purge::PurgeWork;
+use crate::peers::server::Calls;
 use crate::protocol::{
     Execute, Maintain, Page, RunSlice, SnapshotScan, Transact, answer, call, decode_values,
     maintain,
 };
-use crate::server::Calls;
 use kernel_base::error::{Error, Result};
-use kernel_replication::membership::Topology;
+use kernel_base::topology::Topology;
 use kernel_replication::partition::{Place, Transaction, Waited};
 use kernel_replication::txn::messages::Work;
 use kernel_sql::backup::Load;
@@ -58,7 +58,7 @@ impl Calls for Gateway {
 
 impl Gateway {
     /// Starts the work before it returns.
-    pub(super) fn answer(&self, body: call::Body) -> LocalBoxFuture<'static, Result<answer::Body>> {
+    pub(crate) fn answer(&self, body: call::Body) -> LocalBoxFuture<'static, Result<answer::Body>> {
         if let Some(group) = replica_of(&body).filter(|group| !self.core.owns(*group)) {
             let loops = self.core.loops();
             let response = loops.ask(loops.owner(group), |owner| owner.gateway.answer(body));
@@ -202,7 +202,7 @@ impl Gateway {
     }
 
     /// Calls `read` when the replica here has applied what the scan needs.
-    pub(super) fn read_replica(
+    pub(crate) fn read_replica(
         &self,
         scan: SnapshotScan,
         read: impl AsyncFnOnce(Arc<State>, SnapshotScan) -> Result<Page> + 'static,

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 use super::Gateway;
 use super::leader::gone;
 use crate::peers::OnLoss;
-use crate::placement::Placement;
+use crate::peers::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::Pushdown;
@@ -47,7 +47,7 @@ const CANCEL_INTERVAL: Duration = Duration::from_millis(20);
 type Row = (Bytes, Bytes);
 
 /// A page wanted from another node.
-pub(super) struct Fetch {
+pub(crate) struct Fetch {
     node: u64,
     body: call::Body,
     /// Present if the other node can stop the work.
@@ -86,7 +86,7 @@ fn request_of(scan: &SnapshotScan) -> Request {
 }
 
 /// See the module's documentation.
-pub(super) struct ClusterStore {
+pub(crate) struct ClusterStore {
     ts: u64,
     placement: Placement,
     sources: BTreeMap<u32, Source>,
@@ -512,7 +512,7 @@ impl Store for ClusterStore {
 }
 
 /// One partition of a `ClusterStore`.
-pub(super) struct OnePartition<'a> {
+pub(crate) struct OnePartition<'a> {
     store: &'a mut ClusterStore,
     group: u32,
 }

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use super::logins::{apply_identity, cannot_check_logins};
 use super::{Connection, Gateway};
 use crate::clock::wall_us;
-use crate::event_loop::EventLoop;
-use crate::loops::FIRST;
+use crate::event_loop::loops::FIRST;
+use crate::event_loop::tasks::EventLoop;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
@@ -118,7 +118,7 @@ impl Gateway {
         if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
-        warnings.extend(super::backup::unfinished_warning(&catalog));
+        warnings.extend(crate::admin::backup::unfinished_warning(&catalog));
         Ok(Admission { context, warnings })
     }
 

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use super::Gateway;
 use super::leader::{Upkeep, gone};
+use crate::WhenFull;
 use crate::clock::wall_us;
-use crate::config::WhenFull;
 use crate::protocol::maintain;
 use kernel_base::error::Result;
 use kernel_base::journal::{Action, Command, Entry, Limits, PageBuilder, Reader};
@@ -28,7 +28,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Events of reads on their way to a partition. The queue outlasts a time without a leader, but not
 /// the process.
 #[derive(Debug, Default)]
-pub(super) struct ReadQueue {
+pub(crate) struct ReadQueue {
     queued: Mutex<Queued>,
     added: Notify,
 }
@@ -72,7 +72,7 @@ impl ReadQueue {
 }
 
 impl Gateway {
-    pub(super) async fn change_journal(&self, group: u32, action: Action) -> Result<()> {
+    pub(crate) async fn change_journal(&self, group: u32, action: Action) -> Result<()> {
         let command = Command::new(action);
         let work = Upkeep {
             wire: maintain::Work::Journal(command.to_bytes()),

@@ -15,13 +15,13 @@ use super::plans::Plan;
 use super::submit::Txn;
 use super::txn::given_up;
 use crate::peers::OnLoss;
-use crate::placement::SYSTEM;
+use crate::peers::placement::SYSTEM;
 use crate::protocol::{
     self as peer, Execute, Maintain, Transact, answer, call, encode_values, maintain,
 };
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
-pub(super) use kernel_replication::gateway::{gone, is_routing};
+pub(crate) use kernel_replication::gateway::{gone, is_routing};
 use kernel_replication::partition::{Place, Transaction, Waited};
 use kernel_replication::txn::messages::{Answer, Work};
 
@@ -154,7 +154,7 @@ impl Gateway {
     }
 
     /// Repeats `work` until the group's leader has done it, an error says that it cannot be done, or time is up.
-    pub(super) async fn upkeep(
+    pub(crate) async fn upkeep(
         &self,
         group: u32,
         work: &Upkeep,
@@ -171,7 +171,7 @@ impl Gateway {
     }
 
     /// Asks the leader of `group` something that changes nothing.
-    pub(super) async fn ask_leader(
+    pub(crate) async fn ask_leader(
         &self,
         group: u32,
         body: call::Body,

@@ -7,36 +7,26 @@
 
 mod activity;
 mod as_of;
-mod audit;
-mod backup;
+pub(crate) mod audit;
 mod calls;
-mod cluster_store;
-mod cluster_view;
+pub(crate) mod cluster_store;
 mod contexts;
 mod counting;
 mod databases;
 mod direct;
-mod journal;
+pub(crate) mod journal;
 mod journal_backlog;
-mod leader;
+pub(crate) mod leader;
 mod listeners;
 mod logins;
-mod members;
 mod order;
 mod plans;
-mod purge;
 mod reads;
-mod rebuild;
-mod repartition;
 mod reshape;
-mod restart;
-mod schema;
-mod statistics;
+pub(crate) mod schema;
 mod submit;
-mod system;
 mod target;
-mod txn;
-mod upgrade;
+pub(crate) mod txn;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -52,10 +42,12 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use super::NodeConfig;
-use super::core::Core;
 use super::monitor::{Event, EventKind, Usage};
 use super::peers::Peers;
-use super::placement::Placement;
+use crate::admin::{backup, purge, repartition, rollback};
+use crate::event_loop::Core;
+use crate::peers::placement::Placement;
+use crate::system_tables::cluster_view;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{
     self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Effect, Failed, Lane, Outcome,
@@ -66,11 +58,10 @@ use kernel_sql::catalog::{Actor, Catalog, NameScope};
 use kernel_sql::functions::is_missing_built_in;
 use order::Order;
 use plans::{Plan, PlanCache};
-pub use txn::{Progress, Restored, Stages};
 
 /// What the gateway keeps for one client connection.
-struct Connection {
-    info: Rc<ConnInfo>,
+pub(crate) struct Connection {
+    pub(crate) info: Rc<ConnInfo>,
     order: Rc<Order>,
     /// Its explicit transaction, which may have a catalogue of its own.
     block: RefCell<Weak<RefCell<Option<txn::OpenTxn>>>>,
@@ -112,22 +103,22 @@ impl Connection {
 
 /// See the module's documentation.
 pub struct Gateway {
-    config: Rc<NodeConfig>,
-    placement: Placement,
-    core: Rc<Core>,
-    peers: Rc<Peers>,
-    catalog: RefCell<Arc<Catalog>>,
+    pub(crate) config: Rc<NodeConfig>,
+    pub(crate) placement: Placement,
+    pub(crate) core: Rc<Core>,
+    pub(crate) peers: Rc<Peers>,
+    pub(crate) catalog: RefCell<Arc<Catalog>>,
     /// Since when this node has that one.
     catalog_since: Cell<Instant>,
     plans: RefCell<PlanCache>,
     contexts: RefCell<contexts::Contexts>,
     databases: databases::Databases,
-    audit: audit::AuditQueue,
+    pub(crate) audit: audit::AuditQueue,
     /// Leaders of groups that no replica here follows, as last heard.
-    hints: RefCell<BTreeMap<u32, u64>>,
-    connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
+    pub(crate) hints: RefCell<BTreeMap<u32, u64>>,
+    pub(crate) connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
     listeners: listeners::Listeners,
-    purges: purge::Purges,
+    pub(crate) purges: purge::Purges,
     /// The highest schema version in a page from another node.
     version_heard: Cell<u64>,
     /// Ids that this node has reserved and no transaction is using.
@@ -135,10 +126,10 @@ pub struct Gateway {
     /// Transactions that run here.
     pub(crate) txns: Rc<TxnManager>,
     /// The rollback that this node runs, or ran last.
-    rollback: RefCell<Option<txn::Rollback>>,
+    pub(crate) rollback: RefCell<Option<rollback::Rollback>>,
     /// Reads of blocking threads for the core to fetch from other nodes.
-    fetches: UnboundedSender<cluster_store::Fetch>,
-    view: Arc<cluster_view::ClusterView>,
+    pub(crate) fetches: UnboundedSender<cluster_store::Fetch>,
+    pub(crate) view: Arc<cluster_view::ClusterView>,
     pub(crate) usage: RefCell<Usage>,
     this: Weak<Self>,
 }
@@ -182,7 +173,7 @@ impl Gateway {
         tokio::task::spawn_local(Rc::clone(&gateway).write_audit());
         tokio::task::spawn_local(Rc::clone(&gateway).journal_reads());
         tokio::task::spawn_local(Rc::clone(&gateway).trim_journals());
-        if gateway.core.index() == crate::loops::FIRST {
+        if gateway.core.index() == crate::event_loop::loops::FIRST {
             tokio::task::spawn_local(Rc::clone(&gateway).finish_upgrade());
         }
         let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
@@ -197,19 +188,19 @@ impl Gateway {
     }
 
     /// The gateway itself, for a future that outlives the call.
-    fn own(&self) -> Rc<Self> {
+    pub(crate) fn own(&self) -> Rc<Self> {
         // `this` is dangling only before `new_cyclic` has returned.
         self.this
             .upgrade()
             .unwrap_or_else(|| unreachable!("a method runs on a living gateway"))
     }
 
-    fn catalog(&self) -> Arc<Catalog> {
+    pub(crate) fn catalog(&self) -> Arc<Catalog> {
         Arc::clone(&self.catalog.borrow())
     }
 
     /// Adds a row to `dbos.events`.
-    fn record_event(&self, kind: EventKind, node: u64, detail: &str) {
+    pub(crate) fn record_event(&self, kind: EventKind, node: u64, detail: &str) {
         let history = &self.core.loops().history;
         history.record(Event::now(kind, node, detail));
     }
@@ -269,7 +260,7 @@ impl Gateway {
     }
 
     /// How long a statement of the connection may take.
-    fn timeout(&self, info: &ConnInfo) -> Duration {
+    pub(crate) fn timeout(&self, info: &ConnInfo) -> Duration {
         let own = self.config.statement_timeout_ms;
         let ms = match info.statement_timeout_ms.get() {
             0 => own,

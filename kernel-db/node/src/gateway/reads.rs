@@ -139,7 +139,7 @@ impl Gateway {
         let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
         let rows_max = self.config.read_rows_max;
         let store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
-        store.with_scratch(crate::scratch::for_reads(&self.config))
+        store.with_scratch(crate::disk::scratch::for_reads(&self.config))
     }
 
     /// The timestamp to read at: `past` if it can be read, and without it a fresh one.
@@ -216,7 +216,7 @@ impl Gateway {
 
     /// A stamp that includes everything acknowledged so far, and nothing that is committed after this. As late as the clock: the last
     /// commit of a quiet cluster is out of the history window some day.
-    pub(super) async fn fresh_stamp(&self, deadline: Instant) -> Result<u64> {
+    pub(crate) async fn fresh_stamp(&self, deadline: Instant) -> Result<u64> {
         let groups: Vec<u32> = self.placement.partition_groups().collect();
         let newest = self.newest_of(&groups, deadline).await?;
         let ts = newest.max(u64::try_from(wall_us()).unwrap_or(0));
@@ -225,7 +225,7 @@ impl Gateway {
     }
 
     /// 22023 if `ts` is in the future, 72000 if it is out of the history window.
-    pub(super) async fn check_past(&self, ts: u64, wall_us: i64, deadline: Instant) -> Result<()> {
+    pub(crate) async fn check_past(&self, ts: u64, wall_us: i64, deadline: Instant) -> Result<()> {
         let wall = u64::try_from(wall_us).unwrap_or(0);
         let window_us = self.config.history_window_s.saturating_mul(1_000_000);
         if ts < wall.saturating_sub(window_us) {
@@ -249,7 +249,7 @@ impl Gateway {
     }
 
     /// Where each group can be read at `ts`: its leader has promised that nothing will be committed up to it any more.
-    pub(super) async fn promised(
+    pub(crate) async fn promised(
         &self,
         groups: &[u32],
         ts: u64,
@@ -277,7 +277,7 @@ impl Gateway {
         })
     }
 
-    pub(super) async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
+    pub(crate) async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
         let body = call::Body::SnapshotTs(SnapshotTs { group });
         match self.ask_leader(group, body, deadline).await? {
             (_, answer::Body::Ts(ts)) => Ok(ts),
@@ -290,7 +290,7 @@ impl Gateway {
 
 impl ClusterStore {
     /// The oldest and the newest schema version that any of `groups` had at the time that is read.
-    pub(super) fn schemas(&mut self, groups: &[u32]) -> Result<(u64, u64)> {
+    pub(crate) fn schemas(&mut self, groups: &[u32]) -> Result<(u64, u64)> {
         let versions = groups.iter().map(|&g| stored_version(&mut self.only(g)));
         let versions = versions.collect::<Result<Vec<u64>>>()?;
         let oldest = versions.iter().copied().min().unwrap_or(0);

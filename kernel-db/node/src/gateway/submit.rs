@@ -11,7 +11,6 @@ use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
 use tokio::time::Instant;
 
-use super::cluster_view::ClusterView;
 use super::leader::{Attempt, gone, is_routing};
 use super::order::Ticket;
 use super::plans::{Plan, work_of};
@@ -20,6 +19,7 @@ use super::reshape::{Described, described, show_columns};
 use super::target::{Target, is_plain_read};
 use super::txn::{cancelled, cancelled_by, is_too_long};
 use super::{Gateway, lock_wait};
+use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::scratch::Scratch;
@@ -368,7 +368,7 @@ impl Gateway {
                     .with_results(self.config.result_bytes_max);
                 let (work, unsent) = (Arc::clone(&txn.work), Arc::clone(&self.peers.unsent));
                 let view = Arc::clone(&self.view);
-                let scratch = Some(crate::scratch::for_reads(&self.config));
+                let scratch = Some(crate::disk::scratch::for_reads(&self.config));
                 let run = move || run_nowhere(&work, env, &unsent, &view, scratch);
                 let run = tokio::task::spawn_blocking(run);
                 async move { run.await.unwrap_or_else(|_| Err(gone())) }.boxed_local()
@@ -378,7 +378,7 @@ impl Gateway {
     }
 
     /// Surroundings of work that runs in no partition.
-    pub(super) fn env(&self, context: Option<Arc<Context>>) -> TxnEnv {
+    pub(crate) fn env(&self, context: Option<Arc<Context>>) -> TxnEnv {
         let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         TxnEnv {
             wall_us: wall.map_or(0, |d| d.as_micros() as i64),
@@ -497,12 +497,12 @@ pub(super) fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> boo
 pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
     Arc::clone(&bound.statement.handle)
         .downcast::<Plan>()
-        .map_err(|_| match super::backup::step_of(bound) {
+        .map_err(|_| match crate::admin::backup::step_of(bound) {
             Some(_) => Error::new(
                 "25001",
                 "a step of a backup or purge cannot run inside a transaction",
             ),
-            None if super::repartition::is_statement(bound) => {
+            None if crate::admin::repartition::is_statement(bound) => {
                 Error::new("25001", "REPARTITION cannot run inside a transaction")
             }
             None => Error::internal("a statement of another backend"),

@@ -16,6 +16,8 @@ mod histogram;
 mod history;
 mod hot_keys;
 mod leadership;
+pub mod logging;
+pub mod metrics;
 mod procedures;
 mod pull;
 mod reachability;

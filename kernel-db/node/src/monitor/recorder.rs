@@ -12,15 +12,15 @@ use tokio_util::task::AbortOnDropHandle;
 use super::event_file::EventFile;
 use super::events::{Event, EventKind};
 use super::history::History;
+use super::metrics::resident_bytes;
 use super::pull::Puller;
 use super::reachability::Reachability;
 use super::usage::Second;
 use super::{SECOND_US, samples};
 use crate::NodeConfig;
 use crate::clock::wall_us;
-use crate::event_loop::EventLoop;
-use crate::metrics::resident_bytes;
-use crate::placement::SYSTEM;
+use crate::event_loop::tasks::EventLoop;
+use crate::peers::placement::SYSTEM;
 use crate::protocol::{ReplicaSample, Sample};
 
 /// From taking a sample to pulling those of the peers, which take theirs at the same time.

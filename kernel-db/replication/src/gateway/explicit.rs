@@ -16,10 +16,10 @@ use super::fetch::lock_request;
 use super::holds::Holds;
 use super::known::{Need, Snapshot, View};
 use super::{Body, Bounds, Job, Owned, Recorded, TxnManager};
-use crate::planted::Mutation;
 use crate::txn::messages::{Guard, Lock, LockMode, Requester, Span, WaitPolicy, Write};
 use crate::txn::two_phase::Ended;
 use kernel_base::error::Result;
+use kernel_base::injected_bugs::Mutation;
 use kernel_base::notifications::{self, Notification};
 use kernel_base::transaction::RowLock;
 

@@ -14,12 +14,12 @@ use super::store::Row;
 use super::{
     Bounds, PageRequest, TxnManager, cancelled, is_routing, lock_timeout, rest, unexpected,
 };
-use crate::planted::Mutation;
 use crate::txn::messages::{
     Answer, Lock, LockMode, LockedRow, Read, Requester, Rows, WaitPolicy, Withdraw, Work,
     user_table_of,
 };
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Mutation;
 use kernel_base::transaction::RowLock;
 
 /// Keys of one lock request. The leader reads their rows on its event loop thread, so an unbounded

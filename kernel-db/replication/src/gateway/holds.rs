@@ -9,10 +9,10 @@ use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 
 use super::TxnManager;
-use crate::planted::Planted;
 use crate::txn::messages::{KeepAlive, Release, Requester, TxnId, Work};
 use crate::txn::stays::{Stay, Stays, lost};
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Planted;
 
 /// Leaders drop unprepared locks whose owner says nothing for five times as long.
 const KEEP_ALIVE: Duration = Duration::from_millis(500);

@@ -55,9 +55,9 @@ pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
 pub use slot_copy::{Copied, SlotCopy};
 pub use snapshot::{Far, Page, PageRequest, SnapshotScans, Source, rest};
 
-use crate::planted::Planted;
 use crate::txn::messages::{Answer, TxnId, Work};
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::injected_bugs::Planted;
 
 /// The settings of a gateway's transactions.
 #[derive(Clone, Debug)]

@@ -12,9 +12,9 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 
 use super::{Bounds, Explicit};
-use crate::planted::Mutation;
 use crate::txn::messages::{LockMode, Span, WaitPolicy, schema_version_key, table_lock_key};
 use kernel_base::error::Result;
+use kernel_base::injected_bugs::Mutation;
 use kernel_base::transaction::RowLock;
 
 pub(super) const EXCLUSIVE: RowLock = RowLock {

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::records::copy_cursor_key;
-use crate::planted::{Mutation, Planted};
 use crate::txn::messages::{CopyCursor, Span};
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::{Mutation, Planted};
 use kernel_storage::{Op, StateStore};
 
 /// A row's key is this table, an entry's index (u64), and a number within the entry (u32).

@@ -40,10 +40,10 @@ use super::sessions::{Outcome, Seen, Sessions};
 use super::tip::table::SLOT_OVERHEAD;
 use super::tip::{Tip, TipLimits, TipStats};
 use super::waits::Waits;
-use crate::planted::Mutation;
 use crate::raft::Lease;
 use crate::txn::HybridClock;
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::injected_bugs::Mutation;
 use kernel_storage::StateStore;
 
 /// I13: commits and read promises stay within this time of the clock, at or below a ceiling that the log holds.

@@ -18,8 +18,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::io::{DriverConfig, Effect, Proposed};
 use super::log_view::{LogView, StateEnd};
 use super::promise::Promise;
-use crate::planted::Mutation;
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Mutation;
 use kernel_storage::{Checkpoint, LogStore, LogWrite};
 
 /// Bytes of entries in one message to a follower.

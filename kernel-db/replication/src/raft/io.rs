@@ -3,7 +3,7 @@
 use raft::StateRole;
 use raft::eraftpb::{Entry, Message};
 
-use crate::planted::Planted;
+use kernel_base::injected_bugs::Planted;
 use kernel_storage::{Checkpoint, LogWrite};
 
 pub struct DriverConfig {

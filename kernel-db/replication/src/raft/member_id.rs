@@ -11,9 +11,6 @@
 const NODE_BITS: u32 = 24;
 const NODE_MASK: u64 = (1 << NODE_BITS) - 1;
 
-/// The largest number of a node.
-pub const NODE_MAX: u64 = NODE_MASK - 1;
-
 /// The node that a member is, or was, at.
 pub fn node_of(member: u64) -> u64 {
     member & NODE_MASK
@@ -39,6 +36,7 @@ pub fn dropped(member: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kernel_base::topology::NODE_MAX;
 
     #[test]
     fn a_dropped_member_comes_between_its_number_and_the_next() {

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::messages::{Answer, KeepAlive, Part, TxnId, Work};
-use crate::planted::{Mutation, Planted};
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::{Mutation, Planted};
 
 /// Term of the leader that gave locks, and which of the transaction's stays there it is.
 pub type Stay = (u64, u64);

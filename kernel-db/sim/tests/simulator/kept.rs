@@ -7,7 +7,7 @@ use super::plan::Plan;
 use super::runs::{mutation, number, run_all};
 use super::shrink::Small;
 use super::world::Failure;
-use kernel_replication::planted::Mutation;
+use kernel_base::injected_bugs::Mutation;
 
 /// Seeds tried with the disasters of one.
 const SEEDS: u64 = 60;

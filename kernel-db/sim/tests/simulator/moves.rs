@@ -12,9 +12,10 @@ use super::plan::Plan;
 use super::rng::Rng;
 use super::world::{Event, Node, World};
 use kernel_base::error::Error;
-use kernel_replication::membership::{NodeAddress, Step, Stepper, Topology};
+use kernel_base::injected_bugs::Planted;
+use kernel_base::topology::{NodeAddress, Topology};
+use kernel_replication::membership::{Step, Stepper};
 use kernel_replication::partition::{Durability, Input, MemberChange, Role};
-use kernel_replication::planted::Planted;
 
 /// Steps that are taken once more, in thousands, and after how long at most.
 const LATE_PERMILLE: u64 = 500;

@@ -1,8 +1,8 @@
 //! What a run is like: how many nodes and groups, how bad the network, which bounds. The seed draws it.
 
 use super::rng::Rng;
+use kernel_base::injected_bugs::{Mutation, Planted};
 use kernel_replication::partition::{Durability, ReplicaConfig};
-use kernel_replication::planted::{Mutation, Planted};
 
 /// Simulated time of clients and faults, in microseconds.
 pub const LENGTH_US: u64 = 60_000_000;

@@ -13,7 +13,7 @@ use super::plan::Plan;
 use super::shrink::smallest;
 use super::totals::Totals;
 use super::world::{Failure, Lines, Summary, run};
-use kernel_replication::planted::Mutation;
+use kernel_base::injected_bugs::Mutation;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
 const EXPECTED: [&str; 41] = [

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::joins::exported_role;
-use super::{Record, SNAPSHOT_LOST};
 use crate::catalog::{Catalog, Emptied, IndexState, Object, Table};
 use crate::exec::ExecCtx;
 use crate::exec::sequences::{SEQUENCE_SLOT, position, sequence_key};
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::SequenceRow;
 use kernel_base::transaction::{Store, TxnEnv};
+use kernel_sql_types::admin::{Record, SNAPSHOT_LOST};
 
 /// A restore commits the catalogue in one transaction, which bounds its size.
 pub const CATALOGUE_BYTES_MAX: usize = 12 << 20;

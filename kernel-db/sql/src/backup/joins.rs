@@ -7,18 +7,10 @@ use std::sync::Arc;
 
 use crate::catalog::{Catalog, DEFAULT_DATABASE, Meta, Object, Role};
 use crate::ddl::role_uses;
+use kernel_sql_types::admin::is_join_role;
 
 const SCHEMA: &str = "dbos_cluster";
 const TABLES: [&str; 2] = ["invitation", "machine"];
-const ROLE_PREFIX: &str = "dbos_join_";
-const ROLE_DIGITS: usize = 16;
-
-/// True for the name of a join token's role. Such a name needs no quotes.
-pub fn is_join_role(name: &str) -> bool {
-    let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    let is_id = |id: &str| id.len() == ROLE_DIGITS && id.bytes().all(is_digit);
-    name.strip_prefix(ROLE_PREFIX).is_some_and(is_id)
-}
 
 fn is_join_schema(object: &Object) -> bool {
     (object.as_schema()).is_some_and(|s| s.name == SCHEMA && s.meta.parent == DEFAULT_DATABASE)

@@ -4,11 +4,11 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
-use super::{EVERY_PARTITION, Record, Records};
 use crate::catalog::{AUDIT, COUNTER_TABLE_ID, FIRST_TABLE_ID};
 use crate::schema::{restored_key, stored_version};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{SLOTS, Slot, Store, Transaction, TxnEnv};
+use kernel_sql_types::admin::{EVERY_PARTITION, Record, Records};
 
 /// Records of one transaction: a few milliseconds on the event loop.
 const RECORDS_MAX: usize = 4096;

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::joins::is_join_table;
-use super::{EVERY_PARTITION, Record};
 use crate::catalog::{AUDIT, Catalog, Table};
 use crate::codec::{self, key};
 use crate::exec::keys::{self, PREFIX};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{SLOTS, Slot};
+use kernel_sql_types::admin::{EVERY_PARTITION, Record};
 
 #[derive(Clone, Copy)]
 enum Stored {

@@ -10,11 +10,11 @@ use sqlparser::tokenizer::Token;
 use super::{Change, DdlStatement, Parse};
 use crate::catalog::{Actor, Catalog, Key, NameScope, Table};
 use crate::functions::{quoted_identifier, quoted_literal};
-use crate::governance::spelling;
 use crate::prepare::prepare;
 use crate::provenance::qualified;
 use crate::schema::{Lock, Mode};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::admin::spelling;
 
 #[derive(Debug)]
 struct EraseSubject(String);

@@ -10,8 +10,9 @@ use super::Change;
 use super::erase::has_personal_key;
 use super::tables::texts::References;
 use crate::catalog::{ForeignKey, Personal, ReferentialAction, Table};
-use crate::governance::Erasure;
+use crate::governance::{is_in, marks_of};
 use kernel_base::error::Result;
+use kernel_sql_types::admin::Erasure;
 
 const SUBJECTS_AT_ONCE: usize = 1_000;
 
@@ -23,8 +24,8 @@ impl Change<'_> {
         for table in tables {
             let database = self.database_of(&table)?;
             let mut subjects: BTreeMap<Personal, BTreeSet<&str>> = BTreeMap::new();
-            for erasure in erasures.iter().filter(|own| own.is_in(database)) {
-                let later = erasure.marks_of(&table).into_iter();
+            for erasure in erasures.iter().filter(|own| is_in(own, database)) {
+                let later = marks_of(erasure, &table).into_iter();
                 for marks in later.chain(table.personal.clone()) {
                     subjects.entry(marks).or_default().insert(&erasure.subject);
                 }

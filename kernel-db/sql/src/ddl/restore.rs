@@ -9,10 +9,10 @@ use super::{Change, DdlStatement, Syntax};
 use crate::catalog::{
     BOOTSTRAP_ROLE, Catalog, DEFAULT_DATABASE, Database, Key, Object, PUBLIC_SCHEMA, Restore,
 };
-use crate::governance::Erasure;
 use crate::prepare::{ParamScope, Prepared, prepare_syntax};
 use crate::schema::{Lock, Mode};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::admin::Erasure;
 
 pub(super) const TAG: &str = "RESTORE";
 

@@ -14,7 +14,7 @@ pub use crate::exec::keys::counter_key;
 pub use access::{Lock, Mode, RESTART, SchemaAccess};
 pub use fetch::Refresh;
 pub use repartition::{COPY_IDS, Copies, copy_of};
-pub use rollback::{ChangedObject, Neighbours, RollbackRows, WayBack, stored_catalog};
+pub use rollback::{Neighbours, RollbackRows, WayBack, stored_catalog};
 pub use rows::{CommitRows, Garbage, catalog_lock_key, catalog_lock_range};
 pub use uncommitted::Uncommitted;
 pub(crate) use work::restored_key;

@@ -3,9 +3,12 @@
 //! A [`Value`] has a [`DataType`]. This crate reads and writes values as [`text`], in the protocol's
 //! [`binary`] format and as stored keys and rows ([`codec`]). It also compares and casts them.
 //!
+//! [`admin`] has the records that administrative statements take and return.
+//!
 //! It knows no catalogue, plan or statement. A cast that needs a name, such as the label of an enum,
 //! asks its caller through [`cast::Names`].
 
+pub mod admin;
 pub mod array;
 pub mod binary;
 pub mod cast;

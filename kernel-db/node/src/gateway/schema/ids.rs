@@ -6,7 +6,7 @@ use std::ops::Range;
 use tokio::time::Instant;
 
 use super::super::Gateway;
-use crate::placement::SYSTEM;
+use crate::peers::placement::SYSTEM;
 use kernel_base::error::Result;
 use kernel_sql::schema::{SchemaWork, decode};
 
@@ -28,11 +28,7 @@ impl Gateway {
     }
 
     /// The next `count` ids that no node has reserved.
-    pub(in super::super) async fn reserve_ids(
-        &self,
-        count: u32,
-        deadline: Instant,
-    ) -> Result<Range<u32>> {
+    pub(crate) async fn reserve_ids(&self, count: u32, deadline: Instant) -> Result<Range<u32>> {
         let work = SchemaWork::ReserveIds(count);
         decode(&self.schema_work(SYSTEM, work, deadline).await?)
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::super::Gateway;
 use super::UPKEEP_TIMEOUT;
-use crate::placement::SYSTEM;
+use crate::peers::placement::SYSTEM;
 use kernel_base::error::Result;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode};
 
@@ -51,12 +51,12 @@ impl Gateway {
     }
 
     /// When the keys that a commit drops now may be purged.
-    pub(in super::super) fn garbage_due_us(&self) -> u64 {
+    pub(crate) fn garbage_due_us(&self) -> u64 {
         Garbage::due_after(crate::clock::wall_us(), self.config.history_window_s)
     }
 
     /// All garbage that is not purged yet.
-    pub(in super::super) async fn list_garbage(&self, deadline: Instant) -> Result<Vec<Garbage>> {
+    pub(crate) async fn list_garbage(&self, deadline: Instant) -> Result<Vec<Garbage>> {
         let mut all: Vec<Garbage> = Vec::new();
         loop {
             let work = SchemaWork::ListGarbage(all.last().copied());
@@ -82,7 +82,7 @@ impl Gateway {
         }
     }
 
-    pub(in super::super) async fn collect_garbage(&self) -> Result<()> {
+    pub(crate) async fn collect_garbage(&self) -> Result<()> {
         loop {
             let deadline = Instant::now() + UPKEEP_TIMEOUT;
             let after_restore = self.catalog().restore().is_some();

@@ -23,7 +23,7 @@ use super::Gateway;
 use super::leader::Upkeep;
 use crate::monitor::EventKind;
 use crate::peers::OnLoss;
-use crate::placement::SYSTEM;
+use crate::peers::placement::SYSTEM;
 use crate::protocol::{Publish, call, maintain};
 use kernel_base::error::Result;
 use kernel_base::schema_version::version_of;
@@ -37,7 +37,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 const UPKEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Gateway {
-    pub(super) async fn schema_work(
+    pub(crate) async fn schema_work(
         &self,
         group: u32,
         work: SchemaWork,
@@ -51,7 +51,7 @@ impl Gateway {
     }
 
     /// Fetches all changes that were committed before this call.
-    pub(super) async fn refresh_catalog(&self, deadline: Instant) -> Result<()> {
+    pub(crate) async fn refresh_catalog(&self, deadline: Instant) -> Result<()> {
         let mut refresh = Refresh::of(&self.catalog());
         let catalog = loop {
             let response = self
@@ -74,7 +74,7 @@ impl Gateway {
     }
 
     /// Refreshes the catalogue if it is older than `version`.
-    pub(super) async fn catch_up(&self, version: u64, deadline: Instant) -> Result<()> {
+    pub(crate) async fn catch_up(&self, version: u64, deadline: Instant) -> Result<()> {
         if version <= self.catalog.borrow().version {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl Gateway {
 
     /// Makes a committed change known on every node, then removes its garbage in the background.
     /// It runs as a task of its own, so that it also ends when the client is gone.
-    pub(super) async fn publish(&self, committed: CommitRows) {
+    pub(crate) async fn publish(&self, committed: CommitRows) {
         if let Some(summary) = &committed.summary {
             self.record_event(EventKind::SchemaChange, self.config.node_id, summary);
         }
@@ -128,7 +128,7 @@ impl Gateway {
 }
 
 /// The schema version that a replica has applied.
-pub(super) fn stored_version(store: &crate::State) -> Result<u64> {
+pub(crate) fn stored_version(store: &crate::State) -> Result<u64> {
     let row = store.get(&schema_version_key())?;
     Ok(version_of(row.as_ref().map(|row| &row.value[..])))
 }

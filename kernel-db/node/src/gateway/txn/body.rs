@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::cluster_view::ClusterView;
+use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
 use kernel_base::transaction::{Transaction, WAITS};
@@ -109,7 +109,7 @@ impl Respond for SqlBody {
 }
 
 /// The partition must have no later schema version.
-pub(super) fn schema_guard(version: u64) -> Guard {
+pub(crate) fn schema_guard(version: u64) -> Guard {
     Guard {
         key: schema_version_key(),
         value: Some(Bytes::copy_from_slice(&version.to_be_bytes())),

@@ -85,7 +85,7 @@ impl Gateway {
     }
 
     /// Runs DDL of the node's own as a transaction. `prepared` must not depend on the catalogue.
-    pub(in super::super) fn run_internal(
+    pub(crate) fn run_internal(
         &self,
         prepared: Prepared,
         context: Option<Arc<Context>>,

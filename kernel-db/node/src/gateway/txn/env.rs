@@ -11,15 +11,15 @@ use futures::FutureExt;
 use super::super::Gateway;
 use crate::NodeConfig;
 use crate::clock::wall_us;
-use crate::core::Core;
+use crate::event_loop::Core;
 use crate::peers::OnLoss;
 use crate::protocol::{SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Planted;
 use kernel_base::scratch::Scratch;
 use kernel_replication::gateway::{
     Config, Env, Far, Limits, Page, PageRequest, SnapshotScans, Source, Task, TxnManager, gone,
 };
-use kernel_replication::planted::Planted;
 use kernel_replication::txn::messages::{Answer, Work};
 
 /// Between two looks at a cancel flag.
@@ -42,7 +42,7 @@ pub(in super::super) fn start(
         node: config.node_id,
         gateway: Weak::clone(gateway),
         core: Rc::clone(core),
-        scratch: crate::scratch::on_disk(config),
+        scratch: crate::disk::scratch::on_disk(config),
     };
     let config = Config {
         node: config.node_id,

@@ -1,23 +1,20 @@
 //! SQL in explicit and multi-partition transactions.
 //!
 //! `kernel_replication::gateway` runs them. This module turns statements into its jobs (`body`,
-//! `open`, `block`, `dynamic`, `oneshot`, `rollback`), and gives it the node as its environment (`env`).
+//! `open`, `block`, `dynamic`, `oneshot`), and gives it the node as its environment (`env`).
 
 mod block;
-mod body;
+pub(crate) mod body;
 mod dynamic;
 mod env;
 mod oneshot;
 mod open;
-mod rollback;
 mod scans;
 mod session_locks;
 
 pub(super) use env::{cancelled_by, given_up, start};
 pub(super) use kernel_replication::gateway::cancelled;
 pub(super) use open::OpenTxn;
-pub(super) use rollback::Rollback;
-pub use rollback::{Progress, Restored, Stages};
 pub(super) use session_locks::SessionLocks;
 
 use kernel_base::error::Error;

@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 
 use super::super::Gateway;
-use super::super::cluster_view::ClusterView;
 use super::super::plans::Plan;
 use super::session_locks::SessionCalls;
+use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
@@ -280,7 +280,7 @@ impl Gateway {
         open.follow_layout(self.placement.partitions())?;
         let plan = self.current(&request.plan, &open.catalog(&committed))?;
         open.check_snapshot(&plan)?;
-        super::super::backup::check_ids(&committed, &open.access)?;
+        crate::admin::backup::check_ids(&committed, &open.access)?;
         let isolation = match plan.prepared.takes_snapshot() {
             true => request.isolation,
             false => Isolation::ReadCommitted,

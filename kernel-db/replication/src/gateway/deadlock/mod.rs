@@ -21,10 +21,10 @@ use futures::future::join_all;
 
 use super::TxnManager;
 use super::env::before;
-use crate::planted::Mutation;
 use crate::txn::messages::{
     Answer, Inspect, LockMode, LockTable, Span, TxnId, Work, locked_table, user_table_of,
 };
+use kernel_base::injected_bugs::Mutation;
 
 /// How long a request waits before the first check. Most waits are shorter.
 const FIRST_CHECK: Duration = Duration::from_millis(10);

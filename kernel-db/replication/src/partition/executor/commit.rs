@@ -15,13 +15,13 @@ use crate::partition::records::{
 };
 use crate::partition::replica::{Now, Output, ReplicaConfig};
 use crate::partition::sessions::{self, Seen};
-use crate::planted::Mutation;
 use crate::txn::messages::{
     Answer, Commit, DEADLINE_AHEAD_US_MAX, Decision, LockMode, LookUp, Nothing, Outcome, Part,
     Prepare, Requester, Resolve, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
 };
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::fingerprint::Fingerprint;
+use kernel_base::injected_bugs::Mutation;
 use kernel_base::journal;
 use kernel_base::schema_version::version_of;
 use kernel_storage::StateStore;

@@ -8,9 +8,9 @@ use crate::partition::leases::recall_span;
 use crate::partition::locks::Locks;
 use crate::partition::records::{beside_records, lease_key};
 use crate::partition::replica::{Now, ReplicaConfig};
-use crate::planted::Mutation;
 use crate::txn::messages::Span;
 use kernel_base::error::Result;
+use kernel_base::injected_bugs::Mutation;
 use kernel_base::transaction::{Lease, LeaseAsk};
 use kernel_storage::StateStore;
 

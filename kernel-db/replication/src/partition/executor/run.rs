@@ -11,9 +11,9 @@ use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
 use crate::partition::tip::view::{Blocked, TxnView};
 #[cfg(feature = "injected-bugs")]
 use crate::partition::waits::Parked;
-use crate::planted::{Mutation, Planted};
 use crate::txn::messages::{Requester, Span};
 use kernel_base::error::{Error, Result, caught};
+use kernel_base::injected_bugs::{Mutation, Planted};
 use kernel_base::transaction::{Budget, Line, Store, Transaction, TxnEnv, WAITS, Wait};
 use kernel_storage::StateStore;
 

@@ -20,12 +20,12 @@ use crate::partition::records::{
 };
 use crate::partition::replica::{Now, ReplicaConfig};
 use crate::partition::{Scan, Store};
-use crate::planted::Mutation;
 use crate::txn::messages::{
     Answer, Append, COUNT_PREFIX, Chunk, ChunkWrite, Count, LockMode, Nothing, Settle, Span, Stage,
     Staged, TxnId, Write,
 };
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Mutation;
 use kernel_base::journal;
 use kernel_storage::{StateStore, Versioned};
 

@@ -14,12 +14,12 @@ use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
 use crate::partition::tip::view::{Blocked, span_read};
 use crate::partition::{Scan, Store};
-use crate::planted::Mutation;
 use crate::txn::messages::{
     Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, Span, TxnId,
     WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
 };
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Mutation;
 use kernel_storage::StateStore;
 
 /// Rows and bytes of one answer: the core is not held longer, and a frame between nodes is not filled.

@@ -12,9 +12,9 @@ use raft::eraftpb::Message;
 use super::super::Transaction;
 use super::super::apply::{AppliedReport, ApplyJob};
 use super::super::pipelines::Place;
-use crate::planted::Planted;
 use crate::txn::messages::{TxnId, Work};
 use kernel_base::error::Result;
+use kernel_base::injected_bugs::Planted;
 use kernel_base::unsent::Unsent;
 use kernel_storage::{Checkpoint, LogWrite};
 

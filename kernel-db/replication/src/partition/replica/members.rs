@@ -10,10 +10,10 @@ use raft::eraftpb::{
 
 use super::{MemberChange, Output, Replica};
 use crate::partition::fence::late;
-use crate::planted::Mutation;
 use crate::raft::Proposed;
 use crate::raft::member_id::{member_at, node_of};
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Mutation;
 use kernel_storage::StateStore;
 
 impl<S: StateStore> Replica<S> {

@@ -29,10 +29,10 @@ use raft::eraftpb::Message;
 
 use super::apply::{AppliedReport, ApplyJob};
 use super::executor::Executor;
-use crate::planted::Mutation;
 use crate::raft::member_id::node_of;
 use crate::raft::{Driver, DriverConfig, Effect, Proposed, StateEnd};
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Mutation;
 use kernel_storage::{LogStore, StateStore};
 
 /// A truncation that frees less is not worth it, unless the log's bound is small.

@@ -5,7 +5,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::super::member_id::node_of;
 use super::Driver;
-use crate::planted::Mutation;
+use kernel_base::injected_bugs::Mutation;
 
 impl Driver {
     /// Sets the monotonic time of the inputs that follow.

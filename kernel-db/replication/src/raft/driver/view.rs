@@ -6,8 +6,8 @@ use raft::{ProgressState, StateRole};
 use super::super::io::{Member, View};
 use super::super::member_id::node_of;
 use super::{Driver, UNCOMMITTED_BYTES_MAX};
-use crate::planted::Mutation;
 use kernel_base::error::Result;
+use kernel_base::injected_bugs::Mutation;
 
 impl Driver {
     /// A member of nothing yet: it learns who the members are from a checkpoint. Until then it must not vote: what it may have

@@ -20,9 +20,9 @@ use super::network::Owner;
 use super::world::{Event, World};
 use env::{Effect, SimEnv};
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::Planted;
 use kernel_replication::gateway::{Chore, Config, Env, Limits, TxnManager};
 use kernel_replication::partition::Output;
-use kernel_replication::planted::Planted;
 use kernel_replication::txn::messages::Work;
 pub use operations::{Mode, Operation};
 

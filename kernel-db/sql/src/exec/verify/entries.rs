@@ -4,12 +4,13 @@ use bytes::Bytes;
 
 use super::super::entries::Entry;
 use super::super::keys;
-use super::report::{Problem, ProblemKind, hex};
-use super::{Check, is_data_error};
+use super::report::hex;
+use super::{Check, is_data_error, report};
 use crate::Value;
 use crate::catalog::Index;
 use kernel_base::error::Result;
 use kernel_base::transaction::Slot;
+use kernel_sql_types::admin::ProblemKind;
 
 /// What a stored entry leads to.
 pub(super) enum Target {
@@ -35,16 +36,18 @@ impl Check<'_, '_> {
         self.ctx.store.prefetch(&rows, &[])?;
         let stray = |key: &[u8], what: &str| {
             let detail = format!("The entry {} {what}.", hex(key));
-            Problem::new(ProblemKind::StrayEntry, &index.name, &detail)
+            report::problem(ProblemKind::StrayEntry, &index.name, &detail)
         };
         for (key, value) in batch {
             let problem = match self.target(index, key, value)? {
                 Target::Row(slot) if self.is_in(partition, slot) => continue,
                 Target::Undecodable => continue,
                 Target::Row(_) => stray(key, "is in the wrong partition"),
-                Target::OtherValues(row) => {
-                    stray(key, "does not match its row").with_row(&self.rules.table, &row)
-                }
+                Target::OtherValues(row) => report::with_row(
+                    stray(key, "does not match its row"),
+                    &self.rules.table,
+                    &row,
+                ),
                 Target::Nothing => stray(key, "has no row"),
             };
             self.report.problems.push(problem);

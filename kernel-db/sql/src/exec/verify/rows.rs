@@ -6,12 +6,13 @@ use super::super::entries::{Entry, unique_key};
 use super::super::foreign_keys::orphans;
 use super::super::keys;
 use super::entries::Target;
-use super::report::{Problem, ProblemKind, hex};
-use super::{Check, is_data_error};
+use super::report::hex;
+use super::{Check, is_data_error, report};
 use crate::Value;
 use crate::catalog::Index;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
+use kernel_sql_types::admin::{Problem, ProblemKind};
 
 /// Entries with equal values that are read for one row. Two suffice, unless some are stray.
 const RIVALS_MAX: usize = 4;
@@ -41,7 +42,8 @@ impl Check<'_, '_> {
         }
         for link in self.links {
             for (position, error) in orphans(link, &rows, self.ctx)? {
-                let problem = Problem::new(ProblemKind::ForeignKey, &link.key.name, detail(&error));
+                let problem =
+                    report::problem(ProblemKind::ForeignKey, &link.key.name, detail(&error));
                 self.add(problem, &rows[position]);
             }
         }
@@ -49,7 +51,7 @@ impl Check<'_, '_> {
     }
 
     fn add(&mut self, problem: Problem, row: &[Value]) {
-        let problem = problem.with_row(&self.rules.table, row);
+        let problem = report::with_row(problem, &self.rules.table, row);
         self.report.problems.push(problem);
     }
 
@@ -58,8 +60,9 @@ impl Check<'_, '_> {
     fn decode(&mut self, partition: u32, key: &[u8], stored: &Bytes) -> Option<Vec<Value>> {
         let rules = self.rules;
         let table = &*rules.table;
-        let damaged =
-            |detail: &str| Problem::new(ProblemKind::DamagedRow, &table.primary_key_name, detail);
+        let damaged = |detail: &str| {
+            report::problem(ProblemKind::DamagedRow, &table.primary_key_name, detail)
+        };
         let row = match rules.decode(stored) {
             Ok(row) => row,
             Err(error) => {
@@ -88,7 +91,7 @@ impl Check<'_, '_> {
                 Err(error) if is_data_error(&error) => {
                     let detail = format!("The index expression fails: {}.", error.message());
                     self.add(
-                        Problem::new(ProblemKind::MissingEntry, &index.name, &detail),
+                        report::problem(ProblemKind::MissingEntry, &index.name, &detail),
                         row,
                     );
                 }
@@ -115,7 +118,7 @@ impl Check<'_, '_> {
             } else if self.ctx.store.get(&entry.key, entry.slot)?.is_none() {
                 let detail = "The index has no entry for the row.";
                 self.add(
-                    Problem::new(ProblemKind::MissingEntry, &index.name, detail),
+                    report::problem(ProblemKind::MissingEntry, &index.name, detail),
                     row,
                 );
             }
@@ -134,7 +137,8 @@ impl Check<'_, '_> {
         for (key, value) in others {
             if let Target::Row(_) = self.target(index, key, value)? {
                 let error = unique_key(self.rules, index, row, self.ctx)?.is_duplicated();
-                let problem = Problem::new(ProblemKind::DuplicateKey, &index.name, detail(&error));
+                let problem =
+                    report::problem(ProblemKind::DuplicateKey, &index.name, detail(&error));
                 self.add(problem, row);
                 break;
             }

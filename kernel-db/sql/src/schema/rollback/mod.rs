@@ -12,24 +12,14 @@ mod storage;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::{SchemaWork, Uncommitted};
 use crate::catalog::{Catalog, DEFAULT_DATABASE, Database, Meta, Object, PUBLIC_ROLE, Role, Table};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, Transaction, TxnEnv};
+use kernel_sql_types::admin::ChangedObject;
 
 pub use chosen::Neighbours;
 pub use storage::RollbackRows;
-
-/// An object whose definition a rollback changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangedObject {
-    pub kind: String,
-    pub name: String,
-    /// `restored`, `reverted` or `dropped`.
-    pub change: String,
-}
 
 /// The plan of one rollback.
 pub struct WayBack {

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use kernel_db::sql::backup::Step;
+use kernel_db::api::records::Step;
 use testkit::sql::connect;
 
 use super::{DIGEST, Site, fill};
@@ -132,8 +132,9 @@ async fn an_unfinished_restore_is_marked_until_the_same_backup_finishes_it() {
 
 #[test]
 fn a_purge_from_before_a_restore_spares_the_restored_rows() {
+    use kernel_db::api::records::Record;
     use kernel_db::partition::Transaction;
-    use kernel_db::sql::backup::{Load, Record};
+    use kernel_db::sql::backup::Load;
     use kernel_db::sql::schema::{Garbage, SchemaWork};
 
     let mut db = kernel_db::sql::testing::Database::default();

@@ -30,7 +30,7 @@ fn config(node: u64, voters: &[u64]) -> DriverConfig {
         sync: true,
         tail_lost: false,
         seed: 1,
-        planted: crate::planted::Planted::default(),
+        planted: kernel_base::injected_bugs::Planted::default(),
     }
 }
 

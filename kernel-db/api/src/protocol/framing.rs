@@ -1,0 +1,193 @@
+//! Framing: a length (u32, big endian), then one `Frame`.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use prost::Message;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use super::proto::{Frame, GroupMessage, RaftBatch, frame};
+use kernel_base::error::{Error, Result};
+
+/// Bytes of one frame at most: a log entry's bound with room to spare; anything longer is a broken peer.
+pub const FRAME_BYTES_MAX: usize = 256 << 20;
+
+/// Bytes of Raft messages in one frame. A larger message gets a frame of its own; the Raft driver
+/// keeps each message far below `FRAME_BYTES_MAX`.
+const RAFT_BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// Room made for every read.
+const READ_BYTES: usize = 64 << 10;
+
+/// Frames smaller than this are copied together, so that one write(2) takes many.
+const COPY_BELOW: usize = 16 << 10;
+
+pub fn encode_frame(body: frame::Body) -> Bytes {
+    let frame = Frame { body: Some(body) };
+    let length = frame.encoded_len();
+    let mut out = BytesMut::with_capacity(4 + length);
+    out.put_u32(length as u32);
+    frame.encode_raw(&mut out);
+    out.freeze()
+}
+
+/// Splits messages into batches for one frame each, in order.
+pub fn raft_batches(mut messages: Vec<GroupMessage>) -> impl Iterator<Item = RaftBatch> {
+    std::iter::from_fn(move || {
+        let mut bytes = messages.first()?.encoded_len();
+        let fitting = messages[1..].iter().take_while(|message| {
+            bytes += message.encoded_len();
+            bytes <= RAFT_BATCH_BYTES_MAX
+        });
+        let rest = messages.split_off(1 + fitting.count());
+        let messages = std::mem::replace(&mut messages, rest);
+        Some(RaftBatch { messages })
+    })
+}
+
+/// Reads frames off a stream, many for each read(2).
+pub struct FrameReader<R> {
+    stream: R,
+    buffer: BytesMut,
+}
+
+impl<R: AsyncRead + Unpin> FrameReader<R> {
+    pub fn new(stream: R) -> Self {
+        Self {
+            stream,
+            buffer: BytesMut::with_capacity(READ_BYTES),
+        }
+    }
+
+    /// Continues another reader, whose `into_buffered` gave `buffer`.
+    pub fn resume(stream: R, buffer: BytesMut) -> Self {
+        Self { stream, buffer }
+    }
+
+    /// The bytes that were read from the stream and not returned as a frame.
+    pub fn into_buffered(self) -> BytesMut {
+        self.buffer
+    }
+
+    /// The next frame; `None` when the other side closed. Payloads share the read buffer, without a copy.
+    pub async fn next(&mut self) -> Result<Option<frame::Body>> {
+        loop {
+            if let Some(body) = self.take()? {
+                return Ok(Some(body));
+            }
+            self.buffer.reserve(READ_BYTES);
+            match self.stream.read_buf(&mut self.buffer).await {
+                Ok(0) => return Ok(None),
+                Ok(_) => {}
+                Err(e) => return Err(broken(e)),
+            }
+        }
+    }
+
+    fn take(&mut self) -> Result<Option<frame::Body>> {
+        let Some(head) = self.buffer.first_chunk::<4>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(*head) as usize;
+        if length > FRAME_BYTES_MAX {
+            return Err(broken(format!(
+                "a frame of {length} bytes exceeds the limit of {FRAME_BYTES_MAX}"
+            )));
+        }
+        let missing = (4 + length).saturating_sub(self.buffer.len());
+        if missing > 0 {
+            // One allocation for a large frame instead of one for each read, with room for the last read too.
+            self.buffer.reserve(missing + READ_BYTES);
+            return Ok(None);
+        }
+        self.buffer.advance(4);
+        let bytes = self.buffer.split_to(length).freeze();
+        let frame = Frame::decode(bytes).map_err(broken)?;
+        // A kind of frame that this version does not know decodes to none: the peer is newer than the protocol it named.
+        frame
+            .body
+            .map(Some)
+            .ok_or_else(|| broken("the peer sent a frame of an unknown type"))
+    }
+}
+
+/// Writes frames with few system calls: small ones together, large ones without a copy.
+pub async fn write_frames(write: &mut (impl AsyncWrite + Unpin), frames: &[Bytes]) -> Result<()> {
+    let mut small = BytesMut::new();
+    let failed =
+        |e: std::io::Error| Error::retry("08006", format!("connection between nodes: {e}"));
+    for frame in frames {
+        if frame.len() < COPY_BELOW {
+            small.extend_from_slice(frame);
+            continue;
+        }
+        write.write_all(&small).await.map_err(failed)?;
+        small.clear();
+        write.write_all(frame).await.map_err(failed)?;
+    }
+    write.write_all(&small).await.map_err(failed)?;
+    write.flush().await.map_err(failed)
+}
+
+fn broken(what: impl std::fmt::Display) -> Error {
+    Error::retry("08P01", format!("connection between nodes: {what}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::proto::{Call, SnapshotTs, call};
+    use super::*;
+
+    fn read_all(bytes: &[u8]) -> Result<Vec<frame::Body>> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
+        runtime.block_on(async {
+            let mut reader = FrameReader::new(bytes);
+            let mut out = Vec::new();
+            while let Some(body) = reader.next().await? {
+                out.push(body);
+            }
+            Ok(out)
+        })
+    }
+
+    fn call(id: u64) -> frame::Body {
+        frame::Body::Call(Call {
+            id,
+            seen: id,
+            body: Some(call::Body::SnapshotTs(SnapshotTs { group: 7 })),
+        })
+    }
+
+    #[test]
+    fn frames_come_back_in_order() {
+        let mut bytes = Vec::new();
+        for id in 0..100 {
+            bytes.extend_from_slice(&encode_frame(call(id)));
+        }
+        assert_eq!(
+            read_all(&bytes).unwrap(),
+            (0..100).map(call).collect::<Vec<_>>()
+        );
+        // A frame that is cut off is never delivered.
+        assert_eq!(read_all(&bytes[..bytes.len() - 1]).unwrap().len(), 99);
+    }
+
+    #[test]
+    fn a_large_frame_has_room_as_soon_as_its_length_is_known() {
+        let message = Bytes::from(vec![7; 1 << 20]);
+        let batch = RaftBatch {
+            messages: vec![GroupMessage { group: 1, message }],
+        };
+        let bytes = encode_frame(frame::Body::Raft(batch));
+        let mut reader = FrameReader::new(&b""[..]);
+        reader.buffer.extend_from_slice(&bytes[..100]);
+        assert!(reader.take().unwrap().is_none());
+        assert!(reader.buffer.capacity() >= bytes.len() + READ_BYTES);
+    }
+
+    #[test]
+    fn rubbish_is_refused() {
+        assert!(read_all(&[0xff; 16]).is_err());
+        assert!(read_all(&[0, 0, 0, 2, 0xff, 0xff]).is_err());
+    }
+}

@@ -1,0 +1,177 @@
+//! Reading a partition as it was at the stamp of a backup, in two passes.
+//!
+//! An ordinary snapshot scan walks all later history for each batch, which is quadratic for a long
+//! backup of a busy cluster. So the first pass reads only the current rows that are older than the
+//! stamp. The second pass walks the history once, for the versions that were replaced since. A row
+//! that changes between the passes appears in both, with the same value.
+
+use bytes::{Buf, Bytes};
+use futures::future::LocalBoxFuture;
+use tokio::time::Instant;
+
+use super::{invalid, on_thread};
+use crate::gateway::Gateway;
+use crate::gateway::leader::gone;
+use crate::peers::OnLoss;
+use crate::protocol::{BackupScan, Page, SnapshotScan, answer, call};
+use kernel_api::records::{Record, Step};
+use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::RowBatch;
+use kernel_replication::gateway::Source;
+use kernel_sql::Value;
+use kernel_sql::catalog::FIRST_TABLE_ID;
+use kernel_storage::StateSnapshot;
+
+/// Keys or versions that one step visits.
+const STEP_KEYS: usize = 16 << 10;
+/// A step ends with the record that exceeds this size.
+const STEP_BYTES: usize = 1 << 20;
+/// Versions that are read at once. The apply thread waits meanwhile.
+const VERSIONS_MAX: usize = 256;
+/// Above the keys of all tables.
+const KEYS_END: [u8; 4] = [0xff; 4];
+
+impl Gateway {
+    /// The row of `Step::UnchangedRows` or `Step::ReplacedRows`.
+    pub(super) async fn backup_rows(
+        &self,
+        step: Step,
+        ts: u64,
+        partition: i64,
+        mut cursor: Bytes,
+        deadline: Instant,
+    ) -> Result<Vec<Value>> {
+        let mut groups = self.placement.partition_groups();
+        let group = groups.find(|group| i64::from(*group) - 1 == partition);
+        let group = group.ok_or_else(|| invalid("partition"))?;
+        // A promise for a time in the future would move the partition's clock.
+        if ts > self.core.clock().seen() {
+            let wall_us = crate::clock::wall_us().cast_unsigned();
+            if ts > wall_us.max(self.txns.fresh_ts(&[group], deadline.into_std()).await?) {
+                return Err(Error::retry("40001", "the backup's stamp is in the future"));
+            }
+        }
+        let replaced = step == Step::ReplacedRows;
+        let mut promised = ts;
+        if replaced {
+            // Every row that the first pass has missed was replaced before this time.
+            let newest = self.txns.fresh_ts(&[group], deadline.into_std()).await?;
+            promised = newest.max(ts);
+            if cursor.is_empty() {
+                cursor = Bytes::copy_from_slice(&promised.to_be_bytes());
+            }
+        }
+        let (node, applied) = match self.promise(group, promised, deadline).await? {
+            Source::Here(_) => (None, 0),
+            Source::Node(far) => (Some(far.node), far.applied),
+        };
+        let scan = Some(SnapshotScan {
+            group,
+            ts,
+            from: cursor,
+            applied,
+            ..SnapshotScan::default()
+        });
+        let request = BackupScan { scan, replaced };
+        let response = match node.filter(|node| *node != self.config.node_id) {
+            None => self.backup_scan(request).await,
+            Some(node) => {
+                let body = call::Body::BackupScan(request);
+                let (_, response) =
+                    (self.peers).call_leader(Some(group), node, body, OnLoss::Retry);
+                response.await.unwrap_or_else(|_| Err(gone()))
+            }
+        };
+        let answer::Body::Page(page) = response? else {
+            return Err(Error::internal("unexpected response to a backup's read"));
+        };
+        let resume = page.resume.map_or(Value::Null, Value::Bytea);
+        Ok(vec![Value::Bytea(page.output), resume])
+    }
+
+    /// Reads the replica on this node. The records have no slots yet.
+    pub(crate) fn backup_scan(
+        &self,
+        request: BackupScan,
+    ) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        let BackupScan { scan, replaced } = request;
+        self.read_replica(scan.unwrap_or_default(), async move |store, scan| {
+            let read = move || {
+                let mut out = Vec::new();
+                let resume = match replaced {
+                    true => read_replaced(&*store, scan.ts, &scan.from, &mut out)?,
+                    false => read_unchanged(&*store, scan.ts, &scan.from, &mut out)?,
+                };
+                Ok(Page {
+                    output: out.into(),
+                    resume: resume.map(Bytes::from),
+                    ..Page::default()
+                })
+            };
+            on_thread(read).await
+        })
+    }
+}
+
+fn append(out: &mut Vec<u8>, key: &[u8], value: &[u8]) {
+    if key >= &FIRST_TABLE_ID.to_be_bytes()[..] {
+        let slot = 0;
+        Record { slot, key, value }.append_to(out);
+    }
+}
+
+/// Returns the key to resume at.
+fn read_unchanged(
+    state: &dyn StateSnapshot,
+    ts: u64,
+    from: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<Option<Vec<u8>>> {
+    let mut batch = RowBatch::default();
+    let resume = state.scan_unchanged(from, &KEYS_END, STEP_KEYS, ts, &mut batch)?;
+    for (key, value) in batch.rows() {
+        append(out, key, value);
+    }
+    Ok(resume)
+}
+
+/// A cursor is the time at which the walk ends (u64). After the first step, the end (u64) and the
+/// key of the last visited version follow. Returns the next cursor.
+fn read_replaced(
+    state: &dyn StateSnapshot,
+    ts: u64,
+    mut cursor: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<Option<Vec<u8>>> {
+    let until = cursor.try_get_u64().map_err(|_| invalid("cursor"))?;
+    let end = cursor.try_get_u64().ok();
+    let mut last = end.map(|end| (end, Bytes::copy_from_slice(cursor)));
+    let (mut visited, mut limit) = (0, 1);
+    while visited < STEP_KEYS && out.len() < STEP_BYTES {
+        let mut versions = Vec::new();
+        let after = last.as_ref().map(|(end, key)| (*end, &key[..]));
+        state.ended_after(ts, after, limit, &mut versions)?;
+        let is_last = versions.len() < limit || versions.iter().any(|v| v.end > until);
+        let mut largest = 1;
+        for version in versions.into_iter().take_while(|v| v.end <= until) {
+            if out.len() >= STEP_BYTES {
+                return Ok(next_cursor(until, last));
+            }
+            if version.row.ts <= ts {
+                append(out, &version.key, &version.row.value);
+            }
+            largest = largest.max(version.key.len() + version.row.value.len());
+            (last, visited) = (Some((version.end, version.key)), visited + 1);
+        }
+        if is_last {
+            return Ok(None);
+        }
+        // The sizes of the next versions are unknown, so the limit grows gradually.
+        limit = (STEP_BYTES / largest).clamp(1, VERSIONS_MAX.min(limit * 4));
+    }
+    Ok(next_cursor(until, last))
+}
+
+fn next_cursor(until: u64, last: Option<(u64, Bytes)>) -> Option<Vec<u8>> {
+    last.map(|(end, key)| [&until.to_be_bytes()[..], &end.to_be_bytes(), &key].concat())
+}

@@ -1,0 +1,134 @@
+//! The start and the end of a backup: its commit stamp, its catalogue, and the hold on its history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::on_thread;
+use crate::clock::wall_us;
+use crate::gateway::cluster_store::ClusterStore;
+use crate::gateway::{Gateway, audit};
+use crate::peers::OnLoss;
+use crate::protocol::call;
+use kernel_base::error::{Error, Result};
+use kernel_pg_server::ConnInfo;
+use kernel_sql::Value;
+use kernel_sql::audit::{AuditEvent, AuditRecord};
+use kernel_sql::backup::{self, CATALOGUE_BYTES_MAX, OBJECTS_MAX};
+use kernel_sql::catalog::Catalog;
+
+/// A node that misses a hold gets the next one.
+const HOLD_TIMEOUT: Duration = Duration::from_millis(250);
+
+impl Gateway {
+    /// The row of `Step::Snapshot`. The catalogue has just been refreshed.
+    pub(super) async fn backup_snapshot(
+        &self,
+        info: &ConnInfo,
+        deadline: Instant,
+    ) -> Result<Vec<Value>> {
+        let catalog = self.catalog();
+        if let Some(restore) = catalog.unfinished_restore() {
+            return Err(restore.unfinished_error());
+        }
+        // The stamp is chosen after the catalogue was read, so no partition is behind that.
+        let ts = self.fresh_stamp(deadline).await?;
+        self.hold_history(ts).await;
+        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        let mut store = ClusterStore::new(
+            ts,
+            self.placement.clone(),
+            self.promised(&groups, ts, deadline).await?,
+            self.fetches.clone(),
+            Arc::default(),
+            u64::MAX,
+        );
+        let next_id = self.reserve_ids(0, deadline).await?.end;
+        let mut env = self.env(None);
+        let (catalogue, sequences) = on_thread(move || {
+            if store.schemas(&groups)?.1 > catalog.version {
+                let message = "the schema changed at the start of the backup";
+                return Err(Error::retry("40001", message));
+            }
+            let exported = backup::exported(&catalog, next_id);
+            let sequences = backup::sequence_records(&catalog, &exported, &mut store, &mut env)?;
+            Ok((encoded(&exported)?, sequences))
+        })
+        .await?;
+        self.audit.add(&AuditRecord {
+            user: &info.user,
+            role: &info.scope().user,
+            database: &info.database,
+            pid: info.pid,
+            client: &info.peer,
+            detail: &format!("snapshot at stamp {ts}"),
+            ..audit::record(AuditEvent::Backup)
+        });
+        Ok(vec![
+            Value::Int8(ts.cast_signed()),
+            Value::Int8(self.placement.partitions().into()),
+            Value::Bytea(catalogue.into()),
+            Value::Bytea(sequences.into()),
+        ])
+    }
+
+    /// Unlike the other audit records of a gateway, this one is durable before the response.
+    pub(super) async fn register_backup(
+        &self,
+        info: &ConnInfo,
+        ts: i64,
+        directory: &str,
+    ) -> Result<()> {
+        let record = AuditRecord {
+            user: &info.user,
+            client: &info.peer,
+            detail: &format!("{ts} {directory}"),
+            ..audit::record(AuditEvent::BackupDirectory)
+        };
+        let insert = kernel_sql::audit::insert(&[record.row()]);
+        self.run_as_auditor(&insert).await
+    }
+
+    /// Followers hold the history too, because they may become leaders.
+    pub(super) async fn hold_history(&self, ts: u64) {
+        (self.core.loops().holds).renew(ts, std::time::Instant::now());
+        self.spread_hold(call::Body::HoldHistory(ts)).await;
+    }
+
+    /// A purge waits for every hold, so a backup does not leave its own to expire.
+    pub(super) async fn release_history(&self, ts: u64) {
+        (self.core.loops().holds).release(ts, std::time::Instant::now());
+        self.spread_hold(call::Body::ReleaseHistory(ts)).await;
+    }
+
+    async fn spread_hold(&self, change: call::Body) {
+        let hold = |node| (self.peers).call(node, change.clone(), OnLoss::Retry);
+        let others = join_all(self.peers.nodes().into_iter().map(hold));
+        // A read of history that is gone fails, so a lost hold cannot spoil a backup.
+        let _ = tokio::time::timeout(HOLD_TIMEOUT, others).await;
+    }
+
+    /// The catalogue has just been refreshed.
+    pub(super) async fn check_backup(&self, catalogue: Bytes) -> Result<()> {
+        let now = self.catalog();
+        on_thread(move || backup::check_intact(&Catalog::from_bytes(&catalogue)?, &now, wall_us()))
+            .await
+    }
+}
+
+/// Refuses a catalogue that could not be restored.
+fn encoded(exported: &Catalog) -> Result<Vec<u8>> {
+    let (bytes, objects) = (exported.to_bytes()?, exported.objects().count());
+    if bytes.len() <= CATALOGUE_BYTES_MAX && objects <= OBJECTS_MAX {
+        return Ok(bytes);
+    }
+    let message = format!(
+        "the catalogue has {objects} objects in {} bytes, but a backup holds at most \
+         {OBJECTS_MAX} in {CATALOGUE_BYTES_MAX}",
+        bytes.len()
+    );
+    Err(Error::new("54000", message).hint("stop the cluster and copy its directory instead"))
+}

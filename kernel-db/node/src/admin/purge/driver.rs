@@ -1,0 +1,302 @@
+//! The steps of one purge. ARCHITECTURE.md explains their order.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Buf;
+use futures::future::{join_all, try_join_all};
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::local::{Goal, Request, Verdict};
+use super::{NodeReport, PurgeWork, Report};
+use crate::gateway::Gateway;
+use crate::gateway::leader::{Upkeep, gone};
+use crate::peers::OnLoss;
+use crate::peers::placement::SYSTEM;
+use crate::protocol::{SnapshotAt, answer, call, maintain};
+use kernel_base::error::{Error, Result};
+use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode, encode};
+
+/// Running statements and listeners get this long to read what the purge is about to remove.
+const STATEMENT_GRACE: Duration = Duration::from_secs(2);
+/// Explicit transactions that are older than the stamp get this long.
+const TRANSACTION_GRACE: Duration = Duration::from_secs(10);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The pause after a node has failed to rewrite its files, for example on a full disk.
+const FAILURE_PAUSE: Duration = Duration::from_secs(5);
+/// The group of partition 0.
+const NOTIFICATIONS: u32 = 1;
+
+struct Driver {
+    gateway: Rc<Gateway>,
+    report: Rc<RefCell<Report>>,
+}
+
+/// Returns when the purge is complete.
+pub(super) async fn run(gateway: Rc<Gateway>, report: Rc<RefCell<Report>>) {
+    let driver = Driver { gateway, report };
+    driver.delete_notifications().await;
+    // The garbage is listed before the stamp is chosen, so no read from the stamp on needs it.
+    let garbage = driver.list_garbage().await;
+    let stamp = driver
+        .repeat("a commit stamp", || driver.choose_stamp())
+        .await;
+    driver.report.borrow_mut().stamp = stamp;
+    driver.await_readers(stamp).await;
+    (driver.repeat("the history to expire", || driver.raise_watermarks(stamp))).await;
+    for part in garbage.chunks(GARBAGE_MAX) {
+        (driver.repeat("dropped tables to be deleted", || {
+            driver.delete_garbage(part)
+        }))
+        .await;
+    }
+    let indexes = driver
+        .repeat("the ends of the logs", || driver.mark_logs(stamp))
+        .await;
+    driver.rewrite_files(&indexes).await;
+    tracing::info!(stamp, "the purge is complete");
+    let mut report = driver.report.borrow_mut();
+    (report.complete, report.waiting_for) = (true, None);
+}
+
+fn deadline() -> Instant {
+    Instant::now() + LEADER_TIMEOUT
+}
+
+impl Driver {
+    /// Reports a step that concerns all nodes.
+    fn announce(&self, what: &str) {
+        let gateway = &self.gateway;
+        let row = |node: u64| {
+            let is_up = node == gateway.config.node_id || gateway.peers.connected(node);
+            NodeReport {
+                node,
+                complete: false,
+                waiting_for: Some(if is_up {
+                    what.to_owned()
+                } else {
+                    unreachable_node(node)
+                }),
+            }
+        };
+        let mut report = self.report.borrow_mut();
+        report.waiting_for = Some(what.to_owned());
+        report.nodes = gateway
+            .placement
+            .nodes()
+            .iter()
+            .map(|node| row(node.id))
+            .collect();
+    }
+
+    /// Repeats `step` until it succeeds, and reports its last error meanwhile.
+    async fn repeat<T, F>(&self, what: &str, step: impl Fn() -> F) -> T
+    where
+        F: Future<Output = Result<T>>,
+    {
+        self.announce(what);
+        loop {
+            match timeout_at(Instant::now() + STEP_TIMEOUT, step()).await {
+                Ok(Ok(result)) => return result,
+                Ok(Err(error)) => self.announce(&format!("{what} ({})", error.message())),
+                Err(_) => self.announce(what),
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn work<T: DeserializeOwned>(&self, group: u32, work: PurgeWork) -> Result<T> {
+        let work = Upkeep {
+            wire: maintain::Work::Purge(encode(&work)?),
+            txn: Arc::new(work),
+        };
+        decode(&self.gateway.upkeep(group, &work, deadline()).await?)
+    }
+
+    async fn delete_notifications(&self) {
+        let what = "notifications to be delivered and deleted";
+        let last = || self.work(NOTIFICATIONS, PurgeWork::LastNotification);
+        let last: u64 = self.repeat(what, last).await;
+        if last == 0 {
+            return;
+        }
+        sleep(STATEMENT_GRACE).await;
+        let mut next = Some(0);
+        while let Some(offset) = next {
+            let work = PurgeWork::DeleteNotifications { last, offset };
+            next = self.repeat(what, || self.work(NOTIFICATIONS, work)).await;
+        }
+    }
+
+    /// Waits for the end of a repartitioning, whose copies and change logs may hold old values.
+    async fn list_garbage(&self) -> Vec<Garbage> {
+        let list = || async {
+            self.gateway.refresh_catalog(deadline()).await?;
+            self.gateway.check_not_growing()?;
+            self.gateway.list_garbage(deadline()).await
+        };
+        self.repeat("the list of dropped tables", list).await
+    }
+
+    async fn choose_stamp(&self) -> Result<u64> {
+        let gateway = &self.gateway;
+        let stamp = gateway.fresh_stamp(deadline()).await?;
+        let stamp = stamp.max(gateway.newest(SYSTEM, deadline()).await?);
+        // I12: this also waits for the transactions that were prepared up to the stamp.
+        self.applied_indexes(stamp).await?;
+        // A new snapshot reads at the last commit, which in an idle group is before the stamp.
+        self.raise_watermarks(0).await?;
+        Ok(stamp)
+    }
+
+    /// Waits for older backups, and for a bounded time for older transactions.
+    async fn await_readers(&self, stamp: u64) {
+        let started = Instant::now();
+        self.announce("running statements to end");
+        sleep(STATEMENT_GRACE).await;
+        loop {
+            let request = Request::Readers {
+                stamp,
+                transactions: started.elapsed() < TRANSACTION_GRACE,
+            };
+            let nodes = self.gateway.placement.nodes();
+            let verdicts = join_all(nodes.iter().map(|node| self.ask(node.id, &request))).await;
+            let reader = verdicts.into_iter().find_map(|verdict| match verdict {
+                Ok(Verdict::Waiting(reader)) => Some(reader),
+                _ => None,
+            });
+            let Some(reader) = reader else { return };
+            self.announce(&reader);
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn raise_watermarks(&self, stamp: u64) -> Result<()> {
+        let raise = |group| self.work::<()>(group, PurgeWork::RaiseWatermark(stamp));
+        try_join_all(self.gateway.placement.groups().map(raise))
+            .await
+            .map(drop)
+    }
+
+    async fn delete_garbage(&self, garbage: &[Garbage]) -> Result<()> {
+        let expire = SchemaWork::Expire(garbage.to_vec());
+        self.gateway.schema_work(SYSTEM, expire, deadline()).await?;
+        self.gateway.collect_garbage().await
+    }
+
+    /// For each group, the index of an entry that follows all entries with purged data. A truncated
+    /// log retains that entry.
+    async fn mark_logs(&self, stamp: u64) -> Result<Vec<u64>> {
+        self.raise_watermarks(stamp).await?;
+        self.applied_indexes(stamp).await
+    }
+
+    /// Each leader applies its whole log, and promises that later commits are above `ts`.
+    async fn applied_indexes(&self, ts: u64) -> Result<Vec<u64>> {
+        let applied = |group| async move {
+            let promise = call::Body::SnapshotAt(SnapshotAt { group, ts });
+            let index = match self.gateway.ask_leader(group, promise, deadline()).await? {
+                (_, answer::Body::Reply(mut index)) => index.try_get_u64().ok(),
+                _ => None,
+            };
+            index
+                .filter(|index| *index > 0)
+                .ok_or_else(unexpected_response)
+        };
+        try_join_all(self.gateway.placement.groups().map(applied)).await
+    }
+
+    /// A node that is clean may still receive old data from one that is not. The purge therefore
+    /// ends only after two rounds in which no node had work and the topology did not change.
+    async fn rewrite_files(&self, indexes: &[u64]) {
+        self.announce("the files to be rewritten");
+        let mut clean_at = None;
+        loop {
+            let round = self.round(indexes).await.unwrap_or_else(|error| {
+                self.announce(&format!("the list of nodes ({})", error.message()));
+                None
+            });
+            match round {
+                None => sleep(RETRY_PAUSE).await,
+                Some(_) if round == clean_at => return,
+                Some(_) => {}
+            }
+            clean_at = round;
+        }
+    }
+
+    /// Asks every node to rewrite its files. Returns the topology's version if none had to.
+    async fn round(&self, indexes: &[u64]) -> Result<Option<u64>> {
+        let topology = self.gateway.read_topology().await?;
+        let nodes: Vec<u64> = topology.nodes.iter().map(|node| node.id).collect();
+        (self.report.borrow_mut().nodes).retain(|row| nodes.contains(&row.node));
+        let request = Request::Rewrite(Goal {
+            indexes: indexes.to_vec(),
+            topology: topology.version,
+        });
+        let clean = join_all(nodes.iter().map(|node| self.rewrite_node(*node, &request))).await;
+        let mut report = self.report.borrow_mut();
+        let of_node = report.nodes.iter().find_map(|row| row.waiting_for.clone());
+        let otherwise = match topology.moving {
+            Some(_) => "replicas to finish moving",
+            None => "a last check of all nodes",
+        };
+        report.waiting_for = of_node.or_else(|| Some(otherwise.to_owned()));
+        Ok((topology.moving.is_none() && !clean.contains(&false)).then_some(topology.version))
+    }
+
+    /// Returns true if the node had nothing to do.
+    async fn rewrite_node(&self, node: u64, request: &Request) -> bool {
+        let verdict = self.ask(node, request).await;
+        let waiting_for = match &verdict {
+            Ok(Verdict::Clear | Verdict::Rewritten) => None,
+            Ok(Verdict::Waiting(what)) => Some(what.clone()),
+            Ok(Verdict::Failed(cause)) => {
+                Some(format!("node {node} to rewrite its files ({cause})"))
+            }
+            Err(_) => Some(unreachable_node(node)),
+        };
+        self.report_node(node, waiting_for);
+        if matches!(verdict, Ok(Verdict::Failed(_))) {
+            sleep(FAILURE_PAUSE).await;
+        }
+        matches!(verdict, Ok(Verdict::Clear))
+    }
+
+    fn report_node(&self, node: u64, waiting_for: Option<String>) {
+        let rows = &mut self.report.borrow_mut().nodes;
+        rows.retain(|row| row.node != node);
+        rows.push(NodeReport {
+            node,
+            complete: waiting_for.is_none(),
+            waiting_for,
+        });
+        rows.sort_by_key(|row| row.node);
+    }
+
+    /// It has no timeout, because a rewrite may be long. The call fails if the node falls silent.
+    async fn ask(&self, node: u64, request: &Request) -> Result<Verdict> {
+        let (gateway, body) = (&self.gateway, call::Body::Purge(encode(request)?));
+        let response = match node == gateway.config.node_id {
+            true => gateway.answer(body).await,
+            false => (gateway.peers.call(node, body, OnLoss::Retry).await).map_err(|_| gone())?,
+        };
+        match response? {
+            answer::Body::Reply(verdict) => decode(&verdict),
+            _ => Err(unexpected_response()),
+        }
+    }
+}
+
+fn unreachable_node(node: u64) -> String {
+    format!("node {node}, which is not reachable")
+}
+
+fn unexpected_response() -> Error {
+    Error::internal("a node sent an unexpected response to a purge")
+}

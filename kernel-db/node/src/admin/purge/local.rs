@@ -1,0 +1,180 @@
+//! One node's part in a purge: it rewrites its state stores, and then its log.
+
+use std::future::ready;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use serde::{Deserialize, Serialize};
+
+use crate::State;
+use crate::disk::{datadir, reclaim};
+use crate::event_loop::loops::FIRST;
+use crate::event_loop::maintenance::flush_report;
+use crate::event_loop::tasks::EventLoop;
+use crate::gateway::Gateway;
+use crate::gateway::leader::gone;
+use crate::peers::placement::SYSTEM;
+use crate::protocol::answer;
+use kernel_base::error::Result;
+use kernel_replication::partition::Input;
+use kernel_sql::schema::{decode, encode};
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Asks whether a backup, or optionally an explicit transaction, is older than the stamp.
+    Readers {
+        stamp: u64,
+        transactions: bool,
+    },
+    Rewrite(Goal),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Goal {
+    /// By group, the first entry that may stay in the log.
+    pub indexes: Vec<u64>,
+    /// The topology's version. A replica that comes and goes leaves its entries in the log's files.
+    pub topology: u64,
+}
+
+impl Goal {
+    fn covers(&self, other: &Self) -> bool {
+        self.topology >= other.topology
+            && self.indexes.len() >= other.indexes.len()
+            && (self.indexes.iter().zip(&other.indexes)).all(|(own, other)| own >= other)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Verdict {
+    /// There was nothing to do or to wait for.
+    Clear,
+    Rewritten,
+    /// The text continues the words "waiting for".
+    Waiting(String),
+    Failed(String),
+}
+
+impl Gateway {
+    /// The work is a task of the first loop, so it continues if the caller goes away.
+    pub(crate) fn answer_purge(
+        &self,
+        request: Bytes,
+    ) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        let verdict = self.core.loops().ask(FIRST, move |first| {
+            let gateway = Rc::clone(&first.gateway);
+            async move {
+                match decode(&request)? {
+                    Request::Readers {
+                        stamp,
+                        transactions,
+                    } => Ok(gateway.older_readers(stamp, transactions).await),
+                    Request::Rewrite(goal) => gateway.rewrite_files(goal).await,
+                }
+            }
+        });
+        async move {
+            let verdict = verdict.await.map_err(|_| gone())?;
+            let verdict = verdict.unwrap_or_else(|e| Verdict::Failed(e.message().to_owned()));
+            Ok(answer::Body::Reply(encode(&verdict)?))
+        }
+        .boxed_local()
+    }
+
+    async fn older_readers(&self, stamp: u64, transactions: bool) -> Verdict {
+        let loops = self.core.loops();
+        if (loops.holds.oldest(std::time::Instant::now())).is_some_and(|held| held < stamp) {
+            return Verdict::Waiting("a running backup to end".to_owned());
+        }
+        let has_older = move |each: &EventLoop| {
+            let connections = each.gateway.connections.borrow();
+            let mut starts =
+                (connections.values()).filter_map(|c| c.info.activity.transaction_us.get());
+            ready(starts.any(|start| start.unsigned_abs() <= stamp))
+        };
+        match transactions
+            && loops
+                .ask_each(0..loops.count(), has_older)
+                .await
+                .contains(&true)
+        {
+            true => Verdict::Waiting("open transactions to end".to_owned()),
+            false => Verdict::Clear,
+        }
+    }
+
+    /// Visits one replica at a time, which bounds the disk space that the copies need.
+    async fn rewrite_files(&self, goal: Goal) -> Result<Verdict> {
+        let mut log_goal = self.purges.log_goal.lock().await;
+        let (loops, mut obstacle) = (self.core.loops(), None);
+        for (group, &index) in (SYSTEM..).zip(&goal.indexes) {
+            let step = loops.ask(loops.owner(group), move |owner| {
+                let (gateway, server) = (Rc::clone(&owner.gateway), Rc::clone(&owner.server));
+                async move {
+                    match server.arrivals.is_receiving(group) {
+                        true => Ok(Some("to receive a checkpoint")),
+                        false => gateway.purge_replica(group, index).await,
+                    }
+                }
+            });
+            let step = step.await.map_err(|_| gone())?;
+            if !matches!(step, Ok(None)) {
+                *log_goal = None;
+            }
+            obstacle = obstacle.or(step?.map(|what| (group, what)));
+        }
+        if let Some((group, what)) = obstacle {
+            let of = match group {
+                SYSTEM => "the system group".to_owned(),
+                group => format!("partition {}", group - 1),
+            };
+            let node = self.config.node_id;
+            return Ok(Verdict::Waiting(format!(
+                "the replica of {of} on node {node} {what}"
+            )));
+        }
+        if log_goal.as_ref().is_some_and(|done| done.covers(&goal)) {
+            return Ok(Verdict::Clear);
+        }
+        self.core.purge_log().await?;
+        *log_goal = Some(goal);
+        Ok(Verdict::Rewritten)
+    }
+
+    /// Takes the next step for the replica of `group`, on its loop. Returns None if it was clean
+    /// already, and otherwise what it has yet to do. No checkpoint may be arriving.
+    async fn purge_replica(&self, group: u32, index: u64) -> Result<Option<&'static str>> {
+        let core = &self.core;
+        let dir = datadir::states(&self.config.data_dir).join(group.to_string());
+        let (Some(status), Some(store)) = (core.status(group), core.store(group)) else {
+            // It is quarantined, it is being dropped, or it was never here.
+            let remains =
+                dir.exists() || State::was_dropped(&dir) || core.log_holds_before(group, index)?;
+            return Ok(remains.then_some("to be deleted"));
+        };
+        if status.applied < index {
+            return Ok(Some("to catch up"));
+        }
+        // A truncation would cost these followers a checkpoint. A node that is down gets one.
+        let mut followers = status.followers.iter();
+        if followers.any(|f| f.match_index < index && self.peers.connected(f.node)) {
+            return Ok(Some("to bring its followers up to date"));
+        }
+        if store.abandon_incoming()? || !store.is_purged(index) {
+            let purged = reclaim::on_thread(Arc::clone(&store), State::purge).await;
+            core.send(group, Input::CheckpointGone);
+            return purged.map(|()| Some("to truncate its log"));
+        }
+        if core.log_holds_before(group, index)? {
+            core.send(group, Input::Applied(flush_report(&*store)));
+            core.send(group, Input::Truncate { index });
+            return Ok(Some("to truncate its log"));
+        }
+        Ok(store
+            .has_replaced_state()?
+            .then_some("to delete its replaced state"))
+    }
+}

@@ -1,0 +1,92 @@
+//! A purge removes overwritten, deleted, truncated and dropped data from the files of all nodes.
+//!
+//! * `driver` runs the steps of one purge, as a task of the gateway that was asked.
+//! * `work` has its replicated writes.
+//! * `local` rewrites the files of one node.
+//!
+//! Every step may be repeated. A purge ends with its gateway's process, and a later purge covers
+//! everything that an earlier one would have covered.
+//!
+//! Left out on purpose: memory, the disk blocks of deleted files, and nodes that have left the
+//! cluster.
+
+mod driver;
+mod local;
+mod work;
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use serde::Serialize;
+use tokio::task::JoinHandle;
+
+use crate::gateway::Gateway;
+use crate::protocol::PROTOCOL;
+use kernel_base::error::{Error, Result};
+pub(crate) use work::PurgeWork;
+
+/// An event loop remembers this many purges. A further one ends the oldest.
+const PURGES_MAX: usize = 64;
+
+/// The result of `PURGE STATUS`. Each `waiting_for` continues the words "waiting for".
+#[derive(Default, Serialize)]
+struct Report {
+    /// The history watermark, or 0 until the driver has chosen it.
+    stamp: u64,
+    complete: bool,
+    waiting_for: Option<String>,
+    nodes: Vec<NodeReport>,
+}
+
+#[derive(Serialize)]
+struct NodeReport {
+    node: u64,
+    complete: bool,
+    waiting_for: Option<String>,
+}
+
+struct Purge {
+    id: i64,
+    report: Rc<RefCell<Report>>,
+    task: JoinHandle<()>,
+}
+
+#[derive(Default)]
+pub(crate) struct Purges {
+    /// The oldest comes first.
+    driven: RefCell<VecDeque<Purge>>,
+    /// On the first loop: what the node's log was last rewritten for. The lock also lets only one
+    /// rewrite of the node's files run at a time.
+    log_goal: tokio::sync::Mutex<Option<local::Goal>>,
+}
+
+impl Gateway {
+    /// Starts a purge and returns its id.
+    pub(crate) fn begin_purge(&self) -> Result<i64> {
+        if self.core.loops().versions.get().active < PROTOCOL {
+            let message = "cannot purge during an upgrade";
+            return Err(Error::new("55000", message).hint("upgrade all nodes first"));
+        }
+        let (id, report) = (rand::random_range(1..i64::MAX), Rc::default());
+        let task = tokio::task::spawn_local(driver::run(self.own(), Rc::clone(&report)));
+        let mut driven = self.purges.driven.borrow_mut();
+        if driven.len() == PURGES_MAX
+            && let Some(oldest) = driven.pop_front()
+        {
+            oldest.task.abort();
+        }
+        driven.push_back(Purge { id, report, task });
+        Ok(id)
+    }
+
+    /// The purge's report as JSON.
+    pub(crate) fn purge_status(&self, id: i64) -> Result<String> {
+        let driven = self.purges.driven.borrow();
+        let Some(purge) = driven.iter().find(|purge| purge.id == id) else {
+            return Err(Error::new("42704", format!("purge {id} does not exist"))
+                .hint("ask on the connection that began it, or begin a new one"));
+        };
+        serde_json::to_string(&*purge.report.borrow()).map_err(|e| Error::internal(e.to_string()))
+    }
+}

@@ -1,0 +1,78 @@
+//! `dbos cluster repartition`: more partitions for a running cluster.
+//!
+//! * `statements` records the goal in the catalogue, or withdraws it, on any node.
+//! * `mover` runs on the system group's leader, and works towards that goal.
+//! * `record` is the system group's row about the copies of the tables.
+//! * `requests` keeps request ids unique across the switch (I11).
+//!
+//! `kernel_replication::gateway::SlotCopy` describes the copy. The catalogue holds the number of
+//! partitions, and each event loop routes by the number in its own catalogue.
+
+mod mover;
+mod record;
+mod requests;
+mod statements;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::gateway::Gateway;
+use kernel_base::error::Result;
+use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::transaction::RowLock;
+use kernel_replication::gateway::{Bounds, Explicit, SlotCopy};
+use kernel_sql::catalog::{DEFAULT_DATABASE, Growth, Key, Layout};
+use kernel_sql::schema::{CommitRows, catalog_lock_key};
+pub(crate) use requests::LateRequests;
+pub(crate) use statements::{is_statement, statement};
+
+/// Changed keys of one step of the copy. Reading them holds an event loop for some milliseconds.
+const STEP_KEYS: u32 = 4096;
+
+const EXCLUSIVE: RowLock = RowLock {
+    mode: LockMode::Update,
+    wait: WaitPolicy::Wait,
+};
+
+fn slot_copy(layout: Layout, growth: Growth) -> SlotCopy {
+    SlotCopy {
+        tables: growth.sources(),
+        sources: layout.partitions,
+        step_keys: STEP_KEYS,
+    }
+}
+
+fn bounds(timeout: Duration) -> Bounds {
+    Bounds {
+        cancel: Arc::default(),
+        overtime: Default::default(),
+        deadline: (Instant::now() + timeout).into_std(),
+        lock_wait: None,
+    }
+}
+
+/// Locks the default database, which holds the layout.
+async fn lock_layout(txn: &Explicit, bounds: &Bounds) -> Result<()> {
+    let key = catalog_lock_key(Key::object(DEFAULT_DATABASE));
+    txn.lock_names(vec![key], EXCLUSIVE, bounds).await
+}
+
+impl Gateway {
+    /// The layout in this loop's catalogue.
+    fn layout(&self) -> Layout {
+        self.catalog().layout().unwrap_or(Layout {
+            first: self.config.partitions,
+            partitions: self.config.partitions,
+            growth: None,
+        })
+    }
+
+    async fn commit_layout(&self, mut txn: Explicit, mut rows: CommitRows) -> Result<()> {
+        txn.write_schema(&rows.version_row, std::mem::take(&mut rows.writes));
+        txn.commit_locked(None).await?;
+        self.publish(rows).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,307 @@
+//! The system group's leader copies the tables, and switches to the copies.
+//!
+//! All progress is in rows, so the next leader continues, and a deposed one does no harm.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::{Instant, sleep};
+
+use super::record::Record;
+use super::{EXCLUSIVE, bounds, lock_layout, slot_copy};
+use crate::gateway::Gateway;
+use crate::peers::placement::SYSTEM;
+use kernel_base::error::{Error, Result};
+use kernel_base::topology::Topology;
+use kernel_replication::gateway::{Bounds, Copied, Explicit, SlotCopy, may_pass};
+use kernel_replication::txn::messages::{Write, schema_version_key, user_table_of};
+use kernel_sql::catalog::{Catalog, Growth, Layout};
+
+use kernel_sql::schema::{Copies, Uncommitted, copy_of, counter_key};
+
+/// Between two looks at the catalogue, and after a step that has failed.
+const IDLE: Duration = Duration::from_millis(200);
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+const STEPS_AT_ONCE: usize = 16;
+/// The longest pause between two rounds of steps.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// An attempt to switch waits this long for a lock. Writers wait behind it meanwhile.
+const LOCK_WAIT: Duration = Duration::from_secs(1);
+/// After this many attempts it waits three times as long, and wins its deadlocks.
+const PATIENT_ATTEMPTS: u32 = 3;
+/// For the last steps of the copy, during which all writers wait.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time between two attempts doubles up to this.
+const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_secs(16);
+
+struct Mover<'a> {
+    gateway: &'a Gateway,
+    layout: Layout,
+    growth: Growth,
+    copy: SlotCopy,
+    /// The part of the record that has been read. The record only grows.
+    copies: RefCell<Copies>,
+}
+
+impl Gateway {
+    pub(crate) async fn keep_moving(self: Rc<Self>) {
+        loop {
+            sleep(IDLE).await;
+            let layout = self.layout();
+            if let Some(growth) = layout.growth {
+                let mover = Mover {
+                    gateway: &self,
+                    layout,
+                    growth,
+                    copy: slot_copy(layout, growth),
+                    copies: RefCell::default(),
+                };
+                mover.run().await;
+            }
+        }
+    }
+
+    /// The next topology, with one more of the groups that a repartitioning needs.
+    pub(crate) fn with_next_group(&self, topology: &Topology) -> Option<Topology> {
+        let goal = self.catalog().growth()?.partitions;
+        let is_up = |node| node == self.config.node_id || self.peers.connected(node);
+        (topology.partition_groups() < goal).then(|| topology.add_group(is_up))?
+    }
+
+    /// Creates the first replica of each added group of this loop whose only voter is this node.
+    pub(crate) fn found_added_groups(&self) {
+        let topology = self.placement.topology();
+        for group in self.config.partitions + 1..=topology.partition_groups() {
+            if topology.voters(group) == [self.config.node_id]
+                && self.core.owns(group)
+                && let Err(error) = self.core.join(group)
+            {
+                tracing::warn!(group, "cannot create a replica: {error}");
+            }
+        }
+    }
+}
+
+impl Mover<'_> {
+    async fn run(&self) {
+        let gateway = self.gateway;
+        let (mut attempts, mut next_attempt, mut reported) = (0, Instant::now(), None);
+        while gateway.core.leads(SYSTEM) && gateway.layout() == self.layout {
+            let obstacle = match self.round().await {
+                Ok(Copied::Nearly | Copied::All) if Instant::now() >= next_attempt => {
+                    let Err(error) = self.switch(attempts).await else {
+                        return;
+                    };
+                    let interval = Duration::from_secs(1 << attempts.min(8));
+                    next_attempt = Instant::now() + interval.min(ATTEMPT_INTERVAL_MAX);
+                    attempts += 1;
+                    Some(format!("cannot switch yet: {}", error.message()))
+                }
+                Ok(Copied::Nearly | Copied::All) => {
+                    sleep(IDLE / 4).await;
+                    continue;
+                }
+                Ok(_) if attempts > 0 => continue,
+                Ok(_) => None,
+                Err(error) => {
+                    sleep(IDLE).await;
+                    Some(error.message().to_string())
+                }
+            };
+            if reported.as_ref() != Some(&obstacle) && self.report(&obstacle).await.is_ok() {
+                reported = Some(obstacle);
+            }
+        }
+    }
+
+    async fn report(&self, obstacle: &Option<String>) -> Result<()> {
+        if let Some(obstacle) = obstacle {
+            tracing::info!("repartitioning: {obstacle}");
+        }
+        let change = |record: &mut Record| {
+            record.obstacle.clone_from(obstacle);
+            Ok(())
+        };
+        self.change_record(change).await
+    }
+
+    async fn change_record(&self, change: impl FnOnce(&mut Record) -> Result<()>) -> Result<()> {
+        let (mut txn, bounds) = (self.gateway.txns.begin(0), bounds(STEP_TIMEOUT));
+        let record = Record::lock(&txn, self.growth, &bounds).await?;
+        let mut record = record.ok_or_else(ended)?;
+        change(&mut record)?;
+        record.write(&mut txn)?;
+        txn.commit(&[], &bounds).await?;
+        self.copies.borrow_mut().extend(record.copies());
+        Ok(())
+    }
+
+    /// One step in each partition, and the pause for the pace. Returns the least progress.
+    async fn round(&self) -> Result<Copied> {
+        let topology = self.gateway.placement.topology();
+        if !topology.has_replicas_of(self.layout.partitions + 1..=self.growth.partitions) {
+            let message = "the new partitions do not have all their replicas yet";
+            return Err(Error::retry("57P03", message));
+        }
+        let began = Instant::now();
+        let steps = stream::iter(1..=self.copy.sources).map(|group| self.step(group));
+        // A step must not be dropped in its commit, so all of them end before an error counts.
+        let steps: Vec<_> = steps.buffer_unordered(STEPS_AT_ONCE).collect().await;
+        let steps: Vec<Copied> = steps.into_iter().collect::<Result<_>>()?;
+        let least = steps.into_iter().min().unwrap_or(Copied::All);
+        if least == Copied::Scanning {
+            let pace = self.growth.pace;
+            sleep((began.elapsed() * (100 - pace) / pace).min(PAUSE_MAX)).await;
+        }
+        Ok(least)
+    }
+
+    async fn step(&self, group: u32) -> Result<Copied> {
+        let relocate = async |writes| self.relocate(writes).await;
+        let (txns, bounds) = (&self.gateway.txns, bounds(STEP_TIMEOUT));
+        match txns.copy_step(&self.copy, group, &relocate, &bounds).await {
+            Err(error) if may_pass(&error) => Ok(Copied::Behind),
+            result => result,
+        }
+    }
+
+    async fn relocate(&self, writes: Vec<Write>) -> Result<Vec<(u32, Write)>> {
+        // The keys may belong to a table or an index that was created a moment ago.
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        self.gateway.refresh_catalog(deadline).await?;
+        let catalog = self.gateway.catalog();
+        let tables = writes.iter().filter_map(|write| user_table_of(&write.key));
+        let mut tables: BTreeSet<u32> = tables.collect();
+        tables.retain(|id| catalog.table_by_id(*id).is_some());
+        self.provide_copies(tables).await?;
+        let (copies, partitions) = (self.copies.borrow(), self.growth.partitions);
+        let mut relocated = Vec::with_capacity(writes.len());
+        for Write { key, value } in writes {
+            let Some((key, slot)) = copy_of(&catalog, &copies, &key, value.as_deref())? else {
+                continue;
+            };
+            let owner = slot.map(|slot| u32::from(slot) % partitions + 1);
+            // A deletion without a slot goes to all partitions.
+            let groups = owner.map_or(1..=partitions, |group| group..=group);
+            let write = Write { key, value };
+            relocated.extend(groups.map(|group| (group, write.clone())));
+        }
+        Ok(relocated)
+    }
+
+    async fn provide_copies(&self, mut tables: BTreeSet<u32>) -> Result<()> {
+        tables.retain(|id| !self.copies.borrow().contains_key(id));
+        match tables.is_empty() {
+            true => Ok(()),
+            false => (self.change_record(|record| record.add(tables.into_iter()))).await,
+        }
+    }
+
+    /// One attempt at the schema change that ends the repartitioning.
+    async fn switch(&self, attempts: u32) -> Result<()> {
+        let gateway = self.gateway;
+        let (mut txn, lock_wait) = match attempts < PATIENT_ATTEMPTS {
+            true => (gateway.txns.begin(0), LOCK_WAIT),
+            false => (gateway.txns.begin_oldest(), 3 * LOCK_WAIT),
+        };
+        let brief = Bounds {
+            lock_wait: Some(lock_wait),
+            ..bounds(STEP_TIMEOUT)
+        };
+        let began = Instant::now();
+        let version_row = self.stop_writers(&txn, &brief).await?;
+        let catalog = gateway.catalog();
+        let tables = catalog.all_tables().map(|table| table.id);
+        self.provide_copies(tables.collect()).await?;
+        let (relocate, drain) = (
+            async |writes| self.relocate(writes).await,
+            bounds(DRAIN_TIMEOUT),
+        );
+        (gateway.txns.drain_copy(&self.copy, &relocate, &drain)).await?;
+        txn.end_copy(&self.copy, &brief).await?;
+        let record = Record::lock(&txn, self.growth, &brief).await?;
+        let copies = record.ok_or_else(ended)?.copies();
+        Record::delete(&mut txn);
+        self.copy_row_ids(&mut txn, &catalog, &copies, &brief)
+            .await?;
+        let partitions = self.growth.partitions;
+        let layout = Layout {
+            partitions,
+            growth: None,
+            ..self.layout
+        };
+        let mut change = Uncommitted::with_layout(&catalog, layout)?;
+        change.switch_to(&copies)?;
+        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
+        // A version row that lists no changes makes every partition refuse all older plans.
+        rows.version_row = Bytes::copy_from_slice(&rows.version.to_be_bytes());
+        for group in self.layout.partitions + 1..=partitions {
+            txn.write(group, schema_version_key(), Some(rows.version_row.clone()));
+        }
+        rows.summary = Some(format!("repartitioned to {partitions} partitions"));
+        gateway.commit_layout(txn, rows).await?;
+        tracing::info!(partitions, took = ?began.elapsed(), "repartitioned");
+        Ok(())
+    }
+
+    /// Takes the locks of the switch, and returns the version row. Afterwards the catalogue is the
+    /// newest, and stays so.
+    async fn stop_writers(&self, txn: &Explicit, bounds: &Bounds) -> Result<Option<Bytes>> {
+        let gateway = self.gateway;
+        let check = || match gateway.catalog().unfinished_indexes().is_empty() {
+            _ if gateway.layout() != self.layout => Err(ended()),
+            true => Ok(()),
+            false => Err(Error::retry("55P03", "an index is being built")),
+        };
+        check()?;
+        let locked = async {
+            lock_layout(txn, bounds).await?;
+            txn.freeze(&self.copy, bounds).await?;
+            txn.lock_version(bounds).await
+        };
+        let version_row = locked.await.map_err(|error| match error.sqlstate() {
+            "55P03" | "40P01" => Error::retry("55P03", "open transactions hold locks on tables"),
+            _ => error,
+        })?;
+
+        gateway.refresh_catalog(bounds.end().into()).await?;
+        check().map(|()| version_row)
+    }
+
+    /// Every partition continues above the hidden row ids of all, because it may get rows of any.
+    async fn copy_row_ids(
+        &self,
+        txn: &mut Explicit,
+        catalog: &Catalog,
+        copies: &Copies,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        let tables = catalog.all_tables().filter(|table| table.hidden_row_id);
+        let tables: Vec<u32> = tables.map(|table| table.id).collect();
+        if tables.is_empty() {
+            return Ok(());
+        }
+        let keys: Vec<Bytes> = tables.iter().map(|id| counter_key(*id)).collect();
+        let read = |group| txn.lock(group, keys.clone(), Vec::new(), EXCLUSIVE, bounds);
+        let reads = stream::iter(1..=self.copy.sources).map(read);
+        let counters: Vec<_> = reads.buffer_unordered(STEPS_AT_ONCE).try_collect().await?;
+        for (index, table) in tables.iter().enumerate() {
+            // A counter is a big-endian number.
+            let highest = counters.iter().filter_map(|rows| rows[index].clone()).max();
+            if let (Some(highest), Some(copy)) = (highest, copies.get(table)) {
+                for group in 1..=self.growth.partitions {
+                    txn.write(group, counter_key(*copy), Some(highest.clone()));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn ended() -> Error {
+    Error::retry("55P03", "the repartitioning has ended")
+}

@@ -1,0 +1,243 @@
+//! The statements of `dbos cluster repartition`. A gateway recognises them by their exact text.
+//!
+//! Each is a transaction of its own, needs a superuser, may be repeated, and returns the status.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+
+use super::record::Record;
+use super::{bounds, lock_layout, slot_copy};
+use crate::gateway::Gateway;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::SLOTS;
+use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
+use kernel_replication::gateway::{Bounds, Explicit};
+use kernel_sql::catalog::Growth;
+use kernel_sql::schema::{COPY_IDS, Uncommitted};
+use kernel_sql::{DataType, Value};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Statement {
+    Begin,
+    Status,
+    Cancel,
+}
+
+/// The pace of a new repartitioning whose statement gives NULL.
+const DEFAULT_PACE: u32 = 20;
+
+/// `goal` is NULL unless a repartitioning is under way.
+const COLUMNS: [(&str, DataType); 4] = [
+    ("partitions", DataType::Int8),
+    ("goal", DataType::Int8),
+    ("copied", DataType::Int8),
+    ("obstacle", DataType::Text),
+];
+
+/// The statement of this text, if it is one of these.
+pub fn statement(text: &str) -> Option<pg::Statement> {
+    let (statement, params) = match text {
+        "REPARTITION TO $1 PACE $2" => (Statement::Begin, vec![DataType::Int8; 2]),
+        "REPARTITION STATUS" => (Statement::Status, Vec::new()),
+        "REPARTITION CANCEL" => (Statement::Cancel, Vec::new()),
+        _ => return None,
+    };
+    let column = |(name, data_type): (&str, DataType)| pg::Column {
+        name: name.to_string(),
+        data_type,
+        origin: None,
+    };
+    Some(pg::Statement {
+        params,
+        columns: Some(COLUMNS.into_iter().map(column).collect()),
+        // Like a read of the past, it takes no part in the connection's transactions.
+        effect: Effect::Past,
+        numbered: false,
+        uses_session: false,
+        may_reshape: Cell::default(),
+        handle: Arc::new(statement),
+    })
+}
+
+pub fn is_statement(bound: &Bound) -> bool {
+    bound.statement.handle.is::<Statement>()
+}
+
+impl Gateway {
+    /// Starts `txn` if it consists of one of these statements.
+    pub(crate) fn submit_repartition(
+        &self,
+        info: &Rc<ConnInfo>,
+        txn: &[Bound],
+    ) -> Option<LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>>> {
+        let [bound] = txn else { return None };
+        let statement = *bound.statement.handle.downcast_ref::<Statement>()?;
+        let (gateway, info, params) = (self.own(), Rc::clone(info), bound.params.clone());
+        let run = async move {
+            let row = gateway.run_repartition(&info, statement, &params).await?;
+            let mut done = vec![Outcome {
+                rows: vec![row],
+                tag: "SELECT 1".to_string(),
+                ..Outcome::default()
+            }];
+            Outcome::hold(&mut done, &gateway.peers.unsent)?;
+            Ok(done)
+        };
+        Some(run.boxed_local())
+    }
+
+    async fn run_repartition(
+        &self,
+        info: &ConnInfo,
+        statement: Statement,
+        params: &[Value],
+    ) -> Result<Vec<Value>> {
+        let bounds = bounds(self.timeout(info));
+        self.refresh_catalog(bounds.end().into()).await?;
+        let catalog = self.catalog().scoped(&info.scope());
+        catalog.require_superuser("repartition the cluster")?;
+        if statement != Statement::Status && info.access.get() != Access::ReadWrite {
+            let message = "cannot repartition the cluster in a read-only transaction";
+            return Err(Error::new("25006", message));
+        }
+        match statement {
+            Statement::Begin => {
+                let partitions = within(params.first(), "number of partitions", SLOTS.into())?;
+                let pace = params.get(1).filter(|pace| !pace.is_null());
+                let pace = pace
+                    .map(|pace| within(Some(pace), "pace", 100))
+                    .transpose()?;
+                self.begin_growth(partitions, pace, &bounds).await?;
+            }
+            Statement::Cancel => self.cancel_growth(&bounds).await?,
+            Statement::Status => {}
+        }
+        self.repartition_status(&bounds).await
+    }
+
+    async fn repartition_status(&self, bounds: &Bounds) -> Result<Vec<Value>> {
+        let layout = self.layout();
+        let mut row = vec![Value::Null; COLUMNS.len()];
+        row[0] = Value::Int8(layout.partitions.into());
+        if let Some(growth) = layout.growth {
+            let copied = self.txns.rows_copied(layout.partitions, bounds).await?;
+            let record = Record::lock(&self.txns.begin(0), growth, bounds).await?;
+            let obstacle = record.and_then(|record| record.obstacle);
+            row[1] = Value::Int8(growth.partitions.into());
+            row[2] = Value::Int8(copied.cast_signed());
+            row[3] = obstacle.map_or(Value::Null, Value::from);
+        }
+        Ok(row)
+    }
+
+    /// Returns false if the cluster has this number of partitions, or is on its way at this pace.
+    fn needs_growth(&self, partitions: u32, pace: Option<u32>) -> Result<bool> {
+        let layout = self.layout();
+        if let Some(restore) = self.catalog().unfinished_restore() {
+            return Err(restore.unfinished_error());
+        }
+        match layout.growth {
+            _ if partitions < layout.partitions => {
+                let now = layout.partitions;
+                let message = format!("the cluster has {now} partitions, and cannot have fewer");
+                Err(Error::new("22023", message)
+                    .hint("restore a backup into a new cluster with fewer partitions"))
+            }
+            Some(growth) if growth.partitions != partitions => Err(under_way(growth)),
+            Some(growth) => Ok(pace.is_some_and(|pace| pace != growth.pace)),
+            None => Ok(partitions > layout.partitions),
+        }
+    }
+
+    async fn begin_growth(
+        &self,
+        partitions: u32,
+        pace: Option<u32>,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        if !self.needs_growth(partitions, pace)? {
+            return Ok(());
+        }
+        let (mut txn, version_row) = self.lock_for_layout(bounds).await?;
+        if !self.needs_growth(partitions, pace)? {
+            return Ok(());
+        }
+        let mut layout = self.layout();
+        let mut growth = match layout.growth {
+            Some(growth) => growth,
+            None => {
+                let growth = Growth {
+                    partitions,
+                    first_id: self.reserve_ids(COPY_IDS, bounds.end().into()).await?.start,
+                    pace: DEFAULT_PACE,
+                };
+                txn.begin_copy(&slot_copy(layout, growth), bounds).await?;
+                Record::new(growth).write(&mut txn)?;
+                growth
+            }
+        };
+        growth.pace = pace.unwrap_or(growth.pace);
+        layout.growth = Some(growth);
+        let catalog = self.catalog();
+        let change = Uncommitted::with_layout(&catalog, layout)?;
+        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
+        rows.summary = Some(format!(
+            "repartitioning to {partitions} partitions at pace {}",
+            growth.pace
+        ));
+        self.commit_layout(txn, rows).await
+    }
+
+    async fn cancel_growth(&self, bounds: &Bounds) -> Result<()> {
+        let (mut txn, version_row) = self.lock_for_layout(bounds).await?;
+        let (catalog, mut layout) = (self.catalog(), self.layout());
+        let Some(growth) = layout.growth.take() else {
+            return Ok(());
+        };
+        txn.end_copy(&slot_copy(layout, growth), bounds).await?;
+        let record = Record::lock(&txn, growth, bounds).await?;
+        Record::delete(&mut txn);
+        let mut change = Uncommitted::with_layout(&catalog, layout)?;
+        change.discard(&record.unwrap_or_default().copies());
+        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
+        rows.summary = Some("cancelled the repartitioning".to_string());
+        self.commit_layout(txn, rows).await
+    }
+
+    /// Begins a schema change. Afterwards the catalogue is the newest, and stays so.
+    async fn lock_for_layout(&self, bounds: &Bounds) -> Result<(Explicit, Option<Bytes>)> {
+        let txn = self.txns.begin(0);
+        lock_layout(&txn, bounds).await?;
+        self.refresh_catalog(bounds.end().into()).await?;
+        let version_row = txn.lock_version(bounds).await?;
+
+        self.refresh_catalog(bounds.end().into()).await?;
+        Ok((txn, version_row))
+    }
+
+    /// Fails while the cluster is being repartitioned. The catalogue has just been refreshed.
+    pub(crate) fn check_not_growing(&self) -> Result<()> {
+        let growth = self.catalog().growth();
+        growth.map_or(Ok(()), |growth| Err(under_way(growth)))
+    }
+}
+
+fn under_way(growth: Growth) -> Error {
+    let goal = growth.partitions;
+    let message = format!("the cluster is being repartitioned to {goal} partitions");
+    Error::new("55006", message).hint(format!(
+        "wait with `dbos cluster repartition {goal}`, or run `dbos cluster repartition --cancel`"
+    ))
+}
+
+fn within(value: Option<&Value>, what: &str, max: u32) -> Result<u32> {
+    let number = value.and_then(Value::as_int);
+    let number = number.and_then(|number| u32::try_from(number).ok());
+    let invalid = || Error::new("22023", format!("the {what} must be from 1 to {max}"));
+    number.filter(|n| (1..=max).contains(n)).ok_or_else(invalid)
+}

@@ -1,0 +1,251 @@
+//! The tables of the whole cluster as they were at an earlier time, by one transaction over all partitions.
+//!
+//! `kernel_replication::gateway` runs it, and the system group decides. Readers and writers of
+//! tables wait from the prepare to the end.
+//!
+//! `kernel_sql::schema::WayBack` says which tables go back, and what becomes of the catalogue. Not
+//! touched: the counters of sequences, roles, the audit table, provenance events, sessions, members.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::clock::wall_us;
+use crate::gateway::Gateway;
+use crate::gateway::cluster_store::ClusterStore;
+use crate::gateway::leader::gone;
+use crate::gateway::txn::body::schema_guard;
+use crate::monitor::EventKind;
+use crate::peers::placement::SYSTEM;
+use kernel_api::admin::{RestoredTable, RollbackFailure, RollbackProgress, RollbackStage};
+use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::{self, RollbackEvent, RollbackSchema, RollbackScope};
+use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
+use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID};
+use kernel_sql::prepare::moment;
+use kernel_sql::schema::{RollbackRows, WayBack, catalog_lock_range, stored_catalog};
+
+/// For a partition without a leader to get one.
+const LEADER_WITHIN: Duration = Duration::from_secs(20);
+
+/// The rollback that this node runs, or ran last.
+pub(crate) type Rollback = Rc<RefCell<RollbackProgress>>;
+
+/// Rows of tables by what became of them, restored and removed.
+type Counts = BTreeMap<u32, (u64, u64)>;
+
+impl Gateway {
+    /// Begins to go back to `time`, as AS OF SYSTEM TIME takes it: with the `chosen` tables, or with all
+    /// if there are none. The response is empty. 55006 while this node is at it already.
+    pub(crate) fn begin_rollback(&self, time: &str, chosen: Vec<String>) -> Result<String> {
+        let busy = |progress: &RollbackProgress| {
+            !matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed)
+        };
+        let mut running = self.rollback.borrow_mut();
+        if running.as_ref().is_some_and(|p| busy(&p.borrow())) {
+            return Err(
+                Error::new("55006", "a rollback is running already").hint("wait for it to end")
+            );
+        }
+        let to = moment(&kernel_sql::Value::Text(time.into()), wall_us())?;
+        let progress = Rollback::default();
+        progress.borrow_mut().to = to;
+        *running = Some(Rc::clone(&progress));
+        let gateway = self.own();
+        tokio::task::spawn_local(async move {
+            let result = gateway.roll_back(to, &chosen, &progress).await;
+            let mut progress = progress.borrow_mut();
+            progress.stage = RollbackStage::Done;
+            if let Err(error) = result {
+                tracing::warn!("rollback to {to}: {error}");
+                progress.stage = RollbackStage::Failed;
+                progress.failure = Some(RollbackFailure {
+                    sqlstate: error.sqlstate().to_owned(),
+                    message: error.message().to_owned(),
+                    hint: error.get_hint().map(str::to_owned),
+                    unknown: error.class() == kernel_base::error::Class::Unknown,
+                });
+            }
+        });
+        Ok(String::new())
+    }
+
+    /// JSON of a `RollbackProgress`; 42704 if this node never began a rollback.
+    pub(crate) fn rollback_progress(&self) -> Result<String> {
+        let running = self.rollback.borrow();
+        let Some(progress) = &*running else {
+            return Err(Error::new("42704", "no rollback is running on this node"));
+        };
+        serde_json::to_string(&*progress.borrow()).map_err(|e| Error::internal(e.to_string()))
+    }
+
+    async fn roll_back(
+        self: &Rc<Self>,
+        to: u64,
+        chosen: &[String],
+        progress: &Rollback,
+    ) -> Result<()> {
+        let then = self.catalog_at(to).await?;
+        // What can be refused is refused before anybody waits.
+        self.plan_rollback(&then, chosen).await?;
+        let plan = gateway::Rollback {
+            range: tables(),
+            to_ts: to,
+            coordinator: SYSTEM,
+            guards: Vec::new(),
+        };
+        let (planned, totals) = (OnceCell::new(), RefCell::new(Counts::new()));
+        let mut committed = None;
+        let scope = async {
+            let (way, rows) = self.plan_rollback(&then, chosen).await?;
+            let scope = scope_of(planned.get_or_init(|| way), rows.as_ref());
+            committed = rows.map(|rows| rows.rows);
+            Ok(scope)
+        };
+        let observe = |event: RollbackEvent<'_>| {
+            let mut progress = progress.borrow_mut();
+            match event {
+                RollbackEvent::Locked => progress.stage = RollbackStage::Staging,
+                RollbackEvent::Staged { counts, inserted } => {
+                    progress.staged += counts.iter().map(|count| count.rows).sum::<u64>();
+                    add(&mut totals.borrow_mut(), counts, inserted);
+                }
+                RollbackEvent::Deciding => progress.stage = RollbackStage::Deciding,
+                RollbackEvent::Decided { commit_ts } => {
+                    progress.stage = RollbackStage::Settling;
+                    progress.before = Some(commit_ts - 1);
+                    if let Some(way) = planned.get() {
+                        progress.tables = named(way.target(), &totals.borrow());
+                        progress.objects = way.changed_objects();
+                    }
+                    self.record_event(
+                        EventKind::Rollback,
+                        self.config.node_id,
+                        &summary(&progress),
+                    );
+                }
+            }
+        };
+        let (from, until) = catalog_lock_range();
+        let names = Span::range(from, until);
+        let ended = self.txns.roll_back_scoped(&plan, &names, scope, &observe);
+        ended.await.map_err(|error| match planned.get() {
+            Some(way) if error.sqlstate() == "2BP01" => way.neighbours.changed(),
+            _ => error,
+        })?;
+        if let Some(rows) = committed {
+            self.publish(rows).await;
+        }
+        Ok(())
+    }
+
+    /// Reads the catalogue of an earlier time from the system group's history.
+    async fn catalog_at(&self, ts: u64) -> Result<Arc<Catalog>> {
+        let deadline = Instant::now() + LEADER_WITHIN;
+        self.check_past(ts, wall_us(), deadline).await?;
+        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        // The time may be ahead of some partition's clock. No commit gets such a stamp after this.
+        self.promised(&groups, ts, deadline).await?;
+        let mut store = ClusterStore::new(
+            ts,
+            self.placement.clone(),
+            self.promised(&[SYSTEM], ts, deadline).await?,
+            self.fetches.clone(),
+            Arc::default(),
+            u64::MAX,
+        );
+        let mut env = self.env(None);
+        let read = move || stored_catalog(&mut store.only(SYSTEM), &mut env).map(Arc::new);
+        let read = tokio::task::spawn_blocking(read).await;
+        read.unwrap_or_else(|_| Err(gone()))
+    }
+
+    /// The way from the newest catalogue to `then`, and its rows if the schema changes.
+    async fn plan_rollback(
+        &self,
+        then: &Arc<Catalog>,
+        chosen: &[String],
+    ) -> Result<(WayBack, Option<RollbackRows>)> {
+        let deadline = Instant::now() + LEADER_WITHIN;
+        self.refresh_catalog(deadline).await?;
+        // It would also roll back the copies of the tables.
+        self.check_not_growing()?;
+        let (now, then, chosen) = (self.catalog(), Arc::clone(then), chosen.to_vec());
+        let garbage = self.list_garbage(deadline).await?;
+        let due_us = self.garbage_due_us();
+        let plan = move || {
+            let way = WayBack::plan(&now, &then, &chosen)?;
+            let rows = || way.commit_rows(&garbage, wall_us(), due_us);
+            let rows = way.changes_schema().then(rows).transpose()?;
+            Ok((way, rows))
+        };
+        let planned = tokio::task::spawn_blocking(plan).await;
+        planned.unwrap_or_else(|_| Err(gone()))
+    }
+}
+
+fn scope_of(way: &WayBack, rows: Option<&RollbackRows>) -> RollbackScope {
+    RollbackScope {
+        tables: way.storage_ids(),
+        only_grown: way.neighbours.parents.keys().copied().collect(),
+        unchanged: way.neighbours.children.keys().copied().collect(),
+        // The target has the version of the catalogue that it was made from.
+        guards: vec![schema_guard(way.target().version)],
+        schema: rows.map(|planned| RollbackSchema {
+            version_row: planned.rows.version_row.clone(),
+            writes: planned.rows.writes.clone(),
+            required: planned.reclaimed.clone(),
+            deadline_ts: planned.deadline_us,
+        }),
+    }
+}
+
+fn named(catalog: &Catalog, counts: &Counts) -> Vec<RestoredTable> {
+    let name = |id: u32| match catalog.table_by_id(id) {
+        Some(table) => table.name.clone(),
+        None => format!("table {id}"),
+    };
+    let restored = |(id, (restored, removed)): (&u32, &(u64, u64))| RestoredTable {
+        table: name(*id),
+        restored: *restored,
+        removed: *removed,
+    };
+    counts.iter().map(restored).collect()
+}
+
+/// Adds the rows of one step. Index entries do not count.
+fn add(totals: &mut Counts, counts: &[Count], inserted: bool) {
+    for Count { prefix, rows } in counts {
+        if let Some(table) = table_of_rows(prefix) {
+            let (restored, removed) = totals.entry(table).or_default();
+            *(if inserted { removed } else { restored }) += rows;
+        }
+    }
+}
+
+/// All rows and index entries of tables, and nothing of the kernel's own. The storage ids of the
+/// built-in tables and of the journal start with that of the audit table.
+fn tables() -> Span {
+    let from = Bytes::copy_from_slice(&FIRST_TABLE_ID.to_be_bytes());
+    let to = kernel_sql::catalog::AUDIT.id.to_be_bytes();
+    Span::range(from, Bytes::copy_from_slice(&to))
+}
+
+/// The table, if these are its rows and not those of an index.
+fn table_of_rows(prefix: &[u8]) -> Option<u32> {
+    let table = prefix.first_chunk().map(|id| u32::from_be_bytes(*id))?;
+    (prefix.len() == COUNT_PREFIX && prefix[4..] == [0, 0]).then_some(table)
+}
+
+/// The detail of a rollback's row in `dbos.events`. `provenance.obstacle` reads the stamp from it.
+fn summary(progress: &RollbackProgress) -> String {
+    let restored: u64 = progress.tables.iter().map(|table| table.restored).sum();
+    let removed: u64 = progress.tables.iter().map(|table| table.removed).sum();
+    let to = progress.to;
+    format!("rolled back to stamp {to}; rows restored: {restored}, removed: {removed}")
+}

@@ -1,0 +1,381 @@
+//! Opens what a node has on disk: the log, a store per replica, and the replicas on top of them.
+
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+use super::datadir::DataDir;
+use super::threads::{Report, Threads};
+use crate::event_loop::loops::{Job, Loops};
+use crate::event_loop::{Core, Opener, Quarantined, Siblings};
+use crate::peers::Peers;
+use crate::peers::placement::Placement;
+use crate::peers::versions::StoredVersions;
+use crate::{Durability, NodeConfig, State};
+use kernel_api::certificates::Certificates;
+use kernel_base::error::{Error, Result};
+use kernel_replication::partition::{self, Replica, ReplicaConfig};
+use kernel_replication::raft::member_id;
+use kernel_storage::engine::{EngineLog, EngineLogOptions};
+use kernel_storage::format::Identity;
+use kernel_storage::rocks::RocksShared;
+use kernel_storage::{LogStore, LogWrite};
+
+/// What the event loops of a node open their replicas with.
+pub struct Storage {
+    config: NodeConfig,
+    log: Arc<dyn LogStore>,
+    pub rocks: RocksShared,
+    pub loops: Arc<Loops>,
+    placement: Placement,
+    /// The directory of the state stores.
+    states: PathBuf,
+    disk: u64,
+    /// The node starts from the configured topology, and creates the replicas that it names.
+    founds: bool,
+    tail_lost: bool,
+}
+
+/// An event loop whose replicas are not open yet. It can move to its thread.
+pub struct PlannedLoop {
+    pub index: usize,
+    storage: Arc<Storage>,
+    threads: Threads,
+    reports: UnboundedReceiver<Report>,
+    jobs: UnboundedReceiver<Job>,
+}
+
+/// An event loop whose replicas are open and whose tasks have not started.
+pub struct OpenLoop {
+    pub config: Rc<NodeConfig>,
+    pub core: Rc<Core>,
+    pub peers: Rc<Peers>,
+    pub reports: UnboundedReceiver<Report>,
+    pub jobs: UnboundedReceiver<Job>,
+}
+
+/// Opens the log and starts the background threads. `open_log` is given the log's directory and
+/// its owner.
+pub fn open(
+    config: &NodeConfig,
+    dir: &DataDir,
+    open_log: impl FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
+) -> Result<(Arc<Storage>, Vec<PlannedLoop>)> {
+    let certificates = Certificates::open(config)?;
+    let versions = StoredVersions::open(dir.path())?;
+    let cluster = config.cluster_number();
+    let number =
+        u32::try_from(config.node_id).map_err(|_| Error::new("F0000", "node_id is too large"))?;
+    let log = open_log(&dir.log(), Identity { cluster, number })?;
+    let known = dir.topology()?;
+    // Whoever knows a later topology has made its first replicas long ago, perhaps of another deal than this program's.
+    let founds = known.is_none();
+    let placement = Placement::new(known.unwrap_or_else(|| config.first_topology()))
+        .with_moved(&config.moved_nodes);
+    let memory = config.durability == Durability::Memory;
+    let tail_lost = dir.system_went_down(memory)?;
+    if !memory {
+        // What an earlier start with durability memory has written is as safe as all else from here on.
+        log.append(Vec::new(), true)?;
+        if !tail_lost {
+            dir.stopped_cleanly();
+        }
+    }
+    let grown = NodeConfig {
+        partitions: placement.partitions(),
+        ..config.clone()
+    };
+    let (loops, jobs) = Loops::new(&grown, placement.nodes().len(), certificates, versions);
+    let (senders, reports): (_, Vec<_>) = jobs.iter().map(|_| unbounded_channel()).unzip();
+    let threads = Threads::start_all(&log, config.commit_round(), senders)?;
+    let storage = Arc::new(Storage {
+        config: config.clone(),
+        log,
+        rocks: shared(config),
+        loops,
+        placement,
+        states: dir.states(),
+        disk: dir.disk,
+        founds,
+        tail_lost,
+    });
+    let parts = threads.into_iter().zip(reports).zip(jobs).enumerate();
+    let planned = parts.map(|(index, ((threads, reports), jobs))| PlannedLoop {
+        index,
+        storage: Arc::clone(&storage),
+        threads,
+        reports,
+        jobs,
+    });
+    let planned = planned.collect();
+    Ok((storage, planned))
+}
+
+impl PlannedLoop {
+    /// Opens the loop's stores and replicas. It must run on the loop's thread.
+    pub fn open(self) -> Result<OpenLoop> {
+        let (storage, index) = (&self.storage, self.index);
+        let (config, loops, placement) = (&storage.config, &storage.loops, &storage.placement);
+        let (mut replicas, mut damaged) = (Vec::new(), Vec::new());
+        for group in placement.groups().filter(|g| loops.owner(*g) == index) {
+            // What was made here later is here still; what the configuration places here is made at the first start.
+            let placed = storage.founds && founders(config, group).contains(&config.node_id);
+            let state_dir = storage.state_dir(group);
+            if state_dir.exists() || placed {
+                let can_rebuild = placement.topology().can_spare_a_voter(group)
+                    || placement
+                        .topology()
+                        .damaged_on(config.node_id)
+                        .any(|g| g == group);
+                match storage.open_store(group) {
+                    Ok(store) => {
+                        replicas.push((group, storage.open_replica(group, &store)?, store))
+                    }
+                    Err(error) if error.sqlstate() == "XX001" && can_rebuild => {
+                        damaged.push((group, error));
+                    }
+                    Err(error) => return Err(error),
+                }
+            } else {
+                finish_drop(&*storage.log, config.node_id, group, &state_dir)?;
+            }
+        }
+        let peers = Peers::new(config, storage.disk, &placement.nodes(), loops, index);
+        let opening = Arc::clone(storage);
+        let opener: Opener = Box::new(move |group| {
+            let store = opening.open_store(group)?;
+            Ok((opening.open_replica(group, &store)?, store))
+        });
+        let core = Core::new(
+            replicas,
+            opener,
+            Arc::clone(&storage.log),
+            self.threads,
+            Rc::clone(&peers),
+            placement.for_loop(config.partitions),
+            Siblings::new(Arc::clone(loops), index),
+        );
+        for (group, damage) in damaged {
+            let storage = Arc::clone(storage);
+            let delete = Box::new(move || storage.delete_unopened(group));
+            core.hold(group, Quarantined::Unopened(delete), &damage);
+        }
+        core.groups().keys().for_each(|group| core.announce(*group));
+        Ok(OpenLoop {
+            config: Rc::new(config.clone()),
+            core,
+            peers,
+            reports: self.reports,
+            jobs: self.jobs,
+        })
+    }
+}
+
+/// Memory that the state stores of a node share.
+fn shared(config: &NodeConfig) -> RocksShared {
+    RocksShared::new(
+        (config.block_cache_bytes + config.write_buffer_bytes) as usize,
+        config.write_buffer_bytes as usize,
+    )
+}
+
+impl Storage {
+    /// Call it when all replicas are open, so that a start that fails removes nothing.
+    pub fn remove_orphans(&self) {
+        if let Err(error) = self.log.remove_orphans() {
+            tracing::warn!("unused log files stay on disk until the next start: {error}");
+        }
+    }
+
+    fn state_dir(&self, group: u32) -> PathBuf {
+        self.states.join(group.to_string())
+    }
+
+    fn open_store(&self, group: u32) -> Result<Arc<State>> {
+        let identity = Identity {
+            cluster: self.config.cluster_number(),
+            number: group,
+        };
+        let state_dir = self.state_dir(group);
+        finish_drop(&*self.log, self.config.node_id, group, &state_dir)?;
+        Ok(Arc::new(State::open(&state_dir, &self.rocks, identity)?))
+    }
+
+    /// Deletes a replica whose state store does not open.
+    fn delete_unopened(&self, group: u32) -> Result<()> {
+        let state_dir = self.state_dir(group);
+        if state_dir.exists() {
+            State::set_aside(&state_dir)?;
+        }
+        finish_drop(&*self.log, self.config.node_id, group, &state_dir)
+    }
+
+    /// Opens the replica of a group. One that is not placed here by the configuration is a member of nothing until its leader
+    /// fills it; so is any, unless this node `founds` the cluster.
+    fn open_replica(&self, group: u32, store: &Arc<State>) -> Result<Replica<State>> {
+        let (config, log) = (&self.config, &self.log);
+        // An added group starts with one voter. Any later only voter has had a replica before.
+        let is_added = group > config.partitions;
+        let founds_added = is_added && self.placement.voters(group) == [config.node_id];
+        let voters = match (self.founds || founds_added) && is_new(&**log, group)? {
+            true if founds_added => vec![config.node_id],
+            true => founders(config, group),
+            false => Vec::new(),
+        };
+        store.found(&voters)?;
+        let replica_config = ReplicaConfig {
+            unsent: Arc::clone(&self.loops.unsent),
+            ..replica_config(config, group, voters, self.tail_lost)
+        };
+        Replica::new(replica_config, Arc::clone(store), Arc::clone(log))
+    }
+}
+
+/// Completes the drop of a replica if a crash interrupted it.
+fn finish_drop(log: &dyn LogStore, node: u64, group: u32, state_dir: &Path) -> Result<()> {
+    if State::was_dropped(state_dir) {
+        reset(log, node, group)?;
+        State::remove_dropped(state_dir)?;
+    }
+    Ok(())
+}
+
+/// The process ended when the state of a dropped replica was gone and its log was not. Term and vote stay, and which member
+/// it was.
+fn reset(log: &dyn LogStore, node: u64, group: u32) -> Result<()> {
+    let (_, _, held) = log.load(group)?;
+    let member = log.member(group)?.unwrap_or(node);
+    let mut hard_state = raft::eraftpb::HardState::default();
+    (hard_state.term, hard_state.vote) = (held.term, held.vote);
+    let write = LogWrite {
+        group,
+        entries: Vec::new(),
+        hard_state: Some(hard_state),
+        reset: true,
+        member: Some(member_id::dropped(member)),
+    };
+    log.append(vec![write], true)
+}
+
+/// False for a group that had a replica here before. If its state does not tell the members, the replica was dropped: one
+/// made anew is a member of nothing until its leader fills it, founder or not, because it does not hold what the one before
+/// it has acknowledged, and would vote for a leader without it.
+fn is_new(log: &dyn LogStore, group: u32) -> Result<bool> {
+    let (first, last, hard_state) = log.load(group)?;
+    let was_here = log.member(group)?.is_some();
+    Ok(first > last && hard_state == raft::eraftpb::HardState::default() && !was_here)
+}
+
+/// The first members of a group, if this node is one of them: all of them agree without asking. From then on the state
+/// knows the members.
+fn founders(config: &NodeConfig, group: u32) -> Vec<u64> {
+    let voters = config.first_topology().voters(group).to_vec();
+    match voters.contains(&config.node_id) && !config.join {
+        true => voters,
+        false => Vec::new(),
+    }
+}
+
+/// Bytes of log files that a node keeps, to use them again, whatever of them is needed.
+const LOG_BYTES_MIN: u64 = 128 << 20;
+/// More than that only as far as it is needed.
+const LOG_BYTES_MAX: u64 = 1 << 30;
+
+/// The log store of a real node.
+pub fn open_log(config: &NodeConfig, dir: &Path, identity: Identity) -> Result<Arc<dyn LogStore>> {
+    // Entries live until their partition is flushed. With less room than that the log would rewrite them, to free the files they are in.
+    let live = config.flush_log_bytes * u64::from(config.partitions);
+    let options = EngineLogOptions {
+        purge_bytes: (live + live / 2).clamp(LOG_BYTES_MIN, LOG_BYTES_MAX),
+        prefill_bytes: match config.durability {
+            Durability::Fsync => config.log_prefill_bytes,
+            Durability::Memory => 0,
+        },
+        fill_ahead: config.durability == Durability::Fsync,
+        ..EngineLogOptions::default()
+    };
+    Ok(Arc::new(EngineLog::open(dir, &options, identity)?))
+}
+
+fn replica_config(
+    config: &NodeConfig,
+    group: u32,
+    voters: Vec<u64>,
+    log_tail_lost: bool,
+) -> ReplicaConfig {
+    ReplicaConfig {
+        partitions: config.partitions,
+        tick_ms: config.tick_ms,
+        election_ticks: config.election_ticks as usize,
+        heartbeat_ticks: config.heartbeat_ticks as usize,
+        run_limit_steps: config.run_limit_steps,
+        result_bytes_max: config.result_bytes_max,
+        write_set_bytes_max: config.write_set_bytes_max as usize,
+        batch_bytes_max: config.batch_bytes_max as usize,
+        batches_in_flight_max: config.batches_in_flight_max as usize,
+        queue_max: config.queue_max as usize,
+        locks_max: config.locks_max as usize,
+        changes_bytes_max: config.changes_bytes_max as usize,
+        log_bytes_max: config.log_bytes_max,
+        tip_bytes_max: config.tip_bytes_max as usize,
+        sessions_max: config.sessions_max as usize,
+        reply_bytes_max: config.reply_bytes_max as usize,
+        durability: match config.durability {
+            Durability::Fsync => partition::Durability::Fsync,
+            Durability::Memory => partition::Durability::Memory,
+        },
+        log_tail_lost,
+        seed: rand::random(),
+        clock: crate::timer::statement_clock(),
+        ..ReplicaConfig::new(config.node_id, group, voters)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Opens a node and closes it again.
+    fn restart(config: &Rc<NodeConfig>) {
+        let dir = DataDir::open(config).unwrap();
+        let log = |dir: &Path, identity| open_log(config, dir, identity);
+        let (storage, planned) = open(config, &dir, log).unwrap();
+        for event_loop in planned {
+            event_loop.open().unwrap().core.stop();
+        }
+        storage.remove_orphans();
+    }
+
+    #[tokio::test]
+    async fn a_start_removes_orphaned_log_files_and_half_dropped_replicas() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = Rc::new(NodeConfig {
+            data_dir: dir.path().to_path_buf(),
+            partitions: 1,
+            log_prefill_bytes: 0,
+            // The configuration places no replica on a node that joins.
+            join: true,
+            ..NodeConfig::default()
+        });
+        restart(&config);
+        let log_file = |seq: u64| {
+            dir.path()
+                .join(format!("log/raft-engine/{seq:016}.raftlog"))
+        };
+        std::fs::copy(log_file(1), log_file(3)).unwrap();
+        let dropped = dir.path().join("state/dropped-1");
+        std::fs::create_dir_all(dropped.join("rocksdb")).unwrap();
+
+        restart(&config);
+        assert!(!log_file(1).exists() && log_file(3).exists());
+        assert!(!dropped.exists() && !dir.path().join("state/1").exists());
+        let identity = Identity {
+            cluster: config.cluster_number(),
+            number: 1,
+        };
+        let log = open_log(&config, &dir.path().join("log"), identity).unwrap();
+        assert_eq!(log.member(1).unwrap(), Some(member_id::dropped(1)));
+    }
+}

@@ -1,0 +1,411 @@
+//! The threads beside the event loops: one log writer for the node, and an apply thread for each loop.
+//!
+//! Each takes everything that waits, does it as one piece of work, and reports back. The core never waits for them: the
+//! job queues are bounded well above what replicas may have in flight, and reports go through a channel that cannot be
+//! full, since each report answers a job.
+//!
+//! What need not be synced is appended in place, on the core, while nobody else is at the log: two wake-ups cost more than
+//! the write. The log writer then syncs it in the background. An error here must stop the process: a failed fsync may have lost what it was
+//! asked to keep, and a replica that skips an entry is no replica (I7).
+
+use std::any::Any;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded};
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::group_commit::GroupCommit;
+use crate::State;
+use crate::run::shorten_slices;
+use kernel_base::error::{Error, Result, panic_text};
+use kernel_replication::partition::apply::{self, AppliedReport, ApplyJob};
+use kernel_storage::{LogStore, LogWrite};
+
+/// Jobs waiting for one thread. Replicas bound what they have in flight far below it.
+const JOBS_MAX: usize = 65_536;
+
+/// How often the log is synced in the background while durability is `memory`.
+const BACKGROUND_SYNC: Duration = Duration::from_millis(200);
+
+/// Apply begins a round once in so long, unless somebody waits for it: with more entries at a time, more of its rows are in the
+/// processor's caches.
+const APPLY_PAUSE: Duration = Duration::from_millis(20);
+
+/// What the threads tell the core.
+pub enum Report {
+    /// Group and token of each job of one append. Together, so that the core is woken once.
+    Persisted(Vec<(u32, u64)>),
+    Applied {
+        group: u32,
+        report: AppliedReport,
+    },
+    /// The process must end.
+    Fatal(Error),
+}
+
+/// For the log writer.
+pub struct WriteJob {
+    pub group: u32,
+    pub token: u64,
+    pub write: LogWrite,
+    pub sync: bool,
+}
+
+/// What the core and the log writer tell each other beside the queue.
+#[derive(Default)]
+struct LogState {
+    /// Something is appended and not synced.
+    unsynced: AtomicBool,
+    /// Work under way at the log, beside queued jobs, for which an append in place would have to wait.
+    busy: AtomicUsize,
+    /// Queued jobs of all loops that are not appended yet.
+    unwritten: AtomicUsize,
+}
+
+/// While it lives nothing is appended in place.
+pub struct LogBusy(Arc<LogState>);
+
+impl LogBusy {
+    fn new(state: &Arc<LogState>) -> Self {
+        state.busy.fetch_add(1, Ordering::AcqRel);
+        Self(Arc::clone(state))
+    }
+}
+
+impl Drop for LogBusy {
+    fn drop(&mut self) {
+        self.0.busy.fetch_sub(1, Ordering::AcqRel);
+    }
+}
+
+/// The log writer and its queue. Dropping it lets the thread finish what waits, and joins it.
+struct LogWriter {
+    /// Each job comes with the index of its event loop.
+    queue: Option<Sender<(usize, WriteJob)>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl LogWriter {
+    /// It does not wait on its queue, where it would spin first, and be woken by the first job of several.
+    fn wake(&self) {
+        if let Some(thread) = &self.thread {
+            thread.thread().unpark();
+        }
+    }
+}
+
+impl Drop for LogWriter {
+    fn drop(&mut self) {
+        self.queue = None;
+        self.wake();
+        join(self.thread.take());
+    }
+}
+
+/// One event loop's access to the threads; dropping it lets them finish what waits, and joins them.
+pub struct Threads {
+    /// Of the event loop.
+    index: usize,
+    log: Arc<dyn LogStore>,
+    state: Arc<LogState>,
+    /// Jobs of the log writer whose reports the core has not taken.
+    queued: Cell<usize>,
+    /// Apply is not to wait for more entries. A flag: a wake-up alone may be taken for that of its queue.
+    hurried: Arc<AtomicBool>,
+    writer: Option<Arc<LogWriter>>,
+    applies: Option<Sender<(Arc<State>, ApplyJob)>>,
+    apply: Option<JoinHandle<()>>,
+}
+
+impl Threads {
+    /// For a single event loop. `round`: of group commit, or zero.
+    pub fn start(
+        log: Arc<dyn LogStore>,
+        round: Duration,
+        reports: UnboundedSender<Report>,
+    ) -> Result<Self> {
+        Ok(Self::start_all(&log, round, vec![reports])?.remove(0))
+    }
+
+    /// For several event loops, each with its own channel of reports. There must be at least one.
+    pub fn start_all(
+        log: &Arc<dyn LogStore>,
+        round: Duration,
+        reports: Vec<UnboundedSender<Report>>,
+    ) -> Result<Vec<Self>> {
+        let (queue, jobs) = bounded(JOBS_MAX);
+        let state: Arc<LogState> = Arc::default();
+        let shared = (Arc::clone(log), Arc::clone(&state), reports.clone());
+        let thread = spawn("log-writer", reports[0].clone(), move || {
+            let (log, state, reports) = shared;
+            shorten_slices("log-writer");
+            write_loop(&*log, &state, GroupCommit::new(round), &jobs, &reports);
+        })?;
+        let writer = Arc::new(LogWriter {
+            queue: Some(queue),
+            thread: Some(thread),
+        });
+        let for_loop = |(index, reports): (usize, UnboundedSender<Report>)| {
+            let (applies, jobs) = bounded(JOBS_MAX);
+            let hurried: Arc<AtomicBool> = Arc::default();
+            let flag = Arc::clone(&hurried);
+            let apply = spawn("apply", reports.clone(), move || {
+                apply_loop(&jobs, &flag, &reports);
+            })?;
+            Ok(Self {
+                index,
+                log: Arc::clone(log),
+                state: Arc::clone(&state),
+                queued: Cell::new(0),
+                hurried,
+                writer: Some(Arc::clone(&writer)),
+                applies: Some(applies),
+                apply: Some(apply),
+            })
+        };
+        reports.into_iter().enumerate().map(for_loop).collect()
+    }
+
+    /// Writes all of `jobs`, in place or by the log writer, whose reports come through the channel. Returns the report of
+    /// what is done already.
+    pub fn write(&self, jobs: Vec<WriteJob>) -> Option<Report> {
+        // Behind what is queued, so that a group's writes keep their order. I12: a decision must
+        // also stay behind a prepare that another loop has queued.
+        let writer = self.writer.as_ref()?;
+        let in_place = self.queued.get() == 0
+            && self.state.unwritten.load(Ordering::Acquire) == 0
+            && self.state.busy.load(Ordering::Acquire) == 0
+            && jobs.iter().all(|job| !job.sync);
+        if !in_place {
+            self.queued.set(self.queued.get() + jobs.len());
+            self.state.unwritten.fetch_add(jobs.len(), Ordering::AcqRel);
+            let queue = writer.queue.as_ref()?;
+            for job in jobs {
+                // The receiver goes away only after it has reported a fatal error, which ends the process.
+                let _ = queue.send((self.index, job));
+            }
+            writer.wake();
+            return None;
+        }
+        let (writes, report) = split(jobs);
+        let append = || self.log.append(writes, false);
+        let error = match std::panic::catch_unwind(AssertUnwindSafe(append)) {
+            Ok(Ok(())) => {
+                if !self.state.unsynced.swap(true, Ordering::AcqRel) {
+                    writer.wake();
+                }
+                return Some(report);
+            }
+            Ok(Err(error)) => error,
+            Err(panic) => panicked("core", &*panic),
+        };
+        Some(Report::Fatal(error))
+    }
+
+    /// The log writer's report of so many jobs was taken.
+    pub fn written(&self, jobs: usize) {
+        self.queued.set(self.queued.get().saturating_sub(jobs));
+    }
+
+    /// For work at the log that may take long.
+    pub fn log_busy(&self) -> LogBusy {
+        LogBusy::new(&self.state)
+    }
+
+    /// `store` is the job's group's.
+    pub fn apply(&self, store: &Arc<State>, job: ApplyJob) {
+        if let Some(queue) = &self.applies {
+            let _ = queue.send((Arc::clone(store), job));
+        }
+    }
+
+    /// Somebody waits for what was given to apply: it is not to wait for more.
+    pub fn hurry(&self) {
+        self.hurried.store(true, Ordering::Release);
+        if let Some(apply) = &self.apply {
+            apply.thread().unpark();
+        }
+    }
+
+    /// Lets the threads finish what waits and joins them. The last loop joins the log writer.
+    pub fn stop(&mut self) {
+        self.applies = None;
+        self.writer = None;
+        join(self.apply.take());
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// raft-engine panics when fdatasync fails. A node without one of its threads would go on leading and never commit.
+fn spawn(
+    name: &'static str,
+    fatal: UnboundedSender<Report>,
+    body: impl FnOnce() + Send + 'static,
+) -> Result<JoinHandle<()>> {
+    let guarded = move || {
+        if let Err(panic) = std::panic::catch_unwind(AssertUnwindSafe(body)) {
+            let _ = fatal.send(Report::Fatal(panicked(name, &*panic)));
+        }
+    };
+    let thread = std::thread::Builder::new().name(name.to_string());
+    (thread.spawn(guarded))
+        .map_err(|e| Error::new("58000", format!("cannot start thread {name}: {e}")))
+}
+
+fn join(thread: Option<JoinHandle<()>>) {
+    if thread.is_some_and(|thread| thread.join().is_err()) {
+        tracing::error!("a background thread panicked");
+    }
+}
+
+pub fn panicked(name: &str, panic: &(dyn Any + Send)) -> Error {
+    Error::new("58030", format!("thread {name}: {}", panic_text(panic)))
+}
+
+/// What is to be appended, and the report that it is.
+fn split(jobs: Vec<WriteJob>) -> (Vec<LogWrite>, Report) {
+    let parts = |job: WriteJob| (job.write, (job.group, job.token));
+    let (writes, done) = jobs.into_iter().map(parts).unzip();
+    (writes, Report::Persisted(done))
+}
+
+/// Appends the jobs in their order, and reports to each loop which of its jobs are done.
+fn append(
+    log: &dyn LogStore,
+    state: &LogState,
+    (jobs, sync): (Vec<(usize, WriteJob)>, bool),
+    reports: &[UnboundedSender<Report>],
+) -> Result<()> {
+    let (count, mut done) = (jobs.len(), vec![Vec::new(); reports.len()]);
+    let writes = jobs.into_iter().map(|(index, job)| {
+        done[index].push((job.group, job.token));
+        job.write
+    });
+    log.append(writes.collect(), sync)?;
+    state.unwritten.fetch_sub(count, Ordering::AcqRel);
+    for (reports, done) in reports.iter().zip(done).filter(|(_, d)| !d.is_empty()) {
+        let _ = reports.send(Report::Persisted(done));
+    }
+    Ok(())
+}
+
+/// One append and one fdatasync for everything that waits, of all groups.
+fn write_loop(
+    log: &dyn LogStore,
+    state: &Arc<LogState>,
+    mut commit: GroupCommit,
+    jobs: &Receiver<(usize, WriteJob)>,
+    reports: &[UnboundedSender<Report>],
+) {
+    let mut synced = Instant::now();
+    loop {
+        let mut written = Ok(());
+        match jobs.try_recv() {
+            Ok(first) => {
+                // Not parked: jobs that come meanwhile are to share this append, not to wake it.
+                std::thread::sleep(commit.rest(Instant::now()));
+                let all: Vec<_> = std::iter::once(first).chain(jobs.try_iter()).collect();
+                let sync = all.iter().any(|(_, job)| job.sync);
+                commit.begins(Instant::now(), all.len());
+                // Before the append: what is appended in place meanwhile may not be covered.
+                state.unsynced.store(!sync, Ordering::Release);
+                written = append(log, state, (all, sync), reports);
+                if sync {
+                    synced = Instant::now();
+                }
+            }
+            Err(TryRecvError::Empty) => match state.unsynced.load(Ordering::Acquire) {
+                true => std::thread::park_timeout(BACKGROUND_SYNC.saturating_sub(synced.elapsed())),
+                false => std::thread::park(),
+            },
+            Err(TryRecvError::Disconnected) => break,
+        }
+        // Under steady load nothing times out: the background sync is due all the same, behind the reports.
+        let unsynced = state.unsynced.load(Ordering::Acquire);
+        if written.is_ok() && unsynced && synced.elapsed() >= BACKGROUND_SYNC {
+            written = sync_now(log, state);
+            synced = Instant::now();
+        }
+        if let Err(error) = written {
+            return report_fatal(reports, &error);
+        }
+    }
+    if let Err(error) = sync_now(log, state) {
+        report_fatal(reports, &error);
+    }
+}
+
+/// To all loops, because some may have stopped.
+fn report_fatal(reports: &[UnboundedSender<Report>], error: &Error) {
+    for reports in reports {
+        let _ = reports.send(Report::Fatal(error.clone()));
+    }
+}
+
+/// Syncs what is appended, if that was not done.
+fn sync_now(log: &dyn LogStore, state: &Arc<LogState>) -> Result<()> {
+    let _busy = LogBusy::new(state);
+    // Before the sync: what is appended in place meanwhile may not be covered, and sets it again.
+    if state.unsynced.swap(false, Ordering::AcqRel) {
+        log.append(Vec::new(), true)?;
+    }
+    Ok(())
+}
+
+/// Merges everything that waits of one group into one job.
+fn apply_loop(
+    jobs: &Receiver<(Arc<State>, ApplyJob)>,
+    hurried: &AtomicBool,
+    reports: &UnboundedSender<Report>,
+) {
+    let mut next = Instant::now();
+    while let Ok(first) = jobs.recv() {
+        rest_until(next, hurried);
+        next = Instant::now() + APPLY_PAUSE;
+        let mut merged: BTreeMap<u32, (Arc<State>, ApplyJob)> = BTreeMap::new();
+        for (store, job) in std::iter::once(first).chain(jobs.try_iter()) {
+            match merged.get_mut(&job.group) {
+                Some((_, waiting)) => waiting.merge(job),
+                None => {
+                    merged.insert(job.group, (store, job));
+                }
+            }
+        }
+        for (group, (store, job)) in merged {
+            let report = match apply::run(&*store, job) {
+                Ok(report) => Report::Applied { group, report },
+                // A replica that was dropped meanwhile is to go.
+                Err(_) if store.is_doomed() => continue,
+                Err(error) => Report::Fatal(error),
+            };
+            let fatal = matches!(report, Report::Fatal(_));
+            let _ = reports.send(report);
+            if fatal {
+                return;
+            }
+        }
+    }
+}
+
+/// Ends early by `Threads::hurry`, also by one that came before.
+fn rest_until(end: Instant, hurried: &AtomicBool) {
+    while !hurried.swap(false, Ordering::AcqRel)
+        && let Some(rest) = end.checked_duration_since(Instant::now())
+    {
+        std::thread::park_timeout(rest);
+    }
+}
+
+#[cfg(test)]
+mod tests;

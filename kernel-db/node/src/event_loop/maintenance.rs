@@ -1,0 +1,426 @@
+//! What a node does by the clock: ticks, elections of preferred leaders, flushing, forgetting history.
+//!
+//! State is flushed when it pins much log or is old, so that the log can be cut behind it (I10 is the replica's to keep;
+//! here it is only given the chance). Leadership drifts back to the preferred node once that is up and has caught up, so
+//! that after a failure the leaders are spread again.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::Core;
+use super::handback::Handback;
+use crate::clock::wall_us;
+use crate::disk::datadir;
+use crate::peers::Peers;
+use crate::peers::placement::Placement;
+use crate::{Durability, NodeConfig};
+use kernel_replication::partition::apply::AppliedReport;
+use kernel_replication::partition::{Input, ReplicaStatus, Role};
+use kernel_storage::StateStore;
+
+/// How often everything but ticks is looked at.
+const LOOK: Duration = Duration::from_millis(500);
+/// Entries that the preferred node may be behind when it is given the leadership.
+const TRANSFER_LAG_MAX: u64 = 64;
+/// History is dropped this many times per window: each time by deleting ranges.
+const HISTORY_STEPS: u32 = 10;
+/// A checkpoint that no member fetches is offered for so long: a transfer that was interrupted may go on.
+const OFFER_IDLE: Duration = Duration::from_secs(60);
+/// For the others to take over when this node stops.
+const HAND_OVER: Duration = Duration::from_millis(600);
+
+/// See the module's documentation.
+pub struct Upkeep {
+    config: Rc<NodeConfig>,
+    core: Rc<Core>,
+    peers: Rc<Peers>,
+    placement: Placement,
+    /// When each group's state last went to the disk, by a flush or by itself, and up to which index.
+    flushed: RefCell<BTreeMap<u32, (Instant, u64)>>,
+    /// Since when each group is led from here.
+    leading: RefCell<BTreeMap<u32, Instant>>,
+    handbacks: RefCell<BTreeMap<u32, Handback>>,
+    /// Since when each group has offered a checkpoint that no member fetches.
+    offered: RefCell<BTreeMap<u32, Instant>>,
+    /// Groups whose damaged leader here was asked to hand over at the last check.
+    retiring: RefCell<BTreeSet<u32>>,
+}
+
+impl Upkeep {
+    pub fn new(config: Rc<NodeConfig>, core: Rc<Core>, peers: Rc<Peers>) -> Rc<Self> {
+        Rc::new(Self {
+            placement: core.placement().clone(),
+            config,
+            core,
+            peers,
+            flushed: RefCell::default(),
+            leading: RefCell::default(),
+            handbacks: RefCell::default(),
+            offered: RefCell::default(),
+            retiring: RefCell::default(),
+        })
+    }
+
+    /// Ticks all groups, for ever; missed ticks are skipped.
+    pub async fn tick(self: Rc<Self>) {
+        let mut interval = tokio::time::interval(Duration::from_millis(self.config.tick_ms));
+        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut previous = thread_cpu_time();
+        loop {
+            interval.tick().await;
+            let now = thread_cpu_time();
+            let longest = &self.core.counters().tick_cpu_max;
+            longest.set(longest.get().max(now.saturating_sub(previous)));
+            previous = now;
+            for &group in self.core.groups().keys() {
+                self.core.send(group, Input::Tick);
+            }
+        }
+    }
+
+    /// Everything else, for ever.
+    pub async fn run(self: Rc<Self>) {
+        self.bootstrap().await;
+        futures::future::join3(self.look(), self.flush(), self.recover()).await;
+    }
+
+    /// Once leaders among the others have sent what went with the operating system, a later start is not to miss it again.
+    async fn recover(&self) {
+        while !self.core.is_complete() {
+            tokio::time::sleep(LOOK).await;
+        }
+        // The record is for the whole node, so the last loop writes it.
+        if self.core.loops().recovering.fetch_sub(1, Ordering::AcqRel) > 1 {
+            return;
+        }
+        let dir = self.config.data_dir.clone();
+        let memory = self.config.durability == Durability::Memory;
+        let noted = tokio::task::spawn_blocking(move || datadir::recovered(&dir, memory)).await;
+        if let Ok(Err(error)) = noted {
+            tracing::warn!(
+                "cannot record that crash recovery is complete, so the next start repeats it: {error}"
+            );
+        }
+    }
+
+    async fn look(&self) {
+        let mut interval = tokio::time::interval(LOOK);
+        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let history_every = self.config.history_kept() / HISTORY_STEPS;
+        let mut history_at = Instant::now() + history_every;
+        loop {
+            interval.tick().await;
+            self.drift();
+            self.retire_damaged();
+            self.withdraw();
+            if self.config.history_window_s == 0 {
+                self.keep_no_history();
+            }
+            if Instant::now() >= history_at {
+                history_at = Instant::now() + history_every;
+                self.forget();
+            }
+        }
+    }
+
+    /// Preferred leaders campaign as soon as a majority can be reached, so that a new cluster need not wait for an
+    /// election timeout.
+    async fn bootstrap(&self) {
+        let patience = Duration::from_millis(self.config.tick_ms * self.config.election_ticks);
+        let until = Instant::now() + patience;
+        while Instant::now() < until {
+            let mut waiting = false;
+            for &group in self.core.groups().keys() {
+                let voters = self.placement.voters(group);
+                let leaderless = self.core.role(group).is_some_and(|r| r.leader.is_none());
+                if voters.first() != Some(&self.config.node_id) || !leaderless {
+                    continue;
+                }
+                waiting = true;
+                let here = |n: &&u64| **n == self.config.node_id || self.peers.connected(**n);
+                if voters.iter().filter(here).count() * 2 > voters.len() {
+                    self.core.send(group, Input::Campaign);
+                }
+            }
+            if !waiting {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(self.config.tick_ms)).await;
+        }
+    }
+
+    /// Gives leaderships back to their preferred nodes.
+    fn drift(&self) {
+        let mut leading = self.leading.borrow_mut();
+        let mut handbacks = self.handbacks.borrow_mut();
+        for &group in self.core.groups().keys() {
+            let preferred = self.placement.preferred_leader(group);
+            let connected = self.peers.connected(preferred);
+            let leader = self.core.role(group).and_then(|role| role.leader);
+            let handback = handbacks.entry(group).or_default();
+            handback.observe(preferred, leader, connected, Instant::now().into_std());
+            if !self.core.role(group).is_some_and(|r| r.open) {
+                leading.remove(&group);
+                continue;
+            }
+            let since = *leading.entry(group).or_insert_with(Instant::now);
+            if preferred == self.config.node_id || since.elapsed() < handback.wait() || !connected {
+                continue;
+            }
+            // A rollback locks every table in every partition: it would fail with one of its leaders.
+            if self
+                .core
+                .status(group)
+                .is_some_and(|s| caught_up(&s, preferred) && !s.rolls_back)
+            {
+                tracing::info!(
+                    group,
+                    to = preferred,
+                    "transferring leadership to the preferred node"
+                );
+                self.core.send(group, Input::TransferLeader(preferred));
+                // Not again at once, should it fail.
+                leading.insert(group, Instant::now());
+            }
+        }
+    }
+
+    /// Flushes the groups that are due, one after another with pauses: all at once they would take the processors and the disk
+    /// from the clients.
+    async fn flush(&self) {
+        loop {
+            tokio::time::sleep(LOOK).await;
+            for number in self.due() {
+                let started = Instant::now();
+                self.flush_group(number).await;
+                tokio::time::sleep(started.elapsed()).await;
+            }
+        }
+    }
+
+    async fn flush_group(&self, number: u32) {
+        let Some(group) = self.core.group(number) else {
+            return;
+        };
+        let (store, work) = (Arc::clone(&group.store), Arc::clone(&group.store));
+        let durable = store.durable_index();
+        self.flushed
+            .borrow_mut()
+            .insert(number, (Instant::now(), durable));
+        if store.meta().applied_index <= durable {
+            // RocksDB may have flushed by itself or for a compaction, which no apply has reported.
+            if self
+                .core
+                .status(number)
+                .is_some_and(|s| s.durable < durable)
+            {
+                self.core
+                    .send(number, Input::Applied(flush_report(&*store)));
+            }
+            return;
+        }
+        group.unflushed_bytes.set(0);
+        // A replica that is dropped meanwhile is to go.
+        drop(group);
+        match tokio::task::spawn_blocking(move || work.flush()).await {
+            Ok(Ok(())) => self
+                .core
+                .send(number, Input::Applied(flush_report(&*store))),
+            // A replica that was dropped meanwhile has nothing to keep.
+            Ok(Err(_)) if self.core.group(number).is_none() => {}
+            Ok(Err(error)) => super::fatal(&error),
+            Err(error) => tracing::error!(group = number, "the flush task failed: {error}"),
+        }
+    }
+
+    /// Groups that pin much log, those with most of it first, and groups that were not flushed for long.
+    fn due(&self) -> Vec<u32> {
+        let mut flushed = self.flushed.borrow_mut();
+        let interval = Duration::from_secs(self.config.flush_interval_s);
+        let mut due = Vec::new();
+        for (&number, group) in self.core.groups().iter() {
+            let Some(ReplicaStatus {
+                durable, log_bytes, ..
+            }) = self.core.status(number)
+            else {
+                continue;
+            };
+            // The first time comes earlier, by chance: nodes that were started together would always flush together.
+            let first = || {
+                let now = Instant::now();
+                let earlier = now.checked_sub(interval.mul_f64(rand::random_range(0.0..0.5)));
+                (earlier.unwrap_or(now), durable)
+            };
+            let (last, known) = flushed.entry(number).or_insert_with(first);
+            if durable > *known {
+                (*last, *known) = (Instant::now(), durable);
+            }
+            // The log is cut behind spills too.
+            let pinned = group.unflushed_bytes.get().min(log_bytes);
+            let old = last.elapsed() >= interval;
+            if pinned >= self.config.flush_at_bytes() || old {
+                due.push((std::cmp::Reverse(pinned), number));
+            }
+        }
+        due.sort_unstable();
+        due.into_iter().map(|(_, number)| number).collect()
+    }
+
+    /// A leader that has found damage hands its group over, and is then quarantined. If the majority
+    /// needs this replica, it goes on serving what it can read.
+    fn retire_damaged(&self) {
+        let mut retiring = self.retiring.borrow_mut();
+        for (&number, group) in self.core.groups().iter() {
+            let Some(damage) = group.store.damage() else {
+                continue;
+            };
+            let Some(status) = self.core.status(number) else {
+                continue;
+            };
+            if is_spare(&status) {
+                retiring.insert(number);
+                give_away(&self.core, &self.peers, |group, _| group == number);
+            } else if retiring.remove(&number) && status.role != Role::Leader {
+                self.core.quarantine(number, &damage);
+            }
+        }
+    }
+
+    /// Checkpoints that nobody has fetched from for long pin files on disk.
+    fn withdraw(&self) {
+        let mut offered = self.offered.borrow_mut();
+        for (&number, group) in self.core.groups().iter() {
+            let wanted = self
+                .core
+                .status(number)
+                .is_some_and(|s| s.followers.iter().any(|f| f.snapshot));
+            if wanted || !group.store.offers() {
+                offered.remove(&number);
+                continue;
+            }
+            let since = *offered.entry(number).or_insert_with(Instant::now);
+            if since.elapsed() < OFFER_IDLE {
+                continue;
+            }
+            offered.remove(&number);
+            let (store, core) = (Arc::clone(&group.store), Rc::clone(&self.core));
+            tokio::task::spawn_local(async move {
+                if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.withdraw()).await
+                {
+                    tracing::warn!(group = number, "cannot remove a checkpoint: {error}");
+                }
+                core.send(number, Input::CheckpointGone);
+            });
+        }
+    }
+
+    /// But where a read that has begun may need it (`Gateway::keep_for_reads`). Said again and again: a checkpoint that takes the place
+    /// of a state does not know it.
+    fn keep_no_history(&self) {
+        if self.oldest_hold().is_some() {
+            return;
+        }
+        for group in self.core.groups().values() {
+            if group.read_until.get() <= std::time::Instant::now() {
+                group.store.keep_history(false);
+            }
+        }
+    }
+
+    fn oldest_hold(&self) -> Option<u64> {
+        self.core.loops().holds.oldest(std::time::Instant::now())
+    }
+
+    /// Expires history by the clock, so that it also expires in an idle partition. The watermark
+    /// never passes the last commit, because a fresh snapshot reads at that timestamp.
+    fn forget(&self) {
+        let now = u64::try_from(wall_us()).unwrap_or(0);
+        let window_us = self.config.history_kept().as_micros() as u64;
+        let held = self.oldest_hold().unwrap_or(u64::MAX);
+        for group in self.core.groups().values() {
+            let store = Arc::clone(&group.store);
+            tokio::task::spawn_blocking(move || {
+                let last_ts = store.meta().last_ts;
+                let before = now.max(last_ts).saturating_sub(window_us).min(last_ts);
+                let before = before.min(held);
+                if before > 0
+                    && let Err(error) = store.drop_history(before)
+                {
+                    tracing::error!("cannot remove expired history: {error}");
+                }
+            });
+        }
+    }
+}
+
+/// What a flush adds to what the replica knows: nothing was applied by it.
+pub fn flush_report<S: StateStore>(store: &S) -> AppliedReport {
+    AppliedReport {
+        index: store.durable_index(),
+        durable: store.durable_index(),
+        floor: 0,
+    }
+}
+
+/// True if the other voters can go on without this leader.
+fn is_spare(status: &ReplicaStatus) -> bool {
+    let voters = &status.voters;
+    let others = status.followers.iter();
+    let others = others.filter(|f| f.active && voters.contains(&f.node));
+    status.role == Role::Leader && others.count() * 2 > voters.len()
+}
+
+fn caught_up(status: &ReplicaStatus, node: u64) -> bool {
+    status
+        .followers
+        .iter()
+        .any(|f| f.node == node && f.active && f.lag <= TRANSFER_LAG_MAX)
+}
+
+/// Gives away what is led from here, so that the cluster need not wait for an election when this node stops.
+pub async fn hand_over(core: &Rc<Core>, peers: &Rc<Peers>) {
+    let until = Instant::now() + HAND_OVER;
+    let term = |group| Some(core.status(group)?.term);
+    let began: BTreeMap<u32, Option<u64>> = core.groups().keys().map(|g| (*g, term(*g))).collect();
+    // What comes back in a later term comes from a node that stops too: it is not passed on once more.
+    let given = |group, term| began.get(&group) == Some(&Some(term));
+    while Instant::now() < until && give_away(core, peers, given) > 0 {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Asks a follower of every group that is led from here, if it is one of `which` by number and term, to take over. Returns how many groups
+/// have one that could.
+pub fn give_away(core: &Rc<Core>, peers: &Rc<Peers>, which: impl Fn(u32, u64) -> bool) -> usize {
+    let mut possible = 0;
+    for &group in core.groups().keys() {
+        let leads =
+            |status: &ReplicaStatus| status.role == Role::Leader && which(group, status.term);
+        let Some(status) = core.status(group).filter(leads) else {
+            continue;
+        };
+        let next = status
+            .followers
+            .iter()
+            .filter(|f| f.active && peers.connected(f.node) && status.voters.contains(&f.node))
+            .min_by_key(|f| f.lag);
+        if let Some(next) = next {
+            possible += 1;
+            // Asked again and again, it changes nothing while the first transfer is under way.
+            core.send(group, Input::TransferLeader(next.node));
+        }
+    }
+    possible
+}
+
+/// Processor time that the calling thread has used.
+fn thread_cpu_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::try_from(time).unwrap_or_default()
+}

@@ -1,0 +1,198 @@
+//! One event loop: its tasks, and the threads of all loops but the first.
+
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::channel::oneshot;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::{JoinHandle, LocalSet, spawn_local};
+use tokio_util::sync::CancellationToken;
+
+use super::busy_poll::keep_looking;
+use super::loops::Job;
+use super::maintenance::{self, Upkeep};
+use super::{Core, fatal};
+use crate::disk::open::{OpenLoop, PlannedLoop};
+use crate::disk::reclaim;
+use crate::disk::threads::panicked;
+use crate::gateway::Gateway;
+use crate::peers::Peers;
+use crate::peers::arrivals::Arrivals;
+use crate::peers::server::{Calls, PeerServer};
+use crate::run::shorten_slices;
+use kernel_base::error::{Error, Result};
+use kernel_pg_server::{self as pg, Backend};
+use kernel_storage::StateStore;
+
+/// The parts of a running loop, as a [`Job`] from another loop sees them.
+pub struct EventLoop {
+    pub core: Rc<Core>,
+    pub peers: Rc<Peers>,
+    pub gateway: Rc<Gateway>,
+    pub server: Rc<PeerServer>,
+    turns: JoinHandle<()>,
+    clients: Cell<Option<JoinHandle<()>>>,
+}
+
+impl EventLoop {
+    /// Spawns the loop's tasks on the current `LocalSet`.
+    pub fn start(open: OpenLoop, clients: pg::Server) -> Rc<Self> {
+        let (config, core, peers) = (open.config, open.core, open.peers);
+        peers.start();
+        if config.busy_poll_us > 0 {
+            let time = Duration::from_micros(config.busy_poll_us);
+            spawn_local(keep_looking(Rc::clone(&core), time));
+        }
+        let turns = spawn_local(Rc::clone(&core).run(open.reports));
+        let gateway = Gateway::start(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
+        let server = Rc::new(PeerServer {
+            own: config.node_id,
+            cluster: config.cluster_number(),
+            core: Rc::clone(&core),
+            arrivals: Arrivals::new(
+                Rc::clone(&core),
+                Rc::clone(&peers),
+                config.snapshot_bytes_per_s,
+            ),
+            calls: Rc::clone(&gateway) as Rc<dyn Calls>,
+        });
+        let upkeep = Upkeep::new(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
+        spawn_local(Rc::clone(&upkeep).tick());
+        spawn_local(upkeep.run());
+        spawn_local(reclaim::run(config, Rc::clone(&core), Rc::clone(&gateway)));
+        let clients = spawn_local(clients.serve(Rc::clone(&gateway) as Rc<dyn Backend>));
+        let event_loop = Rc::new(Self {
+            core,
+            peers,
+            gateway,
+            server,
+            turns,
+            clients: Cell::new(Some(clients)),
+        });
+        spawn_local(Rc::clone(&event_loop).serve_jobs(open.jobs));
+        event_loop
+    }
+
+    /// A job that panics ends the process, because the other loops depend on this task.
+    async fn serve_jobs(self: Rc<Self>, mut jobs: UnboundedReceiver<Job>) {
+        while let Some(job) = jobs.recv().await {
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| job(&self))) {
+                fatal(&panicked("core", &*panic));
+            }
+        }
+    }
+
+    /// Waits for the loop's client connections to end. Returns true if no replica is in crash
+    /// recovery.
+    pub fn drain(&self) -> impl Future<Output = bool> + use<> {
+        let (clients, core) = (self.clients.take(), Rc::clone(&self.core));
+        async move {
+            if let Some(clients) = clients
+                && clients.await.is_err()
+            {
+                tracing::warn!("the SQL listener stopped unexpectedly");
+            }
+            core.is_complete()
+        }
+    }
+
+    /// Transfers the loop's leaderships to other nodes.
+    pub fn hand_over(&self) -> impl Future<Output = ()> + use<> {
+        let (core, peers) = (Rc::clone(&self.core), Rc::clone(&self.peers));
+        async move { maintenance::hand_over(&core, &peers).await }
+    }
+
+    /// Stops the replicas. The last loop to stop waits for the log's final sync.
+    pub fn stop(&self) {
+        self.turns.abort();
+        self.peers.stop();
+        self.core.stop();
+    }
+
+    /// Flushes the state stores, so that the next start has no log to apply.
+    pub fn flush(&self) -> impl Future<Output = Result<()>> + use<> {
+        let groups = self.core.groups();
+        async move {
+            for group in groups.values() {
+                let store = Arc::clone(&group.store);
+                let flushed = tokio::task::spawn_blocking(move || store.flush()).await;
+                flushed.map_err(|e| Error::internal(format!("the flush task failed: {e}")))??;
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Runs `work` on a single-threaded runtime of the calling thread.
+pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    shorten_slices("core");
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|e| Error::new("58000", format!("cannot start the runtime: {e}")))?;
+    let tasks = LocalSet::new();
+    let result = tasks.block_on(&runtime, work);
+    // Tasks hold replicas and stores, so they must be dropped before the runtime.
+    drop(tasks);
+    result
+}
+
+/// The threads of all loops but the first. Dropping this ends and joins them.
+#[derive(Default)]
+pub struct LoopThreads {
+    threads: Vec<(std::thread::JoinHandle<Result<()>>, oneshot::Receiver<()>)>,
+    start: CancellationToken,
+    exit: CancellationToken,
+}
+
+impl LoopThreads {
+    /// The thread opens its replicas, and then waits for `start`.
+    pub fn spawn(&mut self, planned: PlannedLoop, clients: pg::Server) -> Result<()> {
+        let name = format!("loop-{}", planned.index);
+        let (start, exit) = (self.start.clone(), self.exit.clone());
+        let (opened, is_open) = oneshot::channel();
+        let body = move || {
+            block_on(async {
+                let open = planned.open()?;
+                // The receiver is gone if another loop has failed to open.
+                let _ = opened.send(());
+                if exit.run_until_cancelled(start.cancelled()).await.is_some() {
+                    EventLoop::start(open, clients);
+                    exit.cancelled().await;
+                }
+                Ok(())
+            })
+        };
+        let thread = std::thread::Builder::new().name(name.clone()).spawn(body);
+        let thread =
+            thread.map_err(|e| Error::new("58000", format!("cannot start thread {name}: {e}")))?;
+        self.threads.push((thread, is_open));
+        Ok(())
+    }
+
+    /// Starts the loops once all have opened their replicas. If one fails, none starts.
+    pub async fn start(&mut self) -> Result<()> {
+        for index in 0..self.threads.len() {
+            if (&mut self.threads[index].1).await.is_err() {
+                let (thread, _) = self.threads.remove(index);
+                return (thread.join()).unwrap_or_else(|panic| Err(panicked("core", &*panic)));
+            }
+        }
+        self.start.cancel();
+        Ok(())
+    }
+}
+
+impl Drop for LoopThreads {
+    fn drop(&mut self) {
+        self.exit.cancel();
+        for (thread, _) in self.threads.drain(..) {
+            if thread.join().is_err() {
+                tracing::error!("an event loop panicked");
+            }
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! The tables of schema `dbos` that only the nodes know: gathered from all of them before a statement runs.
+//!
+//! Every node tells what it sees of itself. A node that does not answer in time is shown as not alive; what others know
+//! of its partitions is shown all the same.
+
+pub mod cluster_view;
+mod statistics;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::{join, join_all};
+
+use crate::event_loop::loops::FIRST;
+use crate::event_loop::tasks::EventLoop;
+use crate::gateway::Gateway;
+use crate::gateway::schema::stored_version;
+use crate::monitor::metrics::resident_bytes;
+use crate::peers::OnLoss;
+use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
+use kernel_replication::partition::{ReplicaStatus, Role};
+use kernel_sql::Value;
+use kernel_sql::introspect::ACTIVITY;
+
+/// A node that takes longer is shown as not alive.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Of `dbos.nodes`.
+const NODE_COLUMNS: usize = 7;
+
+/// What one node knows of a partition: input of `dbos.partitions`, not a table of its own.
+const LEADERS: &str = "leaders";
+
+impl Gateway {
+    /// Asks every node for its part of `tables`.
+    pub(crate) async fn gather(&self, tables: &[&str]) -> HashMap<String, Vec<Vec<Value>>> {
+        let deadline = tokio::time::Instant::now() + STATUS_TIMEOUT;
+        let tables: Vec<String> = tables.iter().map(|&table| table.into()).collect();
+        let others = self.peers.nodes().into_iter().map(|node| {
+            let ask = Status {
+                tables: tables.clone(),
+            };
+            let answer = self
+                .peers
+                .call(node, call::Body::Status(ask), OnLoss::Retry);
+            async move { (node, tokio::time::timeout(STATUS_TIMEOUT, answer).await) }
+        });
+        let own = self.node_status(tables.clone()).await;
+        let mut statuses = BTreeMap::from([(self.config.node_id, own)]);
+        let stamp = async {
+            // Not for nothing: where nothing is written it makes an entry in each partition.
+            match tables.iter().any(|table| table == "clock") {
+                true => self.fresh_stamp(deadline).await.ok(),
+                false => None,
+            }
+        };
+        let (stamp, answers) = join(stamp, join_all(others)).await;
+        for (node, answer) in answers {
+            if let Ok(Ok(Ok(answer::Body::Status(status)))) = answer {
+                statuses.insert(node, status);
+            }
+        }
+        let mut rows: HashMap<String, Vec<Vec<Value>>> = HashMap::new();
+        for status in statuses.values() {
+            for table in &status.tables {
+                let decoded = table
+                    .rows
+                    .iter()
+                    .filter_map(|r| decode_values(r.clone()).ok());
+                rows.entry(table.table.clone()).or_default().extend(decoded);
+            }
+        }
+        let leaders = rows.remove(LEADERS).unwrap_or_default();
+        // No row while a partition has no leader: nobody can say then what is newest.
+        let clock = stamp.and_then(|s| i64::try_from(s).ok());
+        let clock = clock.map(|s| vec![Value::Int8(s), Value::Timestamptz(s)]);
+        rows.insert("clock".into(), clock.into_iter().collect());
+        rows.insert("partitions".into(), self.partitions(&leaders));
+        let mut nodes = rows.remove("nodes").unwrap_or_default();
+        let known = self.placement.nodes();
+        for node in known.iter().filter(|n| !statuses.contains_key(&n.id)) {
+            nodes.push(self.node_row(node, false));
+        }
+        // A node of an earlier version does not know the last.
+        nodes
+            .iter_mut()
+            .for_each(|r| r.resize(NODE_COLUMNS, Value::Null));
+        nodes.sort_by_key(|r| number(&r[0]));
+        rows.insert("nodes".into(), nodes);
+        if let Some(activity) = rows.get_mut(ACTIVITY) {
+            activity.sort_by_key(|r| number(&r[0]));
+        }
+        if let Some(replicas) = rows.get_mut("replicas") {
+            replicas.sort_by_key(|r| (number(&r[0]), number(&r[1])));
+            set_lags(replicas);
+        }
+        rows
+    }
+
+    /// This node's part of `tables`; of all if none is named, as nodes of an earlier version ask.
+    pub(crate) async fn node_status(&self, tables: Vec<String>) -> NodeStatus {
+        let mut status = self.loop_status(&tables);
+        status.tables.extend(self.node_statistics(&tables).await);
+        let of_other =
+            move |other: &EventLoop| std::future::ready(other.gateway.loop_status(&tables));
+        // A table may occur several times: `gather` joins its parts.
+        let others = self.core.ask_others(of_other).await;
+        status
+            .tables
+            .extend(others.into_iter().flat_map(|other| other.tables));
+        status
+    }
+
+    /// This loop's part of `tables`. The first loop describes the node itself.
+    fn loop_status(&self, tables: &[String]) -> NodeStatus {
+        let mut own = Vec::new();
+        if let (FIRST, Ok(node)) = (self.core.index(), self.config.own()) {
+            own.push(self.node_row(node, true));
+        }
+        let (mut replicas, mut leaders) = (Vec::new(), Vec::new());
+        for group in self.placement.partition_groups() {
+            if let Some(status) = self.core.status(group) {
+                replicas.push(replica_row(&status));
+                leaders.push(self.leader_row(&status));
+            }
+        }
+        let is_of_clients = |table: &String| matches!(&**table, "sessions" | "statements");
+        // There may be thousands, and clients look for leaders again and again.
+        let (sessions, statements) = match tables.is_empty() || tables.iter().any(is_of_clients) {
+            true => self.client_rows(),
+            false => Default::default(),
+        };
+        let activity = match tables.iter().any(|table| table == ACTIVITY) {
+            true => self.activity_rows(),
+            false => Vec::new(),
+        };
+        let table = |name: &str, rows: Vec<Vec<Value>>| TableRows {
+            table: name.to_string(),
+            rows: rows
+                .iter()
+                .map(|r| encode_values(r))
+                .collect::<Vec<Bytes>>(),
+        };
+        let mut parts = vec![
+            table("nodes", own),
+            table("replicas", replicas),
+            table(LEADERS, leaders),
+            table("sessions", sessions),
+            table("statements", statements),
+            table(ACTIVITY, activity),
+        ];
+        parts.extend(self.loop_statistics(tables));
+        NodeStatus { tables: parts }
+    }
+
+    fn node_row(&self, node: &crate::NodeAddress, alive: bool) -> Vec<Value> {
+        let own = alive && node.id == self.config.node_id;
+        let known = |s: String| if own { text(s) } else { Value::Null };
+        let memory = resident_bytes().filter(|_| own).map_or(Value::Null, int8);
+        vec![
+            int4(node.id),
+            text(node.sql.to_string()),
+            text(node.peer.to_string()),
+            Value::Bool(alive),
+            known(self.config.data_dir.display().to_string()),
+            known(env!("CARGO_PKG_VERSION").to_string()),
+            memory,
+        ]
+    }
+
+    /// partition_id, leader, term, schema_version, and whether it says so of itself.
+    fn leader_row(&self, status: &ReplicaStatus) -> Vec<Value> {
+        let store = self.core.group(status.group).map(|g| Arc::clone(&g.store));
+        let version = store.and_then(|store| stored_version(&store).ok());
+        // A follower remembers a dead leader until its election timeout, but loses the link at once.
+        let reachable = |node: &u64| *node == self.config.node_id || self.peers.connected(*node);
+        vec![
+            int4(u64::from(status.group) - 1),
+            status.leader.filter(reachable).map_or(Value::Null, int4),
+            int8(status.term),
+            int8(version.unwrap_or(0)),
+            Value::Bool(status.open),
+        ]
+    }
+
+    /// Of all that was said of a partition, the highest term counts, and in it the leader's own word.
+    fn partitions(&self, leaders: &[Vec<Value>]) -> Vec<Vec<Value>> {
+        let one = |group: u32| {
+            let of_group = leaders
+                .iter()
+                .filter(|r| number(&r[0]) == i64::from(group) - 1);
+            let best = of_group.max_by_key(|r| {
+                (
+                    number(&r[2]),
+                    r[1] != Value::Null,
+                    r[4] == Value::Bool(true),
+                )
+            });
+            let field = |i: usize| best.map_or(Value::Null, |r| r[i].clone());
+            vec![
+                int4(u64::from(group) - 1),
+                int4(group.into()),
+                int4(self.placement.slots(group).into()),
+                field(1),
+                field(2),
+                field(3),
+            ]
+        };
+        self.placement.partition_groups().map(one).collect()
+    }
+
+    fn client_rows(&self) -> (Vec<Vec<Value>>, Vec<Vec<Value>>) {
+        let (mut sessions, mut statements) = (Vec::new(), Vec::new());
+        for connection in self.connections.borrow().values() {
+            let info = &connection.info;
+            let id = match info.session {
+                Some(session) => format!("{session:032x}"),
+                None => format!("pid {}", info.pid),
+            };
+            let running = info.running.borrow();
+            let state = if running.is_empty() { "idle" } else { "active" };
+            sessions.push(vec![
+                int4(self.config.node_id),
+                text(id.clone()),
+                text(
+                    format!("{} {}", info.peer, info.application_name.borrow())
+                        .trim_end()
+                        .to_string(),
+                ),
+                text(state.to_string()),
+                int8(info.submitted.get()),
+            ]);
+            for one in running.iter() {
+                statements.push(vec![
+                    int4(self.config.node_id),
+                    text(id.clone()),
+                    Value::Timestamptz(one.started_us),
+                    text(kernel_sql::audit::without_password(&one.query).into_owned()),
+                ]);
+            }
+        }
+        (sessions, statements)
+    }
+}
+
+fn replica_row(status: &ReplicaStatus) -> Vec<Value> {
+    let role = match status.role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+    };
+    vec![
+        int4(u64::from(status.group) - 1),
+        int4(status.node),
+        text(role.to_string()),
+        int8(status.term),
+        int8(status.commit),
+        int8(status.applied),
+        int8(status.durable),
+        int8(status.last_index),
+        Value::Null,
+    ]
+}
+
+/// The last column of `replicas`: entries of its partition that are committed, as far as anybody knows, and not applied here. A replica by
+/// itself does not know how far the others are.
+fn set_lags(replicas: &mut [Vec<Value>]) {
+    let mut committed: HashMap<i64, i64> = HashMap::new();
+    for replica in replicas.iter() {
+        let newest = committed.entry(number(&replica[0])).or_default();
+        *newest = number(&replica[4]).max(*newest);
+    }
+    for replica in replicas {
+        let behind = committed[&number(&replica[0])] - number(&replica[5]);
+        replica[8] = Value::Int8(behind.max(0));
+    }
+}
+
+fn text(s: String) -> Value {
+    Value::Text(s.into())
+}
+
+fn int4(n: u64) -> Value {
+    Value::Int4(i32::try_from(n).unwrap_or(i32::MAX))
+}
+
+fn int8(n: u64) -> Value {
+    Value::Int8(i64::try_from(n).unwrap_or(i64::MAX))
+}
+
+fn number(value: &Value) -> i64 {
+    match value {
+        Value::Int4(n) => i64::from(*n),
+        Value::Int8(n) => *n,
+        _ => -1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_hears_nothing_is_behind_the_others() {
+        // (partition, node, committed as it knows, applied)
+        let known = [(0, 1, 90, 88), (0, 2, 90, 90), (0, 3, 20, 20), (1, 1, 7, 7)];
+        let mut replicas = known.map(|(partition, node, commit, applied)| {
+            let mut row = vec![Value::Null; 9];
+            (row[0], row[1]) = (int4(partition), int4(node));
+            (row[4], row[5]) = (int8(commit), int8(applied));
+            row
+        });
+        set_lags(&mut replicas);
+        assert_eq!(replicas.map(|row| number(&row[8])), [2, 0, 70, 0]);
+    }
+}

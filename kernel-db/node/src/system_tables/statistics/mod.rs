@@ -1,0 +1,81 @@
+//! The tables of the schema `dbos` that sum up parts from all reachable nodes.
+//!
+//! The parts travel as rows in the response to the peer call `Status`, under the names below. A
+//! node that does not know a name sends no rows for it.
+
+mod health;
+mod hot_keys;
+mod procedures;
+mod sizes;
+
+use crate::admin::upgrade::VERSIONS;
+use crate::gateway::Gateway;
+use crate::protocol::{TableRows, encode_values};
+use kernel_sql::Value;
+use kernel_sql::introspect::LAST_NODE;
+
+type Rows = Vec<Vec<Value>>;
+
+const PROCEDURE_PARTS: &str = "procedure parts";
+const HOT_KEY_PARTS: &str = "hot key parts";
+const TABLE_SIZE_PARTS: &str = "table size parts";
+const PARTITION_SIZE_PARTS: &str = "partition size parts";
+const HEALTH_PARTS: &str = "health parts";
+
+impl Gateway {
+    /// The rows of a table of the schema `dbos` that needs all nodes.
+    pub(crate) async fn gathered_rows(&self, table: &str) -> Rows {
+        let gather = async |name: &str| self.gather(&[name]).await.remove(name).unwrap_or_default();
+        match table {
+            "procedures" => procedures::totals(&gather(PROCEDURE_PARTS).await),
+            "procedure_latencies" => procedures::latencies(&gather(PROCEDURE_PARTS).await),
+            "hot_keys" => hot_keys::rows(&gather(HOT_KEY_PARTS).await),
+            "table_sizes" => sizes::of_tables(&gather(TABLE_SIZE_PARTS).await, &self.catalog()),
+            "partition_sizes" => sizes::of_partitions(gather(PARTITION_SIZE_PARTS).await),
+            "node_health" => self.health_rows().await,
+            LAST_NODE => vec![self.last_node_row().await],
+            other => gather(other).await,
+        }
+    }
+
+    /// The requested parts that each event loop has for itself.
+    pub(crate) fn loop_statistics(&self, names: &[String]) -> Vec<TableRows> {
+        let part = |name: &String| match name.as_str() {
+            PROCEDURE_PARTS => Some(encoded(name, &self.procedure_parts())),
+            HOT_KEY_PARTS => Some(encoded(name, &self.hot_key_parts())),
+            _ => None,
+        };
+        names.iter().filter_map(part).collect()
+    }
+
+    /// The requested parts that the node has as a whole.
+    pub(crate) async fn node_statistics(&self, names: &[String]) -> Vec<TableRows> {
+        let mut parts = Vec::new();
+        for name in names {
+            let rows = match name.as_str() {
+                TABLE_SIZE_PARTS => self.table_size_parts().await,
+                PARTITION_SIZE_PARTS => self.partition_size_parts().await,
+                VERSIONS => vec![self.version_row()],
+                HEALTH_PARTS => self.health_parts().await,
+                _ => continue,
+            };
+            parts.push(encoded(name, &rows));
+        }
+        parts
+    }
+}
+
+fn encoded(name: &str, rows: &Rows) -> TableRows {
+    TableRows {
+        table: name.to_string(),
+        rows: rows.iter().map(|row| encode_values(row)).collect(),
+    }
+}
+
+fn int8(number: u64) -> Value {
+    Value::Int8(i64::try_from(number).unwrap_or(i64::MAX))
+}
+
+fn unsigned(value: &Value) -> u64 {
+    value.as_int().map_or(0, i64::unsigned_abs)
+}
