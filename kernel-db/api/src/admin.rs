@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 
-use crate::certificates::{self, Certificates};
+use crate::certificates;
 use crate::protocol::{
     AddNode, Admin, Answer, Call, FrameReader, Hello, PROTOCOL, PROTOCOL_OLDEST, admin, answer,
     call, encode_frame, frame, from_failure,
@@ -166,7 +166,7 @@ impl Administration<'_> {
                 format!("node {} at {}: {e}", self.node, self.address),
             )
         };
-        let certificates = Certificates::open(self.config)?;
+        let certificates = certificates::open(self.config)?;
         let tcp = TcpStream::connect(self.address).await.map_err(failed)?;
         let mut socket = certificates::connect(certificates.as_deref(), tcp).await?;
         let hello = Hello {

@@ -4,7 +4,7 @@
 //! * [`admin`] asks a running node to change the cluster's members, or to roll back.
 //! * [`records`] are the parameters and results of backups, checks and erasures.
 //! * [`protocol`] holds the messages between nodes, which `admin` sends too.
-//! * [`certificates`] loads the files of `tls_dir`, and secures a connection to a node.
+//! * [`certificates`] opens the files of `tls_dir`, and secures a connection to a node.
 //!
 //! This crate depends on neither the SQL engine, replication nor storage. An edit of those
 //! therefore does not rebuild the command line.

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::{env, fs, io, process};
 
-use kernel_pg_server::fuzz::Target;
+use pg_wire::fuzz::Target;
 
 static TARGET: OnceLock<Target> = OnceLock::new();
 
@@ -25,7 +25,8 @@ libfuzzer_sys::fuzz_target!(init: select_target(), |bytes: &[u8]| {
 });
 
 fn select_target() {
-    let targets = [kernel_pg_server::fuzz::targets(), peers::targets()].concat();
+    let startup = vec![kernel_pg_server::fuzz::startup_packets()];
+    let targets = [startup, pg_wire::fuzz::targets(), peers::targets()].concat();
     if let Some(directory) = env::var_os("FUZZ_SAMPLES") {
         write_samples(&targets, directory.as_ref()).expect("the samples are written");
         process::exit(0);

@@ -12,7 +12,7 @@ use crate::clock::wall_us;
 use crate::disk::datadir;
 use crate::monitor::logging;
 use crate::peers::versions;
-use kernel_api::certificates::Certificates;
+use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
 
 /// Fails if the node could not start again. It runs on a thread that may block.
@@ -31,7 +31,7 @@ pub enum Stopped {
 /// data directory would keep the node from rejoining its cluster. The node may be running.
 pub fn check(config: &NodeConfig) -> Result<()> {
     config.validate()?;
-    Certificates::open(config)?;
+    certificates::open(config)?;
     logging::open_file(config)?;
     datadir::check(config)?;
     versions::check(&config.data_dir)

@@ -13,20 +13,19 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use pg_wire::frame::{self, READ_BYTES};
+use pg_wire::{ReadHalf, Socket, WriteHalf, set_keepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_util::sync::CancellationToken;
 
 use super::backend::ConnInfo;
-use super::frame;
-use super::keepalive::Keepalive;
+use super::errors::{from_wire, to_wire};
+use super::keepalive;
 use super::queue::{Part, Queue, Reply};
 use super::reader::{Next, Reader, wait};
 use super::reply;
-use super::socket::{ReadHalf, Socket, WriteHalf, set_keepalive};
 use kernel_base::error::Error;
 
-/// Read buffer to begin with; it grows for large messages.
-pub(super) const READ_BYTES: usize = 16 << 10;
 /// Buffers that grew past this are given back when they are empty.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
 /// The same while the client may be idle: of all connections that may be much.
@@ -129,10 +128,10 @@ async fn read(
                 let head = match frame::head(&input, message_bytes_max) {
                     Ok(Some(head)) => head,
                     Ok(None) => break,
-                    Err(error) => return reader.fatal(error),
+                    Err(error) => return reader.fatal(from_wire(error)),
                 };
                 let admission = match head.check_size(message_bytes_max) {
-                    Ok(()) => reader.admit(head).await,
+                    Ok(()) => reader.admit(head).await.map_err(to_wire),
                     too_long => too_long,
                 };
                 if let Err(error) = admission {
@@ -154,7 +153,7 @@ async fn read(
                     }
                 }
                 Ok(None) => break,
-                Err(error) => return reader.fatal(error),
+                Err(error) => return reader.fatal(from_wire(error)),
             }
         }
         if !receive(&mut socket, &mut input, &mut reader).await {
@@ -175,7 +174,7 @@ fn let_go(input: &mut BytesMut, size: usize) {
 async fn receive(socket: &mut ReadHalf<'_>, input: &mut BytesMut, reader: &mut Reader) -> bool {
     input.reserve(READ_BYTES);
     if std::mem::take(&mut reader.is_keepalive_stale) {
-        set_keepalive(socket, Keepalive::of(&reader.settings));
+        set_keepalive(socket, keepalive::of(&reader.settings));
     }
     let reading = socket.read_buf(input);
     let got = match reader.idle_limit() {

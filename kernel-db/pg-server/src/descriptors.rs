@@ -5,9 +5,9 @@
 
 use std::os::fd::AsRawFd;
 
+use pg_wire::Socket;
 use rustix::process::{Resource, getrlimit};
 
-use super::socket::Socket;
 use kernel_base::error::Error;
 
 /// The reserve is a quarter of the limit of open files, and at most this.

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use pg_wire::frame::Bind;
 use pgwire::messages::response::TransactionStatus;
 
 use super::backend::{Access, Column, Effect, Failed, Lane, Outcome, Statement};
 use super::format::{self, Formats};
-use super::frame::Bind;
 use super::queue::{Columns, Cursor, Part, Reply};
 use super::reader::{Plan, Prepared, Reader};
 use super::reply;

@@ -9,10 +9,10 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
+use pg_wire::StdSocket;
 use subtle::ConstantTimeEq;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::socket::StdSocket;
 use super::startup::Hello;
 use kernel_base::error::{Error, Result};
 

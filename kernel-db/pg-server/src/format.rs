@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 
-use super::frame::protocol;
+use super::errors::protocol;
 use kernel_base::error::{Error, Result};
 use kernel_sql::{DataType, Value, array, binary, text};
 

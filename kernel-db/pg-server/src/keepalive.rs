@@ -1,15 +1,10 @@
-//! TCP keepalive, which ends the connection of a client whose machine has vanished.
+//! The settings of a connection's TCP keepalive.
 
-use std::io;
-use std::os::fd::BorrowedFd;
-use std::time::Duration;
-
-use rustix::net::sockopt;
+use pg_wire::Keepalive;
 
 use super::settings::Settings;
-use super::socket::Socket;
 
-/// The settings that [`Keepalive::of`] reads.
+/// The settings that [`of`] reads.
 pub(super) const SETTINGS: [&str; 4] = [
     "tcp_keepalives_idle",
     "tcp_keepalives_interval",
@@ -17,65 +12,14 @@ pub(super) const SETTINGS: [&str; 4] = [
     "tcp_user_timeout",
 ];
 
-/// Linux refuses larger values.
-const SECONDS_MAX: u32 = 32_767;
-const COUNT_MAX: u32 = 127;
-
-/// The options of one socket. As in PostgreSQL, 0 selects the operating system's default.
-#[derive(Clone, Copy)]
-pub(super) struct Keepalive {
-    idle_s: u32,
-    interval_s: u32,
-    count: u32,
-    user_timeout_ms: u32,
-}
-
-impl Keepalive {
-    pub(super) fn of(settings: &Settings) -> Self {
-        let number = |name| settings.get(name).ok()?.parse().ok();
-        let [idle_s, interval_s, count, user_timeout_ms] =
-            SETTINGS.map(|name| number(name).unwrap_or(0));
-        Self {
-            idle_s,
-            interval_s,
-            count,
-            user_timeout_ms,
-        }
+pub(super) fn of(settings: &Settings) -> Keepalive {
+    let number = |name| settings.get(name).ok()?.parse().ok();
+    let [idle_s, interval_s, count, user_timeout_ms] =
+        SETTINGS.map(|name| number(name).unwrap_or(0));
+    Keepalive {
+        idle_s,
+        interval_s,
+        count,
+        user_timeout_ms,
     }
-
-    /// A failure is only logged, as in PostgreSQL.
-    pub(super) fn apply(self, socket: BorrowedFd<'_>) {
-        if let Err(error) = self.set_options(socket) {
-            tracing::debug!(%error, "cannot set the TCP keepalive options");
-        }
-    }
-
-    fn set_options(self, socket: BorrowedFd<'_>) -> io::Result<()> {
-        let seconds = |seconds: u32| Duration::from_secs(seconds.min(SECONDS_MAX).into());
-        sockopt::set_socket_keepalive(socket, true)?;
-        sockopt::set_tcp_user_timeout(socket, self.user_timeout_ms)?;
-        let idle = or_system(self.idle_s, "time", 7_200);
-        sockopt::set_tcp_keepidle(socket, seconds(idle))?;
-        let interval = or_system(self.interval_s, "intvl", 75);
-        sockopt::set_tcp_keepintvl(socket, seconds(interval))?;
-        let count = or_system(self.count, "probes", 9);
-        Ok(sockopt::set_tcp_keepcnt(socket, count.min(COUNT_MAX))?)
-    }
-}
-
-/// A socket option cannot be unset, so 0 is replaced by the value of its sysctl.
-fn or_system(value: u32, sysctl: &str, fallback: u32) -> u32 {
-    if value > 0 {
-        return value;
-    }
-    let text = std::fs::read_to_string(format!("/proc/sys/net/ipv4/tcp_keepalive_{sysctl}"));
-    let number = text.ok().and_then(|text| text.trim().parse().ok());
-    number.unwrap_or(fallback)
-}
-
-/// Gives a connection between nodes the keepalive that a client's has by default.
-pub fn keep_alive(socket: &Socket) {
-    let keepalive = Keepalive::of(&Settings::default());
-    // A socket without a descriptor is already disconnected.
-    let _ = socket.with_descriptor(|descriptor| keepalive.apply(descriptor));
 }

@@ -5,10 +5,10 @@
 //! into one transaction (`implicit`), hands it to the [`Backend`] and reads on; `queue` sends replies in order as transactions commit.
 //! A plain prepared call takes a shorter path (`direct`).
 //!
-//! On a secure node, `login` first requires [`tls`] and a proof of the user's name. On any other
+//! On a secure node, `login` first requires TLS and a proof of the user's name. On any other
 //! node, `local_users` can require that the client runs as the node's Unix user.
 //!
-//! Left out: GSSAPI, TLS without a preceding SSLRequest, FunctionCall.
+//! Framing, the startup packet, TLS and SCRAM are in [`pg_wire`].
 
 mod activity;
 pub mod backend;
@@ -22,14 +22,15 @@ mod copy;
 mod descriptors;
 mod direct;
 mod dispatch;
+mod errors;
 mod format;
-mod frame;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
 mod identity;
 mod implicit;
 mod keepalive;
 mod listen;
+mod listener;
 mod local_users;
 mod login;
 mod names;
@@ -45,10 +46,8 @@ mod server;
 mod session;
 mod settings;
 mod simple;
-mod socket;
 pub mod split;
 mod startup;
-pub mod tls;
 mod utility;
 mod words;
 
@@ -59,10 +58,9 @@ pub use backend::{
 };
 pub use budget::Budget;
 pub use direct::{DirectCalls, DirectReply};
-pub use keepalive::keep_alive;
+pub use listener::Listener;
 pub use local_users::check_local_user;
-pub use login::{Guest, Lobby, Security};
+pub use login::Security;
 pub use outcome::read as read_outcomes;
 pub use server::{Limits, Server, serve};
 pub use settings::SERVER_VERSION;
-pub use socket::{Listener, ReadHalf, Socket, StdSocket, WriteHalf};

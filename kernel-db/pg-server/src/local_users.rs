@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
+use pg_wire::Socket;
 use socket_owner::Owner;
 
-use super::socket::Socket;
 use kernel_base::error::{Error, Result};
 
 const HINT: &str = "connect as the Unix user that runs the cluster. That user can run `dbos down`, \

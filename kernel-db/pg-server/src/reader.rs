@@ -12,14 +12,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use foldhash::HashMap;
+use pg_wire::frame::{Bind, Frontend, Head};
 use pgwire::messages::extendedquery::Parse;
 
 use super::backend::{Backend, Bound, ConnInfo, Effect, Statement};
 use super::block::{OpenBlock, aborted};
 use super::budget::{Held, Share};
 use super::copy::Load;
+use super::errors::{from_wire, protocol};
 use super::format::{self, Formats};
-use super::frame::{Bind, Frontend, Head, protocol};
 use super::names::Unsettled;
 use super::portals::{Portal, Portals};
 use super::queue::{Cursor, Part, Queue, Reply, Shape, kept_bytes, shifted};
@@ -200,7 +201,7 @@ impl Reader {
             Frontend::Refused {
                 error,
                 extended: false,
-            } => self.refuse(error).await,
+            } => self.refuse(from_wire(error)).await,
             extended => {
                 let left_out = matches!(extended, Frontend::Refused { .. } | Frontend::Execute(_));
                 if let Err(error) = self.extended(extended).await {
@@ -252,7 +253,8 @@ impl Reader {
             Frontend::Parse(parse) => self.parse(parse).await,
             Frontend::Bind(message) => {
                 if !self.unsettled.is_empty() {
-                    self.settle_name(Bind::read(&message)?.statement).await;
+                    let bind = Bind::read(&message).map_err(from_wire)?;
+                    self.settle_name(bind.statement).await;
                 }
                 self.bind(&message)
             }
@@ -260,7 +262,7 @@ impl Reader {
             Frontend::Execute(execute) => self.execute(execute).await,
             Frontend::Close(close) => self.close(close).await,
             Frontend::Flush => self.flush().await,
-            Frontend::Refused { error, .. } => Err(error),
+            Frontend::Refused { error, .. } => Err(from_wire(error)),
             other => Err(protocol(format!("unexpected message {other:?}"))),
         }
     }
@@ -351,7 +353,7 @@ impl Reader {
     }
 
     fn bind(&mut self, message: &Bytes) -> Result<()> {
-        let mut bind = Bind::read(message)?;
+        let mut bind = Bind::read(message).map_err(from_wire)?;
         let (name, statement) = (bind.portal, bind.statement);
         let prepared = self
             .prepared

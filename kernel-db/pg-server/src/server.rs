@@ -10,6 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use pg_wire::login::{Guest, Lobby};
+use pg_wire::startup::Encryption;
+use pg_wire::{Socket, StdSocket};
 use pgwire::messages::response::TransactionStatus;
 use pgwire::messages::startup::{Authentication, BackendKeyData, SecretKey};
 use tokio::io::AsyncWriteExt;
@@ -22,15 +25,15 @@ use super::budget::{Budget, Share};
 use super::connection;
 use super::descriptors::{self, Room};
 use super::dispatch::{Arrival, Dispatcher, Seat, Transfer};
+use super::listener::{Listener, OFFER};
 use super::local_users::check_local_user;
-use super::login::{Gate, Guest, Lobby};
+use super::login::Gate;
 use super::queue::Queue;
 use super::reader::Reader;
 use super::reply;
 use super::running::Running;
 use super::settings::{Changed, Settings};
-use super::socket::{Listener, OFFER, Socket, StdSocket};
-use super::startup::{self, Encryption, Hello, Opened};
+use super::startup::{self, Hello, Opened};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::unsent::Unsent;
@@ -198,7 +201,7 @@ impl Server {
 }
 
 /// Without a listener it never returns.
-async fn accept(listener: Option<&Listener>, lobby: Option<&Rc<Lobby>>) -> (Socket, String) {
+async fn accept(listener: Option<&Listener>, lobby: Option<&Arc<Lobby>>) -> (Socket, String) {
     let Some(listener) = listener else {
         return std::future::pending().await;
     };

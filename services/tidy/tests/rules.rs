@@ -263,6 +263,8 @@ fn datafusion_and_the_kernel_are_built_apart() {
 #[test]
 fn the_kernel_crates_keep_their_layers() {
     let graph = dependency_graph(&metadata());
+    let below_wire = reachable(&graph, "pg-wire");
+    assert!(!below_wire.iter().any(|name| name.starts_with("kernel-")));
     for (layer, forbidden) in [
         ("kernel-sql-types", ["kernel-sql", "rocksdb", "tokio"]),
         ("kernel-sql", ["rocksdb", "raft", "tokio"]),

@@ -14,7 +14,7 @@ use crate::peers::Peers;
 use crate::peers::placement::Placement;
 use crate::peers::versions::StoredVersions;
 use crate::{Durability, NodeConfig, State};
-use kernel_api::certificates::Certificates;
+use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{self, Replica, ReplicaConfig};
 use kernel_replication::raft::member_id;
@@ -63,7 +63,7 @@ pub fn open(
     dir: &DataDir,
     open_log: impl FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 ) -> Result<(Arc<Storage>, Vec<PlannedLoop>)> {
-    let certificates = Certificates::open(config)?;
+    let certificates = certificates::open(config)?;
     let versions = StoredVersions::open(dir.path())?;
     let cluster = config.cluster_number();
     let number =

@@ -19,8 +19,8 @@ use super::tasks::EventLoop;
 use crate::NodeConfig;
 use crate::monitor::History;
 use crate::peers::versions::StoredVersions;
-use kernel_api::certificates::Certificates;
 use kernel_replication::partition::{Input, SLOTS, Unsent};
+use pg_wire::tls::Certificates;
 
 /// Work that one loop hands to another. Jobs start in the order of their posting.
 pub type Job = Box<dyn FnOnce(&EventLoop) + Send>;

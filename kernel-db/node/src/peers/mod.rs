@@ -44,10 +44,11 @@ use crate::protocol::{
     call, encode_frame, frame, from_failure, raft_batches, write_frames,
 };
 use disks::LOST;
-use kernel_api::certificates::{self, Certificates};
+use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::{ReadHalf, Socket, WriteHalf};
 use kernel_replication::partition::Unsent;
+use pg_wire::tls::Certificates;
+use pg_wire::{ReadHalf, Socket, WriteHalf};
 use versions::StoredVersions;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -27,9 +27,10 @@ use crate::protocol::{
     frame, to_failure, write_frames,
 };
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::{Guest, Lobby, ReadHalf, Socket, WriteHalf, keep_alive};
 use kernel_replication::partition::Input;
 use kernel_storage::transfer::read_piece;
+use pg_wire::login::{Guest, Lobby};
+use pg_wire::{ReadHalf, Socket, WriteHalf, keep_alive};
 
 /// Calls of one peer under way at once.
 const CALLS_MAX: usize = 65_536;

@@ -7,10 +7,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::protocol::{Answer, REFUSAL_ID, answer, encode_frame, frame, to_failure};
-use kernel_api::certificates::{Certificates, HANDSHAKE_HINT, HANDSHAKE_TIMEOUT};
+use kernel_api::certificates::{HANDSHAKE_HINT, HANDSHAKE_TIMEOUT};
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::tls::Identity;
-use kernel_pg_server::{Guest, Socket, check_local_user};
+use kernel_pg_server::check_local_user;
+use pg_wire::Socket;
+use pg_wire::login::Guest;
+use pg_wire::tls::{Certificates, Identity};
 
 /// The first byte of TLS. No frame begins with it, because that frame would exceed the limit.
 const HANDSHAKE_RECORD: u8 = 22;

@@ -6,6 +6,8 @@
 use std::fmt::Write;
 use std::rc::Rc;
 
+use pg_wire::frame::Frontend;
+
 use kernel_base::error::{Class, Error, Result};
 use kernel_sql::Value;
 use kernel_sql::cast::{self, CastContext};
@@ -15,7 +17,7 @@ use super::load::Load;
 use super::statement::Options;
 use crate::backend::{Access, Bound, Column, Statement};
 use crate::block::done;
-use crate::frame::{Frontend, protocol};
+use crate::errors::{from_wire, protocol};
 use crate::queue::Reply;
 use crate::reader::Reader;
 use crate::words::quote;
@@ -85,7 +87,7 @@ impl Reader {
             Frontend::CopyFail(reason) => Err(load.aborted(&reason)),
             // A client may send these before it has seen that its statement is a COPY.
             Frontend::Flush | Frontend::Sync => Ok(false),
-            Frontend::Refused { error, .. } | Frontend::CopyRefused(error) => Err(error),
+            Frontend::Refused { error, .. } | Frontend::CopyRefused(error) => Err(from_wire(error)),
             _ => Err(protocol("unexpected message type during COPY from stdin")),
         }
     }

@@ -125,6 +125,17 @@ impl Login {
         roots.filter(|_| self.tls.mode != Mode::Disable)
     }
 
+    /// A TLS configuration that checks the server as this login does, and presents no certificate.
+    /// It serves a proxy that connects for other users.
+    pub fn anonymous_tls(&self) -> Result<rustls::ClientConfig> {
+        let tls = Tls {
+            mode: self.tls.mode,
+            roots: self.roots().map(Path::to_owned),
+            ..Tls::default()
+        };
+        tls.config().map_err(refused)
+    }
+
     pub(crate) fn requires_tls(&self) -> bool {
         self.tls.mode >= Mode::Require
     }

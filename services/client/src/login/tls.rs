@@ -58,8 +58,12 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Reads the files. The error names the parameter and the file.
     pub fn connector(&self) -> Result<MakeRustlsConnect, String> {
+        self.config().map(MakeRustlsConnect::new)
+    }
+
+    /// Reads the files. The error names the parameter and the file.
+    pub fn config(&self) -> Result<ClientConfig, String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = Verifier {
             roots: self.roots.as_deref().map(read_roots).transpose()?,
@@ -81,7 +85,7 @@ impl Tls {
         };
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![b"postgresql".to_vec()];
-        Ok(MakeRustlsConnect::new(config))
+        Ok(config)
     }
 }
 

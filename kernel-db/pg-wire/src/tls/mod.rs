@@ -4,7 +4,9 @@
 //! authorities; revocation lists.
 
 mod acceptor;
+mod certificates;
 mod stream;
 
 pub use acceptor::{Acceptor, Identity, NODE_NAME, cause_of, node_name};
+pub use certificates::{Certificates, LOG_TARGET};
 pub use stream::TlsStream;

@@ -3,29 +3,25 @@
 //! All of it runs on the accepting loop, inside the bounds of a [`Lobby`]. It proves only the
 //! user's name. [`Backend::admit`] then decides whether that role may connect.
 
-mod lobby;
-pub(crate) mod scram;
-mod throttle;
-
 use std::io::ErrorKind;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use pg_wire::Socket;
+use pg_wire::login::scram::{self, Exchange, Verifier};
+use pg_wire::login::{Lobby, Throttle};
+use pg_wire::startup::Encryption;
+use pg_wire::tls::{Acceptor, Identity};
 use pgwire::messages::startup::Authentication;
-use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backend::{Backend, Login, Method};
+use super::errors::from_wire;
 use super::reply;
-use super::socket::Socket;
-use super::startup::{self, Encryption, Hello, Opened};
-use super::tls::{Acceptor, Identity};
+use super::startup::{self, Hello, Opened};
 use kernel_base::error::{Error, Result};
-pub use lobby::{Guest, Lobby};
-use scram::{Exchange, Verifier};
-use throttle::Throttle;
 
 /// How long a password waits for its check behind wrong ones.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(4);
@@ -40,7 +36,7 @@ pub struct Security {
 
 /// The state that the logins of one node share.
 pub(crate) struct Gate {
-    pub lobby: Rc<Lobby>,
+    pub lobby: Arc<Lobby>,
     security: Security,
     throttle: Throttle,
     backend: Rc<dyn Backend>,
@@ -61,12 +57,18 @@ impl From<Error> for Failure {
     }
 }
 
+impl From<pg_wire::Error> for Failure {
+    fn from(error: pg_wire::Error) -> Self {
+        Self::Refused(from_wire(error))
+    }
+}
+
 impl Gate {
     pub fn new(security: Security, backend: Rc<dyn Backend>) -> Self {
         Self {
             lobby: Lobby::new(),
             security,
-            throttle: Throttle::new(),
+            throttle: Throttle::default(),
             backend,
         }
     }
@@ -221,13 +223,7 @@ impl Channel<'_> {
     }
 
     async fn receive(&mut self) -> Result<BytesMut, Failure> {
-        loop {
-            if let Some(body) = scram::take_message(self.input)? {
-                return Ok(body);
-            }
-            if !matches!(self.socket.read_buf(self.input).await, Ok(1..)) {
-                return Err(Failure::Gone);
-            }
-        }
+        let body = scram::receive(self.socket, self.input).await?;
+        body.ok_or(Failure::Gone)
     }
 }

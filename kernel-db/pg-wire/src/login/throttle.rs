@@ -23,21 +23,24 @@ struct Failure {
     delay: Duration,
 }
 
+/// The recent wrong passwords of one server.
 pub struct Throttle {
     failures: RefCell<HashMap<u64, Failure>>,
     pruned: Cell<Instant>,
     hasher: RandomState,
 }
 
-impl Throttle {
-    pub fn new() -> Self {
+impl Default for Throttle {
+    fn default() -> Self {
         Self {
             failures: RefCell::default(),
             pruned: Cell::new(Instant::now()),
             hasher: RandomState::new(),
         }
     }
+}
 
+impl Throttle {
     /// One machine may have a whole IPv6 /64, so that counts as one address.
     pub fn key(&self, client: &str, user: &str) -> u64 {
         let address = client.parse::<SocketAddr>().ok();
@@ -74,7 +77,7 @@ mod tests {
 
     #[test]
     fn the_delay_doubles_for_one_address_and_user_and_is_forgotten() {
-        let (throttle, now) = (Throttle::new(), Instant::now());
+        let (throttle, now) = (Throttle::default(), Instant::now());
         let key = throttle.key("[2001:db8::1]:5000", "ann");
         assert_eq!(key, throttle.key("[2001:db8::2]:5001", "ann"));
         let delays = [(); 7].map(|()| throttle.fail(key, now).as_millis());

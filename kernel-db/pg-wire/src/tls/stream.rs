@@ -32,16 +32,17 @@ impl TlsStream {
         Ok(Self(Box::new(RefCell::new(connecting.await?.into()))))
     }
 
-    /// Runs the server's side of the handshake. Also returns the client's certificates.
-    pub(super) async fn accept(
-        config: Arc<ServerConfig>,
-        tcp: TcpStream,
-    ) -> io::Result<(Self, Vec<CertificateDer<'static>>)> {
+    /// Runs the server's side of the handshake.
+    pub(super) async fn accept(config: Arc<ServerConfig>, tcp: TcpStream) -> io::Result<Self> {
         let accepting = TlsAcceptor::from(config).accept(Transport::buffered(tcp));
-        let session = accepting.await?;
+        Ok(Self(Box::new(RefCell::new(accepting.await?.into()))))
+    }
+
+    /// The certificates of the other end, its own first.
+    pub(super) fn peer_chain(&self) -> Vec<CertificateDer<'static>> {
+        let session = self.0.borrow();
         let chain = session.get_ref().1.peer_certificates();
-        let chain = chain.unwrap_or_default().to_vec();
-        Ok((Self(Box::new(RefCell::new(session.into()))), chain))
+        chain.unwrap_or_default().to_vec()
     }
 
     fn transport(&mut self) -> &mut Transport {

@@ -8,14 +8,16 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::BytesMut;
 use ring::{digest, hmac};
 use subtle::ConstantTimeEq;
+use tokio::io::AsyncReadExt;
 
-use crate::frame::protocol;
-use kernel_base::error::{Error, Result};
+use crate::Socket;
+use crate::error::{Error, Result, protocol};
 
 const PLAIN: &str = "SCRAM-SHA-256";
-const PLUS: &str = "SCRAM-SHA-256-PLUS";
+/// The mechanism with channel binding.
+pub const PLUS: &str = "SCRAM-SHA-256-PLUS";
 /// Bytes of one message of the client.
-pub const MESSAGE_BYTES_MAX: usize = 2048;
+const MESSAGE_BYTES_MAX: usize = 2048;
 /// What CREATE ROLE uses.
 const ITERATIONS: u32 = 4096;
 const SALT_BYTES: usize = 16;
@@ -74,8 +76,20 @@ pub fn nonce() -> String {
     BASE64.encode(rand::random::<[u8; 18]>())
 }
 
+/// Reads the body of the client's next SASL message. `None` if the client has gone.
+pub async fn receive(socket: &mut Socket, input: &mut BytesMut) -> Result<Option<BytesMut>> {
+    loop {
+        if let Some(body) = take_message(input)? {
+            return Ok(Some(body));
+        }
+        if !matches!(socket.read_buf(input).await, Ok(1..)) {
+            return Ok(None);
+        }
+    }
+}
+
 /// Takes the body of the next SASL message out of `input`. `None` if more bytes are needed.
-pub fn take_message(input: &mut BytesMut) -> Result<Option<BytesMut>> {
+pub(crate) fn take_message(input: &mut BytesMut) -> Result<Option<BytesMut>> {
     let Some(&[kind, a, b, c, d]) = input.first_chunk() else {
         return Ok(None);
     };
@@ -115,7 +129,7 @@ impl Exchange {
         let bound: &[u8] = match (mechanism, flag, end_point) {
             (PLAIN, "n", _) | (PLAIN, "y", None) => &[],
             (PLUS, "p=tls-server-end-point", Some(end_point)) => end_point,
-            // The client could bind, but has not seen the offer: somebody removed it.
+            // The client could bind, but has not seen the offer: an attacker removed it.
             (PLAIN, "y", Some(_)) => return Err(binding_failed()),
             _ => return Err(protocol("unsupported SASL mechanism or channel binding")),
         };

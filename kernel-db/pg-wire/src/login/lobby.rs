@@ -4,9 +4,8 @@
 //! connections wait in the kernel's backlog meanwhile. A full lobby closes its oldest connection
 //! after a grace period, so idle sockets cannot keep others out.
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -20,17 +19,21 @@ const WINDOW_ENTRIES_MAX: u32 = 10;
 
 /// See the module's documentation.
 pub struct Lobby {
-    /// In the order of arrival.
-    waiting: RefCell<BTreeMap<u64, (Instant, CancellationToken)>>,
-    entered: Cell<u64>,
-    /// The end of the current window, and its entries.
-    window: Cell<(Instant, u32)>,
+    state: Mutex<State>,
     left: Notify,
+}
+
+struct State {
+    /// In the order of arrival.
+    waiting: BTreeMap<u64, (Instant, CancellationToken)>,
+    entered: u64,
+    /// The end of the current window, and its entries.
+    window: (Instant, u32),
 }
 
 /// One connection's place in a [`Lobby`].
 pub struct Guest {
-    lobby: Rc<Lobby>,
+    lobby: Arc<Lobby>,
     id: u64,
     evicted: CancellationToken,
 }
@@ -38,25 +41,31 @@ pub struct Guest {
 impl Lobby {
     pub const GUESTS_MAX: usize = 256;
 
-    pub fn new() -> Rc<Self> {
-        Rc::new(Self {
-            waiting: RefCell::default(),
-            entered: Cell::new(0),
-            window: Cell::new((Instant::now(), 0)),
-            left: Notify::new(),
-        })
+    pub fn new() -> Arc<Self> {
+        let state = Mutex::new(State {
+            waiting: BTreeMap::new(),
+            entered: 0,
+            window: (Instant::now(), 0),
+        });
+        let left = Notify::new();
+        Arc::new(Self { state, left })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns when one more connection may enter. Cancel-safe.
     pub async fn wait_for_room(&self) {
-        if let (end, WINDOW_ENTRIES_MAX..) = self.window.get() {
+        let window = self.state().window;
+        if let (end, WINDOW_ENTRIES_MAX..) = window {
             sleep_until(end).await;
         }
         while let Some(since) = self.oldest_if_full() {
             let left = timeout_at(since + GRACE, self.left.notified()).await;
             if left.is_err()
                 && self.oldest_if_full().is_some()
-                && let Some((_, (_, evicted))) = self.waiting.borrow_mut().pop_first()
+                && let Some((_, (_, evicted))) = self.state().waiting.pop_first()
             {
                 evicted.cancel();
             }
@@ -64,22 +73,23 @@ impl Lobby {
     }
 
     fn oldest_if_full(&self) -> Option<Instant> {
-        let waiting = self.waiting.borrow();
+        let waiting = &self.state().waiting;
         let (since, _) = waiting.values().next()?;
         (waiting.len() >= Self::GUESTS_MAX).then_some(*since)
     }
 
     /// Call [`Self::wait_for_room`] first.
-    pub fn enter(self: &Rc<Self>) -> Guest {
+    pub fn enter(self: &Arc<Self>) -> Guest {
         let now = Instant::now();
-        self.window.set(match self.window.get() {
+        let mut state = self.state();
+        state.window = match state.window {
             (end, entries) if now < end => (end, entries + 1),
             _ => (now + WINDOW, 1),
-        });
-        let id = self.entered.replace(self.entered.get() + 1);
-        let evicted = CancellationToken::new();
-        (self.waiting.borrow_mut()).insert(id, (now, evicted.clone()));
-        let lobby = Rc::clone(self);
+        };
+        state.entered += 1;
+        let (id, evicted) = (state.entered, CancellationToken::new());
+        state.waiting.insert(id, (now, evicted.clone()));
+        let lobby = Arc::clone(self);
         Guest { lobby, id, evicted }
     }
 }
@@ -94,7 +104,7 @@ impl Guest {
 
 impl Drop for Guest {
     fn drop(&mut self) {
-        self.lobby.waiting.borrow_mut().remove(&self.id);
+        self.lobby.state().waiting.remove(&self.id);
         self.lobby.left.notify_one();
     }
 }
@@ -118,6 +128,6 @@ mod tests {
         let idle = std::future::pending::<()>();
         assert_eq!(guests.remove(0).run(forever, idle).await, None);
         assert_eq!(guests.remove(0).run(forever, async { 7 }).await, Some(7));
-        assert_eq!(lobby.waiting.borrow().len(), Lobby::GUESTS_MAX - 2);
+        assert_eq!(lobby.state().waiting.len(), Lobby::GUESTS_MAX - 2);
     }
 }

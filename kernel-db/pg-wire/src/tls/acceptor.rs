@@ -46,13 +46,14 @@ pub enum Identity {
 pub struct Acceptor {
     config: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
+    certificate: Option<CertificateDer<'static>>,
     end_point: Option<Vec<u8>>,
     expires_s: u64,
 }
 
 impl Acceptor {
     /// Fails if there is no authority, or if the key does not belong to the first certificate.
-    pub fn new(
+    pub(super) fn new(
         roots: Arc<RootCertStore>,
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
@@ -60,7 +61,8 @@ impl Acceptor {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
         let verifier = (verifier.build()).map_err(|error| Error::General(error.to_string()))?;
-        let end_point = chain.first().and_then(end_point);
+        let certificate = chain.first().cloned();
+        let end_point = certificate.as_ref().and_then(end_point);
         let not_after = |der: &CertificateDer<'_>| {
             let (_, certificate) = parse_x509_certificate(der).ok()?;
             u64::try_from(certificate.validity().not_after.timestamp()).ok()
@@ -75,6 +77,7 @@ impl Acceptor {
         Ok(Self {
             config: Arc::new(config),
             verifier,
+            certificate,
             end_point,
             expires_s,
         })
@@ -87,12 +90,18 @@ impl Acceptor {
 
     /// Runs the handshake. It succeeds for any client, so the caller must check the identity.
     pub async fn accept(&self, tcp: TcpStream) -> io::Result<(TlsStream, Identity)> {
-        let (stream, chain) = TlsStream::accept(Arc::clone(&self.config), tcp).await?;
-        Ok((stream, self.identify(&chain)))
+        let stream = TlsStream::accept(Arc::clone(&self.config), tcp).await?;
+        let identity = self.identify(&stream.peer_chain());
+        Ok((stream, identity))
+    }
+
+    /// True if the server at the other end of `stream` has presented this acceptor's certificate.
+    pub fn has_certificate_of(&self, stream: &TlsStream) -> bool {
+        self.certificate.as_ref() == stream.peer_chain().first()
     }
 
     /// Verifies a client's chain, whose first certificate is its own.
-    pub fn identify(&self, chain: &[CertificateDer<'_>]) -> Identity {
+    pub(super) fn identify(&self, chain: &[CertificateDer<'_>]) -> Identity {
         let Some((own, intermediates)) = chain.split_first() else {
             return Identity::Anonymous;
         };
@@ -108,7 +117,7 @@ impl Acceptor {
     }
 
     /// The data of the channel binding `tls-server-end-point`, if the certificate defines any.
-    pub(crate) fn end_point(&self) -> Option<&[u8]> {
+    pub fn end_point(&self) -> Option<&[u8]> {
         self.end_point.as_deref()
     }
 }

@@ -10,9 +10,10 @@ use pgwire::messages::extendedquery::{Close, Describe, Execute, Parse};
 use pgwire::messages::simplequery::Query;
 use pgwire::messages::{DecodeContext, Message};
 
-use super::connection::READ_BYTES;
-use kernel_base::error::{Error, Result};
+use crate::error::{Error, Result, protocol};
 
+/// The room that a reader makes for one read. Its buffer grows for large messages.
+pub const READ_BYTES: usize = 16 << 10;
 /// Type byte and length.
 const HEADER: usize = 5;
 /// PostgreSQL's own limit. A longer message is taken for a broken stream.
@@ -54,19 +55,19 @@ pub struct Head {
 
 impl Head {
     /// It carries nothing, and what waits may wait for it.
+    #[inline]
     pub fn is_needed(self) -> bool {
         b"SHX".contains(&self.kind) || self.kind == b'c' && self.total == HEADER
     }
 
     /// 54000 if its body is longer than `max_bytes`.
+    #[inline]
     pub fn check_size(self, max_bytes: usize) -> Result<()> {
         let body = self.total - HEADER;
         if body <= max_bytes {
             return Ok(());
         }
-        let message = format!("message of {body} bytes exceeds the limit of {max_bytes} bytes");
-        Err(Error::new("54000", message)
-            .hint("split the work into smaller statements, or raise message_bytes_max"))
+        Err(too_long(body, max_bytes))
     }
 
     /// In the place of the message, which was thrown away.
@@ -85,6 +86,7 @@ impl Head {
 ///
 /// A message with a statement or data may exceed `max_bytes`. The caller must then discard it,
 /// because a client that is still sending would not see an error before the connection closes.
+#[inline]
 pub fn head(input: &[u8], max_bytes: usize) -> Result<Option<Head>> {
     if input.is_empty() {
         return Ok(None);
@@ -109,6 +111,7 @@ pub fn head(input: &[u8], max_bytes: usize) -> Result<Option<Head>> {
 }
 
 /// The next whole message and its size on the wire, or `None` if more bytes are needed. An error is fatal.
+#[inline]
 pub fn next(input: &mut BytesMut, max_bytes: usize) -> Result<Option<(Frontend, usize)>> {
     let Some(head @ Head { kind, total }) = head(input, max_bytes)? else {
         return Ok(None);
@@ -197,11 +200,13 @@ pub struct Bind<'a> {
 }
 
 impl<'a> Bind<'a> {
+    #[inline]
     pub fn read(body: &'a [u8]) -> Result<Self> {
         Fields::of(body).bind().ok_or_else(|| invalid(b'B'))
     }
 
     /// For a body that has not been checked. `None` if it is malformed in any way.
+    #[inline]
     pub fn read_exact(body: &'a [u8]) -> Option<Self> {
         let mut fields = Fields::of(body);
         let bind = fields.bind()?;
@@ -209,6 +214,7 @@ impl<'a> Bind<'a> {
     }
 
     /// `None`: NULL.
+    #[inline]
     pub fn next_parameter(&mut self) -> Option<&'a [u8]> {
         self.rest.value().flatten()
     }
@@ -223,17 +229,20 @@ struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
+    #[inline]
     fn of(body: &'a [u8]) -> Self {
         let (at, utf8) = (0, true);
         Self { body, at, utf8 }
     }
 
+    #[inline]
     fn take(&mut self, n: usize) -> Option<&'a [u8]> {
         let taken = self.body[self.at..].get(..n)?;
         self.at += n;
         Some(taken)
     }
 
+    #[inline]
     fn text(&mut self) -> Option<&'a str> {
         let end = self.body[self.at..].iter().position(|&b| b == 0)?;
         let text = std::str::from_utf8(self.take(end)?);
@@ -246,17 +255,20 @@ impl<'a> Fields<'a> {
         matches!(self.take(1), Some(b"S" | b"P"))
     }
 
+    #[inline]
     fn count(&mut self) -> Option<usize> {
         let count = u16::from_be_bytes(self.take(2)?.try_into().ok()?);
         Some(count.into())
     }
 
+    #[inline]
     fn array<const WIDTH: usize>(&mut self) -> Option<&'a [[u8; WIDTH]]> {
         let n = self.count()?;
         Some(self.take(n * WIDTH)?.as_chunks().0)
     }
 
     /// `Some(None)`: NULL.
+    #[inline]
     fn value(&mut self) -> Option<Option<&'a [u8]>> {
         match i32::from_be_bytes(self.take(4)?.try_into().ok()?) {
             -1 => Some(None),
@@ -265,6 +277,7 @@ impl<'a> Fields<'a> {
         }
     }
 
+    #[inline]
     fn bind(&mut self) -> Option<Bind<'a>> {
         let (portal, statement) = (self.text()?, self.text()?);
         let parameter_formats = self.array()?;
@@ -284,14 +297,16 @@ impl<'a> Fields<'a> {
     }
 }
 
+#[cold]
+fn too_long(bytes: usize, max_bytes: usize) -> Error {
+    let message = format!("message of {bytes} bytes exceeds the limit of {max_bytes} bytes");
+    Error::new("54000", message)
+        .hint("split the work into smaller statements, or raise message_bytes_max")
+}
+
 fn invalid(kind: u8) -> Error {
     let kind = char::from(kind);
     protocol(format!("invalid message format: message type \"{kind}\""))
-}
-
-/// The client does not speak the protocol.
-pub fn protocol(message: impl Into<String>) -> Error {
-    Error::new("08P01", message)
 }
 
 #[cfg(test)]
