@@ -1,4 +1,4 @@
--- Tables and views of the job scheduler. docs/guides/jobs.md describes their columns.
+-- Tables and views of the job scheduler. docs/reference/jobs-sql.md describes their columns.
 --
 -- A pool is one queue with its workers. It is the partition key of every table that a scheduling
 -- decision reads, so each decision is a single-partition transaction. Output is keyed by job

@@ -1,4 +1,4 @@
-//! Mounts a user's tree through FUSE. docs/guides/files.md states the guarantees.
+//! Mounts a user's tree through FUSE. docs/reference/files.md states the guarantees.
 //!
 //! Linux caches no names or attributes of a mount. It asks this process, which answers from rows
 //! that it holds under read leases, so an answer is never stale. Most file content is cached here

@@ -1,7 +1,7 @@
 //! Queues, topics and requests: a thin client of the procedures in the schema `mq`.
 //!
 //! [`Broker`] creates and opens queues, and publishes to topics. A [`Queue`] sends and receives. A
-//! subscription is a queue too. docs/guides/queues.md states the guarantees and the limits.
+//! subscription is a queue too. docs/guides/queues.md states the guarantees.
 
 pub(crate) mod access;
 mod broker;

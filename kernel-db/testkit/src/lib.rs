@@ -13,6 +13,7 @@
 //! | certificates, and connections with TLS | [`tls`] |
 //! | damaged copies of valid input | [`fuzz`] |
 //! | PostgreSQL as an oracle | [`postgres()`] |
+//! | an example of the manual | [`manual`] |
 //!
 //! Every value owns its directory and its loopback ports, so tests run in parallel. Dropping the
 //! value stops the servers. Functions panic with a message unless they return a `Result`.
@@ -28,6 +29,7 @@
 mod configs;
 pub mod fuzz;
 mod home;
+pub mod manual;
 pub mod permissions;
 mod postgres;
 mod processes;

@@ -1,4 +1,4 @@
--- The tables of the scheduler's access rules. docs/guides/jobs.md describes the rules.
+-- The tables of the scheduler's access rules. docs/reference/access-rules.md describes the rules.
 --
 -- Invariants:
 --   A1  The key "user" of every job, service and schedule is the role that created it.

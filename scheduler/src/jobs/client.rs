@@ -5,7 +5,7 @@ use std::time::Duration;
 use dbos_client::{Client, Error, FromSql, Params, Result, Row, ToSql, field, first_field};
 use serde_json::Value;
 
-/// The procedures of one pool. A job's specification is JSON, as docs/guides/jobs.md describes.
+/// The procedures of one pool. A job's specification is JSON, as docs/reference/jobs-sql.md describes.
 #[derive(Clone, Debug)]
 pub struct Jobs {
     client: Client,

@@ -1,4 +1,4 @@
-//! The HTTP routes. docs/guides/dashboard.md lists them.
+//! The HTTP routes. docs/reference/dashboard.md lists them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

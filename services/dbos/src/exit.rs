@@ -37,7 +37,7 @@ const BROKEN_PIPE: u8 = 141;
 pub fn code_of(sqlstate: &str) -> u8 {
     match sqlstate {
         "08007" => UNKNOWN,
-        // The retryable errors of docs/reference/transactions.md, and a PostgreSQL that is starting.
+        // The retryable errors of docs/reference/errors.md, and a PostgreSQL that is starting.
         "40001" | "40P01" | "55P03" | "08006" | "DB001" | "DB002" | "57P03" => TRY_AGAIN,
         _ if sqlstate.starts_with("53") => TRY_AGAIN,
         _ => 1,

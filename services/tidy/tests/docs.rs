@@ -121,11 +121,12 @@ fn relative_links_and_anchors_resolve() {
 #[test]
 fn the_service_reference_names_every_table_and_procedure() {
     let pages = [
-        "docs/reference/services.md",
-        "docs/guides/jobs.md",
-        "docs/guides/queues.md",
-        "docs/guides/files.md",
+        "docs/reference/access-rules.md",
         "docs/reference/files-sql.md",
+        "docs/reference/jobs-sql.md",
+        "docs/reference/queues.md",
+        "docs/reference/services.md",
+        "docs/reference/tasks-and-mailboxes.md",
     ];
     let reference = pages.map(|page| read(&root().join(page))).concat();
     let documented = |name: &str| {

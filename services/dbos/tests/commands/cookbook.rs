@@ -1,48 +1,43 @@
-//! Runs the queries of the cookbook on a cluster that has done a little work.
+//! Runs the queries of the cookbook after the README's first example and the cookbook's own.
 
-use testkit::Home;
+use testkit::manual::{Example, cluster, page};
 
-const COOKBOOK: &str = include_str!("../../../../docs/guides/cookbook.md");
+const COOKBOOK: &str = "docs/guides/cookbook.md";
 
-/// For each question, text that its CSV result contains.
+/// For each question, text that its CSV result contains. Job 1 and `/hello.txt` are the README's.
 const ANSWERS: [&str; 20] = [
-    "\n0,finished,2\n0,,2\n,,2",
+    "\n1,sh,succeeded,00:0",
+    "\n3,tomorrow,time,starts at ",
     "median,p99\n00:0",
-    "\nfalse,1,{1}",
-    "since,finished\n",
-    "\n1,2,",
-    "hour,tasks\n",
-    ",2\n",
-    "\n0,",
-    r#"{""exit"": 1, ""command"": ""false""}"#,
-    "\ndbos,2,10 bytes",
-    "\ntxt,10",
-    "user_name,parent,name,at",
-    "\"{a.txt,b.txt}\"",
-    "\n4242,1,00:0",
-    "\n1,started",
+    "\nfalse,exit,1,1\n",
+    ",2,",
+    "since,ended\n",
+    "\nnode-1,ready,0,0,",
+    "\ndbos,3,29 bytes",
+    "\ntxt,29",
+    "\ndbos,/hello.txt,",
+    "\"{/a.txt,/b.txt}\"",
+    "\njob:0/1,file:dbos:/hello.txt",
+    "\nsignups,1,1,",
+    "\n2,paid",
+    "\nsignups,the command ended with exit status: 1,1",
+    "\naudit,logins.>,1",
     "\n1,t,",
     "\nlocalized_file,",
     "\"SELECT pid, application_name",
-    "\nfiles,4,",
-    "\n0,2",
+    "\n1,3",
 ];
 
 #[test]
 fn each_question_is_answered() {
-    let home = Home::new();
-    home.dbos(&["up", "--nodes", "1", "--partitions", "2"]);
-    for command in ["true", "false"] {
-        let submit = ["task", "submit", "--wait", "60s", "--", command];
-        home.command(&submit).output().unwrap();
-    }
-    let file = home.path().join("hello");
-    std::fs::write(&file, "hello").unwrap();
-    for path in ["/a.txt", "/b.txt"] {
-        home.dbos(&["fs", "put", file.to_str().unwrap(), path]);
-    }
-    home.dbos(&["msg", "send", "--to", "4242", r#"{"event": "started"}"#]);
-    let blocks = COOKBOOK.split("\n```sql\n").skip(1);
+    let home = cluster();
+    let directory = tempfile::tempdir().unwrap();
+    Example::section("README.md", "First example").run(&home, directory.path());
+    home.dbos(&["up"]);
+    Example::opening(COOKBOOK).run(&home, directory.path());
+
+    let cookbook = page(COOKBOOK);
+    let blocks = cookbook.split("\n```sql\n").skip(1);
     let queries: Vec<&str> = blocks.filter_map(|b| b.split("\n```").next()).collect();
     assert_eq!(queries.len(), ANSWERS.len());
     let wrong = queries.iter().zip(ANSWERS).filter_map(|(query, answer)| {

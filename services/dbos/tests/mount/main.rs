@@ -10,6 +10,7 @@ mod failures;
 mod harness;
 mod history;
 mod locks;
+mod manual;
 mod outages;
 mod posix;
 mod programs;

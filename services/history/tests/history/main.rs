@@ -4,4 +4,5 @@
 mod archive;
 mod file_tables;
 mod fixture;
+mod manual;
 mod query;

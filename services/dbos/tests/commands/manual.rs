@@ -1,0 +1,48 @@
+//! Runs the README's first example, and the example that opens each guide.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use testkit::Home;
+use testkit::manual::{Example, cluster, root};
+
+/// The guides that belong to the tests of the cookbook, of the mount and of the history service.
+const ELSEWHERE: [&str; 4] = ["cookbook.md", "files.md", "file-tables.md", "history.md"];
+
+#[test]
+fn the_first_example_of_the_readme_prints_what_it_shows() {
+    let home = Home::new();
+    let directory = tempfile::tempdir().unwrap();
+    Example::section("README.md", "First example").run(&home, directory.path());
+
+    let status = home.dbos(&["cluster", "status"]);
+    assert!(status.contains("stopped"), "{status}");
+    assert!(!status.contains("pid "), "{status}");
+}
+
+/// All examples share one cluster and one directory, as they do for a reader who tries each guide.
+#[test]
+fn each_guide_starts_with_an_example_that_prints_what_it_shows() {
+    let names = fs::read_dir(root().join("docs/guides")).unwrap();
+    let mut pages: Vec<String> = names
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .filter(|name| name.ends_with(".md") && !ELSEWHERE.contains(&name.as_str()))
+        .map(|name| format!("docs/guides/{name}"))
+        .collect();
+    assert!(pages.len() >= 10, "{pages:?}");
+    pages.sort();
+    pages.push("docs/reference/tasks-and-mailboxes.md".to_owned());
+
+    let directory = tempfile::tempdir().unwrap();
+    // The guide to replay reads files of the manual. That to workflows uses a Python environment.
+    symlink(root().join("docs"), directory.path().join("docs")).unwrap();
+    let python = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("clients/python");
+    assert!(python.exists(), "run make setup-test");
+    symlink(python, directory.path().join("venv")).unwrap();
+
+    let home = cluster();
+    for page in pages {
+        Example::opening(&page).run(&home, directory.path());
+    }
+}
