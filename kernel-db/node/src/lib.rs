@@ -10,12 +10,15 @@
 //! * `monitor` records events, samples and metrics.
 
 pub mod admin;
+mod clients;
 mod clock;
+mod cluster;
 mod disk;
 mod event_loop;
 mod gateway;
 mod huge_pages;
 mod monitor;
+mod parts;
 mod peers;
 mod restart;
 mod run;

@@ -6,6 +6,7 @@ use tidy::{HISTORY, functions, metadata, metadata_of, root, rust_sources};
 
 const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
+const IMPL_FILES_MAX: usize = 15;
 
 /// Lines of `allow.txt`: `path[:function]  reason`.
 fn allowed() -> BTreeMap<String, String> {
@@ -64,6 +65,58 @@ fn files_and_functions_fit_in_the_head() {
         "split these, or give a reason in services/tidy/allow.txt:\n{}",
         found.join("\n")
     );
+}
+
+/// Small files can hide one object that does everything. Types of one name in one crate count as one.
+#[test]
+fn no_type_is_spread_over_many_files() {
+    let sources = rust_sources();
+    let mut files: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
+    for source in &sources {
+        let Some((package, _)) = source.path.split_once("/src/") else {
+            continue;
+        };
+        for name in source.text.lines().filter_map(implemented_type) {
+            let paths = files.entry((package, name)).or_default();
+            paths.insert(&source.path);
+        }
+    }
+    // The binder has one method for each form of SQL's grammar.
+    let found: Vec<String> = (files.iter())
+        .filter(|((_, name), paths)| *name != "Binder" && paths.len() > IMPL_FILES_MAX)
+        .map(|((package, name), paths)| format!("{package}: {name} in {} files", paths.len()))
+        .collect();
+    assert!(
+        found.is_empty(),
+        "a type has impl blocks in at most {IMPL_FILES_MAX} files; give a part of its state and \
+         methods a type of their own:\n{}",
+        found.join("\n")
+    );
+}
+
+/// The type's name, if the line begins an `impl` block at the top level of its file.
+fn implemented_type(line: &str) -> Option<&str> {
+    let header = line.strip_prefix("impl")?;
+    let mut depth = 0;
+    let generics_end = header.find(|c| {
+        depth += i32::from(c == '<') - i32::from(c == '>');
+        depth == 0 && c == ' '
+    })?;
+    let target = header[generics_end + 1..].rsplit(" for ").next()?;
+    target.split(['<', ' ']).next()?.rsplit("::").next()
+}
+
+#[test]
+fn an_impl_block_is_counted_for_its_type() {
+    for line in [
+        "impl Log {",
+        "impl super::Log<'_> {",
+        "impl<'a, S: Into<Vec<u8>>> Log<'a, S> {",
+        "impl<S: Store> From<S> for Log<S> {",
+    ] {
+        assert_eq!(implemented_type(line), Some("Log"), "{line}");
+    }
+    assert_eq!(implemented_type("    impl Log {"), None);
 }
 
 #[test]
@@ -284,6 +337,22 @@ fn the_kernel_crates_keep_their_layers() {
         for name in forbidden {
             assert!(!reach.contains(name), "{layer} depends on {name}");
         }
+    }
+}
+
+/// An edit of the kernel must not rebuild the programs that only configure or administer a node.
+#[test]
+fn the_api_crate_does_not_depend_on_the_node() {
+    let reach = reachable(&dependency_graph(&metadata()), "kernel-api");
+    assert!(reach.contains("kernel-base"));
+    for name in [
+        "rocksdb",
+        "raft",
+        "kernel-sql",
+        "kernel-replication",
+        "kernel-node",
+    ] {
+        assert!(!reach.contains(name), "kernel-api depends on {name}");
     }
 }
 

@@ -15,15 +15,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use super::repartition::check_not_growing;
 use crate::clock::wall_us;
-use crate::gateway::Gateway;
-use crate::gateway::cluster_store::ClusterStore;
-use crate::gateway::leader::gone;
-use crate::gateway::txn::body::schema_guard;
+use crate::cluster::{Cluster, Schema, Snapshots, schema_guard};
 use crate::monitor::EventKind;
 use crate::peers::placement::SYSTEM;
 use kernel_api::admin::{RestoredTable, RollbackFailure, RollbackProgress, RollbackStage};
 use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::TxnManager;
+use kernel_replication::gateway::gone;
 use kernel_replication::gateway::{self, RollbackEvent, RollbackSchema, RollbackScope};
 use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
 use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID};
@@ -33,32 +33,56 @@ use kernel_sql::schema::{RollbackRows, WayBack, catalog_lock_range, stored_catal
 /// For a partition without a leader to get one.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
 
-/// The rollback that this node runs, or ran last.
-pub(crate) type Rollback = Rc<RefCell<RollbackProgress>>;
+type Progress = Rc<RefCell<RollbackProgress>>;
 
 /// Rows of tables by what became of them, restored and removed.
 type Counts = BTreeMap<u32, (u64, u64)>;
 
-impl Gateway {
+/// Runs one rollback at a time.
+pub struct Rollbacks {
+    cluster: Rc<Cluster>,
+    txns: Rc<TxnManager>,
+    schema: Rc<Schema>,
+    snapshots: Rc<Snapshots>,
+    /// The rollback that is running, or ran last.
+    last: RefCell<Option<Progress>>,
+}
+
+impl Rollbacks {
+    pub fn new(
+        cluster: &Rc<Cluster>,
+        txns: &Rc<TxnManager>,
+        schema: &Rc<Schema>,
+        snapshots: &Rc<Snapshots>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            txns: Rc::clone(txns),
+            schema: Rc::clone(schema),
+            snapshots: Rc::clone(snapshots),
+            last: RefCell::default(),
+        })
+    }
+
     /// Begins to go back to `time`, as AS OF SYSTEM TIME takes it: with the `chosen` tables, or with all
-    /// if there are none. The response is empty. 55006 while this node is at it already.
-    pub(crate) fn begin_rollback(&self, time: &str, chosen: Vec<String>) -> Result<String> {
+    /// if there are none. 55006 while this node is at it already.
+    pub fn begin(self: &Rc<Self>, time: &str, chosen: Vec<String>) -> Result<()> {
         let busy = |progress: &RollbackProgress| {
             !matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed)
         };
-        let mut running = self.rollback.borrow_mut();
+        let mut running = self.last.borrow_mut();
         if running.as_ref().is_some_and(|p| busy(&p.borrow())) {
             return Err(
                 Error::new("55006", "a rollback is running already").hint("wait for it to end")
             );
         }
         let to = moment(&kernel_sql::Value::Text(time.into()), wall_us())?;
-        let progress = Rollback::default();
+        let progress = Progress::default();
         progress.borrow_mut().to = to;
         *running = Some(Rc::clone(&progress));
-        let gateway = self.own();
+        let rollbacks = Rc::clone(self);
         tokio::task::spawn_local(async move {
-            let result = gateway.roll_back(to, &chosen, &progress).await;
+            let result = rollbacks.roll_back(to, &chosen, &progress).await;
             let mut progress = progress.borrow_mut();
             progress.stage = RollbackStage::Done;
             if let Err(error) = result {
@@ -72,24 +96,19 @@ impl Gateway {
                 });
             }
         });
-        Ok(String::new())
+        Ok(())
     }
 
     /// JSON of a `RollbackProgress`; 42704 if this node never began a rollback.
-    pub(crate) fn rollback_progress(&self) -> Result<String> {
-        let running = self.rollback.borrow();
+    pub fn progress(&self) -> Result<String> {
+        let running = self.last.borrow();
         let Some(progress) = &*running else {
             return Err(Error::new("42704", "no rollback is running on this node"));
         };
         serde_json::to_string(&*progress.borrow()).map_err(|e| Error::internal(e.to_string()))
     }
 
-    async fn roll_back(
-        self: &Rc<Self>,
-        to: u64,
-        chosen: &[String],
-        progress: &Rollback,
-    ) -> Result<()> {
+    async fn roll_back(&self, to: u64, chosen: &[String], progress: &Progress) -> Result<()> {
         let then = self.catalog_at(to).await?;
         // What can be refused is refused before anybody waits.
         self.plan_rollback(&then, chosen).await?;
@@ -123,9 +142,9 @@ impl Gateway {
                         progress.tables = named(way.target(), &totals.borrow());
                         progress.objects = way.changed_objects();
                     }
-                    self.record_event(
+                    self.cluster.record_event(
                         EventKind::Rollback,
-                        self.config.node_id,
+                        self.cluster.config.node_id,
                         &summary(&progress),
                     );
                 }
@@ -139,7 +158,7 @@ impl Gateway {
             _ => error,
         })?;
         if let Some(rows) = committed {
-            self.publish(rows).await;
+            self.schema.publish(rows).await;
         }
         Ok(())
     }
@@ -147,19 +166,13 @@ impl Gateway {
     /// Reads the catalogue of an earlier time from the system group's history.
     async fn catalog_at(&self, ts: u64) -> Result<Arc<Catalog>> {
         let deadline = Instant::now() + LEADER_WITHIN;
-        self.check_past(ts, wall_us(), deadline).await?;
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        self.snapshots.check_past(ts, wall_us(), deadline).await?;
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         // The time may be ahead of some partition's clock. No commit gets such a stamp after this.
-        self.promised(&groups, ts, deadline).await?;
-        let mut store = ClusterStore::new(
-            ts,
-            self.placement.clone(),
-            self.promised(&[SYSTEM], ts, deadline).await?,
-            self.fetches.clone(),
-            Arc::default(),
-            u64::MAX,
-        );
-        let mut env = self.env(None);
+        self.snapshots.promised(&groups, ts, deadline).await?;
+        let store = self.snapshots.open(&[SYSTEM], ts, Arc::default(), deadline);
+        let mut store = store.await?;
+        let mut env = self.cluster.txn_env(None);
         let read = move || stored_catalog(&mut store.only(SYSTEM), &mut env).map(Arc::new);
         let read = tokio::task::spawn_blocking(read).await;
         read.unwrap_or_else(|_| Err(gone()))
@@ -172,12 +185,12 @@ impl Gateway {
         chosen: &[String],
     ) -> Result<(WayBack, Option<RollbackRows>)> {
         let deadline = Instant::now() + LEADER_WITHIN;
-        self.refresh_catalog(deadline).await?;
+        self.schema.refresh(deadline).await?;
         // It would also roll back the copies of the tables.
-        self.check_not_growing()?;
-        let (now, then, chosen) = (self.catalog(), Arc::clone(then), chosen.to_vec());
-        let garbage = self.list_garbage(deadline).await?;
-        let due_us = self.garbage_due_us();
+        check_not_growing(&self.schema.catalog())?;
+        let (now, then, chosen) = (self.schema.catalog(), Arc::clone(then), chosen.to_vec());
+        let garbage = self.schema.list_garbage(deadline).await?;
+        let due_us = self.schema.garbage_due_us();
         let plan = move || {
             let way = WayBack::plan(&now, &then, &chosen)?;
             let rows = || way.commit_rows(&garbage, wall_us(), due_us);

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::State;
 use crate::clock::wall_us;
+use crate::cluster::Cluster;
 use crate::event_loop::Core;
 use crate::event_loop::loops::FIRST;
-use crate::gateway::Gateway;
-use crate::{NodeConfig, State};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::Role;
 use kernel_storage::StateStore;
@@ -32,12 +32,13 @@ const QUIET_BYTES_PER_S: f64 = 65_536.0;
 const IDLE_LOG_BYTES_MAX: u64 = 2 << 20;
 
 /// Runs until the node stops. Drop it only after the stores' last flush.
-pub async fn run(config: Rc<NodeConfig>, core: Rc<Core>, gateway: Rc<Gateway>) {
+pub async fn run(cluster: Rc<Cluster>) {
+    let (config, core) = (&cluster.config, &cluster.core);
     let pause = (config.history_kept() / 10).clamp(PAUSE_MIN, PAUSE_MAX);
     futures::future::join3(
-        compact_stores(&core, pause),
-        shrink_log(&core, pause),
-        refresh_floors(&core, &gateway, pause),
+        compact_stores(core, pause),
+        shrink_log(core, pause),
+        refresh_floors(&cluster, pause),
     )
     .await;
 }
@@ -129,7 +130,8 @@ async fn shrink_log(core: &Core, pause: Duration) {
 /// A follower truncates its log only up to the floor: the index that all members hold. It learns
 /// the floor from later entries, which an idle partition lacks. A promise for the current time
 /// makes the leader append an empty entry.
-async fn refresh_floors(core: &Core, gateway: &Gateway, pause: Duration) {
+async fn refresh_floors(cluster: &Cluster, pause: Duration) {
+    let core = &cluster.core;
     let mut previous = BTreeMap::new();
     loop {
         sleep(pause).await;
@@ -145,7 +147,7 @@ async fn refresh_floors(core: &Core, gateway: &Gateway, pause: Duration) {
             }
             let now = u64::try_from(wall_us()).unwrap_or(0);
             let deadline = Instant::now() + PAUSE_MAX;
-            if let Err(error) = gateway.promise(group, now, deadline).await {
+            if let Err(error) = cluster.promise(group, now, deadline).await {
                 tracing::debug!(group, "cannot ask the leader for the log's floor: {error}");
             }
         }

@@ -37,7 +37,7 @@ pub struct Loops {
     /// Memory of results that wait for the node's clients.
     pub unsent: Arc<Unsent>,
     /// The last time that named a transaction or a temporary schema, in microseconds.
-    pub last_unique_us: AtomicI64,
+    last_unique_us: AtomicI64,
     /// One permit for each loop that may poll at a time.
     pub pollers: Semaphore,
     /// Loops that still have a replica in crash recovery.
@@ -104,6 +104,13 @@ impl Loops {
 
     pub fn count(&self) -> usize {
         self.mailboxes.len()
+    }
+
+    /// The time in microseconds, strictly increasing on this node.
+    pub fn unique_us(&self) -> i64 {
+        let last = &self.last_unique_us;
+        last.fetch_max(crate::clock::wall_us() - 1, Ordering::Relaxed);
+        last.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// The loop of `group`. The first loop refuses the requests for groups that do not exist.

@@ -15,10 +15,11 @@ use super::busy_poll::keep_looking;
 use super::loops::Job;
 use super::maintenance::{self, Upkeep};
 use super::{Core, fatal};
+use crate::cluster::{Cluster, start_transactions};
 use crate::disk::open::{OpenLoop, PlannedLoop};
 use crate::disk::reclaim;
 use crate::disk::threads::panicked;
-use crate::gateway::Gateway;
+use crate::parts::Parts;
 use crate::peers::Peers;
 use crate::peers::arrivals::Arrivals;
 use crate::peers::server::{Calls, PeerServer};
@@ -31,7 +32,7 @@ use kernel_storage::StateStore;
 pub struct EventLoop {
     pub core: Rc<Core>,
     pub peers: Rc<Peers>,
-    pub gateway: Rc<Gateway>,
+    pub parts: Rc<Parts>,
     pub server: Rc<PeerServer>,
     turns: JoinHandle<()>,
     clients: Cell<Option<JoinHandle<()>>>,
@@ -47,7 +48,8 @@ impl EventLoop {
             spawn_local(keep_looking(Rc::clone(&core), time));
         }
         let turns = spawn_local(Rc::clone(&core).run(open.reports));
-        let gateway = Gateway::start(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
+        let cluster = Cluster::start(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
+        let parts = Parts::start(Rc::clone(&cluster), &start_transactions(&cluster));
         let server = Rc::new(PeerServer {
             own: config.node_id,
             cluster: config.cluster_number(),
@@ -57,17 +59,17 @@ impl EventLoop {
                 Rc::clone(&peers),
                 config.snapshot_bytes_per_s,
             ),
-            calls: Rc::clone(&gateway) as Rc<dyn Calls>,
+            calls: Rc::clone(&parts) as Rc<dyn Calls>,
         });
         let upkeep = Upkeep::new(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
         spawn_local(Rc::clone(&upkeep).tick());
         spawn_local(upkeep.run());
-        spawn_local(reclaim::run(config, Rc::clone(&core), Rc::clone(&gateway)));
-        let clients = spawn_local(clients.serve(Rc::clone(&gateway) as Rc<dyn Backend>));
+        spawn_local(reclaim::run(cluster));
+        let clients = spawn_local(clients.serve(Rc::clone(&parts) as Rc<dyn Backend>));
         let event_loop = Rc::new(Self {
             core,
             peers,
-            gateway,
+            parts,
             server,
             turns,
             clients: Cell::new(Some(clients)),

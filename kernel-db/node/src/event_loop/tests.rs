@@ -15,9 +15,10 @@ use tokio::task::{JoinHandle, LocalSet};
 
 use super::Core;
 use super::maintenance::Upkeep;
+use crate::cluster::{Cluster, start_transactions};
 use crate::disk::datadir::DataDir;
 use crate::disk::open::{open, open_log};
-use crate::gateway::Gateway;
+use crate::parts::Parts;
 use crate::peers::Peers;
 use crate::peers::arrivals::Arrivals;
 use crate::peers::disks::Disks;
@@ -25,6 +26,7 @@ use crate::peers::server::{Calls, PeerServer};
 use crate::protocol::{answer, call};
 use crate::{Durability, NodeConfig};
 use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::TxnManager;
 use kernel_replication::partition::{Input, Store, Transaction, TxnEnv};
 use kernel_replication::txn::messages::{Answer, Commit, Part, Prepare, TxnId, Work, Write};
 use kernel_storage::{StateSnapshot, StateStore};
@@ -300,7 +302,7 @@ fn a_dropped_replica_is_closed_beside_the_core() {
 
 /// What a gateway that dies at once leaves: a transaction of `number` that writes `value` under `key` in group 2, decided by
 /// group 1, which commits it or never hears of it.
-async fn abandon(gateway: &Gateway, number: u64, key: &'static [u8], value: u8, commit: bool) {
+async fn abandon(gateway: &TxnManager, number: u64, key: &'static [u8], value: u8, commit: bool) {
     let txn = TxnId {
         start: now_us(),
         node: 1,
@@ -321,12 +323,7 @@ async fn abandon(gateway: &Gateway, number: u64, key: &'static [u8], value: u8, 
         coordinator: 1,
     });
     let end = tokio::time::Instant::now() + Duration::from_secs(20);
-    let Answer::Prepared(stamp) = gateway
-        .txns
-        .call_until(2, prepare, end.into())
-        .await
-        .unwrap()
-    else {
+    let Answer::Prepared(stamp) = gateway.call_until(2, prepare, end.into()).await.unwrap() else {
         panic!("not prepared");
     };
     if commit {
@@ -336,11 +333,7 @@ async fn abandon(gateway: &Gateway, number: u64, key: &'static [u8], value: u8, 
             prepared_ts: stamp.ts,
             ..Commit::default()
         });
-        let answer = gateway
-            .txns
-            .call_until(1, commit, end.into())
-            .await
-            .unwrap();
+        let answer = gateway.call_until(1, commit, end.into()).await.unwrap();
         assert!(matches!(answer, Answer::Committed(committed) if committed.ts > stamp.ts));
     }
 }
@@ -357,9 +350,10 @@ fn i12_a_transaction_whose_gateway_died_is_finished_by_the_partitions() {
         let (mut nodes, mut gateways) = (Vec::new(), Vec::new());
         for config in &configs {
             let node = Node::start_with(config.clone(), |config, core, peers| {
-                let gateway = Gateway::start(Rc::clone(config), Rc::clone(core), Rc::clone(peers));
-                gateways.push(Rc::clone(&gateway));
-                gateway as Rc<dyn Calls>
+                let cluster = Cluster::start(Rc::clone(config), Rc::clone(core), Rc::clone(peers));
+                let txns = start_transactions(&cluster);
+                gateways.push(Rc::clone(&txns));
+                Parts::start(cluster, &txns) as Rc<dyn Calls>
             });
             nodes.push(node.await);
         }

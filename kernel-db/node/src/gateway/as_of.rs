@@ -12,13 +12,13 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
-use super::cluster_store::ClusterStore;
-use super::leader::gone;
 use super::plans::{Plan, system_tables};
 use super::reads::check_retained;
 use super::submit::{Txn, in_order};
+use crate::cluster::ClusterStore;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
+use kernel_replication::gateway::gone;
 use kernel_replication::partition::{Budget, TxnEnv};
 use kernel_sql::prepare::Kind;
 use kernel_sql::transaction::schema_changed;
@@ -37,17 +37,21 @@ impl Gateway {
     async fn run_as_of(&self, ts: u64, txn: &Txn) -> Result<Vec<Outcome>> {
         txn.harmless.set(true);
         txn.plans.iter().try_for_each(|plan| check_plan(plan))?;
-        let system = self.view_with(&system_tables(&txn.plans)).await;
-        let mut env = self.env(Some(txn.context()));
+        let system = self.status.view_with(&system_tables(&txn.plans)).await;
+        let mut env = self.cluster.txn_env(Some(txn.context()));
         let groups = self.groups_as_of(txn, &env)?;
         let mut store = self.store_as_of(ts, &groups, txn).await?;
-        self.offer_present(&mut store);
+        self.snapshots.offer_present(&mut store);
         env.wall_us = i64::try_from(ts).unwrap_or(i64::MAX);
         env.clock = env.clock.in_the_past();
         env.budget =
             Budget::until(Arc::clone(&txn.cancel)).with_results(self.config.result_bytes_max);
         let (mut statements, plans) = (txn.work.statements.clone(), txn.plans.clone());
-        let mut catalog = txn.work.catalog.clone().unwrap_or_else(|| self.catalog());
+        let mut catalog = txn
+            .work
+            .catalog
+            .clone()
+            .unwrap_or_else(|| self.schema.catalog());
         let unsent = Arc::clone(&self.peers.unsent);
         let run = move || {
             let mut until_us = i64::MAX;
@@ -93,11 +97,14 @@ impl Gateway {
         let patience = Duration::from_millis(self.config.leader_wait_ms) / 4;
         let deadline = txn.deadline.min(Instant::now() + patience);
         if !groups.is_empty() {
-            self.check_past(ts, crate::clock::wall_us(), deadline)
+            self.snapshots
+                .check_past(ts, crate::clock::wall_us(), deadline)
                 .await?;
         }
-        let sources = self.promised(groups, ts, deadline).await?;
-        Ok(self.store_for_reads(ts, sources, Arc::clone(&txn.cancel)))
+        let sources = self.snapshots.promised(groups, ts, deadline).await?;
+        Ok(self
+            .cluster
+            .store_for_reads(ts, sources, Arc::clone(&txn.cancel)))
     }
 }
 

@@ -1,11 +1,12 @@
 //! Reports the statements of clients to the loop's [`crate::monitor::Usage`].
 
+use std::cell::RefCell;
+
 use tokio::time::Instant;
 
-use super::Gateway;
 use super::plans::Plan;
 use super::submit::Txn;
-use crate::monitor::Answered;
+use crate::monitor::{Answered, Usage};
 use kernel_base::error::Result;
 use kernel_pg_server::{ConnInfo, Outcome};
 use kernel_sql::Value;
@@ -30,7 +31,13 @@ pub(super) fn latency_us(work: &SqlTransaction, began: Instant) -> Option<u64> {
     (!has_waited).then(|| elapsed_us(began))
 }
 
-impl Gateway {
+/// The statistics of one event loop's statements.
+#[derive(Default)]
+pub struct StatementCounter {
+    pub usage: RefCell<Usage>,
+}
+
+impl StatementCounter {
     pub(super) fn count_statement(
         &self,
         info: &ConnInfo,
@@ -70,7 +77,7 @@ impl Gateway {
     }
 
     /// Counts a statement that could not be planned, or a commit that failed.
-    pub(super) fn count_failure(&self, info: &ConnInfo) {
+    pub fn count_failure(&self, info: &ConnInfo) {
         if is_counted(info) {
             self.usage.borrow_mut().count_failure();
         }

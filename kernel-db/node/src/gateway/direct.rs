@@ -24,13 +24,13 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::counting::latency_us;
-use super::leader::Attempt;
+use super::forward::Attempt;
+use super::late_requests::LateRequests;
 use super::order::{Order, Ticket};
 use super::plans::{Plan, work_of};
 use super::submit::{Txn, failed, is_beside};
 use super::target::Target;
-use super::{Gateway, lock_wait};
-use crate::admin::repartition::LateRequests;
+use super::{Gateway, StatementCounter, lock_wait, statement_timeout};
 use crate::event_loop::ReplySink;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{ConnInfo, DirectCalls, DirectReply, Lane, Outcome, Statement};
@@ -47,6 +47,7 @@ const SPARE_PARAMS_MAX: usize = 64;
 /// The short-path calls of one connection.
 pub(super) struct Calls {
     gateway: Weak<Gateway>,
+    counter: Rc<StatementCounter>,
     info: Rc<ConnInfo>,
     order: Rc<Order>,
     pub late: LateRequests,
@@ -118,12 +119,14 @@ impl Work {
 impl Calls {
     pub fn new(
         gateway: Weak<Gateway>,
+        counter: Rc<StatementCounter>,
         info: Rc<ConnInfo>,
         order: Rc<Order>,
         partitions: u32,
     ) -> Rc<Self> {
         Rc::new_cyclic(|this| Self {
             gateway,
+            counter,
             info,
             order,
             late: LateRequests::new(partitions),
@@ -213,7 +216,7 @@ impl Calls {
             group,
             session,
             began,
-            deadline: began + gateway.timeout(info),
+            deadline: began + statement_timeout(&gateway.config, info),
             may_overrun: info.statement_timeout_ms.get() == 0,
             ordered: info.ordered.get(),
             lock_wait: lock_wait(info),
@@ -313,11 +316,10 @@ impl Calls {
 
     /// Counts a call that has succeeded. The general path counts the others.
     fn count(&self, call: &Call) {
-        if let Some(gateway) = self.gateway.upgrade() {
-            let Work { plan, txn, .. } = &call.work;
-            let latency_us = latency_us(txn, call.began);
-            gateway.count_statement(&self.info, (plan, &txn.statements[0].1), latency_us, false);
-        }
+        let Work { plan, txn, .. } = &call.work;
+        let latency_us = latency_us(txn, call.began);
+        self.counter
+            .count_statement(&self.info, (plan, &txn.statements[0].1), latency_us, false);
     }
 
     fn wake(&self) {

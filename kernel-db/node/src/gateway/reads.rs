@@ -12,9 +12,8 @@
 //! first begins to keep what is overwritten (`keep_for_reads`): what it has not kept ended at or before the timestamp that it then tells,
 //! so no read at T needs it. It goes on for as long as a statement may run.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,22 +22,18 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
-use super::cluster_store::ClusterStore;
-use super::leader::gone;
 use super::plans::{Plan, system_tables};
 use super::submit::{Txn, in_order};
 use crate::clock::wall_us;
-use crate::protocol::{SnapshotAt, SnapshotTs, answer, call};
+use crate::cluster::ClusterStore;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_pg_server::Outcome;
-use kernel_replication::gateway::{Far, Source};
+use kernel_replication::gateway::gone;
 use kernel_replication::partition::{Budget, Scan, Slot, Store, TOO_LONG};
 use kernel_sql::Value;
 use kernel_sql::prepare::Prepared;
-use kernel_sql::schema::stored_version;
 use kernel_sql::transaction::schema_changed;
-use kernel_storage::StateStore;
 
 /// The store of a statement that touches no table.
 pub(super) struct EmptyStore {
@@ -71,25 +66,31 @@ impl Gateway {
         let gateway = self.own();
         let (mut statements, plans) = (txn.work.statements.clone(), txn.plans.clone());
         let (system, context) = (system_tables(&txn.plans), txn.context());
-        let mut catalog = txn.work.catalog.clone().unwrap_or_else(|| self.catalog());
+        let mut catalog = txn
+            .work
+            .catalog
+            .clone()
+            .unwrap_or_else(|| self.schema.catalog());
         // Several attempts fit into the time in which a leader is looked for.
         let patience = Duration::from_millis(gateway.config.leader_wait_ms) / 4;
         let deadline = txn.deadline.min(Instant::now() + patience);
         let cancel = Arc::clone(&txn.cancel);
         async move {
-            let system = gateway.view_with(&system).await;
-            let mut env = gateway.env(Some(context));
+            let system = gateway.status.view_with(&system).await;
+            let mut env = gateway.cluster.txn_env(Some(context));
             let past = gateway.past_of(&statements, env.wall_us)?;
-            let ts = gateway.read_ts(past, &groups, env.wall_us, deadline);
+            let ts = gateway
+                .snapshots
+                .read_ts(past, &groups, env.wall_us, deadline);
             let ts = ts.await?;
-            let sources = gateway.promised(&groups, ts, deadline).await?;
+            let sources = gateway.snapshots.promised(&groups, ts, deadline).await?;
             let (config, run_limit) = (&gateway.config, gateway.config.run_limit_steps);
             let unsent = Arc::clone(&gateway.peers.unsent);
             // Beside the core the bound is the statement timeout, not the run limit.
             env.budget = Budget::until(Arc::clone(&cancel)).with_results(config.result_bytes_max);
-            let mut store = gateway.store_for_reads(ts, sources, cancel);
+            let mut store = gateway.cluster.store_for_reads(ts, sources, cancel);
             if past.is_some() {
-                gateway.offer_present(&mut store);
+                gateway.snapshots.offer_present(&mut store);
             }
             let timed = past.and(plans.first().cloned());
             let run = move || {
@@ -129,39 +130,12 @@ impl Gateway {
         .boxed_local()
     }
 
-    /// The snapshot at `ts`, with the limits of a user's query.
-    pub(super) fn store_for_reads(
-        &self,
-        ts: u64,
-        sources: BTreeMap<u32, Source>,
-        cancel: Arc<AtomicBool>,
-    ) -> ClusterStore {
-        let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
-        let rows_max = self.config.read_rows_max;
-        let store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
-        store.with_scratch(crate::disk::scratch::for_reads(&self.config))
-    }
-
-    /// The timestamp to read at: `past` if it can be read, and without it a fresh one.
-    async fn read_ts(
-        &self,
-        past: Option<u64>,
-        groups: &[u32],
-        wall_us: i64,
-        deadline: Instant,
-    ) -> Result<u64> {
-        match past {
-            None => self.newest_of(groups, deadline).await,
-            Some(ts) => self.check_past(ts, wall_us, deadline).await.map(|()| ts),
-        }
-    }
-
     /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns
     /// a version, at least `met`, in which all are valid.
     pub(super) async fn check_plans(&self, plans: &[Arc<Plan>], met: u64) -> Result<u64> {
         let wait = Duration::from_millis(self.config.leader_wait_ms);
-        self.catch_up(met, Instant::now() + wait).await?;
-        let catalog = self.catalog();
+        self.schema.catch_up(met, Instant::now() + wait).await?;
+        let catalog = self.schema.catalog();
         let is_valid = |plan: &&Arc<Plan>| {
             plan.catalog.is_same(&catalog)
                 || plan.catalog.routes_like(&catalog)
@@ -197,106 +171,9 @@ impl Gateway {
             false => error,
         }
     }
-
-    /// What is overwritten in `group` here from now on is kept until a statement that begins now must have ended.
-    pub(super) fn keep_for_reads(&self, group: u32) {
-        if self.config.history_window_s == 0
-            && let Some(group) = self.core.group(group)
-        {
-            let until = std::time::Instant::now() + self.config.history_kept();
-            group.read_until.set(until);
-            group.store.keep_history(true);
-        }
-    }
-
-    /// A timestamp fresh in all of `groups`.
-    async fn newest_of(&self, groups: &[u32], deadline: Instant) -> Result<u64> {
-        self.txns.fresh_ts(groups, deadline.into_std()).await
-    }
-
-    /// A stamp that includes everything acknowledged so far, and nothing that is committed after this. As late as the clock: the last
-    /// commit of a quiet cluster is out of the history window some day.
-    pub(crate) async fn fresh_stamp(&self, deadline: Instant) -> Result<u64> {
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
-        let newest = self.newest_of(&groups, deadline).await?;
-        let ts = newest.max(u64::try_from(wall_us()).unwrap_or(0));
-        self.promised(&groups, ts, deadline).await?;
-        Ok(ts)
-    }
-
-    /// 22023 if `ts` is in the future, 72000 if it is out of the history window.
-    pub(crate) async fn check_past(&self, ts: u64, wall_us: i64, deadline: Instant) -> Result<()> {
-        let wall = u64::try_from(wall_us).unwrap_or(0);
-        let window_us = self.config.history_window_s.saturating_mul(1_000_000);
-        if ts < wall.saturating_sub(window_us) {
-            let seconds = self.config.history_window_s;
-            return Err(Error::new(
-                "72000",
-                format!("snapshot too old: history is kept for {seconds} s"),
-            )
-            .hint("read at a later time, or raise history_window_s in the node's configuration"));
-        }
-        if ts <= wall {
-            return Ok(());
-        }
-        // A stamp of a node whose clock is ahead is in the past all the same.
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
-        if ts > self.newest_of(&groups, deadline).await? {
-            return Err(Error::new("22023", "AS OF SYSTEM TIME is in the future")
-                .hint("give an earlier time, or none to read current data"));
-        }
-        Ok(())
-    }
-
-    /// Where each group can be read at `ts`: its leader has promised that nothing will be committed up to it any more.
-    pub(crate) async fn promised(
-        &self,
-        groups: &[u32],
-        ts: u64,
-        deadline: Instant,
-    ) -> Result<BTreeMap<u32, Source>> {
-        self.txns.promised(groups, ts, deadline.into_std()).await
-    }
-
-    pub(crate) async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
-        let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
-        let (node, promise) = self.ask_leader(group, body, deadline).await?;
-        let here = (self.core.store(group)).filter(|_| node == self.config.node_id);
-        Ok(match here {
-            Some(store) => Source::Here(store),
-            None => Source::Node(Far {
-                node,
-                applied: match promise {
-                    answer::Body::Reply(index) => {
-                        <[u8; 8]>::try_from(&index[..]).map_or(0, u64::from_be_bytes)
-                    }
-                    // A node of an earlier version.
-                    _ => 0,
-                },
-            }),
-        })
-    }
-
-    pub(crate) async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
-        let body = call::Body::SnapshotTs(SnapshotTs { group });
-        match self.ask_leader(group, body, deadline).await? {
-            (_, answer::Body::Ts(ts)) => Ok(ts),
-            (node, _) => Err(Error::internal(format!(
-                "node {node} sent an unexpected response"
-            ))),
-        }
-    }
 }
 
 impl ClusterStore {
-    /// The oldest and the newest schema version that any of `groups` had at the time that is read.
-    pub(crate) fn schemas(&mut self, groups: &[u32]) -> Result<(u64, u64)> {
-        let versions = groups.iter().map(|&g| stored_version(&mut self.only(g)));
-        let versions = versions.collect::<Result<Vec<u64>>>()?;
-        let oldest = versions.iter().copied().min().unwrap_or(0);
-        Ok((oldest, versions.into_iter().max().unwrap_or(0)))
-    }
-
     /// If the schema was another at the time that is read: the statement planned for it, and until
     /// when its rows can be read, in microseconds since the epoch.
     pub(super) fn go_back(

@@ -11,20 +11,20 @@ use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
 use tokio::time::Instant;
 
-use super::leader::{Attempt, gone, is_routing};
+use super::forward::Attempt;
 use super::order::Ticket;
 use super::plans::{Plan, work_of};
 use super::reads::EmptyStore;
 use super::reshape::{Described, described, show_columns};
 use super::target::{Target, is_plain_read};
 use super::txn::{cancelled, cancelled_by, is_too_long};
-use super::{Gateway, lock_wait};
+use super::{Gateway, lock_wait, statement_timeout};
 use crate::system_tables::cluster_view::ClusterView;
-use kernel_base::context::Context;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::scratch::Scratch;
 use kernel_pg_server::{Access, Bound, ConnInfo, Failed, Lane, Outcome};
 use kernel_replication::gateway::Bounds;
+use kernel_replication::gateway::{gone, is_routing};
 use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
 use kernel_sql::Value;
 use kernel_sql::exec;
@@ -61,7 +61,7 @@ pub(super) struct Txn {
 }
 
 impl Gateway {
-    pub(super) fn lane_of(&self, info: &ConnInfo, txn: &[Bound]) -> Lane {
+    pub fn lane_of(&self, info: &ConnInfo, txn: &[Bound]) -> Lane {
         if matches!(info.access.get(), Access::Past(_)) {
             return Lane::Alone;
         }
@@ -81,7 +81,7 @@ impl Gateway {
         lane.unwrap_or(Lane::Alone)
     }
 
-    pub(super) fn submit_transaction(
+    pub fn submit(
         &self,
         info: &Rc<ConnInfo>,
         bound: Vec<Bound>,
@@ -106,7 +106,7 @@ impl Gateway {
                 || session.is_some_and(|(_, number)| number == info.given_request.get()),
             cancel: connection.flag(),
             began,
-            deadline: began + self.timeout(info),
+            deadline: began + statement_timeout(&self.config, info),
             overtime: super::overtime(info),
             info: Rc::clone(info),
             ordered: info.ordered.get(),
@@ -129,7 +129,7 @@ impl Gateway {
         ticket: Ticket,
     ) -> Result<Vec<Outcome>> {
         let result = self.repeat_attempts(Rc::clone(&txn), first, ticket).await;
-        self.count_transaction(&txn, &result);
+        self.counter.count_transaction(&txn, &result);
         result
     }
 
@@ -248,18 +248,18 @@ impl Gateway {
         };
         if !error.is_retry(SCHEMA_CHANGED) {
             match groups.first() {
-                Some(group) if groups.len() == 1 => self.pause(*group, error).await,
+                Some(group) if groups.len() == 1 => self.cluster.pause(*group, error).await,
                 _ => tokio::time::sleep(Duration::from_millis(15)).await,
             }
             return Ok(());
         }
-        self.refresh_catalog(give_up).await?;
+        self.schema.refresh(give_up).await?;
         self.plan_anew(txn)
     }
 
     /// At the catalogue's version known here.
     fn plan_anew(&self, txn: &mut Txn) -> Result<()> {
-        let catalog = self.catalog();
+        let catalog = self.schema.catalog();
         for plan in &mut txn.plans {
             // I11: its client may have repeated it on another connection before a repartitioning.
             txn.may_repeat |= txn.session.is_some() && !plan.catalog.routes_like(&catalog);
@@ -331,7 +331,7 @@ impl Gateway {
     }
 
     fn is_planned_before(&self, plans: &[Arc<Plan>]) -> bool {
-        let catalog = self.catalog.borrow();
+        let catalog = self.schema.borrow_catalog();
         plans.iter().any(|plan| !plan.catalog.is_same(&catalog))
     }
 
@@ -352,7 +352,7 @@ impl Gateway {
         plan: Arc<Plan>,
         described: &Described,
     ) -> Result<Arc<Plan>> {
-        let catalog = self.catalog.borrow();
+        let catalog = self.schema.borrow_catalog();
         match plan.catalog.is_same(&catalog) {
             true => Ok(plan),
             false => self.current_shape(&plan, &catalog, described),
@@ -361,36 +361,25 @@ impl Gateway {
 
     /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
     fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
-        let mut env = self.env(Some(txn.context()));
-        match run_nowhere(&txn.work, env.clone(), &self.peers.unsent, &self.view, None) {
+        let mut env = self.cluster.txn_env(Some(txn.context()));
+        match run_nowhere(
+            &txn.work,
+            env.clone(),
+            &self.peers.unsent,
+            &self.status.view,
+            None,
+        ) {
             Err(error) if is_too_long(&error) => {
                 env.budget = Budget::until(Arc::clone(&txn.cancel))
                     .with_results(self.config.result_bytes_max);
                 let (work, unsent) = (Arc::clone(&txn.work), Arc::clone(&self.peers.unsent));
-                let view = Arc::clone(&self.view);
+                let view = Arc::clone(&self.status.view);
                 let scratch = Some(crate::disk::scratch::for_reads(&self.config));
                 let run = move || run_nowhere(&work, env, &unsent, &view, scratch);
                 let run = tokio::task::spawn_blocking(run);
                 async move { run.await.unwrap_or_else(|_| Err(gone())) }.boxed_local()
             }
             done => std::future::ready(done).boxed_local(),
-        }
-    }
-
-    /// Surroundings of work that runs in no partition.
-    pub(crate) fn env(&self, context: Option<Arc<Context>>) -> TxnEnv {
-        let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        TxnEnv {
-            wall_us: wall.map_or(0, |d| d.as_micros() as i64),
-            seed: rand::random(),
-            partition: 0,
-            partitions: self.placement.partitions(),
-            budget: Budget::new(self.config.run_limit_steps)
-                .with_results(self.config.result_bytes_max),
-            wait: None,
-            lease: None,
-            clock: crate::timer::statement_clock(),
-            context,
         }
     }
 }
@@ -497,7 +486,7 @@ pub(super) fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> boo
 pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
     Arc::clone(&bound.statement.handle)
         .downcast::<Plan>()
-        .map_err(|_| match crate::admin::backup::step_of(bound) {
+        .map_err(|_| match crate::admin::steps::step_of(bound) {
             Some(_) => Error::new(
                 "25001",
                 "a step of a backup or purge cannot run inside a transaction",

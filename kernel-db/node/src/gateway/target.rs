@@ -80,7 +80,7 @@ impl Gateway {
             // The past of one partition is read like that of several: beside its core, from its history.
             1.. if timed => Target::Read(groups),
             _ if system => Target::Read(groups),
-            0 if anywhere => Target::Group(self.any_group(session)),
+            0 if anywhere => Target::Group(self.cluster.any_group(session)),
             0 => Target::Here,
             1 if !is_long_read(plans) => Target::Group(groups[0]),
             _ => Target::Read(groups),
@@ -93,7 +93,7 @@ impl Gateway {
     fn home_of(&self, params: Option<&[Value]>, session: Option<(u128, u64)>) -> u32 {
         match params.and_then(|p| p.first()) {
             Some(value) => self.placement.group_of(codec::slot(value)),
-            None => self.any_group(session),
+            None => self.cluster.any_group(session),
         }
     }
 
@@ -109,21 +109,6 @@ impl Gateway {
             (Some(_), Some(value)) => u32::from(codec::slot(value)) % first + 1,
             (Some((session, _)), None) => (session % u128::from(first)) as u32 + 1,
         }
-    }
-
-    /// A partition for work that may run in any: the session's own, so that a retry finds the first attempt's reply
-    /// (I11), else one that is led from here.
-    pub(super) fn any_group(&self, session: Option<(u128, u64)>) -> u32 {
-        let partitions = self.placement.partitions();
-        if let Some((session, _)) = session {
-            return (session % u128::from(partitions)) as u32 + 1;
-        }
-        // Always the same one while leaders stay, so that one connection's work keeps its order.
-        let led_here = |g: &u32| self.core.role(*g).is_some_and(|r| r.open);
-        self.placement
-            .partition_groups()
-            .find(led_here)
-            .unwrap_or(1)
     }
 }
 

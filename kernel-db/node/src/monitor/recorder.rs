@@ -142,7 +142,7 @@ fn end_second(event_loop: &EventLoop) -> (Second, Vec<ReplicaSample>) {
     let partitions = groups.keys().filter(|group| **group != SYSTEM);
     let statuses = partitions.filter_map(|group| event_loop.core.status(*group));
     (
-        event_loop.gateway.usage.borrow_mut().end_second(),
+        event_loop.parts.counter.usage.borrow_mut().end_second(),
         statuses.map(|s| samples::of_replica(&s)).collect(),
     )
 }

@@ -16,21 +16,22 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::gateway::Gateway;
-use crate::gateway::cluster_store::ClusterStore;
-use crate::gateway::journal::ReadQueue;
-use crate::gateway::leader::gone;
+use super::ClusterStatus;
+use crate::admin::journals::ReadQueue;
+use crate::cluster::ClusterStore;
 use crate::monitor::History;
+use crate::parts::Parts;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Action, Entry};
 use kernel_base::transaction::{Store, TOO_LONG};
+use kernel_replication::gateway::gone;
 use kernel_sql::Value;
 use kernel_sql::introspect::{BLOCKERS, LOCKS, Signal, SystemTables};
 
-pub(crate) type Job = Box<dyn FnOnce(Rc<Gateway>) -> LocalBoxFuture<'static, ()> + Send>;
+pub type Job = Box<dyn FnOnce(Rc<Parts>) -> LocalBoxFuture<'static, ()> + Send>;
 
 #[derive(Debug)]
-pub(crate) struct ClusterView {
+pub struct ClusterView {
     /// Holds at most one job for each thread that runs a statement.
     jobs: UnboundedSender<Job>,
     event_loop: ThreadId,
@@ -41,7 +42,7 @@ pub(crate) struct ClusterView {
 }
 
 impl ClusterView {
-    /// Must be called on the event loop. [`Gateway::serve_view`] takes the receiver.
+    /// Must be called on the event loop. [`serve`] takes the receiver.
     pub fn new(history: Arc<History>) -> (Arc<Self>, UnboundedReceiver<Job>) {
         let (jobs, receiver) = unbounded_channel();
         let view = Self {
@@ -64,13 +65,13 @@ impl ClusterView {
 
     fn ask<T: Send + 'static>(
         &self,
-        work: impl AsyncFnOnce(&Gateway) -> Result<T> + Send + 'static,
+        work: impl AsyncFnOnce(&Parts) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         self.check_thread()?;
         let (reply, response) = oneshot::channel();
-        let job: Job = Box::new(|gateway| {
+        let job: Job = Box::new(|parts| {
             // The statement's thread waits for the reply unless the node is stopping.
-            async move { drop(reply.send(work(&gateway).await)) }.boxed_local()
+            async move { drop(reply.send(work(&parts).await)) }.boxed_local()
         });
         self.jobs.send(job).map_err(|_| gone())?;
         response.blocking_recv().unwrap_or_else(|_| Err(gone()))
@@ -87,30 +88,30 @@ impl SystemTables for ClusterView {
             return Ok(rows);
         }
         let table = table.to_string();
-        self.ask(async move |gateway| {
+        self.ask(async move |parts| {
             Ok(match table.as_str() {
-                LOCKS => gateway.lock_rows().await,
-                BLOCKERS => gateway.blocker_rows().await,
-                table => gateway.gathered_rows(table).await,
+                LOCKS => parts.status.lock_rows().await,
+                BLOCKERS => parts.status.blocker_rows().await,
+                table => parts.status.gathered_rows(table).await,
             })
         })
     }
 
     fn signal(&self, pid: i32, signal: Signal) -> Result<bool> {
-        self.ask(async move |gateway| gateway.signal(pid, signal).await)
+        self.ask(async move |parts| parts.connections.signal(pid, signal).await)
     }
 
     fn restart(&self, node: i32, only_check: bool) -> Result<()> {
-        self.ask(async move |gateway| gateway.restart_node(node, only_check).await)
+        self.ask(async move |parts| parts.admin.membership.restart_node(node, only_check).await)
     }
 
     fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>> {
-        let store = self.ask(async |gateway| gateway.unbounded_snapshot(None).await)?;
+        let store = self.ask(async |parts| parts.status.unbounded_snapshot(None).await)?;
         Ok(Some(Box::new(store)))
     }
 
     fn snapshot_at(&self, ts: u64) -> Result<Box<dyn Store + Send>> {
-        let store = self.ask(async move |gateway| gateway.unbounded_snapshot(Some(ts)).await)?;
+        let store = self.ask(async move |parts| parts.status.unbounded_snapshot(Some(ts)).await)?;
         Ok(Box::new(store))
     }
 
@@ -119,17 +120,24 @@ impl SystemTables for ClusterView {
     }
 
     fn change_journal(&self, partition: u32, action: Action) -> Result<()> {
-        self.ask(async move |gateway| gateway.change_journal(partition + 1, action).await)
+        self.ask(async move |parts| parts.admin.journals.change(partition + 1, action).await)
     }
 
     fn journal_bytes_max(&self) -> Result<u64> {
-        self.ask(async |gateway| Ok(gateway.config.provenance_bytes_max))
+        self.ask(async |parts| Ok(parts.cluster.config.provenance_bytes_max))
     }
 }
 
-impl Gateway {
+/// Runs the jobs of the statements' threads.
+pub async fn serve(parts: Rc<Parts>, mut jobs: UnboundedReceiver<Job>) {
+    while let Some(job) = jobs.recv().await {
+        tokio::task::spawn_local(job(Rc::clone(&parts)));
+    }
+}
+
+impl ClusterStatus {
     /// The view for a statement that names these relations of the schema `dbos`.
-    pub(crate) async fn view_with(&self, tables: &[&str]) -> Arc<ClusterView> {
+    pub async fn view_with(&self, tables: &[&str]) -> Arc<ClusterView> {
         if tables.is_empty() {
             return Arc::clone(&self.view);
         }
@@ -144,33 +152,16 @@ impl Gateway {
         })
     }
 
-    pub(crate) async fn serve_view(self: Rc<Self>, mut jobs: UnboundedReceiver<Job>) {
-        while let Some(job) = jobs.recv().await {
-            tokio::task::spawn_local(job(Rc::clone(&self)));
-        }
-    }
-
     /// A snapshot without a row limit. Its reader's own budget notices a cancel.
     async fn unbounded_snapshot(&self, past: Option<u64>) -> Result<ClusterStore> {
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
-        let deadline = Instant::now() + Duration::from_millis(self.config.leader_wait_ms);
-        let ts = match past {
-            Some(ts) => self
-                .check_past(ts, crate::clock::wall_us(), deadline)
-                .await
-                .map(|()| ts),
-            None => self.txns.fresh_ts(&groups, deadline.into_std()).await,
-        }?;
-        let sources = self.promised(&groups, ts, deadline).await?;
-        let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
-        let cancel = Arc::default();
-        Ok(ClusterStore::new(
-            ts,
-            placement,
-            sources,
-            fetches,
-            cancel,
-            u64::MAX,
-        ))
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
+        let deadline = Instant::now() + Duration::from_millis(self.cluster.config.leader_wait_ms);
+        let ts = self
+            .snapshots
+            .read_ts(past, &groups, crate::clock::wall_us(), deadline)
+            .await?;
+        self.snapshots
+            .open(&groups, ts, Arc::default(), deadline)
+            .await
     }
 }

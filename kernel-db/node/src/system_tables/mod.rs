@@ -3,26 +3,32 @@
 //! Every node tells what it sees of itself. A node that does not answer in time is shown as not alive; what others know
 //! of its partitions is shown all the same.
 
+mod activity;
 pub mod cluster_view;
 mod statistics;
 
 use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{join, join_all};
 
+use crate::cluster::stored_version;
+use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::event_loop::loops::FIRST;
 use crate::event_loop::tasks::EventLoop;
-use crate::gateway::Gateway;
-use crate::gateway::schema::stored_version;
+use crate::gateway::{Connections, StatementCounter};
 use crate::monitor::metrics::resident_bytes;
 use crate::peers::OnLoss;
 use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
+use cluster_view::ClusterView;
+use kernel_replication::gateway::TxnManager;
 use kernel_replication::partition::{ReplicaStatus, Role};
 use kernel_sql::Value;
 use kernel_sql::introspect::ACTIVITY;
+pub use statistics::VERSIONS;
 
 /// A node that takes longer is shown as not alive.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -33,26 +39,59 @@ const NODE_COLUMNS: usize = 7;
 /// What one node knows of a partition: input of `dbos.partitions`, not a table of its own.
 const LEADERS: &str = "leaders";
 
-impl Gateway {
+/// Gathers the system tables from all nodes, and provides this event loop's rows to them.
+pub struct ClusterStatus {
+    cluster: Rc<Cluster>,
+    txns: Rc<TxnManager>,
+    schema: Rc<Schema>,
+    snapshots: Rc<Snapshots>,
+    connections: Rc<Connections>,
+    counter: Rc<StatementCounter>,
+    /// For statements that name no system table.
+    pub view: Arc<ClusterView>,
+}
+
+impl ClusterStatus {
+    pub fn new(
+        cluster: &Rc<Cluster>,
+        txns: &Rc<TxnManager>,
+        schema: &Rc<Schema>,
+        snapshots: &Rc<Snapshots>,
+        connections: &Rc<Connections>,
+        counter: &Rc<StatementCounter>,
+        view: Arc<ClusterView>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            txns: Rc::clone(txns),
+            schema: Rc::clone(schema),
+            snapshots: Rc::clone(snapshots),
+            connections: Rc::clone(connections),
+            counter: Rc::clone(counter),
+            view,
+        })
+    }
+
     /// Asks every node for its part of `tables`.
-    pub(crate) async fn gather(&self, tables: &[&str]) -> HashMap<String, Vec<Vec<Value>>> {
+    async fn gather(&self, tables: &[&str]) -> HashMap<String, Vec<Vec<Value>>> {
         let deadline = tokio::time::Instant::now() + STATUS_TIMEOUT;
         let tables: Vec<String> = tables.iter().map(|&table| table.into()).collect();
-        let others = self.peers.nodes().into_iter().map(|node| {
+        let others = self.cluster.peers.nodes().into_iter().map(|node| {
             let ask = Status {
                 tables: tables.clone(),
             };
             let answer = self
+                .cluster
                 .peers
                 .call(node, call::Body::Status(ask), OnLoss::Retry);
             async move { (node, tokio::time::timeout(STATUS_TIMEOUT, answer).await) }
         });
         let own = self.node_status(tables.clone()).await;
-        let mut statuses = BTreeMap::from([(self.config.node_id, own)]);
+        let mut statuses = BTreeMap::from([(self.cluster.config.node_id, own)]);
         let stamp = async {
             // Not for nothing: where nothing is written it makes an entry in each partition.
             match tables.iter().any(|table| table == "clock") {
-                true => self.fresh_stamp(deadline).await.ok(),
+                true => self.snapshots.fresh_stamp(deadline).await.ok(),
                 false => None,
             }
         };
@@ -79,7 +118,7 @@ impl Gateway {
         rows.insert("clock".into(), clock.into_iter().collect());
         rows.insert("partitions".into(), self.partitions(&leaders));
         let mut nodes = rows.remove("nodes").unwrap_or_default();
-        let known = self.placement.nodes();
+        let known = self.cluster.placement.nodes();
         for node in known.iter().filter(|n| !statuses.contains_key(&n.id)) {
             nodes.push(self.node_row(node, false));
         }
@@ -100,13 +139,13 @@ impl Gateway {
     }
 
     /// This node's part of `tables`; of all if none is named, as nodes of an earlier version ask.
-    pub(crate) async fn node_status(&self, tables: Vec<String>) -> NodeStatus {
+    pub async fn node_status(&self, tables: Vec<String>) -> NodeStatus {
         let mut status = self.loop_status(&tables);
         status.tables.extend(self.node_statistics(&tables).await);
         let of_other =
-            move |other: &EventLoop| std::future::ready(other.gateway.loop_status(&tables));
+            move |other: &EventLoop| std::future::ready(other.parts.status.loop_status(&tables));
         // A table may occur several times: `gather` joins its parts.
-        let others = self.core.ask_others(of_other).await;
+        let others = self.cluster.core.ask_others(of_other).await;
         status
             .tables
             .extend(others.into_iter().flat_map(|other| other.tables));
@@ -116,12 +155,12 @@ impl Gateway {
     /// This loop's part of `tables`. The first loop describes the node itself.
     fn loop_status(&self, tables: &[String]) -> NodeStatus {
         let mut own = Vec::new();
-        if let (FIRST, Ok(node)) = (self.core.index(), self.config.own()) {
+        if let (FIRST, Ok(node)) = (self.cluster.core.index(), self.cluster.config.own()) {
             own.push(self.node_row(node, true));
         }
         let (mut replicas, mut leaders) = (Vec::new(), Vec::new());
-        for group in self.placement.partition_groups() {
-            if let Some(status) = self.core.status(group) {
+        for group in self.cluster.placement.partition_groups() {
+            if let Some(status) = self.cluster.core.status(group) {
                 replicas.push(replica_row(&status));
                 leaders.push(self.leader_row(&status));
             }
@@ -156,7 +195,7 @@ impl Gateway {
     }
 
     fn node_row(&self, node: &crate::NodeAddress, alive: bool) -> Vec<Value> {
-        let own = alive && node.id == self.config.node_id;
+        let own = alive && node.id == self.cluster.config.node_id;
         let known = |s: String| if own { text(s) } else { Value::Null };
         let memory = resident_bytes().filter(|_| own).map_or(Value::Null, int8);
         vec![
@@ -164,7 +203,7 @@ impl Gateway {
             text(node.sql.to_string()),
             text(node.peer.to_string()),
             Value::Bool(alive),
-            known(self.config.data_dir.display().to_string()),
+            known(self.cluster.config.data_dir.display().to_string()),
             known(env!("CARGO_PKG_VERSION").to_string()),
             memory,
         ]
@@ -172,10 +211,16 @@ impl Gateway {
 
     /// partition_id, leader, term, schema_version, and whether it says so of itself.
     fn leader_row(&self, status: &ReplicaStatus) -> Vec<Value> {
-        let store = self.core.group(status.group).map(|g| Arc::clone(&g.store));
+        let store = self
+            .cluster
+            .core
+            .group(status.group)
+            .map(|g| Arc::clone(&g.store));
         let version = store.and_then(|store| stored_version(&store).ok());
         // A follower remembers a dead leader until its election timeout, but loses the link at once.
-        let reachable = |node: &u64| *node == self.config.node_id || self.peers.connected(*node);
+        let reachable = |node: &u64| {
+            *node == self.cluster.config.node_id || self.cluster.peers.connected(*node)
+        };
         vec![
             int4(u64::from(status.group) - 1),
             status.leader.filter(reachable).map_or(Value::Null, int4),
@@ -202,46 +247,13 @@ impl Gateway {
             vec![
                 int4(u64::from(group) - 1),
                 int4(group.into()),
-                int4(self.placement.slots(group).into()),
+                int4(self.cluster.placement.slots(group).into()),
                 field(1),
                 field(2),
                 field(3),
             ]
         };
-        self.placement.partition_groups().map(one).collect()
-    }
-
-    fn client_rows(&self) -> (Vec<Vec<Value>>, Vec<Vec<Value>>) {
-        let (mut sessions, mut statements) = (Vec::new(), Vec::new());
-        for connection in self.connections.borrow().values() {
-            let info = &connection.info;
-            let id = match info.session {
-                Some(session) => format!("{session:032x}"),
-                None => format!("pid {}", info.pid),
-            };
-            let running = info.running.borrow();
-            let state = if running.is_empty() { "idle" } else { "active" };
-            sessions.push(vec![
-                int4(self.config.node_id),
-                text(id.clone()),
-                text(
-                    format!("{} {}", info.peer, info.application_name.borrow())
-                        .trim_end()
-                        .to_string(),
-                ),
-                text(state.to_string()),
-                int8(info.submitted.get()),
-            ]);
-            for one in running.iter() {
-                statements.push(vec![
-                    int4(self.config.node_id),
-                    text(id.clone()),
-                    Value::Timestamptz(one.started_us),
-                    text(kernel_sql::audit::without_password(&one.query).into_owned()),
-                ]);
-            }
-        }
-        (sessions, statements)
+        self.cluster.placement.partition_groups().map(one).collect()
     }
 }
 

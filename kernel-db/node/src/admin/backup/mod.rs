@@ -1,158 +1,40 @@
-//! The gateway's half of `dbos backup`: it runs the statements of [`Step`].
+//! The node's half of `dbos backup`.
 //!
-//! The gateway keeps no state between two steps, so the command may continue on any node.
+//! The node keeps no state between two steps, so the command may continue on any node.
 
 mod restore;
 mod rows;
 mod snapshot;
-mod verify;
 
-use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
 
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
-use tokio::time::Instant;
+use crate::clients::AuditLog;
+use crate::cluster::{Cluster, Schema, Snapshots};
+use crate::gateway::InternalSql;
 
-use crate::gateway::Gateway;
-use kernel_api::records::Step;
-use kernel_base::error::{Error, Result};
-use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
-use kernel_sql::settings::{SIDE_EFFECTS, require_side_effects};
-use kernel_sql::{DataType, Value};
-pub(crate) use restore::{check_ids, unfinished_warning};
-
-/// The statement of this text, if it is a step.
-pub(crate) fn statement(text: &str) -> Option<pg::Statement> {
-    let step = Step::of_text(text)?;
-    let column = |&(name, data_type): &(&str, DataType)| pg::Column {
-        name: name.to_string(),
-        data_type,
-        origin: None,
-    };
-    Some(pg::Statement {
-        params: step.params().to_vec(),
-        columns: Some(step.columns().iter().map(column).collect()),
-        // Like a read of the past, a step takes no part in the connection's transactions.
-        effect: Effect::Past,
-        numbered: false,
-        uses_session: false,
-        may_reshape: Cell::default(),
-        handle: Arc::new(step),
-    })
+/// Runs the steps of backups and restores.
+pub struct Backups {
+    cluster: Rc<Cluster>,
+    schema: Rc<Schema>,
+    snapshots: Rc<Snapshots>,
+    sql: Rc<InternalSql>,
+    audit: Rc<AuditLog>,
 }
 
-pub(crate) fn step_of(bound: &Bound) -> Option<Step> {
-    bound.statement.handle.downcast_ref().copied()
-}
-
-impl Gateway {
-    /// Starts `txn` if it consists of one step.
-    pub(crate) fn submit_step(
-        &self,
-        info: &Rc<ConnInfo>,
-        txn: &[Bound],
-    ) -> Option<LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>>> {
-        let [bound] = txn else { return None };
-        let (step, params) = (step_of(bound)?, bound.params.clone());
-        let (gateway, info) = (self.own(), Rc::clone(info));
-        let deadline = Instant::now() + self.timeout(&info);
-        let run = async move {
-            let row = gateway.run_step(&info, step, &params, deadline);
-            let row = tokio::time::timeout_at(deadline, row).await;
-            let row = row.unwrap_or_else(|_| Err(Error::unknown("the step has timed out")))?;
-            let mut done = vec![Outcome {
-                rows: vec![row],
-                tag: "SELECT 1".to_string(),
-                ..Outcome::default()
-            }];
-            Outcome::hold(&mut done, &gateway.peers.unsent)?;
-            Ok(done)
-        };
-        Some(run.boxed_local())
+impl Backups {
+    pub fn new(
+        cluster: &Rc<Cluster>,
+        schema: &Rc<Schema>,
+        snapshots: &Rc<Snapshots>,
+        sql: &Rc<InternalSql>,
+        audit: &Rc<AuditLog>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            schema: Rc::clone(schema),
+            snapshots: Rc::clone(snapshots),
+            sql: Rc::clone(sql),
+            audit: Rc::clone(audit),
+        })
     }
-
-    async fn run_step(
-        &self,
-        info: &ConnInfo,
-        step: Step,
-        params: &[Value],
-        deadline: Instant,
-    ) -> Result<Vec<Value>> {
-        use Value::{Bytea, Int8, Text};
-        // A purge must be able to report that the system group has no leader.
-        if step != Step::PurgeStatus {
-            self.refresh_catalog(deadline).await?;
-        }
-        let catalog = self.catalog().scoped(&info.scope());
-        let (privilege, write) = match step {
-            Step::BeginPurge | Step::PurgeStatus => ("purge", "purge"),
-            Step::ListTables | Step::VerifyTable => ("check the cluster", "check the cluster"),
-            _ => ("take or restore a backup", "restore a backup"),
-        };
-        catalog.require_superuser(privilege)?;
-        if (step.is_restore() || step == Step::BeginPurge) && info.access.get() != Access::ReadWrite
-        {
-            let message = format!("cannot {write} in a read-only transaction");
-            return Err(Error::new("25006", message));
-        }
-        if matches!(
-            step,
-            Step::Snapshot | Step::Hold | Step::Release | Step::Register
-        ) {
-            require_side_effects(info.context().setting(SIDE_EFFECTS), "take a backup")?;
-        }
-        match (step, params) {
-            (Step::Snapshot, []) => return self.backup_snapshot(info, deadline).await,
-            (Step::Hold, [Int8(ts @ 0..)]) => self.hold_history(ts.unsigned_abs()).await,
-            (Step::Release, [Int8(ts @ 0..)]) => self.release_history(ts.unsigned_abs()).await,
-            (Step::BeginPurge, []) => return Ok(vec![Int8(self.begin_purge()?)]),
-            (Step::PurgeStatus, [Int8(id)]) => {
-                return Ok(vec![Text(self.purge_status(*id)?.into())]);
-            }
-            (
-                Step::UnchangedRows | Step::ReplacedRows,
-                [Int8(ts @ 0..), Int8(partition), Bytea(cursor)],
-            ) => {
-                let (ts, cursor) = (ts.unsigned_abs(), cursor.clone());
-                return (self.backup_rows(step, ts, *partition, cursor, deadline)).await;
-            }
-            (Step::Check, [Bytea(catalogue)]) => self.check_backup(catalogue.clone()).await?,
-            (Step::BeginRestore, [Text(backup), Int8(next_id)]) => {
-                let finished = self.begin_restore(info, backup, *next_id, deadline).await?;
-                return Ok(vec![Value::Bool(finished)]);
-            }
-            (Step::RestoreRows, [Text(backup), Bytea(records)]) => {
-                self.restore_rows(backup, records, deadline).await?;
-            }
-            (Step::FinishRestore, [Text(backup), Bytea(catalogue), Text(erasures)]) => {
-                (self.finish_restore(info, backup, catalogue.clone(), erasures, deadline)).await?;
-            }
-            (Step::Register, [Int8(ts), Text(directory)]) => {
-                self.register_backup(info, *ts, directory).await?;
-            }
-            (Step::ListTables, []) => return self.list_tables().await,
-            (Step::VerifyTable, [Int8(table), Bytea(cursor)]) => {
-                return self.verify_table(*table, cursor.clone(), deadline).await;
-            }
-            _ => return Err(invalid("parameter")),
-        }
-        Ok(vec![Value::Bool(true)])
-    }
-}
-
-fn invalid(what: &str) -> Error {
-    Error::new(
-        "22023",
-        format!("invalid {what} in a step of a backup or purge"),
-    )
-}
-
-/// Runs `work` on a thread that may block.
-async fn on_thread<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|_| Err(crate::gateway::leader::gone()))
 }

@@ -9,24 +9,25 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
-use super::{invalid, on_thread};
-use crate::gateway::Gateway;
-use crate::gateway::leader::Upkeep;
+use super::Backups;
+use crate::admin::repartition::check_not_growing;
+use crate::admin::steps::{invalid, on_thread};
+use crate::cluster::Upkeep;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::maintain;
-use kernel_base::error::{Error, Notice, Result};
+use kernel_base::error::{Error, Result};
 use kernel_pg_server::ConnInfo;
 use kernel_sql::backup::{self, Load};
 use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID, Object, Restore};
 use kernel_sql::prepare::prepare;
-use kernel_sql::schema::{SchemaAccess, SchemaWork, decode};
+use kernel_sql::schema::{SchemaWork, decode};
 
 const BACKUP_ID_BYTES_MAX: usize = 64;
 const LOADS_AT_ONCE: usize = 16;
 
-impl Gateway {
+impl Backups {
     /// Returns true if this backup is restored already. The catalogue has just been refreshed.
-    pub(super) async fn begin_restore(
+    pub async fn begin_restore(
         &self,
         info: &ConnInfo,
         backup: &str,
@@ -37,8 +38,8 @@ impl Gateway {
         if backup.len() > BACKUP_ID_BYTES_MAX || !backup.bytes().all(|b| b.is_ascii_hexdigit()) {
             return Err(invalid("backup id"));
         }
-        self.check_not_growing()?;
-        let catalog = self.catalog();
+        check_not_growing(&self.schema.catalog())?;
+        let catalog = self.schema.catalog();
         match catalog.restore() {
             Some(restore) if restore.backup == backup => return Ok(restore.finished),
             Some(restore) if !restore.finished => return Err(restore.unfinished_error()),
@@ -46,15 +47,18 @@ impl Gateway {
             None => self.drop_join_objects(&catalog, deadline).await?,
         }
         self.check_no_garbage(deadline).await?;
-        let unreserved = self.reserve_ids(0, deadline).await?.end;
-        (self.reserve_ids(id_floor.saturating_sub(unreserved), deadline)).await?;
+        let unreserved = self.schema.reserve_ids(0, deadline).await?.end;
+        (self
+            .schema
+            .reserve_ids(id_floor.saturating_sub(unreserved), deadline))
+        .await?;
         let restore = Restore {
             backup: backup.to_string(),
             id_floor,
             finished: false,
         };
         let begin = backup::begin_restore(&catalog, restore)?;
-        (self.run_internal(begin, Some(info.context()), deadline)).await?;
+        (self.sql.run(begin, Some(info.context()), deadline)).await?;
         Ok(false)
     }
 
@@ -79,18 +83,21 @@ impl Gateway {
         };
         let statements: Result<Vec<String>> = objects.into_iter().map(statement).collect();
         for statement in statements? {
-            let prepared = prepare(&self.catalog(), &statement, &[])?;
-            self.run_internal(prepared, None, deadline).await?;
+            let prepared = prepare(&self.schema.catalog(), &statement, &[])?;
+            self.sql.run(prepared, None, deadline).await?;
         }
         Err(Error::retry("55P03", "the join tokens are being revoked"))
     }
 
     async fn check_no_garbage(&self, deadline: Instant) -> Result<()> {
-        let response = self.schema_work(SYSTEM, SchemaWork::HasGarbage, deadline);
+        let response = self.schema.work(SYSTEM, SchemaWork::HasGarbage, deadline);
         match decode(&response.await?)? {
             true => {
                 // No rollback crosses a restore, so the garbage need not wait for the history window.
-                (self.schema_work(SYSTEM, SchemaWork::ExpireGarbage, deadline)).await?;
+                (self
+                    .schema
+                    .work(SYSTEM, SchemaWork::ExpireGarbage, deadline))
+                .await?;
                 let message = "the rows of dropped or truncated tables are not removed yet";
                 Err(Error::retry("55P03", message))
             }
@@ -98,31 +105,31 @@ impl Gateway {
         }
     }
 
-    pub(super) async fn restore_rows(
+    pub async fn restore_rows(
         &self,
         backup: &str,
         records: &[u8],
         deadline: Instant,
     ) -> Result<()> {
-        let catalog = self.catalog();
+        let catalog = self.schema.catalog();
         let Some(restore) = catalog.unfinished_restore().filter(|r| r.backup == backup) else {
             return Err(Error::new("55000", "this backup is not being restored"));
         };
-        let groups = self.placement.partition_groups();
-        let group_of = |slot| self.placement.group_of(slot);
+        let groups = self.cluster.placement.partition_groups();
+        let group_of = |slot| self.cluster.placement.group_of(slot);
         let loads = Load::split(records, catalog.version, restore.id_floor, groups, group_of)?;
         let load = |(group, load): (u32, Load)| async move {
             let work = Upkeep {
                 wire: maintain::Work::RestoreRows(load.0.clone()),
                 txn: Arc::new(load),
             };
-            self.upkeep(group, &work, deadline).await.map(drop)
+            self.cluster.upkeep(group, &work, deadline).await.map(drop)
         };
         let loads = stream::iter(loads).map(load);
         loads.buffer_unordered(LOADS_AT_ONCE).try_collect().await
     }
 
-    pub(super) async fn finish_restore(
+    pub async fn finish_restore(
         &self,
         info: &ConnInfo,
         backup: &str,
@@ -132,8 +139,8 @@ impl Gateway {
     ) -> Result<()> {
         let objects = on_thread(move || Catalog::from_bytes(&catalogue)).await?;
         let erasures = serde_json::from_str(erasures).map_err(|_| invalid("list of erasures"))?;
-        let finish = backup::finish_restore(&self.catalog(), backup, objects, erasures)?;
-        (self.run_internal(finish, Some(info.context()), deadline)).await
+        let finish = backup::finish_restore(&self.schema.catalog(), backup, objects, erasures)?;
+        (self.sql.run(finish, Some(info.context()), deadline)).await
     }
 }
 
@@ -142,28 +149,4 @@ fn not_empty(cause: &str) -> Error {
     Error::new("55000", message).hint(
         "restore into a new cluster from `dbos cluster up --name NAME` or `dbos cluster init`",
     )
-}
-
-/// Fails if the transaction has taken ids on a node that did not know of a restore yet.
-pub(crate) fn check_ids(catalog: &Catalog, access: &SchemaAccess) -> Result<()> {
-    let mut taken = access.own_ids.iter().filter(|ids| !ids.is_empty());
-    match taken.any(|ids| ids.start < catalog.id_floor()) {
-        true => {
-            let message = "could not serialize access: a backup was restored meanwhile";
-            Err(Error::retry("40001", message).hint("run the transaction again"))
-        }
-        false => Ok(()),
-    }
-}
-
-/// The warning for a new connection to a cluster whose restore is unfinished.
-pub(crate) fn unfinished_warning(catalog: &Catalog) -> Option<Notice> {
-    let error = catalog.unfinished_restore()?.unfinished_error();
-    Some(Notice {
-        severity: "WARNING".to_string(),
-        sqlstate: "01000".to_string(),
-        message: error.message().to_string(),
-        detail: None,
-        hint: error.get_hint().map(str::to_string),
-    })
 }

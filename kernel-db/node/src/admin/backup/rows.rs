@@ -9,15 +9,15 @@ use bytes::{Buf, Bytes};
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
-use super::{invalid, on_thread};
-use crate::gateway::Gateway;
-use crate::gateway::leader::gone;
+use super::Backups;
+use crate::admin::steps::{invalid, on_thread};
 use crate::peers::OnLoss;
 use crate::protocol::{BackupScan, Page, SnapshotScan, answer, call};
 use kernel_api::records::{Record, Step};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::RowBatch;
 use kernel_replication::gateway::Source;
+use kernel_replication::gateway::gone;
 use kernel_sql::Value;
 use kernel_sql::catalog::FIRST_TABLE_ID;
 use kernel_storage::StateSnapshot;
@@ -31,9 +31,9 @@ const VERSIONS_MAX: usize = 256;
 /// Above the keys of all tables.
 const KEYS_END: [u8; 4] = [0xff; 4];
 
-impl Gateway {
+impl Backups {
     /// The row of `Step::UnchangedRows` or `Step::ReplacedRows`.
-    pub(super) async fn backup_rows(
+    pub async fn backup_rows(
         &self,
         step: Step,
         ts: u64,
@@ -41,13 +41,13 @@ impl Gateway {
         mut cursor: Bytes,
         deadline: Instant,
     ) -> Result<Vec<Value>> {
-        let mut groups = self.placement.partition_groups();
+        let mut groups = self.cluster.placement.partition_groups();
         let group = groups.find(|group| i64::from(*group) - 1 == partition);
         let group = group.ok_or_else(|| invalid("partition"))?;
         // A promise for a time in the future would move the partition's clock.
-        if ts > self.core.clock().seen() {
+        if ts > self.cluster.core.clock().seen() {
             let wall_us = crate::clock::wall_us().cast_unsigned();
-            if ts > wall_us.max(self.txns.fresh_ts(&[group], deadline.into_std()).await?) {
+            if ts > wall_us.max(self.snapshots.newest_of(&[group], deadline).await?) {
                 return Err(Error::retry("40001", "the backup's stamp is in the future"));
             }
         }
@@ -55,13 +55,13 @@ impl Gateway {
         let mut promised = ts;
         if replaced {
             // Every row that the first pass has missed was replaced before this time.
-            let newest = self.txns.fresh_ts(&[group], deadline.into_std()).await?;
+            let newest = self.snapshots.newest_of(&[group], deadline).await?;
             promised = newest.max(ts);
             if cursor.is_empty() {
                 cursor = Bytes::copy_from_slice(&promised.to_be_bytes());
             }
         }
-        let (node, applied) = match self.promise(group, promised, deadline).await? {
+        let (node, applied) = match self.cluster.promise(group, promised, deadline).await? {
             Source::Here(_) => (None, 0),
             Source::Node(far) => (Some(far.node), far.applied),
         };
@@ -73,12 +73,12 @@ impl Gateway {
             ..SnapshotScan::default()
         });
         let request = BackupScan { scan, replaced };
-        let response = match node.filter(|node| *node != self.config.node_id) {
+        let response = match node.filter(|node| *node != self.cluster.config.node_id) {
             None => self.backup_scan(request).await,
             Some(node) => {
                 let body = call::Body::BackupScan(request);
                 let (_, response) =
-                    (self.peers).call_leader(Some(group), node, body, OnLoss::Retry);
+                    (self.cluster.peers).call_leader(Some(group), node, body, OnLoss::Retry);
                 response.await.unwrap_or_else(|_| Err(gone()))
             }
         };
@@ -90,26 +90,28 @@ impl Gateway {
     }
 
     /// Reads the replica on this node. The records have no slots yet.
-    pub(crate) fn backup_scan(
+    pub fn backup_scan(
         &self,
         request: BackupScan,
     ) -> LocalBoxFuture<'static, Result<answer::Body>> {
         let BackupScan { scan, replaced } = request;
-        self.read_replica(scan.unwrap_or_default(), async move |store, scan| {
-            let read = move || {
-                let mut out = Vec::new();
-                let resume = match replaced {
-                    true => read_replaced(&*store, scan.ts, &scan.from, &mut out)?,
-                    false => read_unchanged(&*store, scan.ts, &scan.from, &mut out)?,
+        self.cluster
+            .replicas
+            .read_replica(scan.unwrap_or_default(), async move |store, scan| {
+                let read = move || {
+                    let mut out = Vec::new();
+                    let resume = match replaced {
+                        true => read_replaced(&*store, scan.ts, &scan.from, &mut out)?,
+                        false => read_unchanged(&*store, scan.ts, &scan.from, &mut out)?,
+                    };
+                    Ok(Page {
+                        output: out.into(),
+                        resume: resume.map(Bytes::from),
+                        ..Page::default()
+                    })
                 };
-                Ok(Page {
-                    output: out.into(),
-                    resume: resume.map(Bytes::from),
-                    ..Page::default()
-                })
-            };
-            on_thread(read).await
-        })
+                on_thread(read).await
+            })
     }
 }
 

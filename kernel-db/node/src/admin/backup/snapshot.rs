@@ -7,10 +7,10 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::on_thread;
+use super::Backups;
+use crate::admin::steps::on_thread;
+use crate::clients::audit;
 use crate::clock::wall_us;
-use crate::gateway::cluster_store::ClusterStore;
-use crate::gateway::{Gateway, audit};
 use crate::peers::OnLoss;
 use crate::protocol::call;
 use kernel_base::error::{Error, Result};
@@ -23,31 +23,21 @@ use kernel_sql::catalog::Catalog;
 /// A node that misses a hold gets the next one.
 const HOLD_TIMEOUT: Duration = Duration::from_millis(250);
 
-impl Gateway {
+impl Backups {
     /// The row of `Step::Snapshot`. The catalogue has just been refreshed.
-    pub(super) async fn backup_snapshot(
-        &self,
-        info: &ConnInfo,
-        deadline: Instant,
-    ) -> Result<Vec<Value>> {
-        let catalog = self.catalog();
+    pub async fn backup_snapshot(&self, info: &ConnInfo, deadline: Instant) -> Result<Vec<Value>> {
+        let catalog = self.schema.catalog();
         if let Some(restore) = catalog.unfinished_restore() {
             return Err(restore.unfinished_error());
         }
         // The stamp is chosen after the catalogue was read, so no partition is behind that.
-        let ts = self.fresh_stamp(deadline).await?;
+        let ts = self.snapshots.fresh_stamp(deadline).await?;
         self.hold_history(ts).await;
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
-        let mut store = ClusterStore::new(
-            ts,
-            self.placement.clone(),
-            self.promised(&groups, ts, deadline).await?,
-            self.fetches.clone(),
-            Arc::default(),
-            u64::MAX,
-        );
-        let next_id = self.reserve_ids(0, deadline).await?.end;
-        let mut env = self.env(None);
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
+        let store = self.snapshots.open(&groups, ts, Arc::default(), deadline);
+        let mut store = store.await?;
+        let next_id = self.schema.reserve_ids(0, deadline).await?.end;
+        let mut env = self.cluster.txn_env(None);
         let (catalogue, sequences) = on_thread(move || {
             if store.schemas(&groups)?.1 > catalog.version {
                 let message = "the schema changed at the start of the backup";
@@ -69,19 +59,14 @@ impl Gateway {
         });
         Ok(vec![
             Value::Int8(ts.cast_signed()),
-            Value::Int8(self.placement.partitions().into()),
+            Value::Int8(self.cluster.placement.partitions().into()),
             Value::Bytea(catalogue.into()),
             Value::Bytea(sequences.into()),
         ])
     }
 
     /// Unlike the other audit records of a gateway, this one is durable before the response.
-    pub(super) async fn register_backup(
-        &self,
-        info: &ConnInfo,
-        ts: i64,
-        directory: &str,
-    ) -> Result<()> {
+    pub async fn register_backup(&self, info: &ConnInfo, ts: i64, directory: &str) -> Result<()> {
         let record = AuditRecord {
             user: &info.user,
             client: &info.peer,
@@ -89,31 +74,31 @@ impl Gateway {
             ..audit::record(AuditEvent::BackupDirectory)
         };
         let insert = kernel_sql::audit::insert(&[record.row()]);
-        self.run_as_auditor(&insert).await
+        self.sql.run_as_auditor(&insert).await
     }
 
     /// Followers hold the history too, because they may become leaders.
-    pub(super) async fn hold_history(&self, ts: u64) {
-        (self.core.loops().holds).renew(ts, std::time::Instant::now());
+    pub async fn hold_history(&self, ts: u64) {
+        (self.cluster.core.loops().holds).renew(ts, std::time::Instant::now());
         self.spread_hold(call::Body::HoldHistory(ts)).await;
     }
 
     /// A purge waits for every hold, so a backup does not leave its own to expire.
-    pub(super) async fn release_history(&self, ts: u64) {
-        (self.core.loops().holds).release(ts, std::time::Instant::now());
+    pub async fn release_history(&self, ts: u64) {
+        (self.cluster.core.loops().holds).release(ts, std::time::Instant::now());
         self.spread_hold(call::Body::ReleaseHistory(ts)).await;
     }
 
     async fn spread_hold(&self, change: call::Body) {
-        let hold = |node| (self.peers).call(node, change.clone(), OnLoss::Retry);
-        let others = join_all(self.peers.nodes().into_iter().map(hold));
+        let hold = |node| (self.cluster.peers).call(node, change.clone(), OnLoss::Retry);
+        let others = join_all(self.cluster.peers.nodes().into_iter().map(hold));
         // A read of history that is gone fails, so a lost hold cannot spoil a backup.
         let _ = tokio::time::timeout(HOLD_TIMEOUT, others).await;
     }
 
     /// The catalogue has just been refreshed.
-    pub(super) async fn check_backup(&self, catalogue: Bytes) -> Result<()> {
-        let now = self.catalog();
+    pub async fn check_backup(&self, catalogue: Bytes) -> Result<()> {
+        let now = self.schema.catalog();
         on_thread(move || backup::check_intact(&Catalog::from_bytes(&catalogue)?, &now, wall_us()))
             .await
     }

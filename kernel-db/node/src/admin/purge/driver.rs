@@ -10,14 +10,16 @@ use futures::future::{join_all, try_join_all};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::Purges;
 use super::local::{Goal, Request, Verdict};
 use super::{NodeReport, PurgeWork, Report};
-use crate::gateway::Gateway;
-use crate::gateway::leader::{Upkeep, gone};
+use crate::admin::repartition::check_not_growing;
+use crate::cluster::Upkeep;
 use crate::peers::OnLoss;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::{SnapshotAt, answer, call, maintain};
 use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::gone;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode, encode};
 
 /// Running statements and listeners get this long to read what the purge is about to remove.
@@ -33,13 +35,13 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 const NOTIFICATIONS: u32 = 1;
 
 struct Driver {
-    gateway: Rc<Gateway>,
+    purges: Rc<Purges>,
     report: Rc<RefCell<Report>>,
 }
 
 /// Returns when the purge is complete.
-pub(super) async fn run(gateway: Rc<Gateway>, report: Rc<RefCell<Report>>) {
-    let driver = Driver { gateway, report };
+pub(super) async fn run(purges: Rc<Purges>, report: Rc<RefCell<Report>>) {
+    let driver = Driver { purges, report };
     driver.delete_notifications().await;
     // The garbage is listed before the stamp is chosen, so no read from the stamp on needs it.
     let garbage = driver.list_garbage().await;
@@ -71,9 +73,10 @@ fn deadline() -> Instant {
 impl Driver {
     /// Reports a step that concerns all nodes.
     fn announce(&self, what: &str) {
-        let gateway = &self.gateway;
+        let purges = &self.purges;
         let row = |node: u64| {
-            let is_up = node == gateway.config.node_id || gateway.peers.connected(node);
+            let is_up =
+                node == purges.cluster.config.node_id || purges.cluster.peers.connected(node);
             NodeReport {
                 node,
                 complete: false,
@@ -86,7 +89,8 @@ impl Driver {
         };
         let mut report = self.report.borrow_mut();
         report.waiting_for = Some(what.to_owned());
-        report.nodes = gateway
+        report.nodes = purges
+            .cluster
             .placement
             .nodes()
             .iter()
@@ -115,7 +119,7 @@ impl Driver {
             wire: maintain::Work::Purge(encode(&work)?),
             txn: Arc::new(work),
         };
-        decode(&self.gateway.upkeep(group, &work, deadline()).await?)
+        decode(&self.purges.cluster.upkeep(group, &work, deadline()).await?)
     }
 
     async fn delete_notifications(&self) {
@@ -136,17 +140,17 @@ impl Driver {
     /// Waits for the end of a repartitioning, whose copies and change logs may hold old values.
     async fn list_garbage(&self) -> Vec<Garbage> {
         let list = || async {
-            self.gateway.refresh_catalog(deadline()).await?;
-            self.gateway.check_not_growing()?;
-            self.gateway.list_garbage(deadline()).await
+            self.purges.schema.refresh(deadline()).await?;
+            check_not_growing(&self.purges.schema.catalog())?;
+            self.purges.schema.list_garbage(deadline()).await
         };
         self.repeat("the list of dropped tables", list).await
     }
 
     async fn choose_stamp(&self) -> Result<u64> {
-        let gateway = &self.gateway;
-        let stamp = gateway.fresh_stamp(deadline()).await?;
-        let stamp = stamp.max(gateway.newest(SYSTEM, deadline()).await?);
+        let purges = &self.purges;
+        let stamp = purges.snapshots.fresh_stamp(deadline()).await?;
+        let stamp = stamp.max(purges.cluster.newest(SYSTEM, deadline()).await?);
         // I12: this also waits for the transactions that were prepared up to the stamp.
         self.applied_indexes(stamp).await?;
         // A new snapshot reads at the last commit, which in an idle group is before the stamp.
@@ -164,7 +168,7 @@ impl Driver {
                 stamp,
                 transactions: started.elapsed() < TRANSACTION_GRACE,
             };
-            let nodes = self.gateway.placement.nodes();
+            let nodes = self.purges.cluster.placement.nodes();
             let verdicts = join_all(nodes.iter().map(|node| self.ask(node.id, &request))).await;
             let reader = verdicts.into_iter().find_map(|verdict| match verdict {
                 Ok(Verdict::Waiting(reader)) => Some(reader),
@@ -178,15 +182,15 @@ impl Driver {
 
     async fn raise_watermarks(&self, stamp: u64) -> Result<()> {
         let raise = |group| self.work::<()>(group, PurgeWork::RaiseWatermark(stamp));
-        try_join_all(self.gateway.placement.groups().map(raise))
+        try_join_all(self.purges.cluster.placement.groups().map(raise))
             .await
             .map(drop)
     }
 
     async fn delete_garbage(&self, garbage: &[Garbage]) -> Result<()> {
         let expire = SchemaWork::Expire(garbage.to_vec());
-        self.gateway.schema_work(SYSTEM, expire, deadline()).await?;
-        self.gateway.collect_garbage().await
+        self.purges.schema.work(SYSTEM, expire, deadline()).await?;
+        self.purges.schema.collect_garbage().await
     }
 
     /// For each group, the index of an entry that follows all entries with purged data. A truncated
@@ -200,7 +204,12 @@ impl Driver {
     async fn applied_indexes(&self, ts: u64) -> Result<Vec<u64>> {
         let applied = |group| async move {
             let promise = call::Body::SnapshotAt(SnapshotAt { group, ts });
-            let index = match self.gateway.ask_leader(group, promise, deadline()).await? {
+            let index = match self
+                .purges
+                .cluster
+                .ask_leader(group, promise, deadline())
+                .await?
+            {
                 (_, answer::Body::Reply(mut index)) => index.try_get_u64().ok(),
                 _ => None,
             };
@@ -208,7 +217,7 @@ impl Driver {
                 .filter(|index| *index > 0)
                 .ok_or_else(unexpected_response)
         };
-        try_join_all(self.gateway.placement.groups().map(applied)).await
+        try_join_all(self.purges.cluster.placement.groups().map(applied)).await
     }
 
     /// A node that is clean may still receive old data from one that is not. The purge therefore
@@ -232,7 +241,7 @@ impl Driver {
 
     /// Asks every node to rewrite its files. Returns the topology's version if none had to.
     async fn round(&self, indexes: &[u64]) -> Result<Option<u64>> {
-        let topology = self.gateway.read_topology().await?;
+        let topology = self.purges.membership.read_topology().await?;
         let nodes: Vec<u64> = topology.nodes.iter().map(|node| node.id).collect();
         (self.report.borrow_mut().nodes).retain(|row| nodes.contains(&row.node));
         let request = Request::Rewrite(Goal {
@@ -281,10 +290,15 @@ impl Driver {
 
     /// It has no timeout, because a rewrite may be long. The call fails if the node falls silent.
     async fn ask(&self, node: u64, request: &Request) -> Result<Verdict> {
-        let (gateway, body) = (&self.gateway, call::Body::Purge(encode(request)?));
-        let response = match node == gateway.config.node_id {
-            true => gateway.answer(body).await,
-            false => (gateway.peers.call(node, body, OnLoss::Retry).await).map_err(|_| gone())?,
+        let (purges, request) = (&self.purges, encode(request)?);
+        let response = match node == purges.cluster.config.node_id {
+            true => purges.answer(request).await,
+            false => (purges
+                .cluster
+                .peers
+                .call(node, call::Body::Purge(request), OnLoss::Retry)
+                .await)
+                .map_err(|_| gone())?,
         };
         match response? {
             answer::Body::Reply(verdict) => decode(&verdict),

@@ -9,16 +9,16 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 
+use super::Purges;
 use crate::State;
 use crate::disk::{datadir, reclaim};
 use crate::event_loop::loops::FIRST;
 use crate::event_loop::maintenance::flush_report;
 use crate::event_loop::tasks::EventLoop;
-use crate::gateway::Gateway;
-use crate::gateway::leader::gone;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::answer;
 use kernel_base::error::Result;
+use kernel_replication::gateway::gone;
 use kernel_replication::partition::Input;
 use kernel_sql::schema::{decode, encode};
 
@@ -58,21 +58,18 @@ pub(super) enum Verdict {
     Failed(String),
 }
 
-impl Gateway {
+impl Purges {
     /// The work is a task of the first loop, so it continues if the caller goes away.
-    pub(crate) fn answer_purge(
-        &self,
-        request: Bytes,
-    ) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let verdict = self.core.loops().ask(FIRST, move |first| {
-            let gateway = Rc::clone(&first.gateway);
+    pub fn answer(&self, request: Bytes) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        let verdict = self.cluster.core.loops().ask(FIRST, move |first| {
+            let purges = Rc::clone(&first.parts.admin.purges);
             async move {
                 match decode(&request)? {
                     Request::Readers {
                         stamp,
                         transactions,
-                    } => Ok(gateway.older_readers(stamp, transactions).await),
-                    Request::Rewrite(goal) => gateway.rewrite_files(goal).await,
+                    } => Ok(purges.older_readers(stamp, transactions).await),
+                    Request::Rewrite(goal) => purges.rewrite_files(goal).await,
                 }
             }
         });
@@ -85,14 +82,13 @@ impl Gateway {
     }
 
     async fn older_readers(&self, stamp: u64, transactions: bool) -> Verdict {
-        let loops = self.core.loops();
+        let loops = self.cluster.core.loops();
         if (loops.holds.oldest(std::time::Instant::now())).is_some_and(|held| held < stamp) {
             return Verdict::Waiting("a running backup to end".to_owned());
         }
         let has_older = move |each: &EventLoop| {
-            let connections = each.gateway.connections.borrow();
-            let mut starts =
-                (connections.values()).filter_map(|c| c.info.activity.transaction_us.get());
+            let connections = each.parts.connections.list().into_iter();
+            let mut starts = connections.filter_map(|info| info.activity.transaction_us.get());
             ready(starts.any(|start| start.unsigned_abs() <= stamp))
         };
         match transactions
@@ -108,15 +104,18 @@ impl Gateway {
 
     /// Visits one replica at a time, which bounds the disk space that the copies need.
     async fn rewrite_files(&self, goal: Goal) -> Result<Verdict> {
-        let mut log_goal = self.purges.log_goal.lock().await;
-        let (loops, mut obstacle) = (self.core.loops(), None);
+        let mut log_goal = self.log_goal.lock().await;
+        let (loops, mut obstacle) = (self.cluster.core.loops(), None);
         for (group, &index) in (SYSTEM..).zip(&goal.indexes) {
             let step = loops.ask(loops.owner(group), move |owner| {
-                let (gateway, server) = (Rc::clone(&owner.gateway), Rc::clone(&owner.server));
+                let (purges, server) = (
+                    Rc::clone(&owner.parts.admin.purges),
+                    Rc::clone(&owner.server),
+                );
                 async move {
                     match server.arrivals.is_receiving(group) {
                         true => Ok(Some("to receive a checkpoint")),
-                        false => gateway.purge_replica(group, index).await,
+                        false => purges.purge_replica(group, index).await,
                     }
                 }
             });
@@ -131,7 +130,7 @@ impl Gateway {
                 SYSTEM => "the system group".to_owned(),
                 group => format!("partition {}", group - 1),
             };
-            let node = self.config.node_id;
+            let node = self.cluster.config.node_id;
             return Ok(Verdict::Waiting(format!(
                 "the replica of {of} on node {node} {what}"
             )));
@@ -139,7 +138,7 @@ impl Gateway {
         if log_goal.as_ref().is_some_and(|done| done.covers(&goal)) {
             return Ok(Verdict::Clear);
         }
-        self.core.purge_log().await?;
+        self.cluster.core.purge_log().await?;
         *log_goal = Some(goal);
         Ok(Verdict::Rewritten)
     }
@@ -147,8 +146,8 @@ impl Gateway {
     /// Takes the next step for the replica of `group`, on its loop. Returns None if it was clean
     /// already, and otherwise what it has yet to do. No checkpoint may be arriving.
     async fn purge_replica(&self, group: u32, index: u64) -> Result<Option<&'static str>> {
-        let core = &self.core;
-        let dir = datadir::states(&self.config.data_dir).join(group.to_string());
+        let core = &self.cluster.core;
+        let dir = datadir::states(&self.cluster.config.data_dir).join(group.to_string());
         let (Some(status), Some(store)) = (core.status(group), core.store(group)) else {
             // It is quarantined, it is being dropped, or it was never here.
             let remains =
@@ -160,7 +159,7 @@ impl Gateway {
         }
         // A truncation would cost these followers a checkpoint. A node that is down gets one.
         let mut followers = status.followers.iter();
-        if followers.any(|f| f.match_index < index && self.peers.connected(f.node)) {
+        if followers.any(|f| f.match_index < index && self.cluster.peers.connected(f.node)) {
             return Ok(Some("to bring its followers up to date"));
         }
         if store.abandon_incoming()? || !store.is_purged(index) {

@@ -1,10 +1,10 @@
 //! A purge removes overwritten, deleted, truncated and dropped data from the files of all nodes.
 //!
-//! * `driver` runs the steps of one purge, as a task of the gateway that was asked.
+//! * `driver` runs the steps of one purge, as a task of the event loop that was asked.
 //! * `work` has its replicated writes.
 //! * `local` rewrites the files of one node.
 //!
-//! Every step may be repeated. A purge ends with its gateway's process, and a later purge covers
+//! Every step may be repeated. A purge ends with its node's process, and a later purge covers
 //! everything that an earlier one would have covered.
 //!
 //! Left out on purpose: memory, the disk blocks of deleted files, and nodes that have left the
@@ -21,10 +21,11 @@ use std::rc::Rc;
 use serde::Serialize;
 use tokio::task::JoinHandle;
 
-use crate::gateway::Gateway;
+use super::membership::Membership;
+use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::protocol::PROTOCOL;
 use kernel_base::error::{Error, Result};
-pub(crate) use work::PurgeWork;
+pub use work::PurgeWork;
 
 /// An event loop remembers this many purges. A further one ends the oldest.
 const PURGES_MAX: usize = 64;
@@ -52,8 +53,12 @@ struct Purge {
     task: JoinHandle<()>,
 }
 
-#[derive(Default)]
-pub(crate) struct Purges {
+/// Drives the purges that began on this event loop, and does this node's part in any purge.
+pub struct Purges {
+    cluster: Rc<Cluster>,
+    schema: Rc<Schema>,
+    snapshots: Rc<Snapshots>,
+    membership: Rc<Membership>,
     /// The oldest comes first.
     driven: RefCell<VecDeque<Purge>>,
     /// On the first loop: what the node's log was last rewritten for. The lock also lets only one
@@ -61,16 +66,32 @@ pub(crate) struct Purges {
     log_goal: tokio::sync::Mutex<Option<local::Goal>>,
 }
 
-impl Gateway {
+impl Purges {
+    pub fn new(
+        cluster: &Rc<Cluster>,
+        schema: &Rc<Schema>,
+        snapshots: &Rc<Snapshots>,
+        membership: &Rc<Membership>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            schema: Rc::clone(schema),
+            snapshots: Rc::clone(snapshots),
+            membership: Rc::clone(membership),
+            driven: RefCell::default(),
+            log_goal: tokio::sync::Mutex::default(),
+        })
+    }
+
     /// Starts a purge and returns its id.
-    pub(crate) fn begin_purge(&self) -> Result<i64> {
-        if self.core.loops().versions.get().active < PROTOCOL {
+    pub fn begin(self: &Rc<Self>) -> Result<i64> {
+        if self.cluster.core.loops().versions.get().active < PROTOCOL {
             let message = "cannot purge during an upgrade";
             return Err(Error::new("55000", message).hint("upgrade all nodes first"));
         }
         let (id, report) = (rand::random_range(1..i64::MAX), Rc::default());
-        let task = tokio::task::spawn_local(driver::run(self.own(), Rc::clone(&report)));
-        let mut driven = self.purges.driven.borrow_mut();
+        let task = tokio::task::spawn_local(driver::run(Rc::clone(self), Rc::clone(&report)));
+        let mut driven = self.driven.borrow_mut();
         if driven.len() == PURGES_MAX
             && let Some(oldest) = driven.pop_front()
         {
@@ -81,8 +102,8 @@ impl Gateway {
     }
 
     /// The purge's report as JSON.
-    pub(crate) fn purge_status(&self, id: i64) -> Result<String> {
-        let driven = self.purges.driven.borrow();
+    pub fn status(&self, id: i64) -> Result<String> {
+        let driven = self.driven.borrow();
         let Some(purge) = driven.iter().find(|purge| purge.id == id) else {
             return Err(Error::new("42704", format!("purge {id} does not exist"))
                 .hint("ask on the connection that began it, or begin a new one"));

@@ -3,30 +3,29 @@
 //! * `statements` records the goal in the catalogue, or withdraws it, on any node.
 //! * `mover` runs on the system group's leader, and works towards that goal.
 //! * `record` is the system group's row about the copies of the tables.
-//! * `requests` keeps request ids unique across the switch (I11).
 //!
+//! The gateway's `late_requests` keeps request ids unique across the switch (I11).
 //! `kernel_replication::gateway::SlotCopy` describes the copy. The catalogue holds the number of
 //! partitions, and each event loop routes by the number in its own catalogue.
 
 mod mover;
 mod record;
-mod requests;
 mod statements;
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::gateway::Gateway;
+use crate::cluster::{Cluster, Schema};
 use kernel_base::error::Result;
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
-use kernel_replication::gateway::{Bounds, Explicit, SlotCopy};
+use kernel_replication::gateway::{Bounds, Explicit, SlotCopy, TxnManager};
 use kernel_sql::catalog::{DEFAULT_DATABASE, Growth, Key, Layout};
 use kernel_sql::schema::{CommitRows, catalog_lock_key};
-pub(crate) use requests::LateRequests;
-pub(crate) use statements::{is_statement, statement};
+pub use statements::{check_not_growing, is_statement, statement};
 
 /// Changed keys of one step of the copy. Reading them holds an event loop for some milliseconds.
 const STEP_KEYS: u32 = 4096;
@@ -59,12 +58,27 @@ async fn lock_layout(txn: &Explicit, bounds: &Bounds) -> Result<()> {
     txn.lock_names(vec![key], EXCLUSIVE, bounds).await
 }
 
-impl Gateway {
+/// Starts, runs and cancels the move to more partitions.
+pub struct Repartitioning {
+    cluster: Rc<Cluster>,
+    txns: Rc<TxnManager>,
+    schema: Rc<Schema>,
+}
+
+impl Repartitioning {
+    pub fn new(cluster: &Rc<Cluster>, txns: &Rc<TxnManager>, schema: &Rc<Schema>) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            txns: Rc::clone(txns),
+            schema: Rc::clone(schema),
+        })
+    }
+
     /// The layout in this loop's catalogue.
     fn layout(&self) -> Layout {
-        self.catalog().layout().unwrap_or(Layout {
-            first: self.config.partitions,
-            partitions: self.config.partitions,
+        self.schema.catalog().layout().unwrap_or(Layout {
+            first: self.cluster.config.partitions,
+            partitions: self.cluster.config.partitions,
             growth: None,
         })
     }
@@ -72,7 +86,7 @@ impl Gateway {
     async fn commit_layout(&self, mut txn: Explicit, mut rows: CommitRows) -> Result<()> {
         txn.write_schema(&rows.version_row, std::mem::take(&mut rows.writes));
         txn.commit_locked(None).await?;
-        self.publish(rows).await;
+        self.schema.publish(rows).await;
         Ok(())
     }
 }

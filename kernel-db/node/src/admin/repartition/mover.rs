@@ -13,14 +13,13 @@ use tokio::time::{Instant, sleep};
 
 use super::record::Record;
 use super::{EXCLUSIVE, bounds, lock_layout, slot_copy};
-use crate::gateway::Gateway;
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
-use kernel_base::topology::Topology;
 use kernel_replication::gateway::{Bounds, Copied, Explicit, SlotCopy, may_pass};
 use kernel_replication::txn::messages::{Write, schema_version_key, user_table_of};
 use kernel_sql::catalog::{Catalog, Growth, Layout};
 
+use super::Repartitioning;
 use kernel_sql::schema::{Copies, Uncommitted, copy_of, counter_key};
 
 /// Between two looks at the catalogue, and after a step that has failed.
@@ -39,7 +38,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_secs(16);
 
 struct Mover<'a> {
-    gateway: &'a Gateway,
+    job: &'a Repartitioning,
     layout: Layout,
     growth: Growth,
     copy: SlotCopy,
@@ -47,14 +46,15 @@ struct Mover<'a> {
     copies: RefCell<Copies>,
 }
 
-impl Gateway {
-    pub(crate) async fn keep_moving(self: Rc<Self>) {
+impl Repartitioning {
+    /// Runs the mover whenever the catalogue has a goal, until the node stops.
+    pub async fn run(self: Rc<Self>) {
         loop {
             sleep(IDLE).await;
             let layout = self.layout();
             if let Some(growth) = layout.growth {
                 let mover = Mover {
-                    gateway: &self,
+                    job: &self,
                     layout,
                     growth,
                     copy: slot_copy(layout, growth),
@@ -64,33 +64,13 @@ impl Gateway {
             }
         }
     }
-
-    /// The next topology, with one more of the groups that a repartitioning needs.
-    pub(crate) fn with_next_group(&self, topology: &Topology) -> Option<Topology> {
-        let goal = self.catalog().growth()?.partitions;
-        let is_up = |node| node == self.config.node_id || self.peers.connected(node);
-        (topology.partition_groups() < goal).then(|| topology.add_group(is_up))?
-    }
-
-    /// Creates the first replica of each added group of this loop whose only voter is this node.
-    pub(crate) fn found_added_groups(&self) {
-        let topology = self.placement.topology();
-        for group in self.config.partitions + 1..=topology.partition_groups() {
-            if topology.voters(group) == [self.config.node_id]
-                && self.core.owns(group)
-                && let Err(error) = self.core.join(group)
-            {
-                tracing::warn!(group, "cannot create a replica: {error}");
-            }
-        }
-    }
 }
 
 impl Mover<'_> {
     async fn run(&self) {
-        let gateway = self.gateway;
+        let job = self.job;
         let (mut attempts, mut next_attempt, mut reported) = (0, Instant::now(), None);
-        while gateway.core.leads(SYSTEM) && gateway.layout() == self.layout {
+        while job.cluster.core.leads(SYSTEM) && job.layout() == self.layout {
             let obstacle = match self.round().await {
                 Ok(Copied::Nearly | Copied::All) if Instant::now() >= next_attempt => {
                     let Err(error) = self.switch(attempts).await else {
@@ -130,7 +110,7 @@ impl Mover<'_> {
     }
 
     async fn change_record(&self, change: impl FnOnce(&mut Record) -> Result<()>) -> Result<()> {
-        let (mut txn, bounds) = (self.gateway.txns.begin(0), bounds(STEP_TIMEOUT));
+        let (mut txn, bounds) = (self.job.txns.begin(0), bounds(STEP_TIMEOUT));
         let record = Record::lock(&txn, self.growth, &bounds).await?;
         let mut record = record.ok_or_else(ended)?;
         change(&mut record)?;
@@ -142,7 +122,7 @@ impl Mover<'_> {
 
     /// One step in each partition, and the pause for the pace. Returns the least progress.
     async fn round(&self) -> Result<Copied> {
-        let topology = self.gateway.placement.topology();
+        let topology = self.job.cluster.placement.topology();
         if !topology.has_replicas_of(self.layout.partitions + 1..=self.growth.partitions) {
             let message = "the new partitions do not have all their replicas yet";
             return Err(Error::retry("57P03", message));
@@ -162,7 +142,7 @@ impl Mover<'_> {
 
     async fn step(&self, group: u32) -> Result<Copied> {
         let relocate = async |writes| self.relocate(writes).await;
-        let (txns, bounds) = (&self.gateway.txns, bounds(STEP_TIMEOUT));
+        let (txns, bounds) = (&self.job.txns, bounds(STEP_TIMEOUT));
         match txns.copy_step(&self.copy, group, &relocate, &bounds).await {
             Err(error) if may_pass(&error) => Ok(Copied::Behind),
             result => result,
@@ -172,8 +152,8 @@ impl Mover<'_> {
     async fn relocate(&self, writes: Vec<Write>) -> Result<Vec<(u32, Write)>> {
         // The keys may belong to a table or an index that was created a moment ago.
         let deadline = Instant::now() + STEP_TIMEOUT;
-        self.gateway.refresh_catalog(deadline).await?;
-        let catalog = self.gateway.catalog();
+        self.job.schema.refresh(deadline).await?;
+        let catalog = self.job.schema.catalog();
         let tables = writes.iter().filter_map(|write| user_table_of(&write.key));
         let mut tables: BTreeSet<u32> = tables.collect();
         tables.retain(|id| catalog.table_by_id(*id).is_some());
@@ -203,10 +183,10 @@ impl Mover<'_> {
 
     /// One attempt at the schema change that ends the repartitioning.
     async fn switch(&self, attempts: u32) -> Result<()> {
-        let gateway = self.gateway;
+        let job = self.job;
         let (mut txn, lock_wait) = match attempts < PATIENT_ATTEMPTS {
-            true => (gateway.txns.begin(0), LOCK_WAIT),
-            false => (gateway.txns.begin_oldest(), 3 * LOCK_WAIT),
+            true => (job.txns.begin(0), LOCK_WAIT),
+            false => (job.txns.begin_oldest(), 3 * LOCK_WAIT),
         };
         let brief = Bounds {
             lock_wait: Some(lock_wait),
@@ -214,14 +194,14 @@ impl Mover<'_> {
         };
         let began = Instant::now();
         let version_row = self.stop_writers(&txn, &brief).await?;
-        let catalog = gateway.catalog();
+        let catalog = job.schema.catalog();
         let tables = catalog.all_tables().map(|table| table.id);
         self.provide_copies(tables.collect()).await?;
         let (relocate, drain) = (
             async |writes| self.relocate(writes).await,
             bounds(DRAIN_TIMEOUT),
         );
-        (gateway.txns.drain_copy(&self.copy, &relocate, &drain)).await?;
+        (job.txns.drain_copy(&self.copy, &relocate, &drain)).await?;
         txn.end_copy(&self.copy, &brief).await?;
         let record = Record::lock(&txn, self.growth, &brief).await?;
         let copies = record.ok_or_else(ended)?.copies();
@@ -243,7 +223,7 @@ impl Mover<'_> {
             txn.write(group, schema_version_key(), Some(rows.version_row.clone()));
         }
         rows.summary = Some(format!("repartitioned to {partitions} partitions"));
-        gateway.commit_layout(txn, rows).await?;
+        job.commit_layout(txn, rows).await?;
         tracing::info!(partitions, took = ?began.elapsed(), "repartitioned");
         Ok(())
     }
@@ -251,9 +231,9 @@ impl Mover<'_> {
     /// Takes the locks of the switch, and returns the version row. Afterwards the catalogue is the
     /// newest, and stays so.
     async fn stop_writers(&self, txn: &Explicit, bounds: &Bounds) -> Result<Option<Bytes>> {
-        let gateway = self.gateway;
-        let check = || match gateway.catalog().unfinished_indexes().is_empty() {
-            _ if gateway.layout() != self.layout => Err(ended()),
+        let job = self.job;
+        let check = || match job.schema.catalog().unfinished_indexes().is_empty() {
+            _ if job.layout() != self.layout => Err(ended()),
             true => Ok(()),
             false => Err(Error::retry("55P03", "an index is being built")),
         };
@@ -268,7 +248,7 @@ impl Mover<'_> {
             _ => error,
         })?;
 
-        gateway.refresh_catalog(bounds.end().into()).await?;
+        job.schema.refresh(bounds.end().into()).await?;
         check().map(|()| version_row)
     }
 

@@ -10,14 +10,15 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 
+use super::Repartitioning;
 use super::record::Record;
 use super::{bounds, lock_layout, slot_copy};
-use crate::gateway::Gateway;
+use crate::gateway::statement_timeout;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
 use kernel_replication::gateway::{Bounds, Explicit};
-use kernel_sql::catalog::Growth;
+use kernel_sql::catalog::{Catalog, Growth};
 use kernel_sql::schema::{COPY_IDS, Uncommitted};
 use kernel_sql::{DataType, Value};
 
@@ -68,24 +69,24 @@ pub fn is_statement(bound: &Bound) -> bool {
     bound.statement.handle.is::<Statement>()
 }
 
-impl Gateway {
+impl Repartitioning {
     /// Starts `txn` if it consists of one of these statements.
-    pub(crate) fn submit_repartition(
-        &self,
+    pub fn submit(
+        self: &Rc<Self>,
         info: &Rc<ConnInfo>,
         txn: &[Bound],
     ) -> Option<LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>>> {
         let [bound] = txn else { return None };
         let statement = *bound.statement.handle.downcast_ref::<Statement>()?;
-        let (gateway, info, params) = (self.own(), Rc::clone(info), bound.params.clone());
+        let (job, info, params) = (Rc::clone(self), Rc::clone(info), bound.params.clone());
         let run = async move {
-            let row = gateway.run_repartition(&info, statement, &params).await?;
+            let row = job.run_repartition(&info, statement, &params).await?;
             let mut done = vec![Outcome {
                 rows: vec![row],
                 tag: "SELECT 1".to_string(),
                 ..Outcome::default()
             }];
-            Outcome::hold(&mut done, &gateway.peers.unsent)?;
+            Outcome::hold(&mut done, &job.cluster.peers.unsent)?;
             Ok(done)
         };
         Some(run.boxed_local())
@@ -97,9 +98,9 @@ impl Gateway {
         statement: Statement,
         params: &[Value],
     ) -> Result<Vec<Value>> {
-        let bounds = bounds(self.timeout(info));
-        self.refresh_catalog(bounds.end().into()).await?;
-        let catalog = self.catalog().scoped(&info.scope());
+        let bounds = bounds(statement_timeout(&self.cluster.config, info));
+        self.schema.refresh(bounds.end().into()).await?;
+        let catalog = self.schema.catalog().scoped(&info.scope());
         catalog.require_superuser("repartition the cluster")?;
         if statement != Statement::Status && info.access.get() != Access::ReadWrite {
             let message = "cannot repartition the cluster in a read-only transaction";
@@ -138,7 +139,7 @@ impl Gateway {
     /// Returns false if the cluster has this number of partitions, or is on its way at this pace.
     fn needs_growth(&self, partitions: u32, pace: Option<u32>) -> Result<bool> {
         let layout = self.layout();
-        if let Some(restore) = self.catalog().unfinished_restore() {
+        if let Some(restore) = self.schema.catalog().unfinished_restore() {
             return Err(restore.unfinished_error());
         }
         match layout.growth {
@@ -173,7 +174,11 @@ impl Gateway {
             None => {
                 let growth = Growth {
                     partitions,
-                    first_id: self.reserve_ids(COPY_IDS, bounds.end().into()).await?.start,
+                    first_id: self
+                        .schema
+                        .reserve_ids(COPY_IDS, bounds.end().into())
+                        .await?
+                        .start,
                     pace: DEFAULT_PACE,
                 };
                 txn.begin_copy(&slot_copy(layout, growth), bounds).await?;
@@ -183,7 +188,7 @@ impl Gateway {
         };
         growth.pace = pace.unwrap_or(growth.pace);
         layout.growth = Some(growth);
-        let catalog = self.catalog();
+        let catalog = self.schema.catalog();
         let change = Uncommitted::with_layout(&catalog, layout)?;
         let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
         rows.summary = Some(format!(
@@ -195,7 +200,7 @@ impl Gateway {
 
     async fn cancel_growth(&self, bounds: &Bounds) -> Result<()> {
         let (mut txn, version_row) = self.lock_for_layout(bounds).await?;
-        let (catalog, mut layout) = (self.catalog(), self.layout());
+        let (catalog, mut layout) = (self.schema.catalog(), self.layout());
         let Some(growth) = layout.growth.take() else {
             return Ok(());
         };
@@ -213,18 +218,18 @@ impl Gateway {
     async fn lock_for_layout(&self, bounds: &Bounds) -> Result<(Explicit, Option<Bytes>)> {
         let txn = self.txns.begin(0);
         lock_layout(&txn, bounds).await?;
-        self.refresh_catalog(bounds.end().into()).await?;
+        self.schema.refresh(bounds.end().into()).await?;
         let version_row = txn.lock_version(bounds).await?;
 
-        self.refresh_catalog(bounds.end().into()).await?;
+        self.schema.refresh(bounds.end().into()).await?;
         Ok((txn, version_row))
     }
+}
 
-    /// Fails while the cluster is being repartitioned. The catalogue has just been refreshed.
-    pub(crate) fn check_not_growing(&self) -> Result<()> {
-        let growth = self.catalog().growth();
-        growth.map_or(Ok(()), |growth| Err(under_way(growth)))
-    }
+/// Fails while the cluster is being repartitioned. The catalogue must be fresh.
+pub fn check_not_growing(catalog: &Catalog) -> Result<()> {
+    let growth = catalog.growth();
+    growth.map_or(Ok(()), |growth| Err(under_way(growth)))
 }
 
 fn under_way(growth: Growth) -> Error {

@@ -13,7 +13,7 @@ use super::super::counting::elapsed_us;
 use super::super::plans::{Plan, work_of};
 use super::super::reshape::{Described, described, show_columns};
 use super::super::submit::{Txn, plan_of};
-use super::super::{Connection, Gateway, lock_wait};
+use super::super::{Connection, Gateway, lock_wait, statement_timeout};
 use super::cancelled_by;
 use super::open::{OpenTxn, Request};
 use kernel_base::context::Context;
@@ -42,12 +42,8 @@ pub(super) struct GatewayBlock {
 }
 
 impl Gateway {
-    pub(in super::super) fn begin_block(
-        &self,
-        info: &Rc<ConnInfo>,
-        mode: BlockMode,
-    ) -> Rc<dyn Block> {
-        let home = self.any_group(info.session.map(|s| (s, 0)));
+    pub fn begin_block(&self, info: &Rc<ConnInfo>, mode: BlockMode) -> Rc<dyn Block> {
+        let home = self.cluster.any_group(info.session.map(|s| (s, 0)));
         let state = Rc::new(RefCell::new(Some(
             self.open_txn(Some(info.context()), home),
         )));
@@ -67,7 +63,7 @@ impl Gateway {
     /// `home` is the partition for work that may run in any.
     pub(super) fn open_txn(&self, context: Option<Arc<Context>>, home: u32) -> OpenTxn {
         let txn = self.txns.begin(context.as_ref().map_or(0, |c| c.pid));
-        let mut env = self.env(context);
+        let mut env = self.cluster.txn_env(context);
         env.partition = home.saturating_sub(1);
         OpenTxn::new(txn, env, self.config.history_window_s)
     }
@@ -90,8 +86,8 @@ impl Gateway {
             refuse_write(&plan.prepared.kind)?;
         }
         let system = match plan.reads_system() {
-            true => within(&bounds, self.view_with(&plan.system_tables).map(Ok)).await?,
-            false => Arc::clone(&self.view),
+            true => within(&bounds, self.status.view_with(&plan.system_tables).map(Ok)).await?,
+            false => Arc::clone(&self.status.view),
         };
         open.env.seed = rand::random();
         open.env.clock = crate::timer::statement_clock().for_retries();
@@ -115,7 +111,7 @@ impl Gateway {
         let mut outcome = loop {
             match self.run_in(open, &request).await {
                 Err(error) if error.sqlstate() == "0A000" && described.is_some() => {
-                    let catalog = open.catalog(&self.catalog());
+                    let catalog = open.catalog(&self.schema.catalog());
                     let next = self.current_shape(&request.plan, &catalog, &described)?;
                     if next.prepared.columns == request.plan.prepared.columns {
                         return Err(error);
@@ -133,7 +129,8 @@ impl Gateway {
     fn bounds(&self, connection: &Connection) -> Bounds {
         Bounds {
             cancel: connection.flag(),
-            deadline: (Instant::now() + self.timeout(&connection.info)).into_std(),
+            deadline: (Instant::now() + statement_timeout(&self.config, &connection.info))
+                .into_std(),
             overtime: super::super::overtime(&connection.info),
             lock_wait: lock_wait(&connection.info),
         }
@@ -152,7 +149,7 @@ impl Gateway {
                 "AS OF SYSTEM TIME over tables of schema dbos",
             ));
         }
-        let plan = self.current(&plan, &self.catalog())?;
+        let plan = self.current(&plan, &self.schema.catalog())?;
         let scope = self.scope([(&*plan.prepared, &params[..])], env)?;
         let plans = vec![plan];
         let past = Txn {
@@ -186,7 +183,7 @@ impl Gateway {
     }
 
     /// Partitions that statements may touch.
-    pub(in super::super) fn scope<'s>(
+    pub(in crate::gateway) fn scope<'s>(
         &self,
         statements: impl IntoIterator<Item = (&'s Prepared, &'s [Value])>,
         env: &TxnEnv,
@@ -240,7 +237,12 @@ impl Block for GatewayBlock {
             );
             let result = run.await;
             let (latency_us, failed) = (Some(elapsed_us(began)), result.is_err());
-            gateway.count_statement(&connection.info, (&counted, &params), latency_us, failed);
+            gateway.counter.count_statement(
+                &connection.info,
+                (&counted, &params),
+                latency_us,
+                failed,
+            );
             // It is over, although its flag lives on in the transaction: a cancel is for the next one.
             cancel.store(true, Ordering::Relaxed);
             *cell.borrow_mut() = (!state.is_broken()).then_some(state);
@@ -297,7 +299,7 @@ impl Block for GatewayBlock {
             let state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
             let ended = gateway.commit_open(state, record, &bounds).await;
-            match ended.inspect_err(|_| gateway.count_failure(&connection.info)) {
+            match ended.inspect_err(|_| gateway.counter.count_failure(&connection.info)) {
                 // The first execution's rows were not stored, and those of this one are undone.
                 Ok(Ended::Repeated(_)) if has_rows => Err(Error::unknown(
                     "the request was already executed, but its result was not stored",

@@ -10,11 +10,10 @@ use kernel_base::fingerprint::Fingerprint;
 use kernel_base::transaction::{Transaction, WAITS};
 use kernel_replication::gateway::{Body, Respond};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
-use kernel_replication::txn::messages::Guard;
 use kernel_sql::Value;
 use kernel_sql::exec::{self, ExecCtx, Outcome};
 use kernel_sql::introspect::SystemTables;
-use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction, schema_version_key};
+use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction};
 
 /// What a transaction does.
 pub(super) enum Program {
@@ -105,13 +104,5 @@ impl Respond for SqlBody {
 
     fn admit_error(&self, error: Error) -> Error {
         self.unsent.told(error)
-    }
-}
-
-/// The partition must have no later schema version.
-pub(crate) fn schema_guard(version: u64) -> Guard {
-    Guard {
-        key: schema_version_key(),
-        value: Some(Bytes::copy_from_slice(&version.to_be_bytes())),
     }
 }

@@ -62,7 +62,7 @@ impl Dynamic {
 
 impl Gateway {
     /// Runs in a task of its own, so that an index is finished even if its client is gone.
-    pub(in super::super) fn run_dynamic(
+    pub(in crate::gateway) fn run_dynamic(
         &self,
         home: u32,
         txn: &Txn,
@@ -85,7 +85,7 @@ impl Gateway {
     }
 
     /// Runs DDL of the node's own as a transaction. `prepared` must not depend on the catalogue.
-    pub(crate) fn run_internal(
+    pub(in crate::gateway) fn run_internal(
         &self,
         prepared: Prepared,
         context: Option<Arc<Context>>,
@@ -96,7 +96,7 @@ impl Gateway {
             calls: vec![Rc::default()],
             context,
             request: None,
-            home: self.any_group(None),
+            home: self.cluster.any_group(None),
             fingerprint: None,
             may_repeat: false,
             bounds: Bounds {
@@ -175,7 +175,7 @@ impl Gateway {
             let request = Request {
                 plan: Arc::clone(plan),
                 params: Arc::clone(params),
-                system: self.view_with(&plan.system_tables).await,
+                system: self.status.view_with(&plan.system_tables).await,
                 isolation: dynamic.isolation(),
                 read_only: false,
                 bounds: dynamic.bounds.clone(),
@@ -190,7 +190,7 @@ impl Gateway {
     /// The indexes that a CREATE INDEX has to build: its own, or with IF NOT EXISTS those that
     /// another statement has left unfinished on the table.
     fn unfinished_indexes(&self, open: &mut OpenTxn) -> Vec<(u32, u16)> {
-        let committed = self.catalog();
+        let committed = self.schema.catalog();
         let (catalog, has_changed) = (open.catalog(&committed), open.state.schema.is_some());
         let mut found = Vec::new();
         for table in (open.looked_up.iter()).filter_map(|oid| catalog.table_by_oid(*oid)) {

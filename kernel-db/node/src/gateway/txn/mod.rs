@@ -1,25 +1,40 @@
 //! SQL in explicit and multi-partition transactions.
 //!
 //! `kernel_replication::gateway` runs them. This module turns statements into its jobs (`body`,
-//! `open`, `block`, `dynamic`, `oneshot`), and gives it the node as its environment (`env`).
+//! `open`, `block`, `dynamic`, `oneshot`).
 
 mod block;
-pub(crate) mod body;
+mod body;
 mod dynamic;
-mod env;
 mod oneshot;
 mod open;
-mod scans;
 mod session_locks;
 
-pub(super) use env::{cancelled_by, given_up, start};
 pub(super) use kernel_replication::gateway::cancelled;
 pub(super) use open::OpenTxn;
 pub(super) use session_locks::SessionLocks;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use kernel_base::error::Error;
 
 /// It used up its steps on the core.
 pub(super) fn is_too_long(error: &Error) -> bool {
     error.is_retry(kernel_replication::partition::TOO_LONG)
+}
+
+/// Between two looks at a cancel flag.
+const CANCEL_LOOK: Duration = Duration::from_millis(20);
+
+/// Ends when the statement was cancelled.
+pub(super) async fn given_up(cancel: &AtomicBool) {
+    while !cancel.load(Ordering::Relaxed) {
+        tokio::time::sleep(CANCEL_LOOK).await;
+    }
+}
+
+/// Ends when the statement is to be given up: by a cancel, or because its time is over.
+pub(super) async fn cancelled_by(cancel: &AtomicBool, deadline: tokio::time::Instant) {
+    let _ = tokio::time::timeout_at(deadline, given_up(cancel)).await;
 }

@@ -13,7 +13,8 @@ use super::super::Gateway;
 use super::super::order::Ticket;
 use super::super::plans::{Plan, system_tables};
 use super::super::submit::Txn;
-use super::body::{Program, SqlBody, schema_guard};
+use super::body::{Program, SqlBody};
+use crate::cluster::schema_guard;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Transaction, WAITS, Wait};
 use kernel_pg_server::Outcome;
@@ -32,7 +33,7 @@ const REPEATED_WITHIN: Duration = Duration::from_secs(60);
 
 impl Gateway {
     /// Runs to its end, over as many attempts as it takes until the deadline. `home`: where it is recorded if it is numbered.
-    pub(in super::super) fn one_shot(
+    pub(in crate::gateway) fn one_shot(
         &self,
         home: u32,
         txn: &Txn,
@@ -41,11 +42,11 @@ impl Gateway {
         txn.harmless.set(true);
         let may_have_moved = self.may_have_moved(&txn);
         async move {
-            let mut env = gateway.env(Some(txn.context()));
+            let mut env = gateway.cluster.txn_env(Some(txn.context()));
             env.partition = home.saturating_sub(1);
             env.clock = env.clock.for_retries();
             env.wait = Some(Wait::after(txn.waited_us()));
-            let system = gateway.view_with(&system_tables(&txn.plans)).await;
+            let system = gateway.status.view_with(&system_tables(&txn.plans)).await;
             let statements = txn.work.statements.iter();
             let scope = gateway.scope(statements.map(|(p, params)| (&**p, &params[..])), &env)?;
             let job = Job {
@@ -84,7 +85,7 @@ impl Gateway {
             let shared = Rc::clone(&shared);
             async move {
                 let (gateway, plans, scope) = &*shared;
-                let met = reported.max(gateway.version_read(scope)?);
+                let met = reported.max(gateway.schema.version_read(scope)?);
                 gateway.check_plans(plans, met).await.map(schema_guard)
             }
             .boxed_local()
@@ -101,7 +102,7 @@ impl Gateway {
             async move {
                 let (gateway, read) = &*shared;
                 let version = gateway.check_plans(&[], reported).await?;
-                match read.hold_in(&gateway.catalog()) {
+                match read.hold_in(&gateway.schema.catalog()) {
                     true => Ok(schema_guard(version)),
                     false => Err(schema_changed(planned, version)),
                 }
@@ -123,7 +124,7 @@ impl Gateway {
 
     /// A step of filling an index whose entries are in other partitions than its rows: those of `group` are read. Returns where to
     /// go on. A step that takes too long can be tried again.
-    pub(in super::super) async fn fill_beside(
+    pub(in crate::gateway) async fn fill_beside(
         &self,
         group: u32,
         step: Backfill,
@@ -132,8 +133,8 @@ impl Gateway {
         let job = Job {
             body: SqlBody {
                 program: Program::Backfill(step),
-                env: self.env(None),
-                system: Arc::clone(&self.view),
+                env: self.cluster.txn_env(None),
+                system: Arc::clone(&self.status.view),
                 unsent: Arc::clone(&self.peers.unsent),
             },
             scope: [group].into(),
@@ -176,15 +177,15 @@ impl Gateway {
 
     /// Where an outcome is recorded follows from where the request ran, and that from the schema (I11). True if an earlier attempt may
     /// have run elsewhere than the next one will, because the schema has changed since.
-    pub(in super::super) fn may_have_moved(&self, txn: &Txn) -> bool {
+    pub(in crate::gateway) fn may_have_moved(&self, txn: &Txn) -> bool {
         txn.may_repeat
-            && (self.catalog_since.get().elapsed() < REPEATED_WITHIN
+            && (self.schema.age() < REPEATED_WITHIN
                 || self.placement.partitions() != self.config.partitions)
             && txn.plans.iter().any(|plan| plan.prepared.writes())
     }
 
     /// One attempt in `group`, unless an earlier one has run elsewhere.
-    pub(in super::super) fn attempt_behind(
+    pub(in crate::gateway) fn attempt_behind(
         &self,
         group: u32,
         txn: &Rc<Txn>,

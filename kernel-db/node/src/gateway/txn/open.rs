@@ -32,7 +32,7 @@ use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key};
 /// Ids that a statement gets at first. One that needs more runs again with eight times as many.
 const STATEMENT_IDS: u32 = 32;
 
-pub(in super::super) struct OpenTxn {
+pub(in crate::gateway) struct OpenTxn {
     txn: Explicit,
     pub env: TxnEnv,
     pub state: TxnState,
@@ -260,7 +260,7 @@ impl Gateway {
         open.release(savepoint);
         let unused = open.access.take_unused_ids();
         if !unused.is_empty() {
-            self.return_ids(unused);
+            self.schema.return_ids(unused);
             open.txn
                 .owned_mut()
                 .created
@@ -276,11 +276,11 @@ impl Gateway {
         if is_dynamic {
             Box::pin(self.provide_ids(open, request)).await?;
         }
-        let committed = self.catalog();
+        let committed = self.schema.catalog();
         open.follow_layout(self.placement.partitions())?;
         let plan = self.current(&request.plan, &open.catalog(&committed))?;
         open.check_snapshot(&plan)?;
-        crate::admin::backup::check_ids(&committed, &open.access)?;
+        check_ids(&committed, &open.access)?;
         let isolation = match plan.prepared.takes_snapshot() {
             true => request.isolation,
             false => Isolation::ReadCommitted,
@@ -324,9 +324,12 @@ impl Gateway {
             }
         }
         if !result.as_ref().is_err_and(is_final) {
-            let met = open.txn.schema_version().max(self.version_read(&scope)?);
-            self.catch_up(met, deadline).await?;
-            let (now, mut keys) = (self.catalog(), plan.prepared.dependencies.keys());
+            let met = open
+                .txn
+                .schema_version()
+                .max(self.schema.version_read(&scope)?);
+            self.schema.catch_up(met, deadline).await?;
+            let (now, mut keys) = (self.schema.catalog(), plan.prepared.dependencies.keys());
             is_stale |= !Arc::ptr_eq(&committed, &now) && keys.any(|k| committed.differs(&now, k));
             is_stale |= !committed.routes_like(&now);
         }
@@ -349,7 +352,11 @@ impl Gateway {
             false => return Ok(()),
         };
         let count = count.saturating_mul(8).clamp(STATEMENT_IDS, 1 << 20);
-        access.reserve(self.take_ids(count, request.bounds.end().into()).await?);
+        access.reserve(
+            self.schema
+                .take_ids(count, request.bounds.end().into())
+                .await?,
+        );
         open.txn.owned_mut().created.clone_from(&access.own_ids);
         Ok(())
     }
@@ -368,8 +375,8 @@ impl Gateway {
         if locks {
             exclusive = open.take_wanted(&request.bounds).await?;
         }
-        self.refresh_catalog(request.bounds.end().into()).await?;
-        let catalog = self.catalog();
+        self.schema.refresh(request.bounds.end().into()).await?;
+        let catalog = self.schema.catalog();
         for id in exclusive {
             let table = catalog.table_by_id(id);
             let first_new = table.map_or(u16::MAX, |table| table.next_index_id);
@@ -383,9 +390,13 @@ impl Gateway {
     /// Runs the deferred constraint checks. They read the newest rows at every isolation level.
     async fn check_deferred(&self, open: &mut OpenTxn, bounds: &Bounds) -> Result<()> {
         let request = Request {
-            plan: self.plan(self.catalog().scope(), "SET CONSTRAINTS ALL IMMEDIATE", &[])?,
+            plan: self.plan(
+                self.schema.catalog().scope(),
+                "SET CONSTRAINTS ALL IMMEDIATE",
+                &[],
+            )?,
             params: [].into(),
-            system: Arc::clone(&self.view),
+            system: Arc::clone(&self.status.view),
             isolation: Isolation::ReadCommitted,
             read_only: false,
             bounds: bounds.clone(),
@@ -420,16 +431,29 @@ impl Gateway {
         let version_row = open.txn.lock_version(&patient).await?;
         // A repartitioning may have committed since the last statement, unknown to this gateway.
         let version = version_of(version_row.as_deref());
-        self.catch_up(version, bounds.end().into()).await?;
+        self.schema.catch_up(version, bounds.end().into()).await?;
         open.follow_layout(self.placement.partitions())?;
-        let due_us = self.garbage_due_us();
-        let mut rows = schema.commit_rows(&self.catalog(), version_row.as_deref(), due_us)?;
+        let due_us = self.schema.garbage_due_us();
+        let mut rows =
+            schema.commit_rows(&self.schema.catalog(), version_row.as_deref(), due_us)?;
         let writes = std::mem::take(&mut rows.writes);
         open.txn.write_schema(&rows.version_row, writes);
         let ended = open.txn.commit_locked(record).await?;
         if matches!(ended, Ended::Committed(_)) {
-            self.publish(rows).await;
+            self.schema.publish(rows).await;
         }
         Ok(ended)
+    }
+}
+
+/// Fails if the transaction has taken ids on a node that did not know of a restore yet.
+fn check_ids(catalog: &Catalog, access: &SchemaAccess) -> Result<()> {
+    let mut taken = access.own_ids.iter().filter(|ids| !ids.is_empty());
+    match taken.any(|ids| ids.start < catalog.id_floor()) {
+        true => {
+            let message = "could not serialize access: a backup was restored meanwhile";
+            Err(Error::retry("40001", message).hint("run the transaction again"))
+        }
+        false => Ok(()),
     }
 }

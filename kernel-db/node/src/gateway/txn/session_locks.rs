@@ -27,7 +27,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
-pub(in super::super) struct SessionLocks(RefCell<BTreeMap<AdvisoryKey, Held>>);
+pub(in crate::gateway) struct SessionLocks(RefCell<BTreeMap<AdvisoryKey, Held>>);
 
 struct Held {
     holder: Rc<Explicit>,
@@ -127,7 +127,7 @@ impl Gateway {
         calls: &RefCell<SessionCalls>,
         bounds: &Bounds,
     ) -> Result<()> {
-        let connection = self.connections.borrow().get(&pid).cloned();
+        let connection = self.connections.get(pid);
         let connection =
             connection.ok_or_else(|| Error::new("08003", "the connection has ended"))?;
         if calls.borrow().count > used + UNUSED_MAX {

@@ -4,9 +4,9 @@ use std::future::ready;
 
 use serde::{Deserialize, Serialize};
 
+use super::ClusterStatus;
 use super::{HEALTH_PARTS, Rows};
 use crate::event_loop::tasks::EventLoop;
-use crate::gateway::Gateway;
 use crate::peers::disks::Disks;
 use kernel_base::topology::{SYSTEM, Topology};
 use kernel_sql::Value;
@@ -37,18 +37,18 @@ struct ReplicaReport {
     has_leader: bool,
 }
 
-pub(crate) struct Health {
+pub struct Health {
     pub node: u64,
     started_us: Option<i64>,
     /// Completes "node N ...".
     pub problem: Option<String>,
 }
 
-impl Gateway {
+impl ClusterStatus {
     /// One entry for each node of the topology.
-    pub(crate) async fn health(&self) -> Vec<Health> {
+    pub async fn health(&self) -> Vec<Health> {
         let reports = self.health_reports().await;
-        let topology = self.placement.topology();
+        let topology = self.cluster.placement.topology();
         let of_node = |node: u64| {
             let report = reports.iter().find(|report| report.node == node);
             Health {
@@ -74,7 +74,12 @@ impl Gateway {
     /// The row of [`kernel_sql::introspect::LAST_NODE`].
     pub(super) async fn last_node_row(&self) -> Vec<Value> {
         let reports = self.health_reports().await;
-        let members = self.placement.nodes().into_iter().map(|node| node.id);
+        let members = self
+            .cluster
+            .placement
+            .nodes()
+            .into_iter()
+            .map(|node| node.id);
         let ids = members.chain(reports.iter().map(|report| report.last_peer));
         vec![node_id(ids.max().unwrap_or(0))]
     }
@@ -88,13 +93,13 @@ impl Gateway {
     /// This node's report, as one row.
     pub(super) async fn health_parts(&self) -> Rows {
         let mut report = self.loop_health();
-        let of_other = |other: &EventLoop| ready(other.gateway.loop_health());
-        for other in self.core.ask_others(of_other).await {
+        let of_other = |other: &EventLoop| ready(other.parts.status.loop_health());
+        for other in self.cluster.core.ask_others(of_other).await {
             report.recovering |= other.recovering;
             report.unreachable.extend(other.unreachable);
             report.replicas.extend(other.replicas);
         }
-        let directory = self.config.data_dir.clone();
+        let directory = self.cluster.config.data_dir.clone();
         let disks = tokio::task::spawn_blocking(move || Disks::open(&directory)).await;
         if let Ok(Ok(disks)) = disks {
             report.last_peer = disks.last_node();
@@ -104,23 +109,29 @@ impl Gateway {
 
     fn loop_health(&self) -> Report {
         let replica = |group: &u32| {
-            let status = self.core.status(*group)?;
+            let status = self.cluster.core.status(*group)?;
             Some(ReplicaReport {
                 group: *group,
                 commit: status.commit,
                 has_leader: status.leader.is_some(),
             })
         };
-        let mut unreachable = self.peers.nodes();
-        unreachable.retain(|node| !self.peers.connected(*node));
-        let restart = &self.core.loops().restart;
+        let mut unreachable = self.cluster.peers.nodes();
+        unreachable.retain(|node| !self.cluster.peers.connected(*node));
+        let restart = &self.cluster.core.loops().restart;
         Report {
-            node: self.config.node_id,
+            node: self.cluster.config.node_id,
             started_us: restart.started_us,
             restarting: restart.is_under_way(),
-            recovering: !self.core.is_complete(),
+            recovering: !self.cluster.core.is_complete(),
             unreachable,
-            replicas: self.core.groups().keys().filter_map(replica).collect(),
+            replicas: self
+                .cluster
+                .core
+                .groups()
+                .keys()
+                .filter_map(replica)
+                .collect(),
             last_peer: 0,
         }
     }

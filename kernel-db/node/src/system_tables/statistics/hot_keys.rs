@@ -2,20 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::{Gateway, Rows};
+use super::{ClusterStatus, Rows};
 use crate::monitor::ObjectName;
 use kernel_sql::Value;
 
 const ROWS_MAX: usize = 100;
 
-impl Gateway {
+impl ClusterStatus {
     /// This loop's hottest keys, with the columns of the table.
     pub(super) fn hot_key_parts(&self) -> Rows {
-        let (hottest, catalog) = (self.usage.borrow().hot_keys.hottest(), self.catalog());
+        let (hottest, catalog) = (
+            self.counter.usage.borrow().hot_keys.hottest(),
+            self.schema.catalog(),
+        );
         let rows = hottest.into_iter().filter_map(|hot| {
             let name = ObjectName::of(&catalog, hot.subject)?;
             Some(vec![
-                Value::Int4(self.placement.group_of(hot.slot) as i32 - 1),
+                Value::Int4(self.cluster.placement.group_of(hot.slot) as i32 - 1),
                 Value::from(hot.key),
                 Value::from(name.qualified),
                 Value::Float8(hot.calls_per_s),

@@ -8,29 +8,31 @@ mod hot_keys;
 mod procedures;
 mod sizes;
 
-use crate::admin::upgrade::VERSIONS;
-use crate::gateway::Gateway;
+use super::ClusterStatus;
 use crate::protocol::{TableRows, encode_values};
 use kernel_sql::Value;
 use kernel_sql::introspect::LAST_NODE;
 
 type Rows = Vec<Vec<Value>>;
 
+pub const VERSIONS: &str = "versions";
 const PROCEDURE_PARTS: &str = "procedure parts";
 const HOT_KEY_PARTS: &str = "hot key parts";
 const TABLE_SIZE_PARTS: &str = "table size parts";
 const PARTITION_SIZE_PARTS: &str = "partition size parts";
 const HEALTH_PARTS: &str = "health parts";
 
-impl Gateway {
+impl ClusterStatus {
     /// The rows of a table of the schema `dbos` that needs all nodes.
-    pub(crate) async fn gathered_rows(&self, table: &str) -> Rows {
+    pub async fn gathered_rows(&self, table: &str) -> Rows {
         let gather = async |name: &str| self.gather(&[name]).await.remove(name).unwrap_or_default();
         match table {
             "procedures" => procedures::totals(&gather(PROCEDURE_PARTS).await),
             "procedure_latencies" => procedures::latencies(&gather(PROCEDURE_PARTS).await),
             "hot_keys" => hot_keys::rows(&gather(HOT_KEY_PARTS).await),
-            "table_sizes" => sizes::of_tables(&gather(TABLE_SIZE_PARTS).await, &self.catalog()),
+            "table_sizes" => {
+                sizes::of_tables(&gather(TABLE_SIZE_PARTS).await, &self.schema.catalog())
+            }
             "partition_sizes" => sizes::of_partitions(gather(PARTITION_SIZE_PARTS).await),
             "node_health" => self.health_rows().await,
             LAST_NODE => vec![self.last_node_row().await],
@@ -38,8 +40,18 @@ impl Gateway {
         }
     }
 
+    /// This node's row of `dbos.versions`.
+    fn version_row(&self) -> Vec<Value> {
+        let versions = self.cluster.core.loops().versions.get();
+        let numbers = [versions.newest, versions.floor, versions.active].map(u64::from);
+        let numbers = [self.cluster.config.node_id].into_iter().chain(numbers);
+        numbers
+            .map(|number| Value::Int4(i32::try_from(number).unwrap_or(i32::MAX)))
+            .collect()
+    }
+
     /// The requested parts that each event loop has for itself.
-    pub(crate) fn loop_statistics(&self, names: &[String]) -> Vec<TableRows> {
+    pub(super) fn loop_statistics(&self, names: &[String]) -> Vec<TableRows> {
         let part = |name: &String| match name.as_str() {
             PROCEDURE_PARTS => Some(encoded(name, &self.procedure_parts())),
             HOT_KEY_PARTS => Some(encoded(name, &self.hot_key_parts())),
@@ -49,7 +61,7 @@ impl Gateway {
     }
 
     /// The requested parts that the node has as a whole.
-    pub(crate) async fn node_statistics(&self, names: &[String]) -> Vec<TableRows> {
+    pub(super) async fn node_statistics(&self, names: &[String]) -> Vec<TableRows> {
         let mut parts = Vec::new();
         for name in names {
             let rows = match name.as_str() {

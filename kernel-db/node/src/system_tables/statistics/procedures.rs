@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Gateway, Rows, int8, unsigned};
+use super::{ClusterStatus, Rows, int8, unsigned};
 use crate::monitor::Totals;
 use kernel_sql::Value;
 
-impl Gateway {
+impl ClusterStatus {
     /// One row per function: database, name, calls, errors, total and longest time in microseconds,
     /// and then the upper bound and the count of each bucket.
     pub(super) fn procedure_parts(&self) -> Rows {
-        let (usage, catalog) = (self.usage.borrow(), self.catalog());
+        let (usage, catalog) = (self.counter.usage.borrow(), self.schema.catalog());
         let rows = usage.procedures.totals(&catalog).map(|(name, totals)| {
             let latencies = &totals.latencies;
             let sums = [totals.calls, totals.errors, totals.total_us];

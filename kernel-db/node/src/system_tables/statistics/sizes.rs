@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::{Gateway, Rows, int8, unsigned};
+use super::{ClusterStatus, Rows, int8, unsigned};
 use crate::State;
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
 
-impl Gateway {
+impl ClusterStatus {
     /// One row per replica: the partition, whether the replica leads, and then the storage id and
     /// the bytes of each table that is not empty.
     pub(super) async fn table_size_parts(&self) -> Rows {
-        let catalog = self.catalog();
+        let catalog = self.schema.catalog();
         self.measure_replicas(move |store, is_leader| {
             let ids: Vec<u32> = catalog.all_tables().map(|table| table.id).collect();
             let sizes = ids.iter().zip(store.table_bytes(&ids));
@@ -24,7 +24,7 @@ impl Gateway {
 
     /// This node's rows of `dbos.partition_sizes`.
     pub(super) async fn partition_size_parts(&self) -> Rows {
-        let node = Value::Int4(self.config.node_id as i32);
+        let node = Value::Int4(self.cluster.config.node_id as i32);
         self.measure_replicas(move |store, _| vec![node.clone(), int8(store.total_bytes())])
             .await
     }
@@ -35,8 +35,19 @@ impl Gateway {
         &self,
         measure: impl Fn(&State, bool) -> Vec<Value> + Send + 'static,
     ) -> Rows {
-        let replica = |group| Some((group, self.core.store(group)?, self.core.role(group)?));
-        let replicas: Vec<_> = (self.placement.partition_groups().filter_map(replica)).collect();
+        let replica = |group| {
+            Some((
+                group,
+                self.cluster.core.store(group)?,
+                self.cluster.core.role(group)?,
+            ))
+        };
+        let replicas: Vec<_> = (self
+            .cluster
+            .placement
+            .partition_groups()
+            .filter_map(replica))
+        .collect();
         let rows = tokio::task::spawn_blocking(move || {
             let rows = replicas.into_iter().map(|(group, store, role)| {
                 let mut row = vec![Value::Int4(group as i32 - 1)];

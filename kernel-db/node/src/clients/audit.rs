@@ -12,26 +12,23 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::Gateway;
 use crate::clock::wall_us;
-use kernel_base::error::{Error, Result};
+use crate::gateway::InternalSql;
+use kernel_base::error::Error;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::audit::{self, AuditEvent, AuditRecord};
-use kernel_sql::catalog::Actor;
-use kernel_sql::prepare::prepare;
 
 const QUEUED_MAX: usize = 10_000;
 /// With the pause, a loop writes at most 1,000 rows a second.
 const BATCH_ROWS: usize = 200;
 const PAUSE: Duration = Duration::from_millis(200);
-const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Expiry runs only after an insert, so that an idle cluster stays idle.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 const EXPIRED_ROWS_MAX: u32 = 10_000;
 const DAY_US: i64 = 86_400_000_000;
 
 #[derive(Default)]
-pub(crate) struct AuditQueue {
+pub struct AuditLog {
     rows: RefCell<VecDeque<String>>,
     /// Events that found the queue full since the last `gap` row.
     dropped: Cell<u64>,
@@ -39,7 +36,7 @@ pub(crate) struct AuditQueue {
 }
 
 /// A record of this moment, without any texts.
-pub(crate) fn record(event: AuditEvent) -> AuditRecord<'static> {
+pub fn record(event: AuditEvent) -> AuditRecord<'static> {
     AuditRecord {
         at_us: wall_us(),
         id: rand::random(),
@@ -53,7 +50,7 @@ pub(crate) fn record(event: AuditEvent) -> AuditRecord<'static> {
     }
 }
 
-impl AuditQueue {
+impl AuditLog {
     pub fn add(&self, record: &AuditRecord<'_>) {
         let mut rows = self.rows.borrow_mut();
         match rows.len() < QUEUED_MAX {
@@ -63,7 +60,7 @@ impl AuditQueue {
         self.added.notify_one();
     }
 
-    /// The oldest rows. They stay queued until [`AuditQueue::remove`].
+    /// The oldest rows. They stay queued until [`AuditLog::remove`].
     fn batch(&self) -> Vec<String> {
         let rows = self.rows.borrow();
         rows.iter().take(BATCH_ROWS).cloned().collect()
@@ -79,15 +76,13 @@ impl AuditQueue {
             });
         }
     }
-}
 
-impl Gateway {
-    pub(super) fn audit_denial(&self, info: &ConnInfo, error: &Error) {
+    pub fn add_denial(&self, info: &ConnInfo, error: &Error) {
         let scope = info.scope();
         if scope.actor.is_anonymous() {
             return;
         }
-        self.audit.add(&AuditRecord {
+        self.add(&AuditRecord {
             user: &info.user,
             role: &scope.user,
             database: &info.database,
@@ -98,34 +93,29 @@ impl Gateway {
         });
     }
 
-    pub(super) async fn write_audit(self: Rc<Self>) {
+    /// Inserts the queued rows, and deletes those older than `retention_days`, until the node stops.
+    pub async fn write(self: Rc<Self>, sql: Rc<InternalSql>, retention_days: u16) {
         let mut expiry_due = Instant::now();
         loop {
-            let rows = self.audit.batch();
+            let rows = self.batch();
             if rows.is_empty() {
-                self.audit.added.notified().await;
+                self.added.notified().await;
                 continue;
             }
-            match self.run_as_auditor(&audit::insert(&rows)).await {
-                Ok(()) => self.audit.remove(rows.len()),
+            match sql.run_as_auditor(&audit::insert(&rows)).await {
+                Ok(()) => self.remove(rows.len()),
                 Err(error) => tracing::debug!("cannot write the audit table yet: {error}"),
             }
-            let days = i64::from(self.config.audit_retention_days);
+            let days = i64::from(retention_days);
             if days > 0 && Instant::now() >= expiry_due {
                 let expire = audit::expire(wall_us() - days * DAY_US, EXPIRED_ROWS_MAX);
-                if let Err(error) = self.run_as_auditor(&expire).await {
+                if let Err(error) = sql.run_as_auditor(&expire).await {
                     tracing::debug!("cannot remove old audit records: {error}");
                 }
                 expiry_due = Instant::now() + EXPIRY_INTERVAL;
             }
             tokio::time::sleep(PAUSE).await;
         }
-    }
-
-    pub(crate) async fn run_as_auditor(&self, sql: &str) -> Result<()> {
-        let prepared = prepare(&self.catalog().acting_as(Actor::auditor()), sql, &[])?;
-        let deadline = Instant::now() + STATEMENT_TIMEOUT;
-        self.run_internal(prepared, None, deadline).await
     }
 }
 
@@ -135,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_counts_what_it_drops() {
-        let queue = AuditQueue::default();
+        let queue = AuditLog::default();
         (0..QUEUED_MAX + 3).for_each(|_| queue.add(&record(AuditEvent::Login)));
         queue.remove(queue.batch().len());
         let rows = queue.rows.borrow();

@@ -5,20 +5,16 @@ use std::ops::Range;
 
 use tokio::time::Instant;
 
-use super::super::Gateway;
+use super::Schema;
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::Result;
 use kernel_sql::schema::{SchemaWork, decode};
 
 const BLOCK_IDS: u32 = 256;
 
-impl Gateway {
+impl Schema {
     /// At least `count` unused ids.
-    pub(in super::super) async fn take_ids(
-        &self,
-        count: u32,
-        deadline: Instant,
-    ) -> Result<Range<u32>> {
+    pub async fn take_ids(&self, count: u32, deadline: Instant) -> Result<Range<u32>> {
         let spare = self.spare_ids.borrow_mut().pop();
         let floor = self.catalog().id_floor();
         if let Some(ids) = spare.filter(|ids| ids.len() >= count as usize && ids.start >= floor) {
@@ -28,12 +24,12 @@ impl Gateway {
     }
 
     /// The next `count` ids that no node has reserved.
-    pub(crate) async fn reserve_ids(&self, count: u32, deadline: Instant) -> Result<Range<u32>> {
+    pub async fn reserve_ids(&self, count: u32, deadline: Instant) -> Result<Range<u32>> {
         let work = SchemaWork::ReserveIds(count);
-        decode(&self.schema_work(SYSTEM, work, deadline).await?)
+        decode(&self.work(SYSTEM, work, deadline).await?)
     }
 
-    pub(in super::super) fn return_ids(&self, ids: Range<u32>) {
+    pub fn return_ids(&self, ids: Range<u32>) {
         self.spare_ids.borrow_mut().push(ids);
     }
 }

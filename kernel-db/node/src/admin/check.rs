@@ -1,5 +1,6 @@
 //! The steps of `dbos cluster check`. Each reads a snapshot of its own, so none retains history.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,9 +9,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{invalid, on_thread};
-use crate::gateway::Gateway;
-use crate::gateway::cluster_store::ClusterStore;
+use crate::admin::steps::{invalid, on_thread};
+use crate::cluster::{Cluster, Schema, Snapshots};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Budget;
 use kernel_sql::Value;
@@ -33,10 +33,25 @@ fn json(value: &impl Serialize) -> Result<Value> {
     Ok(Value::text(text))
 }
 
-impl Gateway {
+/// Verifies the tables' rows against their keys and indexes.
+pub struct Checks {
+    cluster: Rc<Cluster>,
+    schema: Rc<Schema>,
+    snapshots: Rc<Snapshots>,
+}
+
+impl Checks {
+    pub fn new(cluster: &Rc<Cluster>, schema: &Rc<Schema>, snapshots: &Rc<Snapshots>) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            schema: Rc::clone(schema),
+            snapshots: Rc::clone(snapshots),
+        })
+    }
+
     /// The row of `Step::ListTables`. The catalogue has just been refreshed.
-    pub(super) async fn list_tables(&self) -> Result<Vec<Value>> {
-        let catalog = self.catalog();
+    pub async fn list_tables(&self) -> Result<Vec<Value>> {
+        let catalog = self.schema.catalog();
         if let Some(restore) = catalog.unfinished_restore() {
             return Err(restore.unfinished_error());
         }
@@ -44,26 +59,22 @@ impl Gateway {
     }
 
     /// The row of `Step::VerifyTable`. The catalogue has just been refreshed.
-    pub(super) async fn verify_table(
+    pub async fn verify_table(
         &self,
         table: i64,
         cursor: Bytes,
         deadline: Instant,
     ) -> Result<Vec<Value>> {
         let table = u32::try_from(table).map_err(|_| invalid("table"))?;
-        let (catalog, mut env) = (self.catalog(), self.env(None));
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
+        let (catalog, mut env) = (self.schema.catalog(), self.cluster.txn_env(None));
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         // The timestamp is chosen after the catalogue was read, so no partition is behind that.
-        let ts = self.fresh_stamp(deadline).await?;
+        let ts = self.snapshots.fresh_stamp(deadline).await?;
         let cancel = CancelOnDrop(Arc::default());
-        let mut store = ClusterStore::new(
-            ts,
-            self.placement.clone(),
-            self.promised(&groups, ts, deadline).await?,
-            self.fetches.clone(),
-            Arc::clone(&cancel.0),
-            u64::MAX,
-        );
+        let store = self
+            .snapshots
+            .open(&groups, ts, Arc::clone(&cancel.0), deadline);
+        let mut store = store.await?;
         env.budget = Budget::until(Arc::clone(&cancel.0));
         let planned = Arc::clone(&catalog);
         let (row, version) = on_thread(move || {
@@ -78,8 +89,8 @@ impl Gateway {
             Ok((row, store.schemas(&groups)?.1))
         })
         .await?;
-        self.catch_up(version, deadline).await?;
-        if !verify::is_unchanged(&catalog, &self.catalog(), table) {
+        self.schema.catch_up(version, deadline).await?;
+        if !verify::is_unchanged(&catalog, &self.schema.catalog(), table) {
             let message = "the table was changed during a step of the check";
             return Err(Error::retry("40001", message));
         }

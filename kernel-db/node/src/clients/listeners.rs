@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::Gateway;
+use crate::gateway::{Connections, Gateway};
 use kernel_base::context::Context;
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::notifications::Page;
 use kernel_base::transaction::DEFAULT_USER;
-use kernel_pg_server::{Backend, Bound, ConnInfo, read_outcomes};
+use kernel_pg_server::{Bound, ConnInfo, read_outcomes};
 use kernel_sql::Value;
 
 const READ: &str = "SELECT pg_catalog.dbos_notifications($1::int8, $2::int8)";
@@ -17,34 +17,39 @@ const READ: &str = "SELECT pg_catalog.dbos_notifications($1::int8, $2::int8)";
 const WAIT_MS: i64 = 2000;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-#[derive(Default)]
-pub(super) struct Listeners {
+/// Delivers notifications to one event loop's connections.
+pub struct Listeners {
+    gateway: Rc<Gateway>,
+    connections: Rc<Connections>,
     /// The position up to which the log has been delivered, while a task follows it.
     position: Cell<Option<u64>>,
 }
 
-impl Gateway {
+impl Listeners {
+    pub fn new(gateway: &Rc<Gateway>, connections: &Rc<Connections>) -> Rc<Self> {
+        Rc::new(Self {
+            gateway: Rc::clone(gateway),
+            connections: Rc::clone(connections),
+            position: Cell::default(),
+        })
+    }
+
     /// Returns a position after which the caller gets all notifications, if it registers its
     /// channel before it yields.
-    pub(super) async fn start_listening(self: Rc<Self>) -> Result<u64> {
+    pub async fn start_listening(self: Rc<Self>) -> Result<u64> {
         let head = self.read_notifications(None).await?.head;
-        if let Some(position) = self.listeners.position.get() {
+        if let Some(position) = self.position.get() {
             return Ok(position.max(head));
         }
-        self.listeners.position.set(Some(head));
+        self.position.set(Some(head));
         tokio::task::spawn_local(self.follow_notifications());
         Ok(head)
     }
 
     async fn follow_notifications(self: Rc<Self>) {
-        while let Some(position) = self.listeners.position.get() {
+        while let Some(position) = self.position.get() {
             let page = self.read_notifications(Some(position)).await;
-            let connections = self
-                .connections
-                .borrow()
-                .values()
-                .map(|c| Rc::clone(&c.info))
-                .collect::<Vec<_>>();
+            let connections = self.connections.list();
             let listeners: Vec<_> = connections
                 .iter()
                 .filter(|info| info.is_listening())
@@ -53,7 +58,7 @@ impl Gateway {
                 _ if listeners.is_empty() => break,
                 Ok(page) => {
                     for notification in page.entries.into_iter().map(Rc::new) {
-                        self.listeners.position.set(Some(notification.position));
+                        self.position.set(Some(notification.position));
                         listeners.iter().for_each(|info| info.offer(&notification));
                     }
                 }
@@ -71,7 +76,7 @@ impl Gateway {
                 }
             }
         }
-        self.listeners.position.set(None);
+        self.position.set(None);
     }
 
     /// Waits for entries after a position. Without one it returns the head at once.
@@ -82,15 +87,17 @@ impl Gateway {
             0,
             Context::of_user(DEFAULT_USER),
         ));
-        let statement = Rc::new(self.prepare(&info, READ, &[]).await?);
+        let statement = Rc::new(self.gateway.prepare(&info, READ, &[]).await?);
         let params = match after {
             Some(after) => [after as i64, WAIT_MS],
             None => [-1, 0],
         };
         let params = params.map(Value::Int8).to_vec();
-        let submitted = self.submit(&info, vec![Bound { statement, params }], None);
+        let submitted = self
+            .gateway
+            .submit(&info, vec![Bound { statement, params }], None);
         // This is no client, so it must not be listed as one.
-        self.connections.borrow_mut().remove(&info.pid);
+        self.connections.forget(info.pid);
         let outcomes = read_outcomes(submitted.await).map_err(|failed| failed.error)?;
         match outcomes
             .first()

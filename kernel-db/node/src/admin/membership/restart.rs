@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::gateway::Gateway;
-use crate::gateway::leader::gone;
+use super::Membership;
 use crate::peers::OnLoss;
 use crate::protocol::{Admin, admin, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::gone;
 
 /// For the other node's checks, which start a program.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -21,29 +21,35 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const HAND_OVER_POLL: Duration = Duration::from_millis(50);
 
-impl Gateway {
+impl Membership {
     /// Returns when any node has accepted the request. With `only_check`, the node keeps running.
-    pub(crate) async fn restart_node(&self, node: i32, only_check: bool) -> Result<()> {
-        let mut nodes = self.placement.nodes().into_iter().map(|known| known.id);
+    pub async fn restart_node(self: &Rc<Self>, node: i32, only_check: bool) -> Result<()> {
+        let mut nodes = self
+            .cluster
+            .placement
+            .nodes()
+            .into_iter()
+            .map(|known| known.id);
         let Some(node) = nodes.find(|id| u64::try_from(node) == Ok(*id)) else {
             return Err(Error::new("42704", format!("there is no node {node}"))
                 .hint("`SELECT * FROM dbos.nodes` shows the nodes"));
         };
-        if node == self.config.node_id {
+        if node == self.cluster.config.node_id {
             return self.restart_here(only_check).await;
         }
         let unreachable = || {
             Error::new("08006", format!("node {node} does not respond"))
                 .hint("if it is stopped, start it on its own machine")
         };
-        if !self.peers.connected(node) {
+        if !self.cluster.peers.connected(node) {
             return Err(unreachable());
         }
         let work = Some(match only_check {
             true => admin::Work::CheckRestart(true),
             false => admin::Work::Restart(true),
         });
-        let response = (self.peers).call(node, call::Body::Admin(Admin { work }), OnLoss::Unknown);
+        let response =
+            (self.cluster.peers).call(node, call::Body::Admin(Admin { work }), OnLoss::Unknown);
         match tokio::time::timeout(RESPONSE_TIMEOUT, response).await {
             Ok(Ok(Ok(answer::Body::Reply(_)))) => Ok(()),
             Ok(Ok(Err(error))) if error.sqlstate() != "08007" => Err(error),
@@ -55,13 +61,13 @@ impl Gateway {
         }
     }
 
-    pub(crate) async fn restart_here(&self, only_check: bool) -> Result<()> {
+    pub async fn restart_here(self: &Rc<Self>, only_check: bool) -> Result<()> {
         let decided = match only_check {
             true => self.preflight().await,
             false => self.begin_restart().await,
         };
         decided.map_err(|error| {
-            let (node, cause) = (self.config.node_id, error.message());
+            let (node, cause) = (self.cluster.config.node_id, error.message());
             let message = format!("node {node} cannot restart: {cause}");
             let refusal = Error::new(error.sqlstate(), message);
             match error.get_hint() {
@@ -72,7 +78,15 @@ impl Gateway {
     }
 
     async fn preflight(&self) -> Result<()> {
-        let Some(preflight) = self.core.loops().restart.preflight.get().map(Arc::clone) else {
+        let Some(preflight) = self
+            .cluster
+            .core
+            .loops()
+            .restart
+            .preflight
+            .get()
+            .map(Arc::clone)
+        else {
             let message = "it runs inside another program, and not as `dbos node`";
             return Err(Error::new("0A000", message).hint("restart that program"));
         };
@@ -80,13 +94,13 @@ impl Gateway {
         checked.unwrap_or_else(|_| Err(gone()))
     }
 
-    async fn begin_restart(&self) -> Result<()> {
-        let Some(claim) = self.core.loops().restart.claim()? else {
+    async fn begin_restart(self: &Rc<Self>) -> Result<()> {
+        let Some(claim) = self.cluster.core.loops().restart.claim()? else {
             return Ok(());
         };
         self.preflight().await?;
-        let mut others = self.health().await;
-        others.retain(|health| health.node != self.config.node_id);
+        let mut others = self.status.health().await;
+        others.retain(|health| health.node != self.cluster.config.node_id);
         let problem = others
             .iter()
             .find_map(|h| Some((h.node, h.problem.as_ref()?)));
@@ -96,7 +110,7 @@ impl Gateway {
         }
         claim.accept();
         tracing::info!("restarting at a superuser's request");
-        tokio::task::spawn_local(self.own().hand_over_and_stop());
+        tokio::task::spawn_local(Rc::clone(self).hand_over_and_stop());
         Ok(())
     }
 
@@ -107,7 +121,7 @@ impl Gateway {
             // The pause also lets the response to the request leave.
             tokio::time::sleep(HAND_OVER_POLL).await;
             if still_led == 0 || Instant::now() > deadline {
-                return self.core.loops().restart.due.cancel();
+                return self.cluster.core.loops().restart.due.cancel();
             }
         }
     }

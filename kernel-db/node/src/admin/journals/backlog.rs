@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::Gateway;
+use super::Journals;
 use crate::monitor::{Event, EventKind};
 use kernel_base::journal::{Backlog, Reader, WARNING_PERCENT};
 use kernel_replication::partition::AppliedRows;
@@ -10,11 +10,16 @@ use kernel_replication::partition::AppliedRows;
 /// By group, the last level that this event loop has reported: 1 for a warning, 2 for the bound.
 pub(super) type Warnings = HashMap<u32, u8>;
 
-impl Gateway {
+impl Journals {
     /// Checks the partitions that this event loop leads.
     pub(super) async fn report_backlogs(&self, warnings: &mut Warnings) {
-        for group in self.placement.partition_groups() {
-            let Some(state) = self.core.store(group).filter(|_| self.core.leads(group)) else {
+        for group in self.cluster.placement.partition_groups() {
+            let Some(state) = self
+                .cluster
+                .core
+                .store(group)
+                .filter(|_| self.cluster.core.leads(group))
+            else {
                 warnings.remove(&group);
                 continue;
             };
@@ -33,7 +38,9 @@ impl Gateway {
 
     fn report_backlog(&self, partition: u32, backlogs: &[Backlog], reported: &mut u8) {
         let slowest = backlogs.iter().max_by_key(|backlog| backlog.bytes);
-        let percent = slowest.map_or(0, |own| own.percent_of(self.config.provenance_bytes_max));
+        let percent = slowest.map_or(0, |own| {
+            own.percent_of(self.cluster.config.provenance_bytes_max)
+        });
         // The gap between the two limits keeps a backlog near one of them from flooding the events.
         let level = u8::from(percent >= WARNING_PERCENT) + u8::from(percent >= 100);
         let (kind, detail) = match slowest {
@@ -48,9 +55,9 @@ impl Gateway {
             _ => return,
         };
         *reported = level;
-        self.core.loops().history.record(Event {
+        self.cluster.core.loops().history.record(Event {
             partition: Some(partition),
-            ..Event::now(kind, self.config.node_id, &detail)
+            ..Event::now(kind, self.cluster.config.node_id, &detail)
         });
     }
 }

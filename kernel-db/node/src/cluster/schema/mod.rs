@@ -1,16 +1,17 @@
 //! The catalogue at a node, and the gateway's half of transactional DDL.
 //!
-//! DDL is a statement of an ordinary gateway transaction (`txn/open.rs`). Its commit writes the
+//! DDL is a statement of an ordinary gateway transaction (`gateway/txn/open.rs`). Its commit writes the
 //! changed objects to the system group, and the next version to the version row of every group, by
 //! two-phase commit. The gateway then notifies all nodes, which fetch what has changed.
 //!
 //! Correctness does not depend on the notification. Every statement that touches a partition meets
 //! that partition's version row, and is planned again if something that it depends on has changed.
 
-mod backfill;
 mod ids;
 mod keeper;
 
+use std::cell::{Cell, Ref, RefCell};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,14 +20,17 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::Gateway;
-use super::leader::Upkeep;
+use super::Cluster;
+use super::Upkeep;
 use crate::monitor::EventKind;
 use crate::peers::OnLoss;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::{Publish, call, maintain};
 use kernel_base::error::Result;
 use kernel_base::schema_version::version_of;
+use kernel_replication::gateway::TxnManager;
+use kernel_replication::txn::messages::Guard;
+use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{CommitRows, Refresh, SchemaWork, encode};
 use kernel_sql::transaction::schema_version_key;
 use kernel_storage::StateSnapshot;
@@ -34,29 +38,58 @@ use kernel_storage::StateSnapshot;
 /// For notifying the other nodes of a new version. A node that is down finds out by itself.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// For one step of maintenance that no client waits for.
-const UPKEEP_TIMEOUT: Duration = Duration::from_secs(10);
+pub const UPKEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Gateway {
-    pub(crate) async fn schema_work(
-        &self,
-        group: u32,
-        work: SchemaWork,
-        deadline: Instant,
-    ) -> Result<Bytes> {
+/// One event loop's copy of the catalogue.
+pub struct Schema {
+    cluster: Rc<Cluster>,
+    txns: Rc<TxnManager>,
+    catalog: RefCell<Arc<Catalog>>,
+    /// When this loop got that catalogue.
+    since: Cell<Instant>,
+    /// Ids that this loop has reserved and no transaction is using.
+    spare_ids: RefCell<Vec<Range<u32>>>,
+}
+
+impl Schema {
+    pub fn new(cluster: &Rc<Cluster>, txns: &Rc<TxnManager>) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            txns: Rc::clone(txns),
+            catalog: RefCell::new(Arc::new(Catalog::new())),
+            since: Cell::new(Instant::now()),
+            spare_ids: RefCell::default(),
+        })
+    }
+
+    pub fn catalog(&self) -> Arc<Catalog> {
+        Arc::clone(&self.catalog.borrow())
+    }
+
+    /// As `catalog`, without a reference count. The caller must not await while it holds this.
+    #[inline]
+    pub fn borrow_catalog(&self) -> Ref<'_, Arc<Catalog>> {
+        self.catalog.borrow()
+    }
+
+    /// For how long this loop has had its catalogue.
+    pub fn age(&self) -> Duration {
+        self.since.get().elapsed()
+    }
+
+    pub async fn work(&self, group: u32, work: SchemaWork, deadline: Instant) -> Result<Bytes> {
         let work = Upkeep {
             wire: maintain::Work::Schema(encode(&work)?),
             txn: Arc::new(work),
         };
-        self.upkeep(group, &work, deadline).await
+        self.cluster.upkeep(group, &work, deadline).await
     }
 
     /// Fetches all changes that were committed before this call.
-    pub(crate) async fn refresh_catalog(&self, deadline: Instant) -> Result<()> {
+    pub async fn refresh(&self, deadline: Instant) -> Result<()> {
         let mut refresh = Refresh::of(&self.catalog());
         let catalog = loop {
-            let response = self
-                .schema_work(SYSTEM, refresh.request(), deadline)
-                .await?;
+            let response = self.work(SYSTEM, refresh.request(), deadline).await?;
             if let Some(catalog) = refresh.receive(&response)? {
                 break catalog;
             }
@@ -64,28 +97,28 @@ impl Gateway {
         if catalog.version > self.catalog.borrow().version {
             tracing::debug!(version = catalog.version, "schema");
             if let Some(layout) = catalog.layout() {
-                self.placement.set_partitions(layout.partitions);
+                self.cluster.placement.set_partitions(layout.partitions);
                 self.txns.set_partitions(layout.partitions);
             }
             *self.catalog.borrow_mut() = Arc::new(catalog);
-            self.catalog_since.set(Instant::now());
+            self.since.set(Instant::now());
         }
         Ok(())
     }
 
     /// Refreshes the catalogue if it is older than `version`.
-    pub(crate) async fn catch_up(&self, version: u64, deadline: Instant) -> Result<()> {
+    pub async fn catch_up(&self, version: u64, deadline: Instant) -> Result<()> {
         if version <= self.catalog.borrow().version {
             return Ok(());
         }
-        Box::pin(self.refresh_catalog(deadline)).await
+        Box::pin(self.refresh(deadline)).await
     }
 
     /// As `catch_up`, on every loop of this node.
-    pub(super) async fn catch_up_node(&self, version: u64, deadline: Instant) -> Result<()> {
-        let others = self.core.ask_others(move |other| {
-            let gateway = Rc::clone(&other.gateway);
-            async move { gateway.catch_up(version, deadline).await }
+    pub async fn catch_up_node(&self, version: u64, deadline: Instant) -> Result<()> {
+        let others = self.cluster.core.ask_others(move |other| {
+            let schema = Rc::clone(&other.parts.schema);
+            async move { schema.catch_up(version, deadline).await }
         });
         let (own, others) = tokio::join!(self.catch_up(version, deadline), others);
         others.into_iter().fold(own, Result::and)
@@ -93,9 +126,12 @@ impl Gateway {
 
     /// The highest schema version in the replicas of `groups` here, and in the pages that other
     /// nodes have sent. After a snapshot read it is at least the version of everything read.
-    pub(super) fn version_read(&self, groups: &[u32]) -> Result<u64> {
-        let mut version = self.version_heard.get();
-        for store in groups.iter().filter_map(|&group| self.core.store(group)) {
+    pub fn version_read(&self, groups: &[u32]) -> Result<u64> {
+        let mut version = self.cluster.version_heard.get();
+        for store in groups
+            .iter()
+            .filter_map(|&group| self.cluster.core.store(group))
+        {
             version = version.max(stored_version(&store)?);
         }
         Ok(version)
@@ -103,24 +139,28 @@ impl Gateway {
 
     /// Makes a committed change known on every node, then removes its garbage in the background.
     /// It runs as a task of its own, so that it also ends when the client is gone.
-    pub(crate) async fn publish(&self, committed: CommitRows) {
+    pub async fn publish(self: &Rc<Self>, committed: CommitRows) {
         if let Some(summary) = &committed.summary {
-            self.record_event(EventKind::SchemaChange, self.config.node_id, summary);
+            self.cluster.record_event(
+                EventKind::SchemaChange,
+                self.cluster.config.node_id,
+                summary,
+            );
         }
-        let (gateway, version) = (self.own(), committed.version);
+        let (schema, version) = (Rc::clone(self), committed.version);
         let known = self.catalog();
         let after_restore = known.version < version && known.restore().is_some();
         let task = tokio::task::spawn_local(async move {
             let notify = |node| {
                 let body = call::Body::Publish(Publish { version });
-                gateway.peers.call(node, body, OnLoss::Retry)
+                schema.cluster.peers.call(node, body, OnLoss::Retry)
             };
-            let others = join_all(gateway.peers.nodes().into_iter().map(notify));
+            let others = join_all(schema.cluster.peers.nodes().into_iter().map(notify));
             let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
-            let own = gateway.catch_up_node(version, Instant::now() + UPKEEP_TIMEOUT);
+            let own = schema.catch_up_node(version, Instant::now() + UPKEEP_TIMEOUT);
             // A node that misses this meets the version in a partition, or in its next poll.
             let _ = tokio::join!(others, own);
-            tokio::task::spawn_local(Rc::clone(&gateway).retire(committed.garbage, after_restore));
+            tokio::task::spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));
         });
         // The task fails only when the node stops.
         let _ = task.await;
@@ -128,7 +168,15 @@ impl Gateway {
 }
 
 /// The schema version that a replica has applied.
-pub(crate) fn stored_version(store: &crate::State) -> Result<u64> {
+pub fn stored_version(store: &crate::State) -> Result<u64> {
     let row = store.get(&schema_version_key())?;
     Ok(version_of(row.as_ref().map(|row| &row.value[..])))
+}
+
+/// The partition must have no later schema version.
+pub fn schema_guard(version: u64) -> Guard {
+    Guard {
+        key: schema_version_key(),
+        value: Some(Bytes::copy_from_slice(&version.to_be_bytes())),
+    }
 }

@@ -1,5 +1,21 @@
-//! Work at the leader of a group, wherever that is: handed to the replica here, or sent to the leader's node.
+//! The cluster as one event loop sees it. The gateway, the administrative jobs and the system tables
+//! all build on this module, and it calls none of them.
+//!
+//! * [`Cluster`] finds a group's leader and sends work to it, on this node or another.
+//! * `replicas` serves such work when it concerns a replica of this node.
+//! * `txn_env` is the transaction manager's way to the partitions.
+//! * [`Snapshots`] chooses a timestamp to read at, and [`ClusterStore`] reads all partitions at it.
+//! * [`Schema`] is this loop's copy of the catalogue.
 
+mod replicas;
+mod scans;
+mod schema;
+mod snapshots;
+mod store;
+mod txn_env;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,36 +23,29 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
-use futures::future::{Either, LocalBoxFuture};
+use futures::future::LocalBoxFuture;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::Instant;
 
-use super::Gateway;
-use super::plans::Plan;
-use super::submit::Txn;
-use super::txn::given_up;
-use crate::peers::OnLoss;
-use crate::peers::placement::SYSTEM;
-use crate::protocol::{
-    self as peer, Execute, Maintain, Transact, answer, call, encode_values, maintain,
-};
+use crate::NodeConfig;
+use crate::event_loop::Core;
+use crate::monitor::{Event, EventKind};
+use crate::peers::placement::{Placement, SYSTEM};
+use crate::peers::{OnLoss, Peers};
+use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, maintain};
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::Outcome;
-pub(crate) use kernel_replication::gateway::{gone, is_routing};
-use kernel_replication::partition::{Place, Transaction, Waited};
+use kernel_base::transaction::{Budget, Transaction, TxnEnv};
+use kernel_replication::gateway::{Far, Source, gone, is_routing};
 use kernel_replication::txn::messages::{Answer, Work};
+pub use replicas::{CATCH_UP, LocalReplicas, failed, reply};
+pub use schema::{Schema, UPKEEP_TIMEOUT, schema_guard, stored_version};
+pub use snapshots::Snapshots;
+pub use store::ClusterStore;
+pub use txn_env::start_transactions;
 
 /// Between two attempts while a group has no leader: short beside an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(15);
-
-/// One attempt at a transaction, on its way.
-pub(super) enum Attempt {
-    /// In one partition, whose number comes first.
-    InGroup(u32, Rc<Txn>, Reply),
-    Other(LocalBoxFuture<'static, Result<Vec<Outcome>>>),
-}
-
-/// What a partition replies: of this node, or of another.
-type Reply = Either<oneshot::Receiver<Result<Bytes>>, LocalBoxFuture<'static, Result<Bytes>>>;
 
 /// Kernel's own work on one group.
 #[derive(Clone)]
@@ -46,61 +55,119 @@ pub struct Upkeep {
 }
 
 /// Who leads a group, as far as is known here.
-enum Leader {
+pub enum Leader {
     Here,
     Node(u64),
     Unknown,
 }
 
-impl Gateway {
-    /// One attempt; submitted when this returns.
-    pub(super) fn attempt_group(&self, group: u32, txn: &Rc<Txn>, place: Option<Place>) -> Attempt {
-        let reply = match self.leader_of(group) {
-            Leader::Here => {
-                let work = Arc::clone(&txn.work) as Arc<dyn Transaction>;
-                let cancel = Some(Arc::clone(&txn.cancel));
-                let waited = Waited {
-                    us: txn.waited_us(),
-                    parked: false,
-                    gone: Some(Arc::clone(&txn.info.hung_up)),
-                };
-                let core = &self.core;
-                Either::Left(core.submit_placed(group, work, txn.session, cancel, waited, place))
-            }
-            Leader::Node(node) => Either::Right(self.remote_sql(group, node, txn, place)),
-            Leader::Unknown => Either::Right(no_leader(group)),
-        };
-        Attempt::InGroup(group, Rc::clone(txn), reply)
+/// One event loop's access to the cluster: its own replicas, the other nodes, and the groups' leaders.
+pub struct Cluster {
+    pub config: Rc<NodeConfig>,
+    pub placement: Placement,
+    pub core: Rc<Core>,
+    pub peers: Rc<Peers>,
+    pub replicas: LocalReplicas,
+    /// Leaders of groups that no replica here follows, as last heard.
+    hints: RefCell<BTreeMap<u32, u64>>,
+    /// The highest schema version in a page from another node.
+    version_heard: Cell<u64>,
+    /// Pages that blocking threads need from other nodes.
+    fetches: UnboundedSender<store::Fetch>,
+}
+
+impl Cluster {
+    /// Spawns the task that fetches pages on the current `LocalSet`.
+    pub fn start(config: Rc<NodeConfig>, core: Rc<Core>, peers: Rc<Peers>) -> Rc<Self> {
+        let (fetches, jobs) = unbounded_channel();
+        let cluster = Rc::new(Self {
+            placement: core.placement().clone(),
+            replicas: LocalReplicas {
+                config: Rc::clone(&config),
+                core: Rc::clone(&core),
+            },
+            config,
+            core,
+            peers,
+            hints: RefCell::default(),
+            version_heard: Cell::default(),
+            fetches,
+        });
+        tokio::task::spawn_local(Rc::clone(&cluster).serve_fetches(jobs));
+        cluster
     }
 
-    /// Runs at the leader's node, which hears of it if the statement is given up here.
-    fn remote_sql(
-        &self,
-        group: u32,
-        node: u64,
-        txn: &Txn,
-        place: Option<Place>,
-    ) -> LocalBoxFuture<'static, Result<Bytes>> {
-        let on_loss = if txn.work.read_only() {
-            OnLoss::Retry
-        } else {
-            OnLoss::Unknown
-        };
-        let body = call::Body::Execute(execute(group, txn, place));
-        let (id, mut receiver) = self.peers.call_leader(Some(group), node, body, on_loss);
-        let (peers, cancel) = (Rc::clone(&self.peers), Arc::clone(&txn.cancel));
-        async move {
-            let answer = tokio::select! {
-                biased;
-                answer = &mut receiver => answer,
-                () = given_up(&cancel) => {
-                    peers.cancel(node, id);
-                    receiver.await
-                }
-            };
-            reply_of(group, node, answer.unwrap_or_else(|_| Err(gone())))
+    /// Adds a row to `dbos.events`.
+    pub fn record_event(&self, kind: EventKind, node: u64, detail: &str) {
+        let history = &self.core.loops().history;
+        history.record(Event::now(kind, node, detail));
+    }
+
+    /// Surroundings of work that runs in no partition.
+    pub fn txn_env(&self, context: Option<Arc<Context>>) -> TxnEnv {
+        let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+        TxnEnv {
+            wall_us: wall.map_or(0, |d| d.as_micros() as i64),
+            seed: rand::random(),
+            partition: 0,
+            partitions: self.placement.partitions(),
+            budget: Budget::new(self.config.run_limit_steps)
+                .with_results(self.config.result_bytes_max),
+            wait: None,
+            lease: None,
+            clock: crate::timer::statement_clock(),
+            context,
         }
-        .boxed_local()
+    }
+
+    /// A partition for work that may run in any: the session's own, so that a retry finds the first attempt's reply
+    /// (I11), else one that is led from here.
+    pub fn any_group(&self, session: Option<(u128, u64)>) -> u32 {
+        let partitions = self.placement.partitions();
+        if let Some((session, _)) = session {
+            return (session % u128::from(partitions)) as u32 + 1;
+        }
+        // Always the same one while leaders stay, so that one connection's work keeps its order.
+        let led_here = |g: &u32| self.core.role(*g).is_some_and(|r| r.open);
+        self.placement
+            .partition_groups()
+            .find(led_here)
+            .unwrap_or(1)
+    }
+
+    pub async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
+        let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
+        let (node, promise) = self.ask_leader(group, body, deadline).await?;
+        let here = (self.core.store(group)).filter(|_| node == self.config.node_id);
+        Ok(match here {
+            Some(store) => Source::Here(store),
+            None => Source::Node(Far {
+                node,
+                applied: match promise {
+                    answer::Body::Reply(index) => {
+                        <[u8; 8]>::try_from(&index[..]).map_or(0, u64::from_be_bytes)
+                    }
+                    // A node of an earlier version.
+                    _ => 0,
+                },
+            }),
+        })
+    }
+
+    pub async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
+        let body = call::Body::SnapshotTs(SnapshotTs { group });
+        match self.ask_leader(group, body, deadline).await? {
+            (_, answer::Body::Ts(ts)) => Ok(ts),
+            (node, _) => Err(Error::internal(format!(
+                "node {node} sent an unexpected response"
+            ))),
+        }
+    }
+
+    /// Forgets the hints for groups that have a replica here, because they may predate a move.
+    pub fn forget_hints(&self) {
+        let mut hints = self.hints.borrow_mut();
+        hints.retain(|group, _| self.core.role(*group).is_none());
     }
 
     fn attempt_upkeep(&self, group: u32, work: &Upkeep) -> LocalBoxFuture<'static, Result<Bytes>> {
@@ -127,11 +194,7 @@ impl Gateway {
 
     /// One attempt at a transaction's work in `group`; submitted when this returns. Errors of `is_routing` class mean that
     /// nothing was done; an unknown outcome of `Prepare` or `Commit` is the coordinator's to tell (`Work::Resolve`).
-    pub(super) fn transact(
-        &self,
-        group: u32,
-        work: Work,
-    ) -> LocalBoxFuture<'static, Result<Answer>> {
+    fn transact(&self, group: u32, work: Work) -> LocalBoxFuture<'static, Result<Answer>> {
         let reply = match self.leader_of(group) {
             Leader::Here => local(self.core.submit_work(group, work, None)).boxed_local(),
             Leader::Node(node) => {
@@ -154,12 +217,7 @@ impl Gateway {
     }
 
     /// Repeats `work` until the group's leader has done it, an error says that it cannot be done, or time is up.
-    pub(crate) async fn upkeep(
-        &self,
-        group: u32,
-        work: &Upkeep,
-        deadline: Instant,
-    ) -> Result<Bytes> {
+    pub async fn upkeep(&self, group: u32, work: &Upkeep, deadline: Instant) -> Result<Bytes> {
         loop {
             match self.attempt_upkeep(group, work).await {
                 Err(error) if is_routing(&error) && Instant::now() < deadline => {
@@ -171,7 +229,7 @@ impl Gateway {
     }
 
     /// Asks the leader of `group` something that changes nothing.
-    pub(crate) async fn ask_leader(
+    pub async fn ask_leader(
         &self,
         group: u32,
         body: call::Body,
@@ -179,7 +237,7 @@ impl Gateway {
     ) -> Result<(u64, answer::Body)> {
         loop {
             let (node, attempt) = match self.leader_of(group) {
-                Leader::Here => (self.config.node_id, self.answer(body.clone())),
+                Leader::Here => (self.config.node_id, self.replicas.answer(body.clone())),
                 Leader::Node(node) => {
                     let (_, receiver) =
                         self.peers
@@ -201,7 +259,7 @@ impl Gateway {
     }
 
     /// After a routing error: learns the leader it names, or waits a little.
-    pub(super) async fn pause(&self, group: u32, error: &Error) {
+    pub async fn pause(&self, group: u32, error: &Error) {
         let own = self.config.node_id;
         let named = error.get_detail().and_then(leader_in).filter(|n| *n != own);
         if !self.follows(group) {
@@ -228,7 +286,7 @@ impl Gateway {
         self.core.role(group).is_some() && topology.is_settled(group, self.config.node_id)
     }
 
-    fn leader_of(&self, group: u32) -> Leader {
+    pub fn leader_of(&self, group: u32) -> Leader {
         let role = self.core.role(group);
         if role.is_some_and(|role| role.is_leader) {
             return Leader::Here;
@@ -261,41 +319,12 @@ impl Gateway {
     }
 }
 
-fn reply_of(group: u32, node: u64, answer: Result<answer::Body>) -> Result<Bytes> {
+pub fn reply_of(group: u32, node: u64, answer: Result<answer::Body>) -> Result<Bytes> {
     match answer? {
         answer::Body::Reply(reply) => Ok(reply),
         _ => Err(Error::unknown(format!(
             "node {node} sent an unexpected response for group {group}"
         ))),
-    }
-}
-
-fn execute(group: u32, txn: &Txn, place: Option<Place>) -> Execute {
-    let statement = |(plan, (_, params)): (&Arc<Plan>, &(_, Vec<_>))| peer::Statement {
-        text: plan.text.to_string(),
-        param_oids: plan.param_oids.clone(),
-        params: encode_values(params),
-    };
-    Execute {
-        group,
-        schema_version: txn.work.schema_version,
-        statements: txn
-            .plans
-            .iter()
-            .zip(&txn.work.statements)
-            .map(statement)
-            .collect(),
-        session: txn.session.map_or(Bytes::new(), |(s, _)| {
-            Bytes::copy_from_slice(&s.to_be_bytes())
-        }),
-        number: txn.session.map_or(0, |(_, n)| n),
-        waited_us: txn.waited_us(),
-        context: txn.context().to_bytes(),
-        place: place.map(|place| peer::Place {
-            pipeline: place.pipeline,
-            number: place.number,
-            follows: place.follows,
-        }),
     }
 }
 
@@ -313,7 +342,7 @@ fn leaderless(group: u32) -> Error {
         .hint("a majority of its replicas must be alive and reach each other")
 }
 
-fn no_leader(group: u32) -> LocalBoxFuture<'static, Result<Bytes>> {
+pub fn no_leader(group: u32) -> LocalBoxFuture<'static, Result<Bytes>> {
     async move { Err(leaderless(group)) }.boxed_local()
 }
 

@@ -11,9 +11,9 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::super::Gateway;
-use super::super::leader::Upkeep;
-use super::UPKEEP_TIMEOUT;
+use super::Gateway;
+use crate::cluster::UPKEEP_TIMEOUT;
+use crate::cluster::Upkeep;
 use crate::protocol::{self as peer, maintain};
 use kernel_base::error::{Class, Error, Result};
 use kernel_sql::catalog::{Catalog, IndexState};
@@ -29,22 +29,17 @@ const STEP_PAUSE: Duration = Duration::from_millis(50);
 impl Gateway {
     /// Fills an index and makes it readable. `table` is a storage id. After an error of class
     /// Request the index is gone; after any other the system group's leader continues later.
-    pub(in super::super) async fn build_index(
-        &self,
-        table: u32,
-        index: u16,
-        deadline: Instant,
-    ) -> Result<()> {
+    pub async fn build_index(&self, table: u32, index: u16, deadline: Instant) -> Result<()> {
         let groups = self.placement.partition_groups();
         let fills = groups.map(|group| self.fill_in_group(group, table, index, deadline));
         let filled: Result<()> = join_all(fills).await.into_iter().collect();
         if filled.as_ref().is_err_and(|e| e.class() != Class::Request) {
             return filled;
         }
-        let end = end_backfill(&self.catalog(), table, index, filled.is_err())?;
+        let end = end_backfill(&self.schema.catalog(), table, index, filled.is_err())?;
         let deadline = deadline.max(Instant::now() + UPKEEP_TIMEOUT);
         self.run_internal(end, None, deadline).await?;
-        match state(&self.catalog(), table, index) {
+        match state(&self.schema.catalog(), table, index) {
             Some(IndexState::Ready) => Ok(()),
             _ => filled.and(Err(dropped_index())),
         }
@@ -59,7 +54,7 @@ impl Gateway {
     ) -> Result<()> {
         let (mut after, mut rows) = (None, STEP_ROWS);
         loop {
-            let catalog = self.catalog();
+            let catalog = self.schema.catalog();
             match state(&catalog, table, index) {
                 Some(IndexState::WriteOnly) => {}
                 Some(IndexState::Ready) => return Ok(()),
@@ -82,7 +77,7 @@ impl Gateway {
                 Err(error) if error.class() == Class::Request => return Err(error),
                 Err(error) if Instant::now() >= deadline => return Err(error),
                 Err(error) if error.is_retry(SCHEMA_CHANGED) => {
-                    self.refresh_catalog(deadline).await?;
+                    self.schema.refresh(deadline).await?;
                 }
                 Err(_) => tokio::time::sleep(STEP_PAUSE).await,
             }
@@ -106,18 +101,18 @@ impl Gateway {
             }),
             txn: Arc::new(step),
         };
-        let reply = self.upkeep(group, &work, deadline).await?;
+        let reply = self.cluster.upkeep(group, &work, deadline).await?;
         Ok(Backfill::decode(&reply))
     }
 
     /// The step that another node asks for. This node's catalogue must not be older than the sender's.
-    pub(in super::super) fn backfill_step(&self, step: peer::Backfill) -> Result<Backfill> {
+    pub fn backfill_step(&self, step: peer::Backfill) -> Result<Backfill> {
         let index = u16::try_from(step.index);
         let index = index.map_err(|_| Error::internal("index id from another node"))?;
         let after = (!step.after.is_empty()).then_some(step.after);
         let rows = (step.rows as usize).clamp(1, STEP_ROWS);
         Ok(Backfill::new(
-            &self.catalog(),
+            &self.schema.catalog(),
             step.table,
             index,
             after,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
-use super::super::Gateway;
+use super::Schema;
 use super::UPKEEP_TIMEOUT;
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::Result;
@@ -19,15 +19,19 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// An index that is unfinished in this many polls counts as abandoned.
 const ABANDONED_POLLS: u32 = 5;
 
-impl Gateway {
-    pub(in super::super) async fn keep_schema(self: Rc<Self>) {
+impl Schema {
+    /// Runs until the node stops. `build_index` finishes an abandoned index.
+    pub async fn maintain(
+        self: Rc<Self>,
+        build_index: impl AsyncFn(u32, u16, Instant) -> Result<()>,
+    ) {
         let mut unfinished: HashMap<(u32, u16), u32> = HashMap::new();
         loop {
-            if let Err(error) = self.refresh_catalog(Instant::now() + UPKEEP_TIMEOUT).await {
+            if let Err(error) = self.refresh(Instant::now() + UPKEEP_TIMEOUT).await {
                 tracing::debug!("could not read the catalogue: {error}");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            if !self.core.leads(SYSTEM) {
+            if !self.cluster.core.leads(SYSTEM) {
                 unfinished.clear();
                 continue;
             }
@@ -41,7 +45,7 @@ impl Gateway {
                 if *polls >= ABANDONED_POLLS {
                     *polls = 0;
                     let deadline = Instant::now() + UPKEEP_TIMEOUT;
-                    if let Err(error) = self.build_index(table, index, deadline).await {
+                    if let Err(error) = build_index(table, index, deadline).await {
                         // The message may quote a row, which no purge could remove from the output.
                         tracing::warn!(table, index, code = error.sqlstate(), "unfinished index");
                     }
@@ -51,16 +55,19 @@ impl Gateway {
     }
 
     /// When the keys that a commit drops now may be purged.
-    pub(crate) fn garbage_due_us(&self) -> u64 {
-        Garbage::due_after(crate::clock::wall_us(), self.config.history_window_s)
+    pub fn garbage_due_us(&self) -> u64 {
+        Garbage::due_after(
+            crate::clock::wall_us(),
+            self.cluster.config.history_window_s,
+        )
     }
 
     /// All garbage that is not purged yet.
-    pub(crate) async fn list_garbage(&self, deadline: Instant) -> Result<Vec<Garbage>> {
+    pub async fn list_garbage(&self, deadline: Instant) -> Result<Vec<Garbage>> {
         let mut all: Vec<Garbage> = Vec::new();
         loop {
             let work = SchemaWork::ListGarbage(all.last().copied());
-            let page: Vec<Garbage> = decode(&self.schema_work(SYSTEM, work, deadline).await?)?;
+            let page: Vec<Garbage> = decode(&self.work(SYSTEM, work, deadline).await?)?;
             if page.is_empty() {
                 return Ok(all);
             }
@@ -82,11 +89,11 @@ impl Gateway {
         }
     }
 
-    pub(crate) async fn collect_garbage(&self) -> Result<()> {
+    pub async fn collect_garbage(&self) -> Result<()> {
         loop {
             let deadline = Instant::now() + UPKEEP_TIMEOUT;
             let after_restore = self.catalog().restore().is_some();
-            let due = self.schema_work(SYSTEM, SchemaWork::DueGarbage, deadline);
+            let due = self.work(SYSTEM, SchemaWork::DueGarbage, deadline);
             let due: Vec<Garbage> = decode(&due.await?)?;
             if due.is_empty() {
                 return Ok(());
@@ -110,9 +117,9 @@ impl Gateway {
         };
         let deadline = Instant::now() + UPKEEP_TIMEOUT;
         // The copies of a cancelled repartitioning are in groups that hold no slots.
-        let groups = self.placement.groups().skip(1);
-        try_join_all(groups.map(|group| self.schema_work(group, work.clone(), deadline))).await?;
-        let forget = self.schema_work(SYSTEM, SchemaWork::Forget(purged), deadline);
+        let groups = self.cluster.placement.groups().skip(1);
+        try_join_all(groups.map(|group| self.work(group, work.clone(), deadline))).await?;
+        let forget = self.work(SYSTEM, SchemaWork::Forget(purged), deadline);
         forget.await.map(drop)
     }
 }

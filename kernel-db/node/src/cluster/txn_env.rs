@@ -1,17 +1,15 @@
 //! The node as the environment of its transactions.
 
 use std::collections::BTreeMap;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 use futures::FutureExt;
 
-use super::super::Gateway;
-use crate::NodeConfig;
+use super::Cluster;
 use crate::clock::wall_us;
-use crate::event_loop::Core;
 use crate::peers::OnLoss;
 use crate::protocol::{SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
@@ -22,26 +20,16 @@ use kernel_replication::gateway::{
 };
 use kernel_replication::txn::messages::{Answer, Work};
 
-/// Between two looks at a cancel flag.
-const CANCEL_LOOK: Duration = Duration::from_millis(20);
-
 struct NodeEnv {
-    node: u64,
-    gateway: Weak<Gateway>,
-    core: Rc<Core>,
+    cluster: Rc<Cluster>,
     scratch: Scratch,
 }
 
-/// Starts the transaction manager of a gateway that is being built.
-pub(in super::super) fn start(
-    gateway: &Weak<Gateway>,
-    core: &Rc<Core>,
-    config: &NodeConfig,
-) -> Rc<TxnManager> {
+/// Starts an event loop's transaction manager, and the task that passes recovery work to it.
+pub fn start_transactions(cluster: &Rc<Cluster>) -> Rc<TxnManager> {
+    let (config, core) = (&cluster.config, &cluster.core);
     let env = NodeEnv {
-        node: config.node_id,
-        gateway: Weak::clone(gateway),
-        core: Rc::clone(core),
+        cluster: Rc::clone(cluster),
         scratch: crate::disk::scratch::on_disk(config),
     };
     let config = Config {
@@ -59,63 +47,59 @@ pub(in super::super) fn start(
         },
         planted: Planted::default(),
     };
-    TxnManager::start(Rc::new(env), config)
-}
-
-impl NodeEnv {
-    /// Fails if the node is stopping.
-    fn with<T: 'static, F>(&self, work: impl FnOnce(Rc<Gateway>) -> F) -> Task<Result<T>>
-    where
-        F: Future<Output = Result<T>> + 'static,
-    {
-        match self.gateway.upgrade() {
-            Some(gateway) => work(gateway).boxed_local(),
-            None => std::future::ready(Err(gone())).boxed_local(),
+    let txns = TxnManager::start(Rc::new(env), config);
+    let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
+    core.set_chores(chores);
+    let recovering = Rc::clone(&txns);
+    tokio::task::spawn_local(async move {
+        while let Some(chore) = wanted.recv().await {
+            recovering.recover(chore);
         }
-    }
+    });
+    txns
 }
 
 impl Env for NodeEnv {
     fn call(&self, group: u32, work: Work) -> Task<Result<Answer>> {
-        self.with(|gateway| gateway.transact(group, work))
+        self.cluster.transact(group, work)
     }
 
     fn send_at_once(&self, group: u32, work: Work) -> Option<Work> {
         if !self.leads(group) {
             return Some(work);
         }
-        drop(self.core.submit_work(group, work, None));
+        drop(self.cluster.core.submit_work(group, work, None));
         None
     }
 
     fn pause(&self, group: u32, error: &Error) -> Task<()> {
-        let error = error.clone();
-        let paused = self.with(|gateway| async move {
-            gateway.pause(group, &error).await;
-            Ok(())
-        });
-        paused.map(drop).boxed_local()
+        let (cluster, error) = (Rc::clone(&self.cluster), error.clone());
+        async move { cluster.pause(group, &error).await }.boxed_local()
     }
 
     fn leads(&self, group: u32) -> bool {
-        self.core.role(group).is_some_and(|role| role.open)
+        self.cluster.core.role(group).is_some_and(|role| role.open)
     }
 
     fn is_only_voter(&self, group: u32) -> bool {
-        let topology = self.core.placement().topology();
-        topology.voters(group) == [self.node] && topology.is_settled(group, self.node)
+        let topology = self.cluster.core.placement().topology();
+        let node = self.cluster.config.node_id;
+        topology.voters(group) == [node] && topology.is_settled(group, node)
     }
 
     fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>> {
-        self.with(|gateway| async move { gateway.newest(group, deadline.into()).await })
+        let cluster = Rc::clone(&self.cluster);
+        async move { cluster.newest(group, deadline.into()).await }.boxed_local()
     }
 
     fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Task<Result<Source>> {
-        self.with(|gateway| async move { gateway.promise(group, ts, deadline.into()).await })
+        let cluster = Rc::clone(&self.cluster);
+        async move { cluster.promise(group, ts, deadline.into()).await }.boxed_local()
     }
 
     fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>> {
-        self.with(|gateway| async move { gateway.read_page(far, request).await })
+        let cluster = Rc::clone(&self.cluster);
+        async move { cluster.read_page(far, request).await }.boxed_local()
     }
 
     fn snapshot_scans(
@@ -124,7 +108,7 @@ impl Env for NodeEnv {
         sources: BTreeMap<u32, Source>,
         cancel: Arc<AtomicBool>,
     ) -> Option<Box<dyn SnapshotScans>> {
-        self.gateway.upgrade()?.snapshot_scans(ts, sources, cancel)
+        self.cluster.snapshot_scans(ts, sources, cancel)
     }
 
     fn now(&self) -> Instant {
@@ -136,11 +120,11 @@ impl Env for NodeEnv {
     }
 
     fn seen(&self) -> u64 {
-        self.core.clock().seen()
+        self.cluster.core.clock().seen()
     }
 
     fn observe(&self, ts: u64) {
-        self.core.clock().learn(ts);
+        self.cluster.core.clock().learn(ts);
     }
 
     fn sleep_until(&self, deadline: Instant) -> Task<()> {
@@ -164,7 +148,7 @@ impl Env for NodeEnv {
     }
 }
 
-impl Gateway {
+impl Cluster {
     async fn read_page(&self, far: Far, request: PageRequest) -> Result<Page> {
         let body = call::Body::SnapshotScan(SnapshotScan {
             group: request.group,
@@ -177,7 +161,7 @@ impl Gateway {
             applied: far.applied,
         });
         let response = match far.node == self.config.node_id {
-            true => self.answer(body).await?,
+            true => self.replicas.answer(body).await?,
             false => {
                 let response = self.peers.call(far.node, body, OnLoss::Retry);
                 response.await.unwrap_or_else(|_| Err(gone()))?
@@ -197,16 +181,4 @@ impl Gateway {
             ))),
         }
     }
-}
-
-/// Ends when the statement was cancelled.
-pub(in super::super) async fn given_up(cancel: &AtomicBool) {
-    while !cancel.load(Ordering::Relaxed) {
-        tokio::time::sleep(CANCEL_LOOK).await;
-    }
-}
-
-/// Ends when the statement is to be given up: by a cancel, or because its time is over.
-pub(in super::super) async fn cancelled_by(cancel: &AtomicBool, deadline: tokio::time::Instant) {
-    let _ = tokio::time::timeout_at(deadline, given_up(cancel)).await;
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::super::Gateway;
-use super::super::cluster_store::ClusterStore;
+use super::Cluster;
+use super::store::ClusterStore;
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_replication::gateway::{SnapshotScans, Source};
@@ -17,7 +17,7 @@ struct Scans {
     has_scanned: bool,
 }
 
-impl Gateway {
+impl Cluster {
     /// None if this node has lost a replica that had promised the snapshot.
     pub(super) fn snapshot_scans(
         &self,

@@ -18,17 +18,18 @@ use bytes::Bytes;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 
-use super::Gateway;
-use super::leader::gone;
+use super::Cluster;
 use crate::peers::OnLoss;
 use crate::peers::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::Pushdown;
 use kernel_base::scratch::{Scratch, ScratchFile};
+use kernel_replication::gateway::gone;
 use kernel_replication::gateway::{Far, Source, rest};
 use kernel_replication::partition::{Scan, Slot, Store};
 use kernel_sql::exec::rows_within;
+use kernel_sql::schema::stored_version;
 pub(super) use pushdown::spawn_slice;
 
 /// Rows of one partition read at once for a merged range, once its beginning was not enough.
@@ -47,7 +48,7 @@ const CANCEL_INTERVAL: Duration = Duration::from_millis(20);
 type Row = (Bytes, Bytes);
 
 /// A page wanted from another node.
-pub(crate) struct Fetch {
+pub(super) struct Fetch {
     node: u64,
     body: call::Body,
     /// Present if the other node can stop the work.
@@ -86,7 +87,7 @@ fn request_of(scan: &SnapshotScan) -> Request {
 }
 
 /// See the module's documentation.
-pub(crate) struct ClusterStore {
+pub struct ClusterStore {
     ts: u64,
     placement: Placement,
     sources: BTreeMap<u32, Source>,
@@ -122,7 +123,7 @@ struct Part {
 }
 
 impl ClusterStore {
-    pub fn new(
+    pub(super) fn new(
         ts: u64,
         placement: Placement,
         sources: BTreeMap<u32, Source>,
@@ -163,6 +164,14 @@ impl ClusterStore {
     /// Reads of these tables are refused: 0A000.
     pub fn refuse(&mut self, tables: BTreeSet<u32>) {
         self.without = tables;
+    }
+
+    /// The oldest and the newest schema version that any of `groups` had at the time that is read.
+    pub fn schemas(&mut self, groups: &[u32]) -> Result<(u64, u64)> {
+        let versions = groups.iter().map(|&g| stored_version(&mut self.only(g)));
+        let versions = versions.collect::<Result<Vec<u64>>>()?;
+        let oldest = versions.iter().copied().min().unwrap_or(0);
+        Ok((oldest, versions.into_iter().max().unwrap_or(0)))
     }
 
     /// This partition alone.
@@ -512,7 +521,7 @@ impl Store for ClusterStore {
 }
 
 /// One partition of a `ClusterStore`.
-pub(crate) struct OnePartition<'a> {
+pub struct OnePartition<'a> {
     store: &'a mut ClusterStore,
     group: u32,
 }
@@ -527,7 +536,20 @@ impl Store for OnePartition<'_> {
     }
 }
 
-impl Gateway {
+impl Cluster {
+    /// The snapshot at `ts`, with the limits of a user's query.
+    pub fn store_for_reads(
+        &self,
+        ts: u64,
+        sources: BTreeMap<u32, Source>,
+        cancel: Arc<AtomicBool>,
+    ) -> ClusterStore {
+        let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
+        let rows_max = self.config.read_rows_max;
+        let store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
+        store.with_scratch(crate::disk::scratch::for_reads(&self.config))
+    }
+
     /// Fetches pages for blocking threads, which wait for them.
     pub(super) async fn serve_fetches(self: Rc<Self>, mut jobs: UnboundedReceiver<Fetch>) {
         while let Some(Fetch {
@@ -538,7 +560,7 @@ impl Gateway {
         }) = jobs.recv().await
         {
             let (call, mut answer) = self.peers.call_leader(None, node, body, OnLoss::Retry);
-            let gateway = Rc::clone(&self);
+            let cluster = Rc::clone(&self);
             tokio::task::spawn_local(async move {
                 let abandoned = async {
                     let Some(cancel) = cancel else {
@@ -551,13 +573,13 @@ impl Gateway {
                 let answer = tokio::select! {
                     answer = &mut answer => answer,
                     () = abandoned => {
-                        gateway.peers.cancel(node, call);
+                        cluster.peers.cancel(node, call);
                         answer.await
                     }
                 };
                 let page = match answer.unwrap_or_else(|_| Err(gone())) {
                     Ok(answer::Body::Page(page)) => {
-                        let heard = &gateway.version_heard;
+                        let heard = &cluster.version_heard;
                         heard.set(heard.get().max(page.schema_version));
                         Ok(page)
                     }

@@ -13,12 +13,12 @@ use crossbeam::channel::{Sender, unbounded};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
-use super::super::leader::gone;
 use super::{ClusterStore, Fetch, Quota};
 use crate::protocol::{Page, RunSlice, SnapshotScan, call};
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pace, Pushdown, Request, RowBatch, Slice, Slices};
 use kernel_replication::gateway::Source;
+use kernel_replication::gateway::gone;
 use kernel_sql::exec::pushdown::{Input, Limits, run_slice};
 use kernel_storage::StateSnapshot;
 
@@ -51,7 +51,7 @@ static POOL: LazyLock<Sender<Job>> = LazyLock::new(|| {
 });
 
 /// Queues a slice of a replica on this node.
-pub(in crate::gateway) fn spawn_slice(
+pub(in crate::cluster) fn spawn_slice(
     state: Arc<dyn StateSnapshot>,
     slice: RunSlice,
     cancel: Arc<AtomicBool>,

@@ -5,15 +5,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::swap;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use super::super::Gateway;
-use super::super::leader::gone;
 use super::{ClusterStore, Merge};
+use crate::cluster::Snapshots;
 use kernel_base::error::Result;
 use kernel_replication::gateway::Source;
+use kernel_replication::gateway::gone;
 
 type Promised = Result<(u64, BTreeMap<u32, Source>)>;
 
@@ -26,9 +27,9 @@ pub(super) struct Present {
     read_ahead: VecDeque<Merge>,
 }
 
-impl Gateway {
+impl Snapshots {
     /// Lets a store of an earlier time switch to the present.
-    pub(in super::super) fn offer_present(&self, store: &mut ClusterStore) {
+    pub fn offer_present(self: &Rc<Self>, store: &mut ClusterStore) {
         let ((ask, asked), (reply, response)) = (oneshot::channel(), oneshot::channel());
         store.present = Some(Present {
             is_active: false,
@@ -37,18 +38,19 @@ impl Gateway {
             read_ahead: VecDeque::new(),
         });
         let groups: Vec<u32> = store.sources.keys().copied().collect();
-        let gateway = self.own();
+        let snapshots = Rc::clone(self);
         tokio::task::spawn_local(async move {
             if asked.await.is_ok() {
                 // The statement may have been given up.
-                let _ = reply.send(gateway.fresh_snapshot(&groups).await);
+                let _ = reply.send(snapshots.fresh_snapshot(&groups).await);
             }
         });
     }
 
     async fn fresh_snapshot(&self, groups: &[u32]) -> Promised {
         // Several attempts fit into the time in which a leader is looked for.
-        let deadline = Instant::now() + Duration::from_millis(self.config.leader_wait_ms) / 4;
+        let deadline =
+            Instant::now() + Duration::from_millis(self.cluster.config.leader_wait_ms) / 4;
         let ts = self.txns.fresh_ts(groups, deadline).await?;
         Ok((ts, self.txns.promised(groups, ts, deadline).await?))
     }

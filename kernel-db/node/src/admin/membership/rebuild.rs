@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::members::ReadTopology;
-use crate::gateway::Gateway;
-use crate::gateway::leader::Upkeep;
+use super::Membership;
+use super::ReadTopology;
+use crate::cluster::Upkeep;
 use crate::monitor::EventKind;
 use crate::protocol::maintain;
 use kernel_base::error::Result;
@@ -20,14 +20,14 @@ use kernel_base::topology::{SYSTEM, Topology};
 /// How long a group may take to show that it works without this node.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Gateway {
+impl Membership {
     /// Takes the next step for each replica. `quarantined` must have been listed before `topology`
     /// was read.
-    pub(crate) async fn rebuild(&self, topology: &Topology, quarantined: &[u32]) -> Result<()> {
-        let node = self.config.node_id;
+    pub(super) async fn rebuild(&self, topology: &Topology, quarantined: &[u32]) -> Result<()> {
+        let node = self.cluster.config.node_id;
         for &group in quarantined {
             if !topology.concerns(group, node) {
-                self.core.discard(group)?;
+                self.cluster.core.discard(group)?;
             } else if let Some(marked) = topology.mark_damaged(group, node)
                 && self.has_quorum(group).await
             {
@@ -37,10 +37,10 @@ impl Gateway {
             }
         }
         let is_deleted = |group: &u32| {
-            self.core.owns(*group)
+            self.cluster.core.owns(*group)
                 && !topology.concerns(*group, node)
-                && self.core.group(*group).is_none()
-                && !self.core.quarantined_groups().contains(group)
+                && self.cluster.core.group(*group).is_none()
+                && !self.cluster.core.quarantined_groups().contains(group)
         };
         if let Some(group) = topology.damaged_on(node).find(is_deleted) {
             self.write_topology(topology.unmark_damaged(group)).await?;
@@ -56,16 +56,17 @@ impl Gateway {
             wire: maintain::Work::TopologyRead(true),
         };
         let deadline = Instant::now() + PROBE_TIMEOUT;
-        self.upkeep(group, &read, deadline).await.is_ok()
+        self.cluster.upkeep(group, &read, deadline).await.is_ok()
     }
 
     fn record_rebuild(&self, group: u32, change: &str) {
-        let node = self.config.node_id;
+        let node = self.cluster.config.node_id;
         let of = match group {
             SYSTEM => "the system group".to_owned(),
             group => format!("partition {}", group - 1),
         };
         let detail = format!("the replica of {of} on node {node} {change}");
-        self.record_event(EventKind::Membership, node, &detail);
+        self.cluster
+            .record_event(EventKind::Membership, node, &detail);
     }
 }

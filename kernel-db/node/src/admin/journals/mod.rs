@@ -1,5 +1,7 @@
 //! Background work on the journals: the events of reads that ran at this gateway, and retention.
 
+mod backlog;
+
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,13 +10,14 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use super::Gateway;
-use super::leader::{Upkeep, gone};
 use crate::WhenFull;
 use crate::clock::wall_us;
+use crate::cluster::Cluster;
+use crate::cluster::Upkeep;
 use crate::protocol::maintain;
 use kernel_base::error::Result;
 use kernel_base::journal::{Action, Command, Entry, Limits, PageBuilder, Reader};
+use kernel_replication::gateway::gone;
 use kernel_replication::partition::AppliedRows;
 use kernel_sql::provenance::writers_up_to;
 
@@ -28,7 +31,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Events of reads on their way to a partition. The queue outlasts a time without a leader, but not
 /// the process.
 #[derive(Debug, Default)]
-pub(crate) struct ReadQueue {
+pub struct ReadQueue {
     queued: Mutex<Queued>,
     added: Notify,
 }
@@ -71,26 +74,36 @@ impl ReadQueue {
     }
 }
 
-impl Gateway {
-    pub(crate) async fn change_journal(&self, group: u32, action: Action) -> Result<()> {
+/// Appends to the partitions' journals, and trims them.
+pub struct Journals {
+    cluster: Rc<Cluster>,
+}
+
+impl Journals {
+    pub fn new(cluster: &Rc<Cluster>) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+        })
+    }
+
+    pub async fn change(&self, group: u32, action: Action) -> Result<()> {
         let command = Command::new(action);
         let work = Upkeep {
             wire: maintain::Work::Journal(command.to_bytes()),
             txn: Arc::new(command),
         };
         let deadline = Instant::now() + COMMAND_TIMEOUT;
-        self.upkeep(group, &work, deadline).await.map(drop)
+        self.cluster.upkeep(group, &work, deadline).await.map(drop)
     }
 
-    pub(super) async fn journal_reads(self: Rc<Self>) {
-        let queue = &self.view.reads;
+    pub async fn record_reads(self: Rc<Self>, queue: Arc<ReadQueue>) {
         loop {
             queue.added.notified().await;
             sleep(GATHER_PAUSE).await;
             while let Some(page) = queue.take() {
                 let action = Action::AddReads(page.encode());
                 while let Err(error) = self
-                    .change_journal(self.any_group(None), action.clone())
+                    .change(self.cluster.any_group(None), action.clone())
                     .await
                 {
                     tracing::debug!("cannot record the events of reads yet: {error}");
@@ -101,13 +114,13 @@ impl Gateway {
     }
 
     /// Applies the limits to the journals of the partitions that this event loop leads.
-    pub(super) async fn trim_journals(self: Rc<Self>) {
-        let mut warnings = super::journal_backlog::Warnings::default();
+    pub async fn trim_all(self: Rc<Self>) {
+        let mut warnings = backlog::Warnings::default();
         loop {
             sleep(TRIM_INTERVAL).await;
             self.report_backlogs(&mut warnings).await;
-            for group in self.placement.partition_groups() {
-                if self.core.leads(group)
+            for group in self.cluster.placement.partition_groups() {
+                if self.cluster.core.leads(group)
                     && let Err(error) = self.trim_journal(group).await
                 {
                     tracing::debug!(group, "cannot remove old provenance events: {error}");
@@ -117,13 +130,13 @@ impl Gateway {
     }
 
     async fn trim_journal(&self, group: u32) -> Result<()> {
-        let Some(state) = self.core.store(group) else {
+        let Some(state) = self.cluster.core.store(group) else {
             return Ok(());
         };
         let limits = Limits {
-            retention_us: self.config.provenance_retention_s * 1_000_000,
-            bytes_max: self.config.provenance_bytes_max,
-            allows_gaps: self.config.provenance_when_full == WhenFull::Gap,
+            retention_us: self.cluster.config.provenance_retention_s * 1_000_000,
+            bytes_max: self.cluster.config.provenance_bytes_max,
+            allows_gaps: self.cluster.config.provenance_when_full == WhenFull::Gap,
         };
         let plan = move || {
             let mut reader = Reader {
@@ -139,7 +152,7 @@ impl Gateway {
         };
         let planned = tokio::task::spawn_blocking(plan).await;
         match planned.map_err(|_| gone())?? {
-            Some(trim) => self.change_journal(group, Action::Trim(trim)).await,
+            Some(trim) => self.change(group, Action::Trim(trim)).await,
             None => Ok(()),
         }
     }

@@ -1,0 +1,230 @@
+//! What the catalogue says about a login: the role's password, its database and its settings.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::audit::{self, AuditLog};
+use crate::clock::wall_us;
+use crate::cluster::{Cluster, Schema};
+use kernel_base::context::Context;
+use kernel_base::error::{Error, Notice, Result};
+use kernel_base::transaction::DEFAULT_USER;
+use kernel_pg_server::{Admission, Login, Method};
+use kernel_sql::audit::{AuditEvent, AuditRecord};
+use kernel_sql::catalog::{Actor, Catalog, DEFAULT_DATABASE, Database};
+use kernel_sql::settings::{IS_SUPERUSER, ROLE, SESSION_AUTHORIZATION, name_scope};
+
+const DEFAULT_NAME: &str = "dbos";
+/// How long a connection to the default database waits for that database's newest settings.
+const SETTINGS_WAIT: Duration = Duration::from_millis(250);
+/// Short enough for the error to reach the client before the login's deadline.
+const PASSWORD_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Admits or refuses new connections.
+pub struct Logins {
+    cluster: Rc<Cluster>,
+    schema: Rc<Schema>,
+    audit: Rc<AuditLog>,
+}
+
+impl Logins {
+    pub fn new(cluster: &Rc<Cluster>, schema: &Rc<Schema>, audit: &Rc<AuditLog>) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            schema: Rc::clone(schema),
+            audit: Rc::clone(audit),
+        })
+    }
+
+    /// Fetches the newest catalogue. Returns false if that takes longer than `wait`.
+    async fn refresh_within(&self, wait: Duration) -> bool {
+        let refreshed = self.schema.refresh(Instant::now() + wait);
+        matches!(tokio::time::timeout(wait, refreshed).await, Ok(Ok(())))
+    }
+
+    /// Reads the newest catalogue, because another node may just have changed the database or the
+    /// role. While that is impossible, only the default database is reachable. A secure node then
+    /// admits only the certificate of `dbos`, because no statement can withdraw that login.
+    async fn refresh_for(&self, login: &Login) -> Result<()> {
+        let is_certain = !self.cluster.config.is_secure()
+            || login.method == Some(Method::Certificate) && login.user == DEFAULT_USER;
+        if is_certain && login.database == DEFAULT_NAME {
+            self.refresh_within(SETTINGS_WAIT).await;
+            return Ok(());
+        }
+        let wait = Duration::from_millis(self.cluster.config.leader_wait_ms);
+        if self.refresh_within(wait).await {
+            return Ok(());
+        } else if !is_certain {
+            return Err(cannot_check_logins());
+        }
+        let message = format!("database \"{}\" cannot be looked up now", login.database);
+        Err(Error::retry("57P03", message)
+            .hint("a majority of the nodes must be alive; try again, or connect to \"dbos\""))
+    }
+
+    pub async fn admit_to(self: Rc<Self>, login: Login) -> Result<Admission> {
+        let is_secure = self.cluster.config.is_secure();
+        if is_secure && login.method.is_none() {
+            return Err(Error::internal(
+                "a client of a secure node has not logged in",
+            ));
+        }
+        self.refresh_for(&login).await?;
+        let catalog = self.schema.catalog();
+        let fallback = self.cluster.config.database_fallback && !is_secure;
+        let (database, warning) = find(&catalog, &login.database, fallback)?;
+        let role = catalog.admit(&login.user, database, is_secure)?;
+        let mut context = Context {
+            role_id: role.map_or(0, |role| role.meta.oid),
+            user: login.user.clone(),
+            database: database.name.clone(),
+            database_id: database.meta.oid,
+            temp_schema: format!(
+                "pg_temp_{}_{}",
+                self.cluster.config.node_id,
+                self.cluster.core.loops().unique_us()
+            ),
+            ..Context::default()
+        };
+        context.put(
+            "max_connections",
+            Some(self.cluster.config.connections_max.to_string()),
+        );
+        if is_secure {
+            context.put("ssl", Some("on".into()));
+        }
+        if database.meta.oid != DEFAULT_DATABASE {
+            context.put(
+                "default_transaction_isolation",
+                Some("read committed".into()),
+            );
+        }
+        context.settings.extend(database.settings.clone());
+        let own = catalog
+            .role(&context.user)
+            .map(|role| role.settings.clone());
+        context.settings.extend(own.unwrap_or_default());
+        // The owner of this database is a member of `pg_database_owner`.
+        let catalog = catalog.scoped(&Arc::new(name_scope(&context)));
+        let mut warnings = Vec::from_iter(warning);
+        warnings.extend(apply_identity(&catalog, &login, &mut context)?);
+        if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
+            context.put(IS_SUPERUSER, Some("off".into()));
+        }
+        warnings.extend(unfinished_warning(&catalog));
+        Ok(Admission { context, warnings })
+    }
+
+    /// See [`kernel_pg_server::Backend::password`].
+    pub async fn password_of(self: Rc<Self>, user: String) -> Result<Result<String, &'static str>> {
+        let wait = Duration::from_millis(self.cluster.config.leader_wait_ms);
+        if !self.refresh_within(wait.min(PASSWORD_WAIT_MAX)).await {
+            return Err(cannot_check_logins());
+        }
+        Ok(match self.schema.catalog().role(&user) {
+            None => Err("the role does not exist"),
+            Some(role) if role.valid_until_us.is_some_and(|end| end < wall_us()) => {
+                Err("the password has expired")
+            }
+            Some(role) => role.password.clone().ok_or("the role has no password"),
+        })
+    }
+
+    /// Records a login with its pid, or a refusal with its cause.
+    pub fn audit_login(&self, login: &Login, outcome: Result<i32, &str>) {
+        let method = match login.method {
+            Some(Method::Certificate) => "certificate",
+            Some(Method::Scram) => "scram-sha-256",
+            None => "none",
+        };
+        let (event, pid, detail) = match outcome {
+            Ok(pid) => (AuditEvent::Login, pid, method.to_owned()),
+            Err(cause) => (AuditEvent::LoginRefused, 0, format!("{method}: {cause}")),
+        };
+        self.audit.add(&AuditRecord {
+            user: &login.user,
+            database: &login.database,
+            pid,
+            client: &login.client,
+            detail: &detail,
+            ..audit::record(event)
+        });
+    }
+}
+
+fn cannot_check_logins() -> Error {
+    Error::retry("57P03", "logins cannot be checked now").hint(
+        "a majority of the nodes must be alive; try again, or use the certificate of \"dbos\"",
+    )
+}
+
+/// Leaves in `context` only a role and a session authorization that the user may take. As in
+/// PostgreSQL, a wrong one from the startup message is an error, and a stored one gives a warning.
+fn apply_identity(catalog: &Catalog, login: &Login, context: &mut Context) -> Result<Vec<Notice>> {
+    let mut warnings = Vec::new();
+    // The session authorization decides which roles are allowed, so it comes first.
+    let stored = [SESSION_AUTHORIZATION, ROLE].map(|name| (name, context.settings.remove(name)));
+    for (name, stored) in stored {
+        let asked = login.identity.get(name);
+        let Some(value) = asked.cloned().or(stored) else {
+            continue;
+        };
+        context.settings.insert(name.to_owned(), value);
+        match catalog.acting_role(&Actor::of(context)) {
+            Ok(_) => {}
+            Err(error) if asked.is_some() => return Err(error),
+            Err(error) => {
+                context.settings.remove(name);
+                warnings.push(Notice {
+                    severity: "WARNING".to_owned(),
+                    sqlstate: error.sqlstate().to_owned(),
+                    message: error.message().to_owned(),
+                    detail: Some(format!("The stored default of \"{name}\" is ignored.")),
+                    hint: None,
+                });
+            }
+        }
+    }
+    Ok(warnings)
+}
+
+/// The database that a name reaches, and a warning if that has another name.
+fn find<'a>(
+    catalog: &'a Catalog,
+    name: &str,
+    fallback: bool,
+) -> Result<(&'a Database, Option<Notice>)> {
+    let message = format!("database \"{name}\" does not exist");
+    match (catalog.database_entry(name), catalog.database(DEFAULT_NAME)) {
+        (Some(found), _) if !found.dropped => Ok((found, None)),
+        (None, Some(default)) if fallback => {
+            let warning = Notice {
+                severity: "WARNING".to_string(),
+                sqlstate: "01000".to_string(),
+                message: format!("{message}; connected to \"{DEFAULT_NAME}\" instead"),
+                detail: None,
+                hint: Some(format!(
+                    "connect to \"{DEFAULT_NAME}\", or run CREATE DATABASE"
+                )),
+            };
+            Ok((default, Some(warning)))
+        }
+        _ => Err(Error::new("3D000", message)),
+    }
+}
+
+/// The warning for a new connection to a cluster whose restore is unfinished.
+fn unfinished_warning(catalog: &Catalog) -> Option<Notice> {
+    let error = catalog.unfinished_restore()?.unfinished_error();
+    Some(Notice {
+        severity: "WARNING".to_string(),
+        sqlstate: "01000".to_string(),
+        message: error.message().to_string(),
+        detail: None,
+        hint: error.get_hint().map(str::to_string),
+    })
+}

@@ -1,0 +1,115 @@
+//! Chooses and checks the timestamp of a read over several partitions.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use tokio::time::Instant;
+
+use super::{Cluster, ClusterStore};
+use crate::clock::wall_us;
+use kernel_base::error::{Error, Result};
+use kernel_replication::gateway::{Source, TxnManager};
+
+/// Snapshots of the cluster, at the present time or an earlier one.
+pub struct Snapshots {
+    pub(super) cluster: Rc<Cluster>,
+    pub(super) txns: Rc<TxnManager>,
+}
+
+impl Snapshots {
+    pub fn new(cluster: &Rc<Cluster>, txns: &Rc<TxnManager>) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            txns: Rc::clone(txns),
+        })
+    }
+
+    /// The timestamp to read at: `past` if it can be read, and without it a fresh one.
+    pub async fn read_ts(
+        &self,
+        past: Option<u64>,
+        groups: &[u32],
+        wall_us: i64,
+        deadline: Instant,
+    ) -> Result<u64> {
+        match past {
+            None => self.newest_of(groups, deadline).await,
+            Some(ts) => self.check_past(ts, wall_us, deadline).await.map(|()| ts),
+        }
+    }
+
+    /// A timestamp fresh in all of `groups`.
+    pub async fn newest_of(&self, groups: &[u32], deadline: Instant) -> Result<u64> {
+        self.txns.fresh_ts(groups, deadline.into_std()).await
+    }
+
+    /// A stamp that includes everything acknowledged so far, and nothing that is committed after this. As late as the clock: the last
+    /// commit of a quiet cluster is out of the history window some day.
+    pub async fn fresh_stamp(&self, deadline: Instant) -> Result<u64> {
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
+        let newest = self.newest_of(&groups, deadline).await?;
+        let ts = newest.max(u64::try_from(wall_us()).unwrap_or(0));
+        self.promised(&groups, ts, deadline).await?;
+        Ok(ts)
+    }
+
+    /// 22023 if `ts` is in the future, 72000 if it is out of the history window.
+    pub async fn check_past(&self, ts: u64, wall_us: i64, deadline: Instant) -> Result<()> {
+        let wall = u64::try_from(wall_us).unwrap_or(0);
+        let window_us = self
+            .cluster
+            .config
+            .history_window_s
+            .saturating_mul(1_000_000);
+        if ts < wall.saturating_sub(window_us) {
+            let seconds = self.cluster.config.history_window_s;
+            return Err(Error::new(
+                "72000",
+                format!("snapshot too old: history is kept for {seconds} s"),
+            )
+            .hint("read at a later time, or raise history_window_s in the node's configuration"));
+        }
+        if ts <= wall {
+            return Ok(());
+        }
+        // A stamp of a node whose clock is ahead is in the past all the same.
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
+        if ts > self.newest_of(&groups, deadline).await? {
+            return Err(Error::new("22023", "AS OF SYSTEM TIME is in the future")
+                .hint("give an earlier time, or none to read current data"));
+        }
+        Ok(())
+    }
+
+    /// Where each group can be read at `ts`: its leader has promised that nothing will be committed up to it any more.
+    pub async fn promised(
+        &self,
+        groups: &[u32],
+        ts: u64,
+        deadline: Instant,
+    ) -> Result<BTreeMap<u32, Source>> {
+        self.txns.promised(groups, ts, deadline.into_std()).await
+    }
+
+    /// The rows of `groups` at `ts`, without a row limit. For the node's own reads.
+    pub async fn open(
+        &self,
+        groups: &[u32],
+        ts: u64,
+        cancel: Arc<AtomicBool>,
+        deadline: Instant,
+    ) -> Result<ClusterStore> {
+        let sources = self.promised(groups, ts, deadline).await?;
+        let (placement, fetches) = (self.cluster.placement.clone(), self.cluster.fetches.clone());
+        Ok(ClusterStore::new(
+            ts,
+            placement,
+            sources,
+            fetches,
+            cancel,
+            u64::MAX,
+        ))
+    }
+}

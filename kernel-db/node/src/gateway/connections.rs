@@ -1,0 +1,219 @@
+//! An event loop's client connections, and signals to the connections of any node.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::ops::RangeInclusive;
+use std::rc::{Rc, Weak};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{self, Arc};
+use std::time::Duration;
+
+use super::direct::Calls;
+use super::order::Order;
+use super::txn::{OpenTxn, SessionLocks};
+use super::{Gateway, StatementCounter};
+use crate::cluster::Cluster;
+use crate::event_loop::tasks::EventLoop;
+use crate::peers::OnLoss;
+use crate::protocol::{SignalBackend, answer, call};
+use kernel_base::error::{Error, Result};
+use kernel_pg_server::ConnInfo;
+use kernel_sql::catalog::{Catalog, Object};
+use kernel_sql::introspect::Signal;
+
+/// More than the largest `connections_max`.
+const PIDS_PER_NODE: i32 = 100_000;
+/// So many ranges fit into 31 bits. Nodes whose ids differ by a multiple share a range.
+const PID_RANGES: u64 = 21_000;
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pids of a node's connections. Node 3 has 300,001 to 399,999.
+pub fn pids_of(node: u64) -> RangeInclusive<i32> {
+    let first = (node % PID_RANGES) as i32 * PIDS_PER_NODE;
+    first + 1..=first + PIDS_PER_NODE - 1
+}
+
+/// What the gateway keeps for one client connection.
+pub(super) struct Connection {
+    pub info: Rc<ConnInfo>,
+    pub order: Rc<Order>,
+    /// Its explicit transaction, which may have a catalogue of its own.
+    pub block: RefCell<Weak<RefCell<Option<OpenTxn>>>>,
+    pub locks: SessionLocks,
+    pub calls: Rc<Calls>,
+    /// Read it through `flags`.
+    running: RefCell<Vec<sync::Weak<AtomicBool>>>,
+}
+
+impl Connection {
+    /// The cancel flags of what runs, the oldest first.
+    fn flags(&self) -> RefMut<'_, Vec<sync::Weak<AtomicBool>>> {
+        let mut running = self.running.borrow_mut();
+        let capacity = running.capacity();
+        self.calls.report_flags(&mut running);
+        if running.len() >= capacity {
+            running.retain(|flag| flag.strong_count() > 0);
+        }
+        running
+    }
+
+    /// A statement's own, set to end it.
+    pub fn flag(&self) -> Arc<AtomicBool> {
+        let flag = Arc::default();
+        self.flags().push(Arc::downgrade(&flag));
+        flag
+    }
+
+    /// Ends the statement that runs, the oldest; as in PostgreSQL, what was sent behind it is run.
+    fn cancel(&self) {
+        let running = self.flags();
+        let mut flags = running.iter().filter_map(sync::Weak::upgrade);
+        // A thread may still be on its way out of one that was given up before.
+        if let Some(flag) = flags.find(|flag| !flag.load(Ordering::Relaxed)) {
+            flag.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn terminate(&self) {
+        for flag in self.flags().iter().filter_map(|f| f.upgrade()) {
+            flag.store(true, Ordering::Relaxed);
+        }
+        self.info.activity.terminate();
+    }
+}
+
+/// The client connections of one event loop.
+pub struct Connections {
+    cluster: Rc<Cluster>,
+    counter: Rc<StatementCounter>,
+    /// By pid.
+    connections: RefCell<BTreeMap<i32, Rc<Connection>>>,
+}
+
+impl Connections {
+    pub fn new(cluster: &Rc<Cluster>, counter: &Rc<StatementCounter>) -> Rc<Self> {
+        Rc::new(Self {
+            cluster: Rc::clone(cluster),
+            counter: Rc::clone(counter),
+            connections: RefCell::default(),
+        })
+    }
+
+    /// Registers the connection at its first use.
+    pub(super) fn enter(&self, gateway: &Weak<Gateway>, info: &Rc<ConnInfo>) -> Rc<Connection> {
+        let mut connections = self.connections.borrow_mut();
+        let new = || {
+            let (order, partitions) = (Rc::default(), self.cluster.placement.partitions());
+            let (gateway, counter) = (Weak::clone(gateway), Rc::clone(&self.counter));
+            Rc::new(Connection {
+                info: Rc::clone(info),
+                calls: Calls::new(
+                    gateway,
+                    counter,
+                    Rc::clone(info),
+                    Rc::clone(&order),
+                    partitions,
+                ),
+                order,
+                block: RefCell::default(),
+                locks: SessionLocks::default(),
+                running: RefCell::default(),
+            })
+        };
+        Rc::clone(connections.entry(info.pid).or_insert_with(new))
+    }
+
+    pub(super) fn get(&self, pid: i32) -> Option<Rc<Connection>> {
+        self.connections.borrow().get(&pid).cloned()
+    }
+
+    /// In the order of their pids.
+    pub fn list(&self) -> Vec<Rc<ConnInfo>> {
+        let connections = self.connections.borrow();
+        connections.values().map(|c| Rc::clone(&c.info)).collect()
+    }
+
+    /// Releases the connection's advisory locks.
+    pub fn unlock_all(&self, pid: i32) {
+        if let Some(connection) = self.get(pid) {
+            connection.locks.clear();
+        }
+    }
+
+    /// Forgets a connection that has ended.
+    pub fn close(&self, pid: i32) {
+        self.unlock_all(pid);
+        if let Some(connection) = self.connections.borrow_mut().remove(&pid) {
+            connection.calls.close();
+        }
+    }
+
+    /// Removes a connection from the list, while its statements still run.
+    pub fn forget(&self, pid: i32) {
+        self.connections.borrow_mut().remove(&pid);
+    }
+
+    pub fn cancel(&self, pid: i32) {
+        if let Some(connection) = self.get(pid) {
+            connection.cancel();
+        }
+    }
+
+    /// DROP DATABASE misses a connection that begins while it runs, or whose node is cut off.
+    pub fn terminate_in_dropped_databases(&self, catalog: &Catalog) {
+        for connection in self.connections.borrow().values() {
+            let database = catalog.object(connection.info.scope().database);
+            if database
+                .and_then(Object::as_database)
+                .is_none_or(|d| d.dropped)
+            {
+                connection.terminate();
+            }
+        }
+    }
+
+    /// Signals the connection with this pid on any node. Returns false if there is none.
+    pub async fn signal(&self, pid: i32, signal: Signal) -> Result<bool> {
+        let request = SignalBackend {
+            pid,
+            terminate: signal == Signal::Terminate,
+        };
+        if self.signal_node(request).await {
+            return Ok(true);
+        }
+        let mut others = self.cluster.peers.nodes().into_iter();
+        let Some(node) = others.find(|node| pids_of(*node).contains(&pid)) else {
+            return Ok(false);
+        };
+        let response = (self.cluster.peers).call(node, call::Body::Signal(request), OnLoss::Retry);
+        match tokio::time::timeout(SIGNAL_TIMEOUT, response).await {
+            Ok(Ok(Ok(answer::Body::Reply(found)))) => Ok(found[..] == [1]),
+            _ => {
+                let message = format!("node {node}, which serves pid {pid}, does not respond");
+                Err(Error::new("08006", message).hint("check the node in dbos.nodes"))
+            }
+        }
+    }
+
+    /// Signals the connection on any loop of this node.
+    pub async fn signal_node(&self, request: SignalBackend) -> bool {
+        if self.signal_here(&request) {
+            return true;
+        }
+        let signal = move |other: &EventLoop| ready(other.parts.connections.signal_here(&request));
+        self.cluster.core.ask_others(signal).await.contains(&true)
+    }
+
+    fn signal_here(&self, request: &SignalBackend) -> bool {
+        let connections = self.connections.borrow();
+        let Some(connection) = connections.get(&request.pid) else {
+            return false;
+        };
+        match request.terminate {
+            true => connection.terminate(),
+            false => connection.cancel(),
+        }
+        true
+    }
+}

@@ -1,0 +1,154 @@
+//! Passes each request of the PostgreSQL server to the part that serves it.
+
+use std::rc::Rc;
+
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+
+use super::Parts;
+use crate::admin::{repartition, steps};
+use crate::gateway;
+use kernel_base::error::{Error, Result};
+use kernel_pg_server::{
+    self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Failed, Lane, Outcome,
+};
+use kernel_sql::catalog::Actor;
+
+/// 1 January 2020. Transaction ids count microseconds from here, and last for 71 years.
+const ID_EPOCH_US: i64 = 1_577_836_800_000_000;
+/// The low bits of a transaction id are those of the node's id.
+const ID_NODE_BITS: u32 = 12;
+
+impl Backend for Parts {
+    fn pids(&self) -> std::ops::RangeInclusive<i32> {
+        gateway::pids_of(self.cluster.config.node_id)
+    }
+
+    fn admit(&self, login: &pg::Login) -> LocalBoxFuture<'static, Result<pg::Admission>> {
+        Rc::clone(&self.logins)
+            .admit_to(login.clone())
+            .boxed_local()
+    }
+
+    fn password(
+        &self,
+        user: &str,
+    ) -> LocalBoxFuture<'static, Result<Result<String, &'static str>>> {
+        Rc::clone(&self.logins)
+            .password_of(user.to_owned())
+            .boxed_local()
+    }
+
+    fn logged_in(&self, login: &pg::Login, pid: i32) {
+        self.logins.audit_login(login, Ok(pid));
+    }
+
+    fn login_refused(&self, login: &pg::Login, cause: &str) {
+        self.logins.audit_login(login, Err(cause));
+    }
+
+    fn replan(
+        &self,
+        conn: &Rc<ConnInfo>,
+        old: &pg::Statement,
+    ) -> Option<LocalBoxFuture<'static, Result<pg::Statement>>> {
+        self.gateway.replan(conn, old)
+    }
+
+    fn transaction_id(&self) -> i64 {
+        let node = self.cluster.config.node_id % (1 << ID_NODE_BITS);
+        (self.cluster.core.loops().unique_us() - ID_EPOCH_US) << ID_NODE_BITS | node as i64
+    }
+
+    fn prepare(
+        &self,
+        conn: &Rc<ConnInfo>,
+        sql: &str,
+        param_oids: &[u32],
+    ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
+        if let Some(step) = steps::statement(sql).or_else(|| repartition::statement(sql)) {
+            return std::future::ready(Ok(step)).boxed_local();
+        }
+        self.gateway.prepare(conn, sql, param_oids)
+    }
+
+    fn rejected(&self, conn: &ConnInfo) {
+        self.counter.count_failure(conn);
+    }
+
+    fn denied(&self, conn: &ConnInfo, error: &Error) {
+        self.audit.add_denial(conn, error);
+    }
+
+    fn is_superuser(
+        &self,
+        conn: &Rc<ConnInfo>,
+        actor: Actor,
+    ) -> LocalBoxFuture<'static, Result<bool>> {
+        self.gateway.verify_actor(conn, actor)
+    }
+
+    fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
+        Rc::clone(&self.listeners).start_listening().boxed_local()
+    }
+
+    fn inserts_with_triggers(&self, statement: &pg::Statement) -> bool {
+        gateway::inserts_with_triggers(statement)
+    }
+
+    fn unlock_all(&self, conn: &ConnInfo) {
+        self.connections.unlock_all(conn.pid);
+    }
+
+    fn check_syntax(&self, sql: &str) -> Result<()> {
+        kernel_sql::prepare::check_syntax(sql)
+    }
+
+    fn lane(&self, conn: &Rc<ConnInfo>, txn: &[Bound]) -> Lane {
+        self.gateway.lane_of(conn, txn)
+    }
+
+    fn submit(
+        &self,
+        conn: &Rc<ConnInfo>,
+        txn: Vec<Bound>,
+        number: Option<(u128, u64)>,
+    ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
+        let step = self.admin.submit_step(conn, &txn);
+        match step.or_else(|| self.admin.repartitioning.submit(conn, &txn)) {
+            Some(step) => step,
+            None => self.gateway.submit(conn, txn, number),
+        }
+    }
+
+    fn direct_calls(&self, conn: &Rc<ConnInfo>) -> Option<Rc<dyn pg::DirectCalls>> {
+        Some(self.gateway.direct_calls(conn))
+    }
+
+    fn begin(&self, conn: &Rc<ConnInfo>, mode: BlockMode) -> Result<Rc<dyn Block>> {
+        Ok(self.gateway.begin_block(conn, mode))
+    }
+
+    fn seen(&self) -> u64 {
+        self.clock.seen()
+    }
+
+    fn observe(&self, ts: u64) -> Result<()> {
+        self.clock.observe_client(ts)
+    }
+
+    fn cancel(&self, pid: i32) {
+        self.connections.cancel(pid);
+    }
+
+    fn connected(&self, conn: &Rc<ConnInfo>) {
+        self.gateway.connect(conn);
+    }
+
+    fn disconnected(&self, conn: &Rc<ConnInfo>) {
+        self.connections.close(conn.pid);
+        if conn.scope().temp.is_some() {
+            self.temp_schemas.wake();
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Builds the parts that serve requests on one event loop, and passes each request to its part.
+//!
+//! A part holds only parts that were built before it, so the `Rc`s form no cycle. The background
+//! tasks hold their parts until the event loop drops its `LocalSet`.
+
+mod client_calls;
+mod peer_calls;
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::task::spawn_local;
+
+use crate::admin::Jobs;
+use crate::clients::{AuditLog, Listeners, Logins, TempSchemas};
+use crate::clock::NodeClock;
+use crate::cluster::{Cluster, Schema, Snapshots};
+use crate::gateway::{Connections, Gateway, InternalSql, StatementCounter};
+use crate::system_tables::ClusterStatus;
+use crate::system_tables::cluster_view::{self, ClusterView};
+use kernel_replication::gateway::TxnManager;
+
+/// See the module's documentation.
+pub struct Parts {
+    clock: Rc<NodeClock>,
+    pub cluster: Rc<Cluster>,
+    pub schema: Rc<Schema>,
+    pub counter: Rc<StatementCounter>,
+    pub connections: Rc<Connections>,
+    pub status: Rc<ClusterStatus>,
+    gateway: Rc<Gateway>,
+    audit: Rc<AuditLog>,
+    logins: Rc<Logins>,
+    listeners: Rc<Listeners>,
+    temp_schemas: Rc<TempSchemas>,
+    pub(crate) admin: Rc<Jobs>,
+}
+
+impl Parts {
+    /// Spawns the parts' background tasks on the current `LocalSet`.
+    pub fn start(cluster: Rc<Cluster>, txns: &Rc<TxnManager>) -> Rc<Self> {
+        let schema = Schema::new(&cluster, txns);
+        let snapshots = Snapshots::new(&cluster, txns);
+        let counter = Rc::default();
+        let connections = Connections::new(&cluster, &counter);
+        let (view, view_jobs) = ClusterView::new(Arc::clone(&cluster.core.loops().history));
+        let status = ClusterStatus::new(
+            &cluster,
+            txns,
+            &schema,
+            &snapshots,
+            &connections,
+            &counter,
+            view,
+        );
+        let gateway = Gateway::new(
+            &cluster,
+            txns,
+            &schema,
+            &snapshots,
+            &status,
+            &connections,
+            &counter,
+        );
+        let sql = InternalSql::new(&gateway);
+        let audit = Rc::<AuditLog>::default();
+        let temp_schemas = TempSchemas::new(&cluster, &schema, &connections, &sql);
+
+        let builder = Rc::clone(&gateway);
+        let build_index =
+            async move |table, index, deadline| builder.build_index(table, index, deadline).await;
+        spawn_local(Rc::clone(&schema).maintain(build_index));
+        spawn_local(Rc::clone(&temp_schemas).run());
+        spawn_local(Rc::clone(&audit).write(Rc::clone(&sql), cluster.config.audit_retention_days));
+        let parts = Rc::new(Self {
+            admin: Jobs::start(&cluster, txns, &schema, &snapshots, &status, &sql, &audit),
+            logins: Logins::new(&cluster, &schema, &audit),
+            listeners: Listeners::new(&gateway, &connections),
+            clock: cluster.core.clock(),
+            cluster,
+            schema,
+            counter,
+            connections,
+            status,
+            gateway,
+            audit,
+            temp_schemas,
+        });
+        spawn_local(cluster_view::serve(Rc::clone(&parts), view_jobs));
+        parts
+    }
+}

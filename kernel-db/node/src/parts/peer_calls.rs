@@ -1,0 +1,136 @@
+//! Passes each call of another node to the part that serves it.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use prost::Message as _;
+use tokio::time::Instant;
+
+use super::Parts;
+use crate::admin::membership::{ReadTopology, WriteTopology};
+use crate::admin::purge::PurgeWork;
+use crate::cluster::{CATCH_UP, failed, reply};
+use crate::peers::server::Calls;
+use crate::protocol::call::Body;
+use crate::protocol::{Maintain, Transact, answer, maintain};
+use kernel_base::error::{Error, Result};
+use kernel_base::topology::Topology;
+use kernel_replication::partition::Transaction;
+use kernel_replication::txn::messages::Work;
+use kernel_sql::backup::Load;
+use kernel_sql::schema::{SchemaWork, decode};
+
+type Response = LocalBoxFuture<'static, Result<answer::Body>>;
+
+impl Calls for Parts {
+    fn call(&self, _from: u64, body: Body, cancel: Arc<AtomicBool>) -> Response {
+        let (core, replicas) = (&self.cluster.core, &self.cluster.replicas);
+        match body {
+            Body::Execute(execute) => self.gateway.run_forwarded(execute, cancel),
+            Body::Transact(Transact { group, work }) => match Work::from_bytes(work) {
+                Ok(work) => reply(core.submit_work(group, work, None)),
+                Err(error) => failed(error),
+            },
+            Body::Maintain(Maintain { group, work }) => match work {
+                Some(work) => self.maintain(group, work),
+                None => failed(Error::unsupported("this maintenance")),
+            },
+            Body::SnapshotTs(_)
+            | Body::SnapshotAt(_)
+            | Body::SnapshotScan(_)
+            | Body::Advance(_) => replicas.answer(body),
+            Body::RunSlice(slice) => replicas.run_slice(slice, cancel),
+            Body::Signal(request) => {
+                let connections = Rc::clone(&self.connections);
+                respond(async move { Ok(vec![u8::from(connections.signal_node(request).await)]) })
+            }
+            Body::Status(ask) => {
+                let status = Rc::clone(&self.status);
+                async move { Ok(answer::Body::Status(status.node_status(ask.tables).await)) }
+                    .boxed_local()
+            }
+            Body::Publish(publish) => {
+                let schema = Rc::clone(&self.schema);
+                respond(async move {
+                    schema
+                        .catch_up_node(publish.version, Instant::now() + CATCH_UP)
+                        .await?;
+                    Ok(Bytes::new())
+                })
+            }
+            Body::Topology(bytes) => match Topology::from_bytes(&bytes) {
+                Ok(topology) => {
+                    self.admin.membership.adopt_topology(topology);
+                    empty_reply()
+                }
+                Err(error) => failed(error),
+            },
+            Body::Admin(request) => {
+                let jobs = Rc::clone(&self.admin);
+                respond(async move { jobs.serve(request.work).await })
+            }
+            Body::PullHistory(pull) => respond(std::future::ready(Ok(core
+                .loops()
+                .history
+                .page(&pull)
+                .encode_to_vec()))),
+            Body::BackupScan(request) => self.admin.backups.backup_scan(request),
+            Body::HoldHistory(ts) => {
+                core.loops().holds.renew(ts, std::time::Instant::now());
+                empty_reply()
+            }
+            Body::ReleaseHistory(ts) => {
+                core.loops().holds.release(ts, std::time::Instant::now());
+                empty_reply()
+            }
+            Body::Purge(request) => self.admin.purges.answer(request),
+            Body::Ping(_) => empty_reply(),
+            Body::FetchPiece(_) | Body::SnapshotDone(_) | Body::Cancel(_) => {
+                failed(Error::internal("this is the peer server's to answer"))
+            }
+        }
+    }
+}
+
+impl Parts {
+    fn maintain(&self, group: u32, work: maintain::Work) -> Response {
+        let txn: Result<Arc<dyn Transaction>> = match work {
+            maintain::Work::Backfill(step) => {
+                let gateway = Rc::clone(&self.gateway);
+                let (schema, core) = (Rc::clone(&self.schema), Rc::clone(&self.cluster.core));
+                return async move {
+                    (schema.catch_up(step.schema_version, Instant::now() + CATCH_UP)).await?;
+                    let step = Arc::new(gateway.backfill_step(step)?);
+                    reply(core.submit(group, step, None, None)).await
+                }
+                .boxed_local();
+            }
+            maintain::Work::Schema(bytes) => decode::<SchemaWork>(&bytes).map(|w| Arc::new(w) as _),
+            maintain::Work::Purge(bytes) => decode::<PurgeWork>(&bytes).map(|w| Arc::new(w) as _),
+            maintain::Work::RestoreRows(bytes) => Ok(Arc::new(Load(bytes))),
+            maintain::Work::Journal(bytes) => {
+                kernel_base::journal::Command::from_bytes(bytes).map(|own| Arc::new(own) as _)
+            }
+            maintain::Work::TopologyRead(_) => Ok(Arc::new(ReadTopology)),
+            maintain::Work::TopologyWrite(bytes) => {
+                Topology::from_bytes(&bytes).map(|next| Arc::new(WriteTopology(next)) as _)
+            }
+        };
+        match txn {
+            Ok(txn) => reply(self.cluster.core.submit(group, txn, None, None)),
+            Err(error) => failed(error),
+        }
+    }
+}
+
+fn respond<T: Into<Bytes>>(work: impl Future<Output = Result<T>> + 'static) -> Response {
+    async move { Ok(answer::Body::Reply(work.await?.into())) }.boxed_local()
+}
+
+fn empty_reply() -> Response {
+    std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
+}
