@@ -92,7 +92,8 @@ async fn run(command: Command, global: &Global) -> Result<()> {
 
 pub fn main() -> ExitCode {
     let cli = Cli::parse();
-    let filter = EnvFilter::try_from_env("DBOS_LOG").unwrap_or_else(|_| "dbos_history=info".into());
+    let default = format!("dbos_history=info,{}=info", pg_wire::tls::LOG_TARGET);
+    let filter = EnvFilter::try_from_env("DBOS_LOG").unwrap_or_else(|_| default.into());
     let log = tracing_subscriber::fmt().with_env_filter(filter);
     log.with_ansi(false).with_writer(std::io::stderr).init();
     match block_on(cli) {

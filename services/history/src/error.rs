@@ -94,12 +94,26 @@ impl SqlError {
                 error.get_hint(),
             ));
         }
+        if let Some(error) = error.downcast_ref::<pg_wire::Error>() {
+            let state = SqlState::from_code(error.sqlstate());
+            return Some(Self::of_server(
+                state,
+                error.message(),
+                None,
+                error.get_hint(),
+            ));
+        }
         (error.downcast_ref::<Self>().cloned())
             .or_else(|| error.downcast_ref().map(Self::of_datafusion))
             .or_else(|| error.downcast_ref().map(Self::of_arrow))
     }
 
-    fn of_server(state: SqlState, message: &str, detail: Option<&str>, hint: Option<&str>) -> Self {
+    pub fn of_server(
+        state: SqlState,
+        message: &str,
+        detail: Option<&str>,
+        hint: Option<&str>,
+    ) -> Self {
         let message = detail.map_or(message.to_owned(), |detail| format!("{message}; {detail}"));
         Self {
             state,

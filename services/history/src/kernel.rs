@@ -8,36 +8,35 @@ use anyhow::{Context, Result};
 use dbos_client::{Error, Login, Options, Target};
 use tokio::sync::OnceCell;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub const APPLICATION_NAME: &str = "dbos-history";
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A session in the kernel. Clones share it.
 #[derive(Clone)]
 pub struct Kernel {
-    target: Target,
+    /// `None` for a client of the port, whose credentials the service does not have.
+    target: Option<Target>,
     sql: Arc<tokio_postgres::Client>,
     client: Arc<OnceCell<dbos_client::Client>>,
-    checks_unix_user: bool,
 }
 
 impl Kernel {
     /// Logs in at the first node that responds.
     pub async fn connect(target: Target) -> Result<Self> {
-        let (sql, checks_unix_user) = open(&target).await?;
         Ok(Self {
-            target,
-            sql: Arc::new(sql),
-            checks_unix_user,
+            sql: Arc::new(connect(&target).await?),
+            target: Some(target),
             client: Arc::default(),
         })
     }
 
-    /// True if the node has no logins, and has admitted this process for its Unix user.
-    pub fn checks_unix_user(&self) -> bool {
-        self.checks_unix_user
-    }
-
-    pub fn target(&self) -> &Target {
-        &self.target
+    /// A session on which a client of the port has logged in. It has no [`Kernel::client`].
+    pub fn relayed(sql: tokio_postgres::Client) -> Self {
+        Self {
+            target: None,
+            sql: Arc::new(sql),
+            client: Arc::default(),
+        }
     }
 
     /// The session's connection. It does not reconnect.
@@ -54,10 +53,12 @@ impl Kernel {
     pub async fn client(&self) -> Result<&dbos_client::Client> {
         let options = Options {
             connections: 1,
-            application_name: "dbos-history".into(),
+            application_name: APPLICATION_NAME.into(),
             ..Options::default()
         };
-        let connect = || dbos_client::Client::connect_with(&self.target, options);
+        let target = self.target.as_ref();
+        let target = target.context("a session of the port has only one connection")?;
+        let connect = || dbos_client::Client::connect_with(target, options);
         Ok(self.client.get_or_try_init(connect).await?)
     }
 }
@@ -70,25 +71,19 @@ impl fmt::Debug for Kernel {
 
 /// Opens a connection that is not shared, at the first node that responds.
 pub async fn connect(target: &Target) -> Result<tokio_postgres::Client> {
-    Ok(open(target).await?.0)
-}
-
-/// Also returns [`Kernel::checks_unix_user`].
-async fn open(target: &Target) -> Result<(tokio_postgres::Client, bool)> {
     let attempts: Vec<_> = target.logins().iter().cloned().map(log_in).collect();
     let connected = dbos_client::first_login(attempts).await;
     connected.context("cannot connect to the cluster")
 }
 
-async fn log_in(mut login: Login) -> Result<(tokio_postgres::Client, bool), Error> {
-    login.config.application_name("dbos-history");
+async fn log_in(mut login: Login) -> Result<tokio_postgres::Client, Error> {
+    login.config.application_name(APPLICATION_NAME);
     if login.config.get_user().is_none() {
         login.config.user("dbos");
     }
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, login.connect()).await;
     let silent = |_| Error::environment(format!("no response within {CONNECT_TIMEOUT:?}"));
     let (client, driver) = connected.map_err(silent)??;
-    let checks_unix_user = driver.parameter(socket_owner::PARAMETER).is_some();
     tokio::spawn(driver);
-    Ok((client, checks_unix_user))
+    Ok(client)
 }

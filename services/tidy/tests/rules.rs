@@ -309,7 +309,7 @@ fn services_depend_on_the_client_and_never_on_the_kernel() {
 fn datafusion_and_the_kernel_are_built_apart() {
     assert!(!dependency_graph(&metadata()).contains_key("datafusion"));
     let history = dependency_graph(&metadata_of(HISTORY));
-    assert!(history.contains_key("datafusion"));
+    assert!(history.contains_key("datafusion") && history.contains_key("pg-wire"));
     assert!(!history.keys().any(|name| name.starts_with("kernel-")));
 }
 

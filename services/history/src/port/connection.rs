@@ -8,15 +8,16 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use datafusion::arrow::datatypes::SchemaRef;
+use pg_wire::frame::{Bind, Frontend};
+use pgwire::messages::PgWireBackendMessage as Backend;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
-    Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete,
-    PortalSuspended, TARGET_TYPE_BYTE_STATEMENT,
+    BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete, PortalSuspended,
+    TARGET_TYPE_BYTE_STATEMENT,
 };
 use pgwire::messages::response::{
     CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus,
 };
-use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 use tokio::sync::Notify;
 use tokio_postgres::types::Type;
 
@@ -75,10 +76,18 @@ impl<'a> Connection<'a> {
         self.ready().await?;
         loop {
             let message = reader.receive().await?;
-            if matches!(message, Frontend::Terminate(_)) {
+            if matches!(message, Frontend::Terminate) {
                 return Ok(());
             }
-            let is_last = matches!(message, Frontend::Query(_) | Frontend::Sync(_));
+            let is_last = matches!(
+                message,
+                Frontend::Query(_)
+                    | Frontend::Sync
+                    | Frontend::Refused {
+                        extended: false,
+                        ..
+                    }
+            );
             let handled = tokio::select! {
                 biased;
                 () = cancel.notified() => Err(cancelled()),
@@ -93,7 +102,7 @@ impl<'a> Connection<'a> {
                     self.writer.error("ERROR", &error)?;
                     self.writer.flush().await?;
                     // The protocol discards the messages up to the next Sync.
-                    while !is_last && !matches!(reader.receive().await?, Frontend::Sync(_)) {}
+                    while !is_last && !matches!(reader.receive().await?, Frontend::Sync) {}
                     self.ready().await?;
                 }
             }
@@ -114,14 +123,15 @@ impl<'a> Connection<'a> {
 
     async fn handle(&mut self, message: Frontend) -> Result<()> {
         match message {
-            Frontend::Query(query) => self.run_script(&query.query).await,
+            Frontend::Query(sql) => self.run_script(&sql).await,
             Frontend::Parse(message) => self.prepare(message).await,
-            Frontend::Bind(message) => self.bind(message),
+            Frontend::Bind(body) => self.bind(Bind::read(&body)?),
             Frontend::Describe(message) => self.describe(message),
             Frontend::Execute(message) => self.execute(message).await,
             Frontend::Close(message) => self.close(message),
-            Frontend::Flush(_) => self.writer.flush().await,
-            Frontend::Sync(_) => Ok(()),
+            Frontend::Flush => self.writer.flush().await,
+            Frontend::Sync => Ok(()),
+            Frontend::Refused { error, .. } => Err(error.into()),
             _ => bail!(violation("unexpected message")),
         }
     }
@@ -240,30 +250,26 @@ impl<'a> Connection<'a> {
             .put(Backend::ParseComplete(ParseComplete::new()))
     }
 
-    fn bind(&mut self, message: Bind) -> Result<()> {
-        let name = message.portal_name.unwrap_or_default();
+    fn bind(&mut self, mut message: Bind<'_>) -> Result<()> {
+        let name = message.portal.to_owned();
         make_room(&mut self.portals, &name, PORTALS_MAX, "portals")?;
-        let prepared = self.statement(&message.statement_name.unwrap_or_default())?;
-        let (given, needed) = (message.parameters.len(), prepared.parameters.len());
+        let prepared = self.statement(message.statement)?;
+        let (given, needed) = (message.parameters, prepared.parameters.len());
         if given != needed {
             bail!(violation(format!(
                 "the statement needs {needed} parameters, but got {given}"
             )));
         }
-        let formats = Formats::new(message.parameter_format_codes, given)?;
-        let values = prepared
-            .parameters
-            .iter()
-            .zip(&message.parameters)
-            .enumerate();
+        let formats = Formats::new(message.parameter_formats, given)?;
+        let types = prepared.parameters.iter().enumerate();
         let values =
-            values.map(|(index, (ty, bytes))| parameter(index, ty, bytes.as_deref(), &formats));
+            types.map(|(index, ty)| parameter(index, ty, message.next_parameter(), &formats));
         let state = PortalState::Bound(values.collect::<Result<_>>()?);
         let columns = prepared
             .schema
             .as_ref()
             .map_or(0, |schema| schema.fields().len());
-        let formats = Formats::new(message.result_column_format_codes, columns)?;
+        let formats = Formats::new(message.result_formats, columns)?;
         self.portals.insert(
             name,
             Portal {

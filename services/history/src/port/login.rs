@@ -1,145 +1,151 @@
-//! The start of a connection. The kernel decides whether the client may log in.
+//! The start of a client's connection: TLS, and the login that a node decides.
 
-use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use anyhow::{Result, bail};
-use dbos_client::{Target, url_encode};
-use pgwire::messages::response::{GssEncResponse, SslResponse};
-use pgwire::messages::startup::{
-    Authentication, NegotiateProtocolVersion, ParameterStatus, SecretKey, Startup,
-};
-use pgwire::messages::{
-    PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend, ProtocolVersion,
-    SslNegotiationMetaMessage,
-};
+use bytes::BytesMut;
+use pg_wire::Socket;
+use pg_wire::login::scram;
+use pg_wire::startup::{self, Encryption, Hello, Opened};
+use pgwire::messages::Message;
+use pgwire::messages::startup::Authentication;
 use socket_owner::Owner;
-use tokio_postgres::config::Host;
+use tokio::net::TcpStream;
 
-use super::wire::{Reader, Writer, violation};
+use super::nodes::{Node, Nodes};
 use crate::error::{SqlError, SqlState};
 use crate::kernel::Kernel;
 use crate::query::REPORTED;
 
-/// URLs that say where the nodes are and how to verify them. They hold no credentials.
-pub struct Nodes(Vec<String>);
-
-impl Nodes {
-    pub fn of(target: &Target) -> Result<Self> {
-        let mut urls = Vec::new();
-        for login in target.logins() {
-            // A server may identify the client of a Unix socket by the service's Unix user.
-            let [Host::Tcp(host)] = login.config.get_hosts() else {
-                bail!("the port needs the TCP address of the cluster, not a Unix socket");
-            };
-            let port = login.config.get_ports().first().unwrap_or(&5432);
-            let mode = login.required_ssl_mode().unwrap_or("prefer");
-            let roots = login
-                .roots()
-                .map(|path| url_encode(path.as_os_str().as_encoded_bytes()));
-            let (host, roots) = (url_encode(host), roots.unwrap_or_default());
-            urls.push(format!(
-                "postgres://{host}:{port}?sslmode={mode}&sslrootcert={roots}"
-            ));
-        }
-        Ok(Self(urls))
-    }
-
-    async fn log_in(&self, parameters: &[(&str, &str)]) -> Result<Kernel> {
-        let mut tail = String::new();
-        for (name, value) in parameters {
-            tail += &format!("&{name}={}", url_encode(value));
-        }
-        let urls: Vec<_> = self.0.iter().map(|url| format!("{url}{tail}")).collect();
-        // PGPASSWORD and PGSSLCERT in the environment belong to the service.
-        Kernel::connect(Target::parse_with(&urls.join(","), |_| None)?).await
-    }
-}
-
+/// What a client has asked for.
 pub enum Opening {
     Session {
         kernel: Kernel,
         settings: Vec<(String, String)>,
     },
-    Cancel((i32, i32)),
+    Cancel {
+        pid: i32,
+        secret: Vec<u8>,
+    },
+    Gone,
 }
 
-pub async fn open(reader: &mut Reader, writer: &mut Writer, nodes: &Nodes) -> Result<Opening> {
-    loop {
-        let refusal = match reader.receive().await? {
-            Frontend::SslNegotiation(SslNegotiationMetaMessage::PostgresGss(_)) => {
-                Backend::GssEncResponse(GssEncResponse::Refuse)
-            }
-            Frontend::SslNegotiation(_) => Backend::SslResponse(SslResponse::Refuse),
-            Frontend::CancelRequest(request) => match request.secret_key {
-                SecretKey::I32(secret) => return Ok(Opening::Cancel((request.pid, secret))),
-                _ => bail!(violation("invalid cancel request")),
-            },
-            Frontend::Startup(startup) => {
-                negotiate(&startup, writer)?;
-                let kernel = authenticate(&startup, reader, writer, nodes).await?;
-                let settings = settings(&startup.parameters)?;
-                return Ok(Opening::Session { kernel, settings });
-            }
-            _ => bail!(violation("expected a startup message")),
-        };
-        writer.put(refusal)?;
-        writer.flush().await?;
-    }
-}
-
-/// The port speaks version 3.0 of the protocol, without extensions.
-fn negotiate(startup: &Startup, writer: &mut Writer) -> Result<()> {
-    let names = startup.parameters.keys();
-    let extensions: Vec<_> = names
-        .filter(|name| name.starts_with("_pq_."))
-        .cloned()
-        .collect();
-    if startup.protocol_number_minor > 0 || !extensions.is_empty() {
-        let offer = NegotiateProtocolVersion::new(ProtocolVersion::PROTOCOL3_0.into(), extensions);
-        writer.put(Backend::NegotiateProtocolVersion(offer))?;
-    }
-    Ok(())
-}
-
-/// Asks for a password only if the kernel does. The port needs it in clear text, because it must
-/// itself prove it to the kernel.
-async fn authenticate(
-    startup: &Startup,
-    reader: &mut Reader,
-    writer: &mut Writer,
+/// Runs everything up to the greeting. `input` keeps what the client sent after that. `None` if
+/// the TLS handshake has failed.
+pub async fn open(
     nodes: &Nodes,
-) -> Result<Kernel> {
-    let given = |name| {
-        startup
-            .parameters
-            .get(name)
-            .map(String::as_str)
-            .filter(|value| !value.is_empty())
+    tcp: TcpStream,
+    peer: IpAddr,
+    input: &mut BytesMut,
+) -> Option<(Socket, Result<Opening>)> {
+    let mut socket = Socket::Tcp(tcp);
+    let any_acceptor = nodes.any_acceptor();
+    let encryption =
+        (any_acceptor.as_ref()).map_or(Encryption::Unavailable, |_| Encryption::Offered);
+    let first = startup::open(&mut socket, input, encryption).await;
+    let (mut socket, opened, node) = match (first, socket) {
+        (Ok(Opened::Tls), Socket::Tcp(tcp)) => {
+            // Without a node, the handshake still runs, so that the client can read the error.
+            let (node, acceptor) = match nodes.dial_for_tls().await {
+                Ok((node, acceptor)) => (Ok(node), acceptor),
+                Err(error) => (Err(error), any_acceptor?),
+            };
+            let mut socket = Socket::Tls(acceptor.accept(tcp).await.ok()?.0);
+            let opened = startup::open(&mut socket, input, Encryption::Established).await;
+            (socket, opened, Some(node))
+        }
+        (opened, socket) => (socket, opened, None),
     };
-    let user = (
-        "user",
-        given("user").ok_or_else(|| violation("the startup message names no user"))?,
-    );
-    let database = ("dbname", given("database").unwrap_or("dbos"));
-    match nodes.log_in(&[user, database]).await {
-        Err(error)
-            if SqlError::of(&error).state == SqlState::INVALID_AUTHORIZATION_SPECIFICATION => {}
-        decided => return decided,
+    let opening = match opened {
+        Ok(Opened::Hello(hello)) => {
+            let socket = &mut socket;
+            let mut client = Client {
+                socket,
+                input,
+                peer,
+            };
+            client.log_in(nodes, node, *hello).await
+        }
+        Ok(Opened::Cancel { pid, secret }) => Ok(Opening::Cancel { pid, secret }),
+        Ok(Opened::Tls | Opened::Gone) => Ok(Opening::Gone),
+        Err(error) => Err(error.into()),
+    };
+    Some((socket, opening))
+}
+
+/// A client that has sent its startup message.
+struct Client<'a> {
+    socket: &'a mut Socket,
+    input: &'a mut BytesMut,
+    peer: IpAddr,
+}
+
+impl Client<'_> {
+    /// `tls_node` is the node whose certificate the client has seen, if it uses TLS.
+    async fn log_in(
+        &mut self,
+        nodes: &Nodes,
+        tls_node: Option<Result<Node>>,
+        mut hello: Hello,
+    ) -> Result<Opening> {
+        let (mut node, mut request) = match tls_node.transpose()? {
+            Some(mut node) => {
+                let request = node.start_login(&hello).await?;
+                (node, request)
+            }
+            None if self.peer.to_canonical().is_loopback() => nodes.start_login(&hello).await?,
+            None => bail!(tls_required()),
+        };
+        if let Some(negotiate) = hello.negotiate.take() {
+            self.send(negotiate).await?;
+        }
+        if let Authentication::SASL(mechanisms) = &mut request
+            && !matches!(self.socket, Socket::Tls(_))
+        {
+            mechanisms.retain(|name| name != scram::PLUS);
+        }
+        while request != Authentication::Ok {
+            let needs_response = !matches!(request, Authentication::SASLFinal(_));
+            self.send(request).await?;
+            if needs_response {
+                let Some(response) = scram::receive(self.socket, self.input).await? else {
+                    return Ok(Opening::Gone);
+                };
+                node.respond(&response).await?;
+            }
+            request = node.next_request().await?;
+        }
+        let (kernel, checks_unix_user) = node.into_session().await?;
+        if checks_unix_user {
+            check_unix_user(self.owner().await)?;
+        }
+        let settings = settings(hello);
+        Ok(Opening::Session { kernel, settings })
     }
-    writer.put(Backend::Authentication(Authentication::CleartextPassword))?;
-    writer.flush().await?;
-    let Frontend::PasswordMessageFamily(response) = reader.receive().await? else {
-        bail!(violation("expected a password"));
-    };
-    let password = response.into_password()?.password;
-    nodes
-        .log_in(&[user, database, ("password", &password)])
-        .await
+
+    async fn send(&mut self, message: impl Message) -> Result<()> {
+        let mut out = BytesMut::new();
+        message.encode(&mut out)?;
+        Ok(self.socket.send(&out).await?)
+    }
+
+    async fn owner(&mut self) -> Option<Owner> {
+        let Socket::Tcp(tcp) = self.socket else {
+            return None;
+        };
+        Owner::of_tcp_stream(tcp).await.ok()
+    }
+}
+
+fn tls_required() -> SqlError {
+    let message = "this server requires TLS of clients on other machines";
+    SqlError::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message)
+        .hint("connect with sslmode=verify-full, and the cluster's ca.crt as sslrootcert")
 }
 
 /// A node without logins sees only the service's Unix user, so the port checks the client's.
-pub fn check_unix_user(kernel: &Kernel, client: Option<Owner>) -> Result<()> {
-    if !kernel.checks_unix_user() || client.is_some_and(|client| client.is_own_or_root()) {
+fn check_unix_user(client: Option<Owner>) -> Result<()> {
+    if client.is_some_and(|client| client.is_own_or_root()) {
         return Ok(());
     }
     let who = client.map_or("an unknown Unix user".into(), |client| {
@@ -153,55 +159,36 @@ pub fn check_unix_user(kernel: &Kernel, client: Option<Owner>) -> Result<()> {
 }
 
 /// The settings of a startup message. Drivers send their locale's encoding and time zone unasked.
-/// Those are left out, and [`greet`] reports the actual values.
-fn settings(parameters: &BTreeMap<String, String>) -> Result<Vec<(String, String)>> {
-    let mut settings = options(parameters.get("options").map_or("", String::as_str))?;
-    for (name, value) in parameters {
-        let is_reported = REPORTED
-            .iter()
-            .any(|(known, _)| known.eq_ignore_ascii_case(name));
-        let is_protocol =
-            ["user", "database", "options"].contains(&name.as_str()) || name.starts_with("_pq_.");
-        if !is_reported && !is_protocol {
-            settings.push((name.clone(), value.clone()));
-        }
-    }
-    Ok(settings)
+/// Those are left out, and the greeting reports the actual values.
+fn settings(hello: Hello) -> Vec<(String, String)> {
+    let is_reported =
+        |name: &str| (REPORTED.iter()).any(|(known, _)| known.eq_ignore_ascii_case(name));
+    let parameters = hello.parameters.into_iter();
+    let parameters = parameters.filter(|(name, _)| !is_reported(name));
+    hello.options.into_iter().chain(parameters).collect()
 }
 
-/// Parses `-c name=value` and `--name=value`. A backslash escapes the next character.
-fn options(text: &str) -> Result<Vec<(String, String)>> {
-    let (mut words, mut word, mut characters) = (Vec::new(), String::new(), text.chars());
-    while let Some(character) = characters.next() {
-        match character {
-            '\\' => word.extend(characters.next()),
-            _ if character.is_ascii_whitespace() => words.push(std::mem::take(&mut word)),
-            _ => word.push(character),
-        }
-    }
-    words.push(word);
-    let assignments = words
-        .iter()
-        .map(|word| word.trim_start_matches("-c").trim_start_matches("--"));
-    let parse = |assignment: &str| match assignment.split_once('=') {
-        Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-        None => bail!(violation(format!(
-            "the option \"{assignment}\" is not -c name=value"
-        ))),
-    };
-    assignments
-        .filter(|word| !word.is_empty())
-        .map(parse)
-        .collect()
-}
+#[cfg(test)]
+mod tests {
+    use dbos_client::Target;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
 
-pub fn greet(writer: &mut Writer) -> Result<()> {
-    writer.put(Backend::Authentication(Authentication::Ok))?;
-    for (name, value) in REPORTED {
-        writer.put(Backend::ParameterStatus(ParameterStatus::new(
-            name.into(),
-            value.into(),
-        )))?;
+    use super::*;
+
+    #[tokio::test]
+    async fn a_client_on_another_machine_needs_tls() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let target = Target::parse(&format!("postgres://{address}")).unwrap();
+        let nodes = Nodes::new(&target, Vec::new()).unwrap();
+        let mut client = TcpStream::connect(address).await.unwrap();
+        let startup = testkit::raw::startup(3 << 16, &[("user", "ann")]);
+        client.write_all(&startup).await.unwrap();
+        let (tcp, _) = listener.accept().await.unwrap();
+        let (claimed_peer, mut input) = ([192, 0, 2, 1].into(), BytesMut::new());
+        let (_, opening) = open(&nodes, tcp, claimed_peer, &mut input).await.unwrap();
+        let refusal = SqlError::of(&opening.err().unwrap());
+        assert!(refusal.message.contains("requires TLS"), "{refusal}");
     }
-    Ok(())
 }

@@ -1,16 +1,20 @@
 //! The PostgreSQL port of `dbos history serve`.
 //!
-//! The port has no users of its own. It logs in to the kernel with each client's name and password.
+//! `pg-wire` provides the framing, the startup message and TLS, as it does for a node.
 //!
-//! pgwire encodes and decodes the messages. Its server loop is not used, because that holds a
-//! portal's whole result in memory, accepts messages of 1 GiB, and cannot cancel a query that is
-//! sending rows.
+//! The port has no users of its own. It relays each client's SCRAM exchange to a node, and that
+//! connection becomes the client's session in the kernel. The node thus checks, delays and audits
+//! the login, and the port sees neither passwords nor verifiers.
 //!
-//! Left out: TLS, which is why the port listens only on loopback.
+//! SCRAM binds a login to the certificate that the client has seen. The port therefore connects to
+//! a node first, and presents that node's own certificate to the client.
+//!
+//! Left out: logins by client certificate, because such a proof cannot be relayed.
 
 mod binary;
 mod connection;
 mod login;
+mod nodes;
 mod results;
 mod server;
 mod wire;

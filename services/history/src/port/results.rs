@@ -19,7 +19,8 @@ use crate::query::{Column, Rows, pg_type};
 pub struct Formats(Vec<i16>);
 
 impl Formats {
-    pub fn new(codes: Vec<i16>, values: usize) -> Result<Self> {
+    pub fn new(codes: &[[u8; 2]], values: usize) -> Result<Self> {
+        let codes: Vec<i16> = codes.iter().copied().map(i16::from_be_bytes).collect();
         if ![0, 1, values].contains(&codes.len()) || codes.iter().any(|code| !matches!(code, 0 | 1))
         {
             bail!(violation(format!(

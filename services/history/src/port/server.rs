@@ -2,37 +2,47 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
+use bytes::BytesMut;
 use datafusion::execution::memory_pool::MemoryPool;
+use pg_wire::login::{Guest, Lobby};
 use pgwire::messages::PgWireBackendMessage as Backend;
-use pgwire::messages::startup::{BackendKeyData, SecretKey};
+use pgwire::messages::startup::{Authentication, BackendKeyData, ParameterStatus, SecretKey};
 use serde_json::json;
-use socket_owner::Owner;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Mutex, Notify, Semaphore};
+use tokio::sync::{Mutex, Notify, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use super::connection::Connection;
-use super::login::{self, Nodes, Opening};
+use super::login::{self, Opening};
+use super::nodes::{Nodes, load_certificates};
 use super::wire::{self, Reader, Writer};
 use crate::cli::{Global, until_signal};
 use crate::error::{SqlError, SqlState};
-use crate::query::{Limits, Session};
+use crate::kernel::Kernel;
+use crate::query::{Limits, REPORTED, Session};
 use crate::{archive, output};
 
-/// Sockets beyond the sessions, for logins and cancel requests. Further ones wait in the backlog.
-const SPARE_SOCKETS: usize = 64;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The PostgreSQL port on 127.0.0.1; 0 takes a free one
+    /// The PostgreSQL port; 0 takes a free one
     #[arg(long, default_value_t = 5439)]
     port: u16,
+    /// Listen on this IP address; any but a loopback address needs a secure cluster
+    #[arg(long, value_name = "ADDRESS", default_value_t = Ipv4Addr::LOCALHOST.into())]
+    listen: IpAddr,
+    /// Offer TLS with the files in this tls_dir of a node; repeat it for each node of --target
+    /// [default: those of a secure local cluster]
+    #[arg(long, value_name = "PATH")]
+    tls_dir: Vec<PathBuf>,
     /// Refuse clients beyond this number
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..))]
     connections_max: u16,
@@ -42,28 +52,46 @@ pub struct Args {
     drain: archive::DrainArgs,
 }
 
+/// The process id and the secret of a cancel request.
+type CancelKey = (i32, Vec<u8>);
+
 struct Server {
     nodes: Nodes,
     limits: Limits,
     memory: Arc<dyn MemoryPool>,
     sessions: Semaphore,
-    /// By the two numbers of a cancel request.
-    cancels: Mutex<HashMap<(i32, i32), Weak<Notify>>>,
+    cancels: Mutex<HashMap<CancelKey, Weak<Notify>>>,
+}
+
+/// A client that has been greeted.
+struct Admitted<'a> {
+    session: Session,
+    cancel: Arc<Notify>,
+    permit: SemaphorePermit<'a>,
 }
 
 pub async fn run(args: Args, global: &Global) -> Result<()> {
     let target = global.target()?;
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await;
-    let listener = listener.with_context(|| format!("cannot listen on --port {}", args.port))?;
+    let certificates = load_certificates(&args.tls_dir, global.cluster_dir.as_deref())?;
+    let has_tls = !certificates.is_empty();
+    if !has_tls && !args.listen.is_loopback() {
+        let message = format!("--listen {} needs TLS", args.listen);
+        let error = SqlError::new(SqlState::CONFIG_FILE_ERROR, message);
+        bail!(error.hint("start the cluster with --secure; with --target, also pass --tls-dir"));
+    }
+    let address = SocketAddr::new(args.listen, args.port);
+    let listener = TcpListener::bind(address).await;
+    let listener = listener
+        .with_context(|| format!("cannot listen on --port {} of {}", args.port, args.listen))?;
     let server = Arc::new(Server {
-        nodes: Nodes::of(&target)?,
+        nodes: Nodes::new(&target, certificates)?,
         limits: args.limits,
         memory: args.limits.memory_pool(),
         sessions: Semaphore::new(args.connections_max.into()),
         cancels: Mutex::default(),
     });
     let address = listener.local_addr()?;
-    let text = format!("listening: psql postgres://USER@{address}/dbos");
+    let text = format!("listening: psql {}", example_url(address, has_tls));
     output::print(global.json, &json!({ "port": address.port() }), text)?;
     let accepting = tokio::spawn(server.accept(listener));
     let work = async {
@@ -75,20 +103,27 @@ pub async fn run(args: Args, global: &Global) -> Result<()> {
     until_signal(work).await?.transpose().map(drop)
 }
 
+fn example_url(address: SocketAddr, has_tls: bool) -> String {
+    if !has_tls {
+        return format!("postgres://USER@{address}/dbos");
+    }
+    // Each node's certificate has the name localhost, but it may lack the loopback address.
+    let host = if address.ip().is_loopback() || address.ip().is_unspecified() {
+        format!("localhost:{}", address.port())
+    } else {
+        address.to_string()
+    };
+    format!("'postgres://USER@{host}/dbos?sslmode=verify-full&sslrootcert=ca.crt'")
+}
+
 impl Server {
     async fn accept(self: Arc<Self>, listener: TcpListener) -> Result<Infallible> {
-        let sockets = Arc::new(Semaphore::new(
-            self.sessions.available_permits() + SPARE_SOCKETS,
-        ));
+        let lobby = Lobby::new();
         loop {
-            let permit = sockets.clone().acquire_owned().await?;
+            lobby.wait_for_room().await;
             match listener.accept().await {
-                Ok((socket, _)) => {
-                    let server = self.clone();
-                    tokio::spawn(async move {
-                        server.serve(socket).await;
-                        drop(permit);
-                    });
+                Ok((tcp, peer)) => {
+                    tokio::spawn(self.clone().serve(tcp, peer.ip(), lobby.enter()));
                 }
                 Err(error) => {
                     tracing::warn!("cannot accept a connection: {error}");
@@ -98,35 +133,52 @@ impl Server {
         }
     }
 
-    async fn serve(&self, socket: TcpStream) {
-        let owner = Owner::of_tcp_stream(&socket).await.ok();
-        let (mut reader, mut writer) = wire::split(socket);
-        if let Err(error) = self.converse(&mut reader, &mut writer, owner).await {
-            tracing::debug!("a connection ended: {error:#}");
-            // The client may have left.
-            let _ = writer.error("FATAL", &error);
-            let _ = timeout(LOGIN_TIMEOUT, writer.flush()).await;
+    async fn serve(self: Arc<Self>, tcp: TcpStream, peer: IpAddr, guest: Guest) {
+        // A failure costs only latency.
+        let _ = tcp.set_nodelay(true);
+        let opened = guest.run(LOGIN_TIMEOUT, self.open(tcp, peer)).await;
+        if let Some((mut reader, mut writer, client)) = opened.flatten() {
+            let connection = Connection::new(client.session, &mut writer);
+            let ended = connection.run(&mut reader, &client.cancel).await;
+            drop(client.permit);
+            close(reader, writer, ended).await;
         }
     }
 
-    async fn converse(
-        &self,
-        reader: &mut Reader,
-        writer: &mut Writer,
-        owner: Option<Owner>,
-    ) -> Result<()> {
-        let opening = timeout(LOGIN_TIMEOUT, login::open(reader, writer, &self.nodes)).await;
-        let (kernel, settings) = match opening.context("the login took too long")?? {
-            Opening::Session { kernel, settings } => (kernel, settings),
-            Opening::Cancel(key) => {
-                if let Some(cancel) = self.cancels.lock().await.get(&key).and_then(Weak::upgrade) {
+    /// `None` if the connection has already ended.
+    async fn open(&self, tcp: TcpStream, peer: IpAddr) -> Option<(Reader, Writer, Admitted<'_>)> {
+        let mut input = BytesMut::new();
+        let (socket, opening) = login::open(&self.nodes, tcp, peer, &mut input).await?;
+        pg_wire::keep_alive(&socket);
+        let (reader, mut writer) = wire::split(socket, input);
+        let ended = match opening {
+            Ok(Opening::Session { kernel, settings }) => {
+                match self.admit(kernel, settings, &mut writer).await {
+                    Ok(client) => return Some((reader, writer, client)),
+                    Err(error) => Err(error),
+                }
+            }
+            Ok(Opening::Cancel { pid, secret }) => {
+                let cancels = self.cancels.lock().await;
+                if let Some(cancel) = cancels.get(&(pid, secret)).and_then(Weak::upgrade) {
                     cancel.notify_waiters();
                 }
-                return Ok(());
+                Ok(())
             }
+            Ok(Opening::Gone) => Ok(()),
+            Err(error) => Err(error),
         };
-        login::check_unix_user(&kernel, owner)?;
-        let _permit = self.sessions.try_acquire().map_err(|_| {
+        close(reader, writer, ended).await;
+        None
+    }
+
+    async fn admit(
+        &self,
+        kernel: Kernel,
+        settings: Vec<(String, String)>,
+        writer: &mut Writer,
+    ) -> Result<Admitted<'_>> {
+        let permit = self.sessions.try_acquire().map_err(|_| {
             SqlError::new(SqlState::TOO_MANY_CONNECTIONS, "too many connections")
                 .hint("try again later, or raise --connections-max")
         })?;
@@ -134,9 +186,17 @@ impl Server {
         for (name, value) in settings {
             session.set_default(&name, &value).await?;
         }
-        login::greet(writer)?;
+        writer.put(Backend::Authentication(Authentication::Ok))?;
+        for (name, value) in REPORTED {
+            let status = ParameterStatus::new(name.into(), value.into());
+            writer.put(Backend::ParameterStatus(status))?;
+        }
         let cancel = self.issue_cancel_key(writer).await?;
-        Connection::new(session, writer).run(reader, &cancel).await
+        Ok(Admitted {
+            session,
+            cancel,
+            permit,
+        })
     }
 
     async fn issue_cancel_key(&self, writer: &mut Writer) -> Result<Arc<Notify>> {
@@ -146,11 +206,26 @@ impl Server {
         let cancel = Arc::new(Notify::new());
         let mut cancels = self.cancels.lock().await;
         cancels.retain(|_, cancel| cancel.strong_count() > 0);
-        cancels.insert((id, secret), Arc::downgrade(&cancel));
+        cancels.insert((id, secret.to_be_bytes().into()), Arc::downgrade(&cancel));
         writer.put(Backend::BackendKeyData(BackendKeyData::new(
             id,
             SecretKey::I32(secret),
         )))?;
         Ok(cancel)
     }
+}
+
+/// Sends the error, if there is one, and waits briefly for the client to leave. Closing a socket
+/// with unread input would reset it, and the client could lose the error.
+async fn close(mut reader: Reader, mut writer: Writer, ended: Result<()>) {
+    if let Err(error) = ended {
+        tracing::debug!("a connection ended: {error:#}");
+        let _ = writer.error("FATAL", &error);
+    }
+    let closing = async {
+        if writer.shut_down().await.is_ok() {
+            reader.closed().await;
+        }
+    };
+    let _ = timeout(CLOSE_TIMEOUT, closing).await;
 }

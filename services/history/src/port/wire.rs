@@ -2,36 +2,23 @@
 
 use anyhow::{Result, bail};
 use bytes::BytesMut;
+use pg_wire::Socket;
+use pg_wire::frame::{self, Frontend};
 use pgwire::error::ErrorInfo;
-use pgwire::messages::{
-    DecodeContext, PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend,
-    ProtocolVersion, SslNegotiationMetaMessage,
-};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use pgwire::messages::PgWireBackendMessage as Backend;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 
 use crate::error::{SqlError, SqlState};
 
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
-const CHUNK_BYTES: usize = 64 << 10;
+pub const CHUNK_BYTES: usize = 64 << 10;
 
-pub fn split(socket: TcpStream) -> (Reader, Writer) {
-    // A failure costs only latency.
-    let _ = socket.set_nodelay(true);
-    let (input, output) = socket.into_split();
-    let context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
-    (
-        Reader {
-            input,
-            buffer: BytesMut::new(),
-            context,
-        },
-        Writer {
-            output,
-            buffer: BytesMut::new(),
-        },
-    )
+/// `buffer` holds the bytes that were already read.
+pub fn split(socket: Socket, buffer: BytesMut) -> (Reader, Writer) {
+    let (input, output) = tokio::io::split(socket);
+    let reader = Reader { input, buffer };
+    let buffer = BytesMut::new();
+    (reader, Writer { output, buffer })
 }
 
 pub fn violation(message: impl ToString) -> SqlError {
@@ -39,28 +26,21 @@ pub fn violation(message: impl ToString) -> SqlError {
 }
 
 pub struct Reader {
-    input: OwnedReadHalf,
+    input: ReadHalf<Socket>,
     buffer: BytesMut,
-    context: DecodeContext,
 }
 
 impl Reader {
     pub async fn receive(&mut self) -> Result<Frontend> {
         loop {
-            match Frontend::decode(&mut self.buffer, &self.context).map_err(violation)? {
-                Some(Frontend::SslNegotiation(SslNegotiationMetaMessage::None)) => {
-                    self.context.awaiting_frontend_ssl = false;
-                }
-                Some(message) => {
-                    self.context.awaiting_frontend_startup &=
-                        !matches!(message, Frontend::Startup(_));
-                    return Ok(message);
-                }
-                None if self.buffer.len() >= MESSAGE_BYTES_MAX => {
-                    let message = format!("a message is longer than {MESSAGE_BYTES_MAX} bytes");
-                    bail!(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
-                }
-                None => self.read().await?,
+            match frame::next(&mut self.buffer, MESSAGE_BYTES_MAX) {
+                Ok(Some((message, _))) => return Ok(message),
+                Ok(None) => self.read().await?,
+                // The hint is left out, because it names a setting of the nodes.
+                Err(error) => bail!(SqlError::new(
+                    SqlState::from_code(error.sqlstate()),
+                    error.message()
+                )),
             }
         }
     }
@@ -77,13 +57,7 @@ impl Reader {
 
     async fn read(&mut self) -> Result<()> {
         self.buffer.reserve(CHUNK_BYTES);
-        let room = MESSAGE_BYTES_MAX - self.buffer.len();
-        if (&mut self.input)
-            .take(room as u64)
-            .read_buf(&mut self.buffer)
-            .await?
-            == 0
-        {
+        if self.input.read_buf(&mut self.buffer).await? == 0 {
             bail!("the client closed the connection");
         }
         Ok(())
@@ -91,7 +65,7 @@ impl Reader {
 }
 
 pub struct Writer {
-    output: OwnedWriteHalf,
+    output: WriteHalf<Socket>,
     buffer: BytesMut,
 }
 
@@ -114,7 +88,13 @@ impl Writer {
     }
 
     pub async fn flush(&mut self) -> Result<()> {
-        Ok(self.output.write_all_buf(&mut self.buffer).await?)
+        self.output.write_all_buf(&mut self.buffer).await?;
+        Ok(self.output.flush().await?)
+    }
+
+    pub async fn shut_down(&mut self) -> Result<()> {
+        self.flush().await?;
+        Ok(self.output.shutdown().await?)
     }
 
     pub async fn flush_if_full(&mut self) -> Result<()> {

@@ -7,6 +7,7 @@ mod local_users;
 mod port;
 mod purpose;
 mod secure;
+mod tls;
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

@@ -11,7 +11,7 @@ use tokio_postgres::{Client, NoTls};
 use super::{SERVE, Server, with_tables};
 use crate::fixture::python;
 
-const ENDLESS: &str = "SELECT sum(value % 7) FROM range(1000000000000000)";
+pub const ENDLESS: &str = "SELECT sum(value % 7) FROM range(1000000000000000)";
 
 #[test]
 fn psql_and_psycopg_work() {

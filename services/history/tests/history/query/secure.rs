@@ -1,5 +1,7 @@
 //! The port in front of a cluster with logins.
 
+use std::path::PathBuf;
+
 use testkit::Home;
 use testkit::sql::{connect, eventually, query, state, try_connect};
 
@@ -8,29 +10,39 @@ use crate::fixture::Fixture;
 
 const ANN: &str = "ann:p%26w%2C%40";
 
-#[tokio::test]
-async fn a_client_has_its_own_rights_and_never_those_of_the_service() {
+pub fn cluster_file(home: &Home, path: &str) -> PathBuf {
+    home.path().join("dbos/default").join(path)
+}
+
+/// A secure cluster with the users of `users.sql`.
+pub fn secure(nodes: u16) -> Fixture {
     let home = Home::new();
+    let count = nodes.to_string();
     home.dbos(&[
         "cluster",
         "up",
         "--secure",
         "--nodes",
-        "1",
+        &count,
         "--partitions",
         "1",
     ]);
-    let [roots, admin] = ["ca.crt", "admin.pem"].map(|name| {
-        home.path()
-            .join("dbos/default/tls")
-            .join(name)
-            .display()
-            .to_string()
-    });
+    let [roots, admin] = ["tls/ca.crt", "tls/admin.pem"].map(|path| cluster_file(&home, path));
+    let (roots, admin) = (roots.display(), admin.display());
     let tls = format!("sslmode=verify-full&sslrootcert={roots}&sslcert={admin}");
-    let url = format!("postgres://dbos@127.0.0.1:{}/dbos?{tls}", home.port());
+    let url = |n| format!("postgres://dbos@127.0.0.1:{}/dbos?{tls}", home.port() + n);
+    let url = (0..nodes).map(url).collect::<Vec<_>>().join(",");
     let fixture = Fixture { home, url };
     fixture.kernel(include_str!("users.sql"));
+    fixture
+}
+
+#[tokio::test]
+async fn a_client_has_its_own_rights_and_never_those_of_the_service() {
+    let fixture = secure(1);
+    let admin = cluster_file(&fixture.home, "tls/admin.pem")
+        .display()
+        .to_string();
     let credentials = [("PGSSLCERT", admin.as_str()), ("PGPASSWORD", "p&w,@")];
     let server = Server::start(fixture.command(&SERVE).envs(credentials));
 
