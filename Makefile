@@ -142,7 +142,7 @@ boot-down:
 # The skipped tests start nodes, or take tens of seconds without optimisation. `make test` runs them.
 quick: setup
 	$(CI_TEST) --lib --bins --test sql --test wire_pg --test golden -- --quiet \
-	  --skip shell_tests:: --skip state_store_and_twin_agree --skip what_a_query_keeps_is_bounded_in_bytes
+	  --skip event_loop::tests:: --skip state_store_and_fake_agree --skip what_a_query_keeps_is_bounded_in_bytes
 	$(CI_TEST) $(SIMULATOR) -- --quiet quick_
 
 # The history service and the simulator are built while the other tests run, and are linted here.
@@ -267,7 +267,7 @@ sim: rocksdb
 sim-mutations: rocksdb
 	SEED=$(SEED) RUNS=$(RUNS) $(SIM) runs::make_sim_mutations
 
-# The smallest run that finds each planted fault, or that of MUTATION, for kernel-db/sim/tests/simulator/kept.rs.
+# The smallest run that finds each injected bug, or that of MUTATION, for kernel-db/sim/tests/simulator/kept.rs.
 sim-small: rocksdb
 	SEED=$(SEED) RUNS=$(RUNS) MUTATION=$(MUTATION) $(SIM) runs::make_sim_small
 

@@ -83,7 +83,7 @@ impl Engine {
         let state = dir.join("state");
         let store = Arc::new(ReplaceableState::open(&state, &shared, identity(GROUP)).unwrap());
         let config = ReplicaConfig {
-            tip_bytes_max: node.tip_bytes_max as usize,
+            overlay_bytes_max: node.tip_bytes_max as usize,
             ..ReplicaConfig::new(1, GROUP, vec![1])
         };
         let replica = Replica::new(config, store.clone(), log.clone()).unwrap();

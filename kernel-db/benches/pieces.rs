@@ -7,7 +7,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use kernel_db::partition::apply::payload::{LogPayload, Op as LogOp, Put, op::Kind};
 use kernel_db::partition::apply::{self, ApplyJob};
-use kernel_db::partition::{Budget, Store, Tip, TipLimits, Transaction, TxnEnv};
+use kernel_db::partition::{Budget, Overlay, OverlayLimits, Store, Transaction, TxnEnv};
 use kernel_db::sql::catalog::Catalog;
 use kernel_db::sql::codec::{key, row};
 use kernel_db::sql::prepare::prepare;
@@ -76,66 +76,66 @@ fn codec(criterion: &mut Criterion) {
     });
 }
 
-fn tip_key(n: u64) -> Bytes {
+fn overlay_key(n: u64) -> Bytes {
     let head = [TABLE.to_be_bytes().as_slice(), &[0, 0]].concat();
     [head.as_slice(), &n.to_be_bytes()].concat().into()
 }
 
-fn tip(criterion: &mut Criterion) {
+fn overlay(criterion: &mut Criterion) {
     let value = Bytes::from_static(&[7; 24]);
-    let mut tip = Tip::new(Arc::new(MemState::new()), TipLimits::default());
+    let mut overlay = Overlay::new(Arc::new(MemState::new()), OverlayLimits::default());
     let mut index = 0;
     let mut n = 0_u64;
     // Closed and applied like a partition's batches, so that rows do not pile up in one.
-    let mut close = |tip: &mut Tip<MemState>, n: u64| {
+    let mut close = |overlay: &mut Overlay<MemState>, n: u64| {
         if n.is_multiple_of(BATCH) {
             index += 1;
-            black_box(tip.close_batch(index));
-            tip.applied(index);
+            black_box(overlay.close_batch(index));
+            overlay.applied(index);
         }
     };
-    let mut view = tip.begin();
+    let mut view = overlay.begin();
     for n in 0..10_000 {
-        view.put(tip_key(n), value.clone()).unwrap();
+        view.put(overlay_key(n), value.clone()).unwrap();
     }
     view.commit();
-    let keys: Vec<Bytes> = (0..10_000).map(tip_key).collect();
-    criterion.bench_function("tip/get", |b| {
+    let keys: Vec<Bytes> = (0..10_000).map(overlay_key).collect();
+    criterion.bench_function("overlay/get", |b| {
         b.iter(|| {
             n += 1;
             let key = &keys[(n * 7919 % 10_000) as usize];
-            tip.begin().get(key, None).unwrap()
+            overlay.begin().get(key, None).unwrap()
         });
     });
-    criterion.bench_function("tip/update", |b| {
+    criterion.bench_function("overlay/update", |b| {
         b.iter(|| {
             n += 1;
-            let mut view = tip.begin();
+            let mut view = overlay.begin();
             let key = keys[(n * 7919 % 10_000) as usize].clone();
             view.put(key, value.clone()).unwrap();
             view.commit();
-            close(&mut tip, n);
+            close(&mut overlay, n);
         });
     });
-    criterion.bench_function("tip/insert and delete", |b| {
+    criterion.bench_function("overlay/insert and delete", |b| {
         b.iter(|| {
             n += 1;
-            let key = tip_key(1_000_000 + n);
-            let mut view = tip.begin();
+            let key = overlay_key(1_000_000 + n);
+            let mut view = overlay.begin();
             view.put_new(key.clone(), value.clone()).unwrap();
             view.delete(&key).unwrap();
             view.commit();
-            close(&mut tip, n);
+            close(&mut overlay, n);
         });
     });
 }
 
-/// A tip with the scheduler's tables, its procedure and workers; and the catalogue.
-fn scheduler() -> (Tip<MemState>, Arc<Catalog>) {
-    let mut tip = Tip::new(Arc::new(MemState::new()), TipLimits::default());
+/// An overlay with the scheduler's tables, its procedure and workers; and the catalogue.
+fn scheduler() -> (Overlay<MemState>, Arc<Catalog>) {
+    let mut overlay = Overlay::new(Arc::new(MemState::new()), OverlayLimits::default());
     let catalog = Database::with(&SCHEMA.join(";")).catalog;
     let mut run = |txn: &dyn Transaction| {
-        let mut view = tip.begin();
+        let mut view = overlay.begin();
         txn.run(&mut view, &mut env(1)).unwrap();
         view.commit();
     };
@@ -146,13 +146,13 @@ fn scheduler() -> (Tip<MemState>, Arc<Catalog>) {
         let params = vec![p_key, worker, Value::Int4(SLOTS)];
         run(&SqlTransaction::new(vec![(insert.clone(), params)], ""));
     }
-    tip.close_batch(1);
-    tip.applied(1);
-    (tip, catalog)
+    overlay.close_batch(1);
+    overlay.applied(1);
+    (overlay, catalog)
 }
 
 fn sql(criterion: &mut Criterion) {
-    let (mut tip, catalog) = scheduler();
+    let (mut overlay, catalog) = scheduler();
     let text = "SELECT sched_fifo($1, $2)";
     criterion.bench_function("sql/prepare", |b| {
         b.iter(|| prepare(&catalog, black_box(text), &[]).unwrap());
@@ -161,7 +161,7 @@ fn sql(criterion: &mut Criterion) {
     let query = Arc::new(prepare(&catalog, query, &[]).unwrap());
     let query = SqlTransaction::new(vec![(query, Vec::new())], "");
     criterion.bench_function("sql/group 640 rows", |b| {
-        b.iter(|| query.run(&mut tip.begin(), &mut env(1)).unwrap());
+        b.iter(|| query.run(&mut overlay.begin(), &mut env(1)).unwrap());
     });
     let fifo = Arc::new(prepare(&catalog, text, &[]).unwrap());
     let (mut n, mut index) = (0_u64, 1);
@@ -170,13 +170,13 @@ fn sql(criterion: &mut Criterion) {
             n += 1;
             let params = vec![Value::Int4((n % KEYS as u64) as i32), Value::Int8(n as i64)];
             let txn = SqlTransaction::new(vec![(fifo.clone(), params)], "");
-            let mut view = tip.begin();
+            let mut view = overlay.begin();
             let reply = txn.run(&mut view, &mut env(n)).unwrap();
             view.commit();
             if n.is_multiple_of(BATCH) {
                 index += 1;
-                black_box(tip.close_batch(index));
-                tip.applied(index);
+                black_box(overlay.close_batch(index));
+                overlay.applied(index);
             }
             reply
         });
@@ -192,8 +192,8 @@ fn payload(n: u64) -> LogPayload {
             fresh,
         })),
     };
-    let mut ops: Vec<_> = (0..BATCH).map(|i| put(tip_key(i), false)).collect();
-    ops.extend((0..BATCH).map(|i| put(tip_key(1_000_000 + n * BATCH + i), true)));
+    let mut ops: Vec<_> = (0..BATCH).map(|i| put(overlay_key(i), false)).collect();
+    ops.extend((0..BATCH).map(|i| put(overlay_key(1_000_000 + n * BATCH + i), true)));
     LogPayload {
         ts: n + 1,
         ceiling: n + 1_000,
@@ -244,7 +244,7 @@ fn messages(criterion: &mut Criterion) {
         number: 3,
     };
     let write = |n| Write {
-        key: tip_key(n),
+        key: overlay_key(n),
         value: Some(Bytes::from_static(&[7; 24])),
     };
     let work = Work::Commit(Commit {
@@ -262,5 +262,5 @@ fn messages(criterion: &mut Criterion) {
     });
 }
 
-criterion_group!(benches, codec, tip, sql, log, messages);
+criterion_group!(benches, codec, overlay, sql, log, messages);
 criterion_main!(benches);

@@ -1,11 +1,12 @@
-//! Faults planted on purpose: each takes away one thing that an invariant or a promise rests on, so that the simulator can show
-//! that it would be missed.
+//! Bugs injected on purpose: each takes away one thing that an invariant or a promise rests on, so
+//! that the simulator can show that it would be missed.
 //!
-//! Without the feature `injected-bugs`, `Planted` is empty and `is` is always false: the compiler leaves nothing of it.
+//! Without the feature `injected-bugs`, `Injection` is empty and `is` is always false: the compiler
+//! leaves nothing of it.
 
 /// A rule that is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mutation {
+pub enum InjectedBug {
     /// The lease runs as long as the shortest election timeout.
     LeaseWithoutMargin,
     /// Entries are acknowledged when they are written, not when they are synced.
@@ -14,7 +15,7 @@ pub enum Mutation {
     ForgottenSessionWrite,
     /// A new leader's clock starts above the last commit, not above what readers were promised (I13).
     ForgottenReadCeiling,
-    /// A leader that returns goes on with the tip that it had (I6).
+    /// A leader that returns goes on with the overlay that it had (I6).
     OverlayKept,
     /// Replies leave when their entry is proposed (I4).
     ReplyBeforeCommit,
@@ -40,13 +41,14 @@ pub enum Mutation {
     LeasesForgotten,
     /// A new leader begins before the empty entry of its term is applied (I2).
     OpenedEarly,
-    /// What a failed transaction wrote stays in the tip (I5).
+    /// What a failed transaction wrote stays in the overlay (I5).
     FailureKept,
     /// A decision is told to the participants before it is committed, and may be lost with its leader (I4). Was a bug once.
     ToldBeforeCommit,
     /// A full queue refuses what those in it wait for, the end of a transaction. Was a bug once.
     SettlementRefused,
-    /// Rows may leave the tip before they are applied: transactions then run on an older state than their place in the log (I3).
+    /// Rows may leave the overlay before they are applied: transactions then run on an older state
+    /// than their place in the log (I3).
     RowsLeftEarly,
     /// A leader that is no member any more goes on leading. Was a bug once.
     LeaderStays,
@@ -84,36 +86,36 @@ pub enum Mutation {
     ResolvedWritesNotCopied,
 }
 
-/// The fault planted in a replica, if any.
+/// The bug injected in a replica, if any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Planted {
+pub struct Injection {
     #[cfg(feature = "injected-bugs")]
-    mutation: Option<Mutation>,
+    bug: Option<InjectedBug>,
 }
 
-impl Planted {
+impl Injection {
     #[cfg(feature = "injected-bugs")]
-    pub fn new(mutation: Option<Mutation>) -> Self {
-        Self { mutation }
+    pub fn new(bug: Option<InjectedBug>) -> Self {
+        Self { bug }
     }
 
     #[cfg(feature = "injected-bugs")]
-    pub fn is(self, mutation: Mutation) -> bool {
-        self.mutation == Some(mutation)
+    pub fn is(self, bug: InjectedBug) -> bool {
+        self.bug == Some(bug)
     }
 
     /// Always false: this build has no injected bugs.
     #[cfg(not(feature = "injected-bugs"))]
     #[inline(always)]
-    pub fn is(self, _mutation: Mutation) -> bool {
+    pub fn is(self, _bug: InjectedBug) -> bool {
         false
     }
 }
 
 #[cfg(feature = "injected-bugs")]
-impl Mutation {
-    /// Every mutation with its name on the command line.
-    pub const ALL: [(&'static str, Mutation); 38] = [
+impl InjectedBug {
+    /// Every bug with its name on the command line.
+    pub const ALL: [(&'static str, InjectedBug); 38] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -162,6 +164,6 @@ impl Mutation {
 
     pub fn named(name: &str) -> Option<Self> {
         let found = Self::ALL.iter().find(|(known, _)| *known == name);
-        found.map(|(_, mutation)| *mutation)
+        found.map(|(_, bug)| *bug)
     }
 }

@@ -291,7 +291,8 @@ fn read_only() -> Error {
     Error::new("25006", "cannot write in a read-only transaction")
 }
 
-/// SQLSTATE of "this takes too long for the core" (class Retry): the gateway runs it beside the core instead.
+/// SQLSTATE of "this takes too long for the event loop" (class Retry): the gateway runs it at the
+/// gateway instead.
 pub const TOO_LONG: &str = "DB003";
 
 /// SQLSTATE of "this transaction waits for a change of what it has read" (class Retry): the partition parks it.
@@ -308,7 +309,7 @@ pub struct Budget {
     limit: u64,
     /// Steps given out so far: those in `left` are not used yet.
     given: u64,
-    /// Beside the core: as many steps as it takes, until this is set.
+    /// At the gateway: as many steps as it takes, until this is set.
     cancel: Option<Arc<AtomicBool>>,
     /// Bytes of one statement's result, or of what a function returns.
     result_bytes_max: u64,
@@ -407,7 +408,10 @@ impl Budget {
             None => {
                 // Work that is paid for afterwards is done by now: others have their turn next.
                 self.left = 0;
-                let message = format!("more than {} steps on the partition's core", self.limit);
+                let message = format!(
+                    "more than {} steps on the partition's event loop",
+                    self.limit
+                );
                 Err(Error::retry(TOO_LONG, message).hint(
                     "split the work into smaller transactions, or raise run_limit_steps in the node's configuration",
                 ))

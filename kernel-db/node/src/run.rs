@@ -15,7 +15,7 @@ use super::{NodeConfig, do_without_huge_pages};
 use crate::disk::datadir::DataDir;
 use crate::disk::open::{open, open_log};
 use crate::event_loop::loops::Loops;
-use crate::event_loop::tasks::{EventLoop, LoopThreads, block_on};
+use crate::event_loop::tasks::{LoopThreads, RunningLoop, block_on};
 use crate::monitor::logging;
 use crate::monitor::metrics::Metrics;
 use crate::peers::disks::Disks;
@@ -124,7 +124,7 @@ where
     let first = first.open()?;
     threads.start().await?;
     storage.remove_orphans();
-    let first = EventLoop::start(first, server);
+    let first = RunningLoop::start(first, server);
     let recorder = Recorder::start(&config, &first);
     tokio::task::spawn_local(Rc::clone(&first.server).run(peers, disks, owner_only));
     if let Some(listener) = metrics {
@@ -172,14 +172,14 @@ fn secure(clients: pg::Listener, config: &NodeConfig, loops: &Loops) -> pg::List
 /// Returns true if no replica is in crash recovery.
 async fn stop_loops(loops: &Loops) -> Result<bool> {
     let all = || 0..loops.count();
-    let complete = loops.ask_each(all(), EventLoop::drain).await;
-    loops.ask_each(all(), EventLoop::hand_over).await;
-    let stop = |event_loop: &EventLoop| {
-        event_loop.stop();
+    let complete = loops.ask_each(all(), RunningLoop::drain).await;
+    loops.ask_each(all(), RunningLoop::hand_over).await;
+    let stop = |running: &RunningLoop| {
+        running.stop();
         std::future::ready(())
     };
     loops.ask_each(all(), stop).await;
-    let flushed = loops.ask_each(all(), EventLoop::flush).await;
+    let flushed = loops.ask_each(all(), RunningLoop::flush).await;
     flushed.into_iter().collect::<Result<()>>()?;
     Ok(!complete.contains(&false))
 }

@@ -3,13 +3,13 @@
 //! * [`raft`] orders the log entries of one group.
 //! * [`partition`] executes transactions on a group's leader and applies them on every replica.
 //! * [`txn`] holds the protocol of transactions over several partitions.
-//! * [`gateway`] runs such transactions, and explicit ones, for a node's clients.
+//! * [`txn_manager`] runs such transactions, and explicit ones, for a node's clients.
 //! * [`membership`] moves a group's replicas to other nodes.
 //!
 //! This crate knows no SQL.
 
-pub mod gateway;
 pub mod membership;
 pub mod partition;
 pub mod raft;
 pub mod txn;
+pub mod txn_manager;

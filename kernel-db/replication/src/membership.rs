@@ -1,7 +1,7 @@
 //! A move of a group to other nodes, one step at a time, as its leader takes them: learner, caught up, joint change.
 
 use crate::partition::{Fence, FollowerStatus, MemberChange, ReplicaStatus};
-use kernel_base::injected_bugs::{Mutation, Planted};
+use kernel_base::injected_bugs::{InjectedBug, Injection};
 
 /// Entries that a learner may be behind when it is made a voter.
 const LAG_MAX: u64 = 64;
@@ -20,15 +20,15 @@ pub enum Step {
 #[derive(Default)]
 pub struct Stepper {
     confirms: bool,
-    planted: Planted,
+    injected: Injection,
 }
 
 impl Stepper {
     #[cfg(feature = "injected-bugs")]
-    pub fn with(planted: Planted) -> Self {
+    pub fn with(injected: Injection) -> Self {
         Self {
             confirms: false,
-            planted,
+            injected,
         }
     }
 
@@ -43,14 +43,14 @@ impl Stepper {
     /// What a leader with this status does towards the voters `target`. None: all is done, but who is replaced may leave for
     /// ever then, and the new members must be able to go on without it: once more, with the fence that says so now.
     pub fn next(&mut self, status: &ReplicaStatus, target: &[u64]) -> Option<Step> {
-        let step = next_step(status, target, self.planted);
+        let step = next_step(status, target, self.injected);
         let done = matches!(step, Step::Done);
         (!done || std::mem::replace(&mut self.confirms, true)).then_some(step)
     }
 }
 
 /// The next step of a leader with this status towards the voters `target`.
-fn next_step(status: &ReplicaStatus, target: &[u64], planted: Planted) -> Step {
+fn next_step(status: &ReplicaStatus, target: &[u64], injected: Injection) -> Step {
     let sorted = |nodes: &[u64]| {
         let mut nodes = nodes.to_vec();
         nodes.sort_unstable();
@@ -83,7 +83,7 @@ fn next_step(status: &ReplicaStatus, target: &[u64], planted: Planted) -> Step {
     // Who is a voter already may be away: it is not asked to catch up first.
     let mut new = target.iter().filter(|node| !status.voters.contains(node));
     if let Some(late) = new.find(|node| !caught_up(node))
-        && !planted.is(Mutation::EmptyVoter)
+        && !injected.is(InjectedBug::EmptyVoter)
     {
         let lag = status.followers.iter().find(|f| f.node == *late);
         let lag = lag.map_or(0, |f| f.lag);
@@ -111,7 +111,7 @@ mod tests {
     use crate::partition::Role;
 
     fn next_step(status: &ReplicaStatus, target: &[u64]) -> Step {
-        super::next_step(status, target, Planted::default())
+        super::next_step(status, target, Injection::default())
     }
 
     /// Node 1 leads voters 1, 2, 3; of the others, `followers` are (node, lag, active).
@@ -142,7 +142,7 @@ mod tests {
             learners: learners.to_vec(),
             joint: false,
             changing: false,
-            tip_bytes: 0,
+            overlay_bytes: 0,
             reply_bytes: 0,
             batches_in_flight: 0,
             sessions: 0,

@@ -1,4 +1,4 @@
-//! One simulated node: its stores, its replica, and the shell's work around it.
+//! One simulated node: its stores, its replica, and the I/O layer's work around it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ impl Member {
         self.log.truncate(self.config.group, index)
     }
 
-    /// As the shell makes one, but at once.
+    /// As the I/O layer makes one, but at once.
     pub fn checkpoint(&self, members: &bytes::Bytes) -> Result<Checkpoint> {
         self.store.checkpoint(members)
     }
@@ -140,7 +140,8 @@ impl Member {
         Ok(())
     }
 
-    /// As the shell drops a replica and makes another, which is a member of nothing. Term and vote were promised.
+    /// As the I/O layer drops a replica and makes another, which is a member of nothing. Term and
+    /// vote were promised.
     pub fn leave(&mut self) -> Result<()> {
         let Some(replica) = self.replica.take() else {
             return Ok(());

@@ -1,9 +1,11 @@
 //! Bytes that outlive a process: the state store of a partition and the log store of a node.
 //!
-//! Both are traits with two implementations: RocksDB / raft-engine for real nodes, and in-memory twins with a crash model
-//! for the simulator (what was not synced or flushed is lost by `crash`).
+//! Both are traits with two implementations: RocksDB / raft-engine for real nodes, and in-memory
+//! fakes with a crash model for the simulator (what was not synced or flushed is lost by `crash`).
 
 pub mod engine;
+#[cfg(test)]
+mod fake_tests;
 mod files;
 mod filled;
 pub mod format;
@@ -34,8 +36,6 @@ mod synced;
 #[cfg(test)]
 mod synced_tests;
 pub mod transfer;
-#[cfg(test)]
-mod twin_tests;
 
 pub use log::{LogStore, LogWrite};
 pub use state::{

@@ -17,7 +17,8 @@ pub struct LogWrite {
     pub member: Option<u64>,
 }
 
-/// The log of every group of one node. A group's writes come one after another, from the log writer or from the core.
+/// The log of every group of one node. A group's writes come one after another, from the log writer
+/// or from the event loop.
 pub trait LogStore: Send + Sync + 'static {
     /// Appends all of `writes` atomically per group; returns after write(2), and after fdatasync if `sync`.
     fn append(&self, writes: Vec<LogWrite>, sync: bool) -> Result<()>;

@@ -1,4 +1,4 @@
-//! Single rules of the real log store, and of the twin where both have them.
+//! Single rules of the real log store, and of the fake where both have them.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -7,9 +7,9 @@ use raft::eraftpb::{Entry, HardState};
 use raft_engine::env::{FileSystem, Permission};
 
 use super::engine::{EngineLog, EngineLogOptions};
+use super::fake_tests::{IDENTITY, compare_logs, files, log_write};
 use super::filled::FilledFiles;
 use super::memory::MemLog;
-use super::twin_tests::{IDENTITY, compare_logs, files, log_write};
 use super::{LogStore, LogWrite};
 
 #[test]
@@ -17,7 +17,7 @@ fn a_log_begins_anew_behind_a_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let options = EngineLogOptions::default();
     let real = EngineLog::open(dir.path(), &options, IDENTITY).unwrap();
-    let twin = MemLog::new();
+    let fake = MemLog::new();
     let reset = |first: u64, count: u64| LogWrite {
         group: 1,
         entries: (first..first + count)
@@ -43,7 +43,7 @@ fn a_log_begins_anew_behind_a_checkpoint() {
         assert_eq!(log.member(1).unwrap(), Some(8), "no reset forgets it");
         assert_eq!(log.load(2).unwrap().1, 3, "another group is untouched");
     };
-    for log in [&real as &dyn LogStore, &twin] {
+    for log in [&real as &dyn LogStore, &fake] {
         let mut other = log_write(log, 2, 0, &[5, 5, 5], Some(1));
         other.group = 2;
         log.append(vec![log_write(log, 1, 0, &[9; 7], Some(1)), other], true)
@@ -59,7 +59,7 @@ fn a_log_begins_anew_behind_a_checkpoint() {
     drop(real);
     let real = EngineLog::open(dir.path(), &options, IDENTITY).unwrap();
     check(&real, (21, 25));
-    compare_logs(&real, &twin);
+    compare_logs(&real, &fake);
 }
 
 #[test]

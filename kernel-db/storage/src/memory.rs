@@ -1,4 +1,5 @@
-//! In-memory twins of the state store and the log store, with a crash model, for the simulator and as oracles in tests.
+//! In-memory fakes of the state store and the log store, with a crash model, for the simulator and
+//! as oracles in tests.
 //!
 //! What holds: they answer exactly as the real ones; `crash` returns to what a real one may hold after a crash: the state of
 //! the last flush, and a log that kept some of what was written since the last sync.
@@ -17,7 +18,7 @@ use kernel_base::error::Result;
 
 pub use super::memory_log::{LogLoss, MemLog};
 
-/// Twin of `RocksState`.
+/// Fake of `RocksState`.
 #[derive(Debug, Default)]
 pub struct MemState {
     now: Mutex<Image>,
@@ -333,7 +334,7 @@ impl StateStore for MemState {
     }
 }
 
-/// A poisoned twin is still whole: every change is made by infallible steps.
+/// A poisoned fake is still whole: every change is made by infallible steps.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! The twin's whole state as bytes: what stands for the files of a checkpoint in simulation.
+//! The fake's whole state as bytes: what stands for the files of a checkpoint in simulation.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

@@ -1,4 +1,4 @@
-//! Twin of the log store: what was appended since the last sync may be lost or torn by `crash`.
+//! Fake of the log store: what was appended since the last sync may be lost or torn by `crash`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use kernel_base::error::{Error, Result};
 /// Bytes of a record beside its entries: header, checksum and hard state.
 const RECORD_BYTES: u64 = 32;
 
-/// Twin of `EngineLog`.
+/// Fake of `EngineLog`.
 #[derive(Debug, Default)]
 pub struct MemLog {
     inner: Mutex<Inner>,
@@ -111,7 +111,7 @@ impl MemLog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A poisoned twin is still whole: every change is made by infallible steps.
+        // A poisoned fake is still whole: every change is made by infallible steps.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -9,8 +9,8 @@ use raft_engine::internals::LogQueue;
 
 use super::LogStore;
 use super::engine::{EngineLog, EngineLogOptions};
+use super::fake_tests::{IDENTITY, copy_dir, log_write};
 use super::log_file;
-use super::twin_tests::{IDENTITY, copy_dir, log_write};
 
 const OPTIONS: EngineLogOptions = EngineLogOptions {
     file_bytes: 4096,

@@ -13,8 +13,8 @@ use raft_engine::env::{DefaultFileSystem, FileSystem, Handle, Permission, WriteE
 use raft_engine::internals::{FileId, FileNameExt, LogQueue};
 
 use super::engine::{EngineLog, EngineLogOptions};
+use super::fake_tests::{IDENTITY, copy_dir, files};
 use super::log_file::{self, Header, QUEUES};
-use super::twin_tests::{IDENTITY, copy_dir, files};
 use super::{LogStore, LogWrite};
 
 const OPTIONS: EngineLogOptions = EngineLogOptions {

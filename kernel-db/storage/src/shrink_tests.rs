@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::engine::{EngineLog, EngineLogOptions};
+use super::fake_tests::{IDENTITY, copy_dir, log_write};
 use super::spare_files::allocated_bytes;
-use super::twin_tests::{IDENTITY, copy_dir, log_write};
 use super::{LogStore, LogWrite};
 
 const FILE_BYTES: u64 = 256 << 10;

@@ -104,7 +104,7 @@ pub struct Checkpoint {
     /// The group's members at that entry, as raft-rs encodes its `ConfState`.
     pub members: Bytes,
     /// What a store of the same kind needs to install it: a list of files with checksums (`transfer::Manifest`), whose
-    /// contents travel by themselves, or for the twin the image itself.
+    /// contents travel by themselves, or for the fake the image itself.
     pub data: Bytes,
 }
 

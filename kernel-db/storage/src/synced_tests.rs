@@ -7,8 +7,8 @@ use raft_engine::internals::{FileId, FileNameExt, LogQueue};
 
 use super::LogStore;
 use super::engine::{EngineLog, EngineLogOptions};
+use super::fake_tests::{IDENTITY, copy_dir, log_write};
 use super::synced::RECORDED;
-use super::twin_tests::{IDENTITY, copy_dir, log_write};
 use kernel_base::error::Result;
 
 const SMALL_FILES: EngineLogOptions = EngineLogOptions {

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
-use crate::injected_bugs::{Mutation, Planted};
+use crate::injected_bugs::{InjectedBug, Injection};
 
 /// Members of the system group at most: more would only make catalogue changes dearer.
 const SYSTEM_REPLICAS_MAX: usize = 5;
@@ -54,9 +54,9 @@ pub struct Topology {
     /// By group, the node whose replica is damaged and not deleted yet.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub damaged: BTreeMap<u32, u64>,
-    /// A fault planted by a test.
+    /// A bug injected by a test.
     #[serde(skip)]
-    pub planted: Planted,
+    pub injected: Injection,
 }
 
 /// One group's new voters, the preferred leader first.
@@ -91,7 +91,7 @@ impl Topology {
             leaving: Vec::new(),
             moving: None,
             damaged: BTreeMap::new(),
-            planted: Planted::default(),
+            injected: Injection::default(),
         };
         dealt.evened_out()
     }
@@ -122,7 +122,7 @@ impl Topology {
     /// True if `node` has, or is about to have, or may still have a replica of `group`.
     pub fn concerns(&self, group: u32, node: u64) -> bool {
         let moving = self.moving.as_ref().filter(|m| m.group == group);
-        let stay = !self.planted.is(Mutation::TurnedBackDropped);
+        let stay = !self.injected.is(InjectedBug::TurnedBackDropped);
         let moves = |m: &Move| m.voters.contains(&node) || stay && m.turned_back.contains(&node);
         self.voters(group).contains(&node) || moving.is_some_and(moves)
     }
@@ -200,7 +200,7 @@ impl Topology {
         if !moving.voters.contains(&node) || has_replica {
             return;
         }
-        let voters = match self.planted.is(Mutation::BackToLostDisk) {
+        let voters = match self.injected.is(InjectedBug::BackToLostDisk) {
             true => Some(self.voters(moving.group).to_vec()),
             false => self.repaired(moving.group),
         };

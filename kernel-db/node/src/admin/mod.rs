@@ -29,7 +29,7 @@ use check::Checks;
 use journals::Journals;
 pub use kernel_api::admin::*;
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::TxnManager;
+use kernel_replication::txn_manager::TxnManager;
 use membership::Membership;
 use purge::Purges;
 use repartition::Repartitioning;
@@ -67,7 +67,7 @@ impl Jobs {
         spawn_local(Rc::clone(&repartitioning).run());
         spawn_local(Rc::clone(&journals).record_reads(Arc::clone(&status.view.reads)));
         spawn_local(Rc::clone(&journals).trim_all());
-        if cluster.core.index() == FIRST {
+        if cluster.event_loop.index() == FIRST {
             spawn_local(Upgrade::new(cluster, &membership, status).run());
         }
         Rc::new(Self {

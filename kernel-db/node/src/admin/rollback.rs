@@ -1,6 +1,6 @@
 //! The tables of the whole cluster as they were at an earlier time, by one transaction over all partitions.
 //!
-//! `kernel_replication::gateway` runs it, and the system group decides. Readers and writers of
+//! `kernel_replication::txn_manager` runs it, and the system group decides. Readers and writers of
 //! tables wait from the prepare to the end.
 //!
 //! `kernel_sql::schema::WayBack` says which tables go back, and what becomes of the catalogue. Not
@@ -22,10 +22,10 @@ use crate::monitor::EventKind;
 use crate::peers::placement::SYSTEM;
 use kernel_api::admin::{RestoredTable, RollbackFailure, RollbackProgress, RollbackStage};
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::TxnManager;
-use kernel_replication::gateway::gone;
-use kernel_replication::gateway::{self, RollbackEvent, RollbackSchema, RollbackScope};
 use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
+use kernel_replication::txn_manager::TxnManager;
+use kernel_replication::txn_manager::gone;
+use kernel_replication::txn_manager::{self, RollbackEvent, RollbackSchema, RollbackScope};
 use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID};
 use kernel_sql::prepare::moment;
 use kernel_sql::schema::{RollbackRows, WayBack, catalog_lock_range, stored_catalog};
@@ -112,7 +112,7 @@ impl Rollbacks {
         let then = self.catalog_at(to).await?;
         // What can be refused is refused before anybody waits.
         self.plan_rollback(&then, chosen).await?;
-        let plan = gateway::Rollback {
+        let plan = txn_manager::Rollback {
             range: tables(),
             to_ts: to,
             coordinator: SYSTEM,

@@ -66,18 +66,7 @@ impl Jobs {
         Some(run.boxed_local())
     }
 
-    async fn run_step(
-        &self,
-        info: &ConnInfo,
-        step: Step,
-        params: &[Value],
-        deadline: Instant,
-    ) -> Result<Vec<Value>> {
-        use Value::{Bytea, Int8, Text};
-        // A purge must be able to report that the system group has no leader.
-        if step != Step::PurgeStatus {
-            self.schema.refresh(deadline).await?;
-        }
+    fn authorize(&self, info: &ConnInfo, step: Step) -> Result<()> {
         let catalog = self.schema.catalog().scoped(&info.scope());
         let (privilege, write) = match step {
             Step::BeginPurge | Step::PurgeStatus => ("purge", "purge"),
@@ -96,12 +85,27 @@ impl Jobs {
         ) {
             require_side_effects(info.context().setting(SIDE_EFFECTS), "take a backup")?;
         }
+        Ok(())
+    }
+
+    async fn run_step(
+        &self,
+        info: &ConnInfo,
+        step: Step,
+        params: &[Value],
+        deadline: Instant,
+    ) -> Result<Vec<Value>> {
+        use Value::{Bytea, Int8, Text};
+        // A purge must be able to report that the system group has no leader.
+        if step != Step::PurgeStatus {
+            self.schema.refresh(deadline).await?;
+        }
+        self.authorize(info, step)?;
+        let (backups, checks) = (&self.backups, &self.checks);
         match (step, params) {
-            (Step::Snapshot, []) => return self.backups.backup_snapshot(info, deadline).await,
-            (Step::Hold, [Int8(ts @ 0..)]) => self.backups.hold_history(ts.unsigned_abs()).await,
-            (Step::Release, [Int8(ts @ 0..)]) => {
-                self.backups.release_history(ts.unsigned_abs()).await
-            }
+            (Step::Snapshot, []) => return backups.backup_snapshot(info, deadline).await,
+            (Step::Hold, [Int8(ts @ 0..)]) => backups.hold_history(ts.unsigned_abs()).await,
+            (Step::Release, [Int8(ts @ 0..)]) => backups.release_history(ts.unsigned_abs()).await,
             (Step::BeginPurge, []) => return Ok(vec![Int8(self.purges.begin()?)]),
             (Step::PurgeStatus, [Int8(id)]) => {
                 return Ok(vec![Text(self.purges.status(*id)?.into())]);
@@ -111,39 +115,28 @@ impl Jobs {
                 [Int8(ts @ 0..), Int8(partition), Bytea(cursor)],
             ) => {
                 let (ts, cursor) = (ts.unsigned_abs(), cursor.clone());
-                return (self
-                    .backups
-                    .backup_rows(step, ts, *partition, cursor, deadline))
-                .await;
+                return (backups.backup_rows(step, ts, *partition, cursor, deadline)).await;
             }
-            (Step::Check, [Bytea(catalogue)]) => {
-                self.backups.check_backup(catalogue.clone()).await?
-            }
+            (Step::Check, [Bytea(catalogue)]) => backups.check_backup(catalogue.clone()).await?,
             (Step::BeginRestore, [Text(backup), Int8(next_id)]) => {
-                let finished = self
-                    .backups
+                let finished = backups
                     .begin_restore(info, backup, *next_id, deadline)
                     .await?;
                 return Ok(vec![Value::Bool(finished)]);
             }
             (Step::RestoreRows, [Text(backup), Bytea(records)]) => {
-                self.backups.restore_rows(backup, records, deadline).await?;
+                backups.restore_rows(backup, records, deadline).await?;
             }
             (Step::FinishRestore, [Text(backup), Bytea(catalogue), Text(erasures)]) => {
-                (self
-                    .backups
-                    .finish_restore(info, backup, catalogue.clone(), erasures, deadline))
-                .await?;
+                (backups.finish_restore(info, backup, catalogue.clone(), erasures, deadline))
+                    .await?;
             }
             (Step::Register, [Int8(ts), Text(directory)]) => {
-                self.backups.register_backup(info, *ts, directory).await?;
+                backups.register_backup(info, *ts, directory).await?;
             }
-            (Step::ListTables, []) => return self.checks.list_tables().await,
+            (Step::ListTables, []) => return checks.list_tables().await,
             (Step::VerifyTable, [Int8(table), Bytea(cursor)]) => {
-                return self
-                    .checks
-                    .verify_table(*table, cursor.clone(), deadline)
-                    .await;
+                return checks.verify_table(*table, cursor.clone(), deadline).await;
             }
             _ => return Err(invalid("parameter")),
         }
@@ -163,5 +156,5 @@ pub(super) async fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|_| Err(kernel_replication::gateway::gone()))
+    done.unwrap_or_else(|_| Err(kernel_replication::txn_manager::gone()))
 }

@@ -37,7 +37,7 @@ impl Upgrade {
 
     /// Runs on the first loop, and ends when the program's version is active.
     pub async fn run(self: Rc<Self>) {
-        while self.cluster.core.loops().versions.get().active < PROTOCOL {
+        while self.cluster.event_loop.loops().versions.get().active < PROTOCOL {
             tokio::time::sleep(POLL_INTERVAL).await;
             if let Err(error) = self.poll_versions().await {
                 tracing::warn!("cannot switch to protocol version {PROTOCOL} yet: {error}");
@@ -48,7 +48,7 @@ impl Upgrade {
     async fn poll_versions(&self) -> Result<()> {
         let (own, stored) = (
             self.cluster.config.node_id,
-            &self.cluster.core.loops().versions,
+            &self.cluster.event_loop.loops().versions,
         );
         // A node that is added after this read meets the floors that the poll finds.
         let topology = self.membership.read_topology().await?;

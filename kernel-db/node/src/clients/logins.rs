@@ -86,7 +86,7 @@ impl Logins {
             temp_schema: format!(
                 "pg_temp_{}_{}",
                 self.cluster.config.node_id,
-                self.cluster.core.loops().unique_us()
+                self.cluster.event_loop.loops().unique_us()
             ),
             ..Context::default()
         };

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::cluster::{Cluster, Schema};
 use crate::event_loop::loops::FIRST;
-use crate::event_loop::tasks::EventLoop;
+use crate::event_loop::tasks::RunningLoop;
 use crate::gateway::{Connections, InternalSql};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
@@ -60,7 +60,7 @@ impl TempSchemas {
             self.connections
                 .terminate_in_dropped_databases(&self.schema.catalog());
             // One loop is enough for the periodic sweep.
-            if woken.is_err() && self.cluster.core.index() != FIRST {
+            if woken.is_err() && self.cluster.event_loop.index() != FIRST {
                 continue;
             }
             for (database_id, schema) in self.abandoned_schemas().await {
@@ -84,10 +84,10 @@ impl TempSchemas {
             return Vec::new();
         }
         let of_other =
-            |other: &EventLoop| std::future::ready(live_schemas(&other.parts.connections));
+            |other: &RunningLoop| std::future::ready(live_schemas(&other.parts.connections));
         let others = self
             .cluster
-            .core
+            .event_loop
             .ask_others(of_other)
             .await
             .into_iter()

@@ -28,7 +28,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::Instant;
 
 use crate::NodeConfig;
-use crate::event_loop::Core;
+use crate::event_loop::EventLoop;
 use crate::monitor::{Event, EventKind};
 use crate::peers::placement::{Placement, SYSTEM};
 use crate::peers::{OnLoss, Peers};
@@ -36,10 +36,10 @@ use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, 
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Transaction, TxnEnv};
-use kernel_replication::gateway::{Far, Source, gone, is_routing};
 use kernel_replication::txn::messages::{Answer, Work};
+use kernel_replication::txn_manager::{Far, Source, gone, is_routing};
 pub use replicas::{CATCH_UP, LocalReplicas, failed, reply};
-pub use schema::{Schema, UPKEEP_TIMEOUT, schema_guard, stored_version};
+pub use schema::{MAINTENANCE_TIMEOUT, Schema, schema_guard, stored_version};
 pub use snapshots::Snapshots;
 pub use store::ClusterStore;
 pub use txn_env::start_transactions;
@@ -49,7 +49,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(15);
 
 /// Kernel's own work on one group.
 #[derive(Clone)]
-pub struct Upkeep {
+pub struct MaintenanceWork {
     pub txn: Arc<dyn Transaction>,
     pub wire: maintain::Work,
 }
@@ -65,7 +65,7 @@ pub enum Leader {
 pub struct Cluster {
     pub config: Rc<NodeConfig>,
     pub placement: Placement,
-    pub core: Rc<Core>,
+    pub event_loop: Rc<EventLoop>,
     pub peers: Rc<Peers>,
     pub replicas: LocalReplicas,
     /// Leaders of groups that no replica here follows, as last heard.
@@ -78,16 +78,16 @@ pub struct Cluster {
 
 impl Cluster {
     /// Spawns the task that fetches pages on the current `LocalSet`.
-    pub fn start(config: Rc<NodeConfig>, core: Rc<Core>, peers: Rc<Peers>) -> Rc<Self> {
+    pub fn start(config: Rc<NodeConfig>, event_loop: Rc<EventLoop>, peers: Rc<Peers>) -> Rc<Self> {
         let (fetches, jobs) = unbounded_channel();
         let cluster = Rc::new(Self {
-            placement: core.placement().clone(),
+            placement: event_loop.placement().clone(),
             replicas: LocalReplicas {
                 config: Rc::clone(&config),
-                core: Rc::clone(&core),
+                event_loop: Rc::clone(&event_loop),
             },
             config,
-            core,
+            event_loop,
             peers,
             hints: RefCell::default(),
             version_heard: Cell::default(),
@@ -99,7 +99,7 @@ impl Cluster {
 
     /// Adds a row to `dbos.events`.
     pub fn record_event(&self, kind: EventKind, node: u64, detail: &str) {
-        let history = &self.core.loops().history;
+        let history = &self.event_loop.loops().history;
         history.record(Event::now(kind, node, detail));
     }
 
@@ -128,7 +128,7 @@ impl Cluster {
             return (session % u128::from(partitions)) as u32 + 1;
         }
         // Always the same one while leaders stay, so that one connection's work keeps its order.
-        let led_here = |g: &u32| self.core.role(*g).is_some_and(|r| r.open);
+        let led_here = |g: &u32| self.event_loop.role(*g).is_some_and(|r| r.open);
         self.placement
             .partition_groups()
             .find(led_here)
@@ -138,7 +138,7 @@ impl Cluster {
     pub async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
         let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
         let (node, promise) = self.ask_leader(group, body, deadline).await?;
-        let here = (self.core.store(group)).filter(|_| node == self.config.node_id);
+        let here = (self.event_loop.store(group)).filter(|_| node == self.config.node_id);
         Ok(match here {
             Some(store) => Source::Here(store),
             None => Source::Node(Far {
@@ -167,13 +167,19 @@ impl Cluster {
     /// Forgets the hints for groups that have a replica here, because they may predate a move.
     pub fn forget_hints(&self) {
         let mut hints = self.hints.borrow_mut();
-        hints.retain(|group, _| self.core.role(*group).is_none());
+        hints.retain(|group, _| self.event_loop.role(*group).is_none());
     }
 
-    fn attempt_upkeep(&self, group: u32, work: &Upkeep) -> LocalBoxFuture<'static, Result<Bytes>> {
+    fn attempt_maintenance(
+        &self,
+        group: u32,
+        work: &MaintenanceWork,
+    ) -> LocalBoxFuture<'static, Result<Bytes>> {
         match self.leader_of(group) {
             Leader::Here => {
-                let reply = self.core.submit(group, Arc::clone(&work.txn), None, None);
+                let reply = self
+                    .event_loop
+                    .submit(group, Arc::clone(&work.txn), None, None);
                 local(reply).boxed_local()
             }
             Leader::Node(node) => {
@@ -196,7 +202,7 @@ impl Cluster {
     /// nothing was done; an unknown outcome of `Prepare` or `Commit` is the coordinator's to tell (`Work::Resolve`).
     fn transact(&self, group: u32, work: Work) -> LocalBoxFuture<'static, Result<Answer>> {
         let reply = match self.leader_of(group) {
-            Leader::Here => local(self.core.submit_work(group, work, None)).boxed_local(),
+            Leader::Here => local(self.event_loop.submit_work(group, work, None)).boxed_local(),
             Leader::Node(node) => {
                 let on_loss = if work.may_repeat() {
                     OnLoss::Retry
@@ -217,9 +223,14 @@ impl Cluster {
     }
 
     /// Repeats `work` until the group's leader has done it, an error says that it cannot be done, or time is up.
-    pub async fn upkeep(&self, group: u32, work: &Upkeep, deadline: Instant) -> Result<Bytes> {
+    pub async fn maintain(
+        &self,
+        group: u32,
+        work: &MaintenanceWork,
+        deadline: Instant,
+    ) -> Result<Bytes> {
         loop {
-            match self.attempt_upkeep(group, work).await {
+            match self.attempt_maintenance(group, work).await {
                 Err(error) if is_routing(&error) && Instant::now() < deadline => {
                     self.pause(group, &error).await
                 }
@@ -283,11 +294,11 @@ impl Cluster {
     /// True if the replica of `group` here hears of each leader. One that is being filled, or may have been left behind, does not.
     fn follows(&self, group: u32) -> bool {
         let topology = self.placement.topology();
-        self.core.role(group).is_some() && topology.is_settled(group, self.config.node_id)
+        self.event_loop.role(group).is_some() && topology.is_settled(group, self.config.node_id)
     }
 
     pub fn leader_of(&self, group: u32) -> Leader {
-        let role = self.core.role(group);
+        let role = self.event_loop.role(group);
         if role.is_some_and(|role| role.is_leader) {
             return Leader::Here;
         }

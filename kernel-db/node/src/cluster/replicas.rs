@@ -13,13 +13,13 @@ use tokio::time::Instant;
 
 use super::schema::stored_version;
 use super::store::spawn_slice;
-use crate::event_loop::Core;
+use crate::event_loop::EventLoop;
 use crate::protocol::{Advance, Page, RunSlice, SnapshotScan, answer, call};
 use crate::{NodeConfig, State};
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::gone;
 use kernel_replication::membership::{Step, Stepper};
 use kernel_replication::partition::Input;
+use kernel_replication::txn_manager::gone;
 use kernel_storage::{StateSnapshot, StateStore};
 
 /// Bytes of one page of a scan: small beside a frame's bound, large beside a round trip.
@@ -33,14 +33,14 @@ const CATCH_UP_STEP: Duration = Duration::from_millis(10);
 /// The replicas on all event loops of this node.
 pub struct LocalReplicas {
     pub(super) config: Rc<NodeConfig>,
-    pub(super) core: Rc<Core>,
+    pub(super) event_loop: Rc<EventLoop>,
 }
 
 impl LocalReplicas {
     /// Starts the work before it returns, or passes it to the replica's event loop.
     pub fn answer(&self, body: call::Body) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        if let Some(group) = replica_of(&body).filter(|group| !self.core.owns(*group)) {
-            let loops = self.core.loops();
+        if let Some(group) = replica_of(&body).filter(|group| !self.event_loop.owns(*group)) {
+            let loops = self.event_loop.loops();
             let response = loops.ask(loops.owner(group), |owner| {
                 owner.parts.cluster.replicas.answer(body)
             });
@@ -49,7 +49,7 @@ impl LocalReplicas {
         match body {
             call::Body::SnapshotTs(ask) => {
                 self.keep_for_reads(ask.group);
-                let ts = self.core.snapshot_ts(ask.group);
+                let ts = self.event_loop.snapshot_ts(ask.group);
                 async move { Ok(answer::Body::Ts(ts.await.unwrap_or_else(|_| Err(gone()))?)) }
                     .boxed_local()
             }
@@ -63,8 +63,8 @@ impl LocalReplicas {
     /// The response is the last entry that the replica had applied when it could promise.
     fn snapshot_at(&self, group: u32, ts: u64) -> LocalBoxFuture<'static, Result<answer::Body>> {
         self.keep_for_reads(group);
-        let ready = self.core.snapshot_at(group, ts);
-        let store = self.core.store(group);
+        let ready = self.event_loop.snapshot_at(group, ts);
+        let store = self.event_loop.store(group);
         async move {
             ready.await.unwrap_or_else(|_| Err(gone()))?;
             let applied = store.map_or(0, |store| store.meta().applied_index);
@@ -107,7 +107,7 @@ impl LocalReplicas {
         scan: SnapshotScan,
         read: impl AsyncFnOnce(Arc<State>, SnapshotScan) -> Result<Page> + 'static,
     ) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let Some(store) = self.core.store(scan.group) else {
+        let Some(store) = self.event_loop.store(scan.group) else {
             return failed(Error::retry(
                 "DB002",
                 "not leader: no replica of this partition is here",
@@ -134,7 +134,7 @@ impl LocalReplicas {
     /// What is overwritten in `group` here from now on is kept until a statement that begins now must have ended.
     fn keep_for_reads(&self, group: u32) {
         if self.config.history_window_s == 0
-            && let Some(group) = self.core.group(group)
+            && let Some(group) = self.event_loop.group(group)
         {
             let until = std::time::Instant::now() + self.config.history_kept();
             group.read_until.set(until);
@@ -144,14 +144,16 @@ impl LocalReplicas {
 
     /// One step towards `voters`, on the group's leader here. The reply says what is waited for, or nothing when all is done.
     fn advance_members(&self, advance: Advance) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let core = Rc::clone(&self.core);
+        let event_loop = Rc::clone(&self.event_loop);
         async move {
             let mut steps = Stepper::default();
             let step = loop {
                 let fence = Arc::new(steps.fence(advance.version));
-                let fenced = core.submit(advance.group, fence, None, None);
+                let fenced = event_loop.submit(advance.group, fence, None, None);
                 fenced.await.unwrap_or_else(|_| Err(gone()))?;
-                let status = core.status(advance.group).filter(|status| status.open);
+                let status = event_loop
+                    .status(advance.group)
+                    .filter(|status| status.open);
                 let status = status.ok_or_else(|| Error::retry("DB002", "not leader"))?;
                 if let Some(step) = steps.next(&status, &advance.voters) {
                     break step;
@@ -161,12 +163,12 @@ impl LocalReplicas {
                 Step::Done => String::new(),
                 Step::Wait(why) => why,
                 Step::Transfer(to) => {
-                    core.send(advance.group, Input::TransferLeader(to));
+                    event_loop.send(advance.group, Input::TransferLeader(to));
                     format!("leadership must move to node {to} first")
                 }
                 Step::Change(change) => {
                     let text = format!("{change:?}");
-                    let changed = core.change_members(advance.group, advance.version, change);
+                    let changed = event_loop.change_members(advance.group, advance.version, change);
                     changed.await.unwrap_or_else(|_| Err(gone()))?;
                     text
                 }

@@ -8,7 +8,7 @@ use super::Cluster;
 use super::store::ClusterStore;
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pushdown, Request, Slices};
-use kernel_replication::gateway::{SnapshotScans, Source};
+use kernel_replication::txn_manager::{SnapshotScans, Source};
 
 struct Scans {
     store: ClusterStore,
@@ -30,7 +30,7 @@ impl Cluster {
             match *source {
                 // The event loop does not read an old snapshot itself, but a thread may.
                 Source::Node(far) if far.node == self.config.node_id => {
-                    *source = Source::Here(self.core.store(group)?);
+                    *source = Source::Here(self.event_loop.store(group)?);
                 }
                 Source::Node(_) => remote.push(group),
                 Source::Here(_) => {}

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Cluster, ClusterStore};
 use crate::clock::wall_us;
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::{Source, TxnManager};
+use kernel_replication::txn_manager::{Source, TxnManager};
 
 /// Snapshots of the cluster, at the present time or an earlier one.
 pub struct Snapshots {

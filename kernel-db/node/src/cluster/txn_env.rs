@@ -13,12 +13,12 @@ use crate::clock::wall_us;
 use crate::peers::OnLoss;
 use crate::protocol::{SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
-use kernel_base::injected_bugs::Planted;
+use kernel_base::injected_bugs::Injection;
 use kernel_base::scratch::Scratch;
-use kernel_replication::gateway::{
+use kernel_replication::txn::messages::{Answer, Work};
+use kernel_replication::txn_manager::{
     Config, Env, Far, Limits, Page, PageRequest, SnapshotScans, Source, Task, TxnManager, gone,
 };
-use kernel_replication::txn::messages::{Answer, Work};
 
 struct NodeEnv {
     cluster: Rc<Cluster>,
@@ -27,16 +27,16 @@ struct NodeEnv {
 
 /// Starts an event loop's transaction manager, and the task that passes recovery work to it.
 pub fn start_transactions(cluster: &Rc<Cluster>) -> Rc<TxnManager> {
-    let (config, core) = (&cluster.config, &cluster.core);
+    let (config, event_loop) = (&cluster.config, &cluster.event_loop);
     let env = NodeEnv {
         cluster: Rc::clone(cluster),
         scratch: crate::disk::scratch::on_disk(config),
     };
     let config = Config {
         node: config.node_id,
-        event_loop: core.index() as u8,
-        partitions: core.placement().partitions(),
-        groups: core.placement().groups(),
+        event_loop: event_loop.index() as u8,
+        partitions: event_loop.placement().partitions(),
+        groups: event_loop.placement().groups(),
         run_limit_steps: config.run_limit_steps,
         write_set_bytes_max: config.write_set_bytes_max as usize,
         transaction_bytes_max: config.transaction_bytes_max,
@@ -45,15 +45,15 @@ pub fn start_transactions(cluster: &Rc<Cluster>) -> Rc<TxnManager> {
             bytes: config.result_bytes_max,
             locks: config.locks_max as usize,
         },
-        planted: Planted::default(),
+        injected: Injection::default(),
     };
     let txns = TxnManager::start(Rc::new(env), config);
-    let (chores, mut wanted) = tokio::sync::mpsc::unbounded_channel();
-    core.set_chores(chores);
+    let (recoveries, mut wanted) = tokio::sync::mpsc::unbounded_channel();
+    event_loop.set_recoveries(recoveries);
     let recovering = Rc::clone(&txns);
     tokio::task::spawn_local(async move {
-        while let Some(chore) = wanted.recv().await {
-            recovering.recover(chore);
+        while let Some(recovery) = wanted.recv().await {
+            recovering.recover(recovery);
         }
     });
     txns
@@ -68,7 +68,7 @@ impl Env for NodeEnv {
         if !self.leads(group) {
             return Some(work);
         }
-        drop(self.cluster.core.submit_work(group, work, None));
+        drop(self.cluster.event_loop.submit_work(group, work, None));
         None
     }
 
@@ -78,11 +78,14 @@ impl Env for NodeEnv {
     }
 
     fn leads(&self, group: u32) -> bool {
-        self.cluster.core.role(group).is_some_and(|role| role.open)
+        self.cluster
+            .event_loop
+            .role(group)
+            .is_some_and(|role| role.open)
     }
 
     fn is_only_voter(&self, group: u32) -> bool {
-        let topology = self.cluster.core.placement().topology();
+        let topology = self.cluster.event_loop.placement().topology();
         let node = self.cluster.config.node_id;
         topology.voters(group) == [node] && topology.is_settled(group, node)
     }
@@ -120,11 +123,11 @@ impl Env for NodeEnv {
     }
 
     fn seen(&self) -> u64 {
-        self.cluster.core.clock().seen()
+        self.cluster.event_loop.clock().seen()
     }
 
     fn observe(&self, ts: u64) {
-        self.cluster.core.clock().learn(ts);
+        self.cluster.event_loop.clock().learn(ts);
     }
 
     fn sleep_until(&self, deadline: Instant) -> Task<()> {

@@ -9,7 +9,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use super::datadir::DataDir;
 use super::threads::{Report, Threads};
 use crate::event_loop::loops::{Job, Loops};
-use crate::event_loop::{Core, Opener, Quarantined, Siblings};
+use crate::event_loop::{EventLoop, Opener, Quarantined, Siblings};
 use crate::peers::Peers;
 use crate::peers::placement::Placement;
 use crate::peers::versions::StoredVersions;
@@ -50,7 +50,7 @@ pub struct PlannedLoop {
 /// An event loop whose replicas are open and whose tasks have not started.
 pub struct OpenLoop {
     pub config: Rc<NodeConfig>,
-    pub core: Rc<Core>,
+    pub event_loop: Rc<EventLoop>,
     pub peers: Rc<Peers>,
     pub reports: UnboundedReceiver<Report>,
     pub jobs: UnboundedReceiver<Job>,
@@ -148,7 +148,7 @@ impl PlannedLoop {
             let store = opening.open_store(group)?;
             Ok((opening.open_replica(group, &store)?, store))
         });
-        let core = Core::new(
+        let event_loop = EventLoop::new(
             replicas,
             opener,
             Arc::clone(&storage.log),
@@ -160,12 +160,15 @@ impl PlannedLoop {
         for (group, damage) in damaged {
             let storage = Arc::clone(storage);
             let delete = Box::new(move || storage.delete_unopened(group));
-            core.hold(group, Quarantined::Unopened(delete), &damage);
+            event_loop.hold(group, Quarantined::Unopened(delete), &damage);
         }
-        core.groups().keys().for_each(|group| core.announce(*group));
+        event_loop
+            .groups()
+            .keys()
+            .for_each(|group| event_loop.announce(*group));
         Ok(OpenLoop {
             config: Rc::new(config.clone()),
-            core,
+            event_loop,
             peers,
             reports: self.reports,
             jobs: self.jobs,
@@ -319,7 +322,7 @@ fn replica_config(
         locks_max: config.locks_max as usize,
         changes_bytes_max: config.changes_bytes_max as usize,
         log_bytes_max: config.log_bytes_max,
-        tip_bytes_max: config.tip_bytes_max as usize,
+        overlay_bytes_max: config.tip_bytes_max as usize,
         sessions_max: config.sessions_max as usize,
         reply_bytes_max: config.reply_bytes_max as usize,
         durability: match config.durability {
@@ -342,8 +345,8 @@ mod tests {
         let dir = DataDir::open(config).unwrap();
         let log = |dir: &Path, identity| open_log(config, dir, identity);
         let (storage, planned) = open(config, &dir, log).unwrap();
-        for event_loop in planned {
-            event_loop.open().unwrap().core.stop();
+        for running in planned {
+            running.open().unwrap().event_loop.stop();
         }
         storage.remove_orphans();
     }

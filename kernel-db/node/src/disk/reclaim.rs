@@ -1,7 +1,7 @@
 //! Returns disk space in the background: compacts the state stores, and shrinks the log.
 //!
 //! Each node does this for its own replicas, whether they lead or follow. The stores decide whether
-//! the work is worthwhile. `upkeep` flushes the stores and expires their history.
+//! the work is worthwhile. `maintenance` flushes the stores and expires their history.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::State;
 use crate::clock::wall_us;
 use crate::cluster::Cluster;
-use crate::event_loop::Core;
+use crate::event_loop::EventLoop;
 use crate::event_loop::loops::FIRST;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::Role;
@@ -33,11 +33,11 @@ const IDLE_LOG_BYTES_MAX: u64 = 2 << 20;
 
 /// Runs until the node stops. Drop it only after the stores' last flush.
 pub async fn run(cluster: Rc<Cluster>) {
-    let (config, core) = (&cluster.config, &cluster.core);
+    let (config, event_loop) = (&cluster.config, &cluster.event_loop);
     let pause = (config.history_kept() / 10).clamp(PAUSE_MIN, PAUSE_MAX);
     futures::future::join3(
-        compact_stores(core, pause),
-        shrink_log(core, pause),
+        compact_stores(event_loop, pause),
+        shrink_log(event_loop, pause),
         refresh_floors(&cluster, pause),
     )
     .await;
@@ -55,17 +55,17 @@ impl Drop for CancelOnDrop {
 }
 
 /// Visits one store at a time, and rests for as long as each one took.
-async fn compact_stores(core: &Core, pause: Duration) {
+async fn compact_stores(event_loop: &EventLoop, pause: Duration) {
     let mut retry_at = BTreeMap::new();
     loop {
         sleep(pause).await;
-        let groups: Vec<u32> = core.groups().keys().copied().collect();
+        let groups: Vec<u32> = event_loop.groups().keys().copied().collect();
         for group in groups {
             let started = Instant::now();
             if retry_at.get(&group).is_some_and(|at| started < *at) {
                 continue;
             }
-            if let Err(error) = compact_store(core, group).await {
+            if let Err(error) = compact_store(event_loop, group).await {
                 tracing::warn!(group, "cannot reclaim disk space: {error}");
                 retry_at.insert(group, Instant::now() + RETRY_PAUSE);
             }
@@ -74,8 +74,11 @@ async fn compact_stores(core: &Core, pause: Duration) {
     }
 }
 
-async fn compact_store(core: &Core, group: u32) -> Result<()> {
-    let Some(store) = core.group(group).map(|group| Arc::clone(&group.store)) else {
+async fn compact_store(event_loop: &EventLoop, group: u32) -> Result<()> {
+    let Some(store) = event_loop
+        .group(group)
+        .map(|group| Arc::clone(&group.store))
+    else {
         return Ok(());
     };
     on_thread(store, move |store| {
@@ -104,22 +107,22 @@ pub async fn on_thread(
     result.map_err(|error| Error::internal(format!("the compaction task failed: {error}")))?
 }
 
-async fn shrink_log(core: &Core, pause: Duration) {
+async fn shrink_log(event_loop: &EventLoop, pause: Duration) {
     // All loops share the log.
-    if core.index() != FIRST {
+    if event_loop.index() != FIRST {
         return;
     }
     let mut quiet_pauses = 0;
     loop {
-        let before = core.log_appended_bytes();
+        let before = event_loop.log_appended_bytes();
         sleep(pause).await;
-        let rate = (core.log_appended_bytes() - before) as f64 / pause.as_secs_f64();
+        let rate = (event_loop.log_appended_bytes() - before) as f64 / pause.as_secs_f64();
         quiet_pauses = match rate < QUIET_BYTES_PER_S {
             true => QUIET_PAUSES.min(quiet_pauses + 1),
             false => 0,
         };
         if quiet_pauses == QUIET_PAUSES
-            && let Err(error) = core.shrink_log().await
+            && let Err(error) = event_loop.shrink_log().await
         {
             tracing::warn!("cannot shrink the log: {error}");
             sleep(RETRY_PAUSE).await;
@@ -131,12 +134,12 @@ async fn shrink_log(core: &Core, pause: Duration) {
 /// the floor from later entries, which an idle partition lacks. A promise for the current time
 /// makes the leader append an empty entry.
 async fn refresh_floors(cluster: &Cluster, pause: Duration) {
-    let core = &cluster.core;
+    let event_loop = &cluster.event_loop;
     let mut previous = BTreeMap::new();
     loop {
         sleep(pause).await;
-        let flushed: BTreeMap<u32, u64> = (core.groups().keys())
-            .filter_map(|group| core.status(*group))
+        let flushed: BTreeMap<u32, u64> = (event_loop.groups().keys())
+            .filter_map(|group| event_loop.status(*group))
             .filter(|status| status.role == Role::Follower && status.durable == status.last_index)
             .filter(|status| status.log_bytes >= IDLE_LOG_BYTES_MAX)
             .map(|status| (status.group, status.last_index))

@@ -1,5 +1,5 @@
-//! The core goes on looking for work for a moment after it had some: who is looking need not be woken, which takes longer than
-//! most requests.
+//! The event loop goes on looking for work for a moment after it had some: who is looking need not
+//! be woken, which takes longer than most requests.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
-use super::Core;
+use super::EventLoop;
 
-/// When the core last did something.
+/// When the event loop last did something.
 pub struct Activity {
     last: Cell<Instant>,
     began: Notify,
@@ -33,14 +33,14 @@ impl Activity {
 
 /// Keeps the runtime looking at its sockets until `time` after each activity. A task that yields is not waited for: the
 /// runtime looks, and comes back.
-pub async fn keep_looking(core: Rc<Core>, time: Duration) {
-    let activity = core.activity();
+pub async fn keep_looking(event_loop: Rc<EventLoop>, time: Duration) {
+    let activity = event_loop.activity();
     loop {
         activity.began.notified().await;
         // Several nodes may share one machine, and one that polls would delay the others.
-        let alone = core.placement().topology().nodes.len() == 1;
+        let alone = event_loop.placement().topology().nodes.len() == 1;
         let permit = alone
-            .then(|| core.loops().pollers.try_acquire().ok())
+            .then(|| event_loop.loops().pollers.try_acquire().ok())
             .flatten();
         while permit.is_some() && activity.last.get().elapsed() < time {
             tokio::task::yield_now().await;

@@ -15,7 +15,7 @@ use futures::channel::oneshot;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::tasks::EventLoop;
+use super::tasks::RunningLoop;
 use crate::NodeConfig;
 use crate::monitor::History;
 use crate::peers::versions::StoredVersions;
@@ -23,7 +23,7 @@ use kernel_replication::partition::{Input, SLOTS, Unsent};
 use pg_wire::tls::Certificates;
 
 /// Work that one loop hands to another. Jobs start in the order of their posting.
-pub type Job = Box<dyn FnOnce(&EventLoop) + Send>;
+pub type Job = Box<dyn FnOnce(&RunningLoop) + Send>;
 
 /// The loop that accepts connections, holds the system group and serves metrics.
 pub const FIRST: usize = 0;
@@ -124,19 +124,19 @@ impl Loops {
     }
 
     /// Runs `job` on a loop. A loop that has ended drops it.
-    pub fn post(&self, index: usize, job: impl FnOnce(&EventLoop) + Send + 'static) {
+    pub fn post(&self, index: usize, job: impl FnOnce(&RunningLoop) + Send + 'static) {
         let _ = self.mailboxes[index].jobs.send(Box::new(job));
     }
 
     /// Starts `work` on a loop. The receiver is cancelled if that loop ends first.
     pub fn ask<W, F>(&self, index: usize, work: W) -> oneshot::Receiver<F::Output>
     where
-        W: FnOnce(&EventLoop) -> F + Send + 'static,
+        W: FnOnce(&RunningLoop) -> F + Send + 'static,
         F: Future<Output: Send> + 'static,
     {
         let (sender, receiver) = oneshot::channel();
-        self.post(index, move |event_loop| {
-            let work = work(event_loop);
+        self.post(index, move |running| {
+            let work = work(running);
             // The caller may have stopped waiting.
             tokio::task::spawn_local(async move { drop(sender.send(work.await)) });
         });
@@ -150,7 +150,7 @@ impl Loops {
         work: W,
     ) -> Vec<F::Output>
     where
-        W: FnOnce(&EventLoop) -> F + Clone + Send + 'static,
+        W: FnOnce(&RunningLoop) -> F + Clone + Send + 'static,
         F: Future<Output: Send> + 'static,
     {
         let asked = indexes.map(|index| self.ask(index, work.clone()));
@@ -167,7 +167,7 @@ impl Loops {
         let is_first = !mailbox.has_inputs.swap(true, Ordering::AcqRel);
         drop(inputs);
         if is_first {
-            self.post(owner, |event_loop| event_loop.core.collect_inputs());
+            self.post(owner, |running| running.event_loop.collect_inputs());
         }
     }
 

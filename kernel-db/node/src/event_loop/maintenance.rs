@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::Core;
+use super::EventLoop;
 use super::handback::Handback;
 use crate::clock::wall_us;
 use crate::disk::datadir;
@@ -36,9 +36,9 @@ const OFFER_IDLE: Duration = Duration::from_secs(60);
 const HAND_OVER: Duration = Duration::from_millis(600);
 
 /// See the module's documentation.
-pub struct Upkeep {
+pub struct Maintenance {
     config: Rc<NodeConfig>,
-    core: Rc<Core>,
+    event_loop: Rc<EventLoop>,
     peers: Rc<Peers>,
     placement: Placement,
     /// When each group's state last went to the disk, by a flush or by itself, and up to which index.
@@ -52,12 +52,12 @@ pub struct Upkeep {
     retiring: RefCell<BTreeSet<u32>>,
 }
 
-impl Upkeep {
-    pub fn new(config: Rc<NodeConfig>, core: Rc<Core>, peers: Rc<Peers>) -> Rc<Self> {
+impl Maintenance {
+    pub fn new(config: Rc<NodeConfig>, event_loop: Rc<EventLoop>, peers: Rc<Peers>) -> Rc<Self> {
         Rc::new(Self {
-            placement: core.placement().clone(),
+            placement: event_loop.placement().clone(),
             config,
-            core,
+            event_loop,
             peers,
             flushed: RefCell::default(),
             leading: RefCell::default(),
@@ -75,11 +75,11 @@ impl Upkeep {
         loop {
             interval.tick().await;
             let now = thread_cpu_time();
-            let longest = &self.core.counters().tick_cpu_max;
+            let longest = &self.event_loop.counters().tick_cpu_max;
             longest.set(longest.get().max(now.saturating_sub(previous)));
             previous = now;
-            for &group in self.core.groups().keys() {
-                self.core.send(group, Input::Tick);
+            for &group in self.event_loop.groups().keys() {
+                self.event_loop.send(group, Input::Tick);
             }
         }
     }
@@ -92,11 +92,17 @@ impl Upkeep {
 
     /// Once leaders among the others have sent what went with the operating system, a later start is not to miss it again.
     async fn recover(&self) {
-        while !self.core.is_complete() {
+        while !self.event_loop.is_complete() {
             tokio::time::sleep(LOOK).await;
         }
         // The record is for the whole node, so the last loop writes it.
-        if self.core.loops().recovering.fetch_sub(1, Ordering::AcqRel) > 1 {
+        if self
+            .event_loop
+            .loops()
+            .recovering
+            .fetch_sub(1, Ordering::AcqRel)
+            > 1
+        {
             return;
         }
         let dir = self.config.data_dir.clone();
@@ -136,16 +142,19 @@ impl Upkeep {
         let until = Instant::now() + patience;
         while Instant::now() < until {
             let mut waiting = false;
-            for &group in self.core.groups().keys() {
+            for &group in self.event_loop.groups().keys() {
                 let voters = self.placement.voters(group);
-                let leaderless = self.core.role(group).is_some_and(|r| r.leader.is_none());
+                let leaderless = self
+                    .event_loop
+                    .role(group)
+                    .is_some_and(|r| r.leader.is_none());
                 if voters.first() != Some(&self.config.node_id) || !leaderless {
                     continue;
                 }
                 waiting = true;
                 let here = |n: &&u64| **n == self.config.node_id || self.peers.connected(**n);
                 if voters.iter().filter(here).count() * 2 > voters.len() {
-                    self.core.send(group, Input::Campaign);
+                    self.event_loop.send(group, Input::Campaign);
                 }
             }
             if !waiting {
@@ -159,13 +168,13 @@ impl Upkeep {
     fn drift(&self) {
         let mut leading = self.leading.borrow_mut();
         let mut handbacks = self.handbacks.borrow_mut();
-        for &group in self.core.groups().keys() {
+        for &group in self.event_loop.groups().keys() {
             let preferred = self.placement.preferred_leader(group);
             let connected = self.peers.connected(preferred);
-            let leader = self.core.role(group).and_then(|role| role.leader);
+            let leader = self.event_loop.role(group).and_then(|role| role.leader);
             let handback = handbacks.entry(group).or_default();
             handback.observe(preferred, leader, connected, Instant::now().into_std());
-            if !self.core.role(group).is_some_and(|r| r.open) {
+            if !self.event_loop.role(group).is_some_and(|r| r.open) {
                 leading.remove(&group);
                 continue;
             }
@@ -175,7 +184,7 @@ impl Upkeep {
             }
             // A rollback locks every table in every partition: it would fail with one of its leaders.
             if self
-                .core
+                .event_loop
                 .status(group)
                 .is_some_and(|s| caught_up(&s, preferred) && !s.rolls_back)
             {
@@ -184,7 +193,8 @@ impl Upkeep {
                     to = preferred,
                     "transferring leadership to the preferred node"
                 );
-                self.core.send(group, Input::TransferLeader(preferred));
+                self.event_loop
+                    .send(group, Input::TransferLeader(preferred));
                 // Not again at once, should it fail.
                 leading.insert(group, Instant::now());
             }
@@ -205,7 +215,7 @@ impl Upkeep {
     }
 
     async fn flush_group(&self, number: u32) {
-        let Some(group) = self.core.group(number) else {
+        let Some(group) = self.event_loop.group(number) else {
             return;
         };
         let (store, work) = (Arc::clone(&group.store), Arc::clone(&group.store));
@@ -216,11 +226,11 @@ impl Upkeep {
         if store.meta().applied_index <= durable {
             // RocksDB may have flushed by itself or for a compaction, which no apply has reported.
             if self
-                .core
+                .event_loop
                 .status(number)
                 .is_some_and(|s| s.durable < durable)
             {
-                self.core
+                self.event_loop
                     .send(number, Input::Applied(flush_report(&*store)));
             }
             return;
@@ -230,10 +240,10 @@ impl Upkeep {
         drop(group);
         match tokio::task::spawn_blocking(move || work.flush()).await {
             Ok(Ok(())) => self
-                .core
+                .event_loop
                 .send(number, Input::Applied(flush_report(&*store))),
             // A replica that was dropped meanwhile has nothing to keep.
-            Ok(Err(_)) if self.core.group(number).is_none() => {}
+            Ok(Err(_)) if self.event_loop.group(number).is_none() => {}
             Ok(Err(error)) => super::fatal(&error),
             Err(error) => tracing::error!(group = number, "the flush task failed: {error}"),
         }
@@ -244,10 +254,10 @@ impl Upkeep {
         let mut flushed = self.flushed.borrow_mut();
         let interval = Duration::from_secs(self.config.flush_interval_s);
         let mut due = Vec::new();
-        for (&number, group) in self.core.groups().iter() {
+        for (&number, group) in self.event_loop.groups().iter() {
             let Some(ReplicaStatus {
                 durable, log_bytes, ..
-            }) = self.core.status(number)
+            }) = self.event_loop.status(number)
             else {
                 continue;
             };
@@ -276,18 +286,18 @@ impl Upkeep {
     /// needs this replica, it goes on serving what it can read.
     fn retire_damaged(&self) {
         let mut retiring = self.retiring.borrow_mut();
-        for (&number, group) in self.core.groups().iter() {
+        for (&number, group) in self.event_loop.groups().iter() {
             let Some(damage) = group.store.damage() else {
                 continue;
             };
-            let Some(status) = self.core.status(number) else {
+            let Some(status) = self.event_loop.status(number) else {
                 continue;
             };
             if is_spare(&status) {
                 retiring.insert(number);
-                give_away(&self.core, &self.peers, |group, _| group == number);
+                give_away(&self.event_loop, &self.peers, |group, _| group == number);
             } else if retiring.remove(&number) && status.role != Role::Leader {
-                self.core.quarantine(number, &damage);
+                self.event_loop.quarantine(number, &damage);
             }
         }
     }
@@ -295,9 +305,9 @@ impl Upkeep {
     /// Checkpoints that nobody has fetched from for long pin files on disk.
     fn withdraw(&self) {
         let mut offered = self.offered.borrow_mut();
-        for (&number, group) in self.core.groups().iter() {
+        for (&number, group) in self.event_loop.groups().iter() {
             let wanted = self
-                .core
+                .event_loop
                 .status(number)
                 .is_some_and(|s| s.followers.iter().any(|f| f.snapshot));
             if wanted || !group.store.offers() {
@@ -309,13 +319,13 @@ impl Upkeep {
                 continue;
             }
             offered.remove(&number);
-            let (store, core) = (Arc::clone(&group.store), Rc::clone(&self.core));
+            let (store, event_loop) = (Arc::clone(&group.store), Rc::clone(&self.event_loop));
             tokio::task::spawn_local(async move {
                 if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.withdraw()).await
                 {
                     tracing::warn!(group = number, "cannot remove a checkpoint: {error}");
                 }
-                core.send(number, Input::CheckpointGone);
+                event_loop.send(number, Input::CheckpointGone);
             });
         }
     }
@@ -326,7 +336,7 @@ impl Upkeep {
         if self.oldest_hold().is_some() {
             return;
         }
-        for group in self.core.groups().values() {
+        for group in self.event_loop.groups().values() {
             if group.read_until.get() <= std::time::Instant::now() {
                 group.store.keep_history(false);
             }
@@ -334,7 +344,10 @@ impl Upkeep {
     }
 
     fn oldest_hold(&self) -> Option<u64> {
-        self.core.loops().holds.oldest(std::time::Instant::now())
+        self.event_loop
+            .loops()
+            .holds
+            .oldest(std::time::Instant::now())
     }
 
     /// Expires history by the clock, so that it also expires in an idle partition. The watermark
@@ -343,7 +356,7 @@ impl Upkeep {
         let now = u64::try_from(wall_us()).unwrap_or(0);
         let window_us = self.config.history_kept().as_micros() as u64;
         let held = self.oldest_hold().unwrap_or(u64::MAX);
-        for group in self.core.groups().values() {
+        for group in self.event_loop.groups().values() {
             let store = Arc::clone(&group.store);
             tokio::task::spawn_blocking(move || {
                 let last_ts = store.meta().last_ts;
@@ -384,25 +397,30 @@ fn caught_up(status: &ReplicaStatus, node: u64) -> bool {
 }
 
 /// Gives away what is led from here, so that the cluster need not wait for an election when this node stops.
-pub async fn hand_over(core: &Rc<Core>, peers: &Rc<Peers>) {
+pub async fn hand_over(event_loop: &Rc<EventLoop>, peers: &Rc<Peers>) {
     let until = Instant::now() + HAND_OVER;
-    let term = |group| Some(core.status(group)?.term);
-    let began: BTreeMap<u32, Option<u64>> = core.groups().keys().map(|g| (*g, term(*g))).collect();
+    let term = |group| Some(event_loop.status(group)?.term);
+    let began: BTreeMap<u32, Option<u64>> =
+        event_loop.groups().keys().map(|g| (*g, term(*g))).collect();
     // What comes back in a later term comes from a node that stops too: it is not passed on once more.
     let given = |group, term| began.get(&group) == Some(&Some(term));
-    while Instant::now() < until && give_away(core, peers, given) > 0 {
+    while Instant::now() < until && give_away(event_loop, peers, given) > 0 {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 /// Asks a follower of every group that is led from here, if it is one of `which` by number and term, to take over. Returns how many groups
 /// have one that could.
-pub fn give_away(core: &Rc<Core>, peers: &Rc<Peers>, which: impl Fn(u32, u64) -> bool) -> usize {
+pub fn give_away(
+    event_loop: &Rc<EventLoop>,
+    peers: &Rc<Peers>,
+    which: impl Fn(u32, u64) -> bool,
+) -> usize {
     let mut possible = 0;
-    for &group in core.groups().keys() {
+    for &group in event_loop.groups().keys() {
         let leads =
             |status: &ReplicaStatus| status.role == Role::Leader && which(group, status.term);
-        let Some(status) = core.status(group).filter(leads) else {
+        let Some(status) = event_loop.status(group).filter(leads) else {
             continue;
         };
         let next = status
@@ -413,7 +431,7 @@ pub fn give_away(core: &Rc<Core>, peers: &Rc<Peers>, which: impl Fn(u32, u64) ->
         if let Some(next) = next {
             possible += 1;
             // Asked again and again, it changes nothing while the first transfer is under way.
-            core.send(group, Input::TransferLeader(next.node));
+            event_loop.send(group, Input::TransferLeader(next.node));
         }
     }
     possible

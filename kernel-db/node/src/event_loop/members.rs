@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use tokio::task::JoinHandle;
 
-use super::{Core, Group, Groups, Waiter};
+use super::{EventLoop, Group, Groups, Waiter};
 use crate::State;
 use crate::disk::threads::WriteJob;
 use crate::monitor::metrics::Counters;
@@ -22,11 +22,12 @@ pub struct Leaving {
     pub(super) persisted: bool,
     /// Until then, and until nobody else has it: its directory tells a start in between to bring that to an end.
     held: Option<Arc<State>>,
-    /// Off the core: RocksDB wants to flush first, and waits for a second when it cannot, as its directory has moved.
+    /// Off the event loop: RocksDB wants to flush first, and waits for a second when it cannot, as
+    /// its directory has moved.
     closing: Option<JoinHandle<()>>,
 }
 
-impl Core {
+impl EventLoop {
     /// Makes an empty replica of `group`, which its leader then fills; nothing happens if there is one, or if what is left of
     /// an earlier one still goes.
     pub fn join(&self, group: u32) -> Result<()> {
@@ -109,7 +110,7 @@ impl Core {
         });
     }
 
-    /// Off the core: it reads all of the state once.
+    /// Off the event loop: it reads all of the state once.
     pub(super) fn checkpoint(&self, number: u32, group: &Group, members: Bytes) {
         Counters::add(&self.counters.checkpoints, 1);
         let (store, this) = (Arc::clone(&group.store), Weak::clone(&self.this));
@@ -126,8 +127,8 @@ impl Core {
                     tracing::error!(group = number, "cannot create a checkpoint: {error}")
                 }
             }
-            if let Some(core) = this.upgrade() {
-                core.send(number, Input::Checkpointed(made));
+            if let Some(event_loop) = this.upgrade() {
+                event_loop.send(number, Input::Checkpointed(made));
             }
         });
     }

@@ -1,4 +1,4 @@
-//! The core loop: the replicas of one event loop, stepped on its thread.
+//! The event loop: its replicas, stepped on its thread.
 //!
 //! Whatever arrives (requests of connections, messages of peers, reports of the threads, ticks) goes to one inbox. When
 //! the loop's turn comes it steps everything that waits, flushes each touched group once, so that requests which arrived
@@ -48,13 +48,13 @@ use crate::peers::placement::{Placement, SYSTEM};
 use crate::protocol::GroupMessage;
 use busy_poll::Activity;
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::Chore;
 use kernel_replication::partition::{
     Input, Now, Output, Place, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction,
     Waited,
 };
 use kernel_replication::raft::member_id::node_of;
 use kernel_replication::txn::messages::Work;
+use kernel_replication::txn_manager::RecoveryTask;
 use kernel_storage::LogStore;
 
 /// Exit code of a node that stopped itself because it could not keep its promises (sysexits: internal error).
@@ -63,7 +63,7 @@ const EXIT_FATAL: i32 = 70;
 /// Requests begin only so long after a turn's beginning: ticks, peers and other connections do not wait for one client's heavy work.
 const TURN: Duration = Duration::from_millis(10);
 
-/// A replica and what the shell keeps beside it.
+/// A replica and what the I/O layer keeps beside it.
 pub struct Group {
     replica: RefCell<Replica<State>>,
     pub store: Arc<State>,
@@ -101,7 +101,7 @@ pub type Groups = BTreeMap<u32, Rc<Group>>;
 pub type Opener = Box<dyn Fn(u32) -> Result<(Replica<State>, Arc<State>)>>;
 
 /// The replicas of one event loop, and the way to those of the node's other loops.
-pub struct Core {
+pub struct EventLoop {
     groups: RefCell<Rc<Groups>>,
     opener: Opener,
     inbox: RefCell<Vec<(u32, Input)>>,
@@ -126,11 +126,11 @@ pub struct Core {
     activity: Activity,
     leaving: RefCell<BTreeMap<u32, Leaving>>,
     quarantined: RefCell<BTreeMap<u32, Quarantined>>,
-    chores: RefCell<Option<UnboundedSender<Chore>>>,
+    recoveries: RefCell<Option<UnboundedSender<RecoveryTask>>>,
     siblings: Siblings,
 }
 
-impl Core {
+impl EventLoop {
     pub fn new(
         replicas: Vec<(u32, Replica<State>, Arc<State>)>,
         opener: Opener,
@@ -162,7 +162,7 @@ impl Core {
             peers,
             placement,
             started: Instant::now(),
-            chores: RefCell::default(),
+            recoveries: RefCell::default(),
             counters: Counters::default(),
             activity: Activity::default(),
             leaving: RefCell::default(),
@@ -436,8 +436,8 @@ impl Core {
                     self.announce(number);
                     self.record_election(number, group);
                 }
-                chore @ (Output::Resolve { .. } | Output::Finish { .. }) => {
-                    self.delegate(number, chore)
+                recovery @ (Output::Resolve { .. } | Output::Finish { .. }) => {
+                    self.delegate(number, recovery)
                 }
                 Output::Truncate { index } => self.truncate(number, index),
             }
@@ -471,18 +471,19 @@ impl Core {
         }
     }
 
-    /// From now on what partitions here want asked of, or told to, other partitions goes to `chores`.
-    pub fn set_chores(&self, chores: UnboundedSender<Chore>) {
-        *self.chores.borrow_mut() = Some(chores);
+    /// From now on what partitions here want asked of, or told to, other partitions goes to
+    /// `recoveries`.
+    pub fn set_recoveries(&self, recoveries: UnboundedSender<RecoveryTask>) {
+        *self.recoveries.borrow_mut() = Some(recoveries);
     }
 
     /// What is not taken now comes again.
     fn delegate(&self, group: u32, output: Output) {
-        let Some(chore) = Chore::of(group, output) else {
+        let Some(recovery) = RecoveryTask::of(group, output) else {
             return;
         };
-        if let Some(chores) = &*self.chores.borrow() {
-            let _ = chores.send(chore);
+        if let Some(recoveries) = &*self.recoveries.borrow() {
+            let _ = recoveries.send(recovery);
         }
     }
 
@@ -512,7 +513,7 @@ impl Core {
         }
     }
 
-    /// Off the core: the log engine may rewrite files. I10 was the replica's to keep.
+    /// Off the event loop: the log engine may rewrite files. I10 was the replica's to keep.
     fn truncate(&self, group: u32, index: u64) {
         let log = Arc::clone(&self.log);
         let busy = self.threads.borrow().log_busy();

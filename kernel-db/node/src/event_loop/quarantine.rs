@@ -1,12 +1,12 @@
 //! Replicas that are damaged and take no part in their groups.
 //!
 //! To its group, a quarantined replica has crashed. Its files stay until the group has removed it as
-//! a member (`gateway/rebuild.rs`), so a quarantine alone loses nothing. It is not recorded on disk:
+//! a member (`admin/membership/rebuild.rs`), so a quarantine alone loses nothing. It is not recorded on disk:
 //! a node that starts again tries to open the replica.
 
 use std::rc::Rc;
 
-use super::{Core, Group, Groups};
+use super::{EventLoop, Group, Groups};
 use kernel_base::error::{Error, Result};
 
 pub enum Quarantined {
@@ -16,7 +16,7 @@ pub enum Quarantined {
     Unopened(Box<dyn Fn() -> Result<()>>),
 }
 
-impl Core {
+impl EventLoop {
     /// Stops the replica of `group`, which must not be the leader.
     pub fn quarantine(&self, group: u32, damage: &Error) {
         let mut groups = Groups::clone(&self.groups());

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::{Core, fatal};
+use super::{EventLoop, fatal};
 use kernel_base::error::{Error, Result};
 use kernel_storage::LogStore;
 
-impl Core {
+impl EventLoop {
     /// Bytes appended to the log since the node started.
     pub fn log_appended_bytes(&self) -> u64 {
         self.log.appended_bytes()
@@ -38,7 +38,7 @@ impl Core {
     }
 
     async fn rewrite_log(&self, rewrite: fn(&dyn LogStore, u64) -> Result<()>) -> Result<()> {
-        let others = self.ask_others(|other| std::future::ready(other.core.live_log_bytes()));
+        let others = self.ask_others(|other| std::future::ready(other.event_loop.live_log_bytes()));
         let live_bytes = others.await.into_iter().sum::<u64>() + self.live_log_bytes();
         let log = Arc::clone(&self.log);
         // Appends may have to wait, so the log writer must take them over from the event loop.

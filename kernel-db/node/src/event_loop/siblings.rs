@@ -1,8 +1,8 @@
 //! Replicas on the node's other event loops.
 //!
-//! A gateway submits to any replica of its node through its own [`Core`]. A request for another
-//! loop's group goes to that loop's mailbox, with the sender in the high bits of its id. The owner
-//! returns the responses at the end of its turn.
+//! A gateway submits to any replica of its node through its own [`EventLoop`]. A request for
+//! another loop's group goes to that loop's mailbox, with the sender in the high bits of its id.
+//! The owner returns the responses at the end of its turn.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Core;
+use super::EventLoop;
 use super::loops::Loops;
-use super::tasks::EventLoop;
+use super::tasks::RunningLoop;
 use crate::State;
 use kernel_base::error::Result;
 use kernel_replication::partition::{Input, RoleChange};
@@ -68,16 +68,16 @@ impl Siblings {
             return;
         }
         for (sender, responses) in self.responses.take() {
-            self.loops.post(sender, |event_loop| {
+            self.loops.post(sender, |running| {
                 for (id, result) in responses {
-                    event_loop.core.reply(id, result);
+                    running.event_loop.reply(id, result);
                 }
             });
         }
     }
 }
 
-impl Core {
+impl EventLoop {
     pub fn loops(&self) -> &Arc<Loops> {
         &self.siblings.loops
     }
@@ -111,7 +111,7 @@ impl Core {
     }
 
     /// Runs `job` on every other loop.
-    pub fn tell_others(&self, job: impl FnOnce(&EventLoop) + Clone + Send + 'static) {
+    pub fn tell_others(&self, job: impl FnOnce(&RunningLoop) + Clone + Send + 'static) {
         for index in self.other_loops() {
             self.loops().post(index, job.clone());
         }
@@ -120,7 +120,7 @@ impl Core {
     /// Runs `work` on every other loop, and returns the results.
     pub async fn ask_others<W, F>(&self, work: W) -> Vec<F::Output>
     where
-        W: FnOnce(&EventLoop) -> F + Clone + Send + 'static,
+        W: FnOnce(&RunningLoop) -> F + Clone + Send + 'static,
         F: Future<Output: Send> + 'static,
     {
         self.loops().ask_each(self.other_loops(), work).await
@@ -156,12 +156,12 @@ impl Core {
     /// Tells the other loops that the replica of `group` has come, gone or changed its role.
     pub fn announce(&self, group: u32) {
         let replica = (self.group(group)).map(|g| (Arc::clone(&g.store), g.role.get()));
-        self.tell_others(move |event_loop| {
-            let core = &event_loop.core;
-            let mut replicas = core.siblings.replicas.borrow_mut();
+        self.tell_others(move |running| {
+            let event_loop = &running.event_loop;
+            let mut replicas = event_loop.siblings.replicas.borrow_mut();
             match replica {
                 Some((store, role)) => {
-                    core.peers.set_leader(group, role.leader);
+                    event_loop.peers.set_leader(group, role.leader);
                     replicas.insert(group, (store, role));
                 }
                 None => drop(replicas.remove(&group)),

@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::busy_poll::keep_looking;
 use super::loops::Job;
-use super::maintenance::{self, Upkeep};
-use super::{Core, fatal};
+use super::maintenance::{self, Maintenance};
+use super::{EventLoop, fatal};
 use crate::cluster::{Cluster, start_transactions};
 use crate::disk::open::{OpenLoop, PlannedLoop};
 use crate::disk::reclaim;
@@ -29,8 +29,8 @@ use kernel_pg_server::{self as pg, Backend};
 use kernel_storage::StateStore;
 
 /// The parts of a running loop, as a [`Job`] from another loop sees them.
-pub struct EventLoop {
-    pub core: Rc<Core>,
+pub struct RunningLoop {
+    pub event_loop: Rc<EventLoop>,
     pub peers: Rc<Peers>,
     pub parts: Rc<Parts>,
     pub server: Rc<PeerServer>,
@@ -38,44 +38,52 @@ pub struct EventLoop {
     clients: Cell<Option<JoinHandle<()>>>,
 }
 
-impl EventLoop {
+impl RunningLoop {
     /// Spawns the loop's tasks on the current `LocalSet`.
     pub fn start(open: OpenLoop, clients: pg::Server) -> Rc<Self> {
-        let (config, core, peers) = (open.config, open.core, open.peers);
+        let (config, event_loop, peers) = (open.config, open.event_loop, open.peers);
         peers.start();
         if config.busy_poll_us > 0 {
             let time = Duration::from_micros(config.busy_poll_us);
-            spawn_local(keep_looking(Rc::clone(&core), time));
+            spawn_local(keep_looking(Rc::clone(&event_loop), time));
         }
-        let turns = spawn_local(Rc::clone(&core).run(open.reports));
-        let cluster = Cluster::start(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
+        let turns = spawn_local(Rc::clone(&event_loop).run(open.reports));
+        let cluster = Cluster::start(
+            Rc::clone(&config),
+            Rc::clone(&event_loop),
+            Rc::clone(&peers),
+        );
         let parts = Parts::start(Rc::clone(&cluster), &start_transactions(&cluster));
         let server = Rc::new(PeerServer {
             own: config.node_id,
             cluster: config.cluster_number(),
-            core: Rc::clone(&core),
+            event_loop: Rc::clone(&event_loop),
             arrivals: Arrivals::new(
-                Rc::clone(&core),
+                Rc::clone(&event_loop),
                 Rc::clone(&peers),
                 config.snapshot_bytes_per_s,
             ),
             calls: Rc::clone(&parts) as Rc<dyn Calls>,
         });
-        let upkeep = Upkeep::new(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
-        spawn_local(Rc::clone(&upkeep).tick());
-        spawn_local(upkeep.run());
+        let maintenance = Maintenance::new(
+            Rc::clone(&config),
+            Rc::clone(&event_loop),
+            Rc::clone(&peers),
+        );
+        spawn_local(Rc::clone(&maintenance).tick());
+        spawn_local(maintenance.run());
         spawn_local(reclaim::run(cluster));
         let clients = spawn_local(clients.serve(Rc::clone(&parts) as Rc<dyn Backend>));
-        let event_loop = Rc::new(Self {
-            core,
+        let running = Rc::new(Self {
+            event_loop,
             peers,
             parts,
             server,
             turns,
             clients: Cell::new(Some(clients)),
         });
-        spawn_local(Rc::clone(&event_loop).serve_jobs(open.jobs));
-        event_loop
+        spawn_local(Rc::clone(&running).serve_jobs(open.jobs));
+        running
     }
 
     /// A job that panics ends the process, because the other loops depend on this task.
@@ -90,33 +98,33 @@ impl EventLoop {
     /// Waits for the loop's client connections to end. Returns true if no replica is in crash
     /// recovery.
     pub fn drain(&self) -> impl Future<Output = bool> + use<> {
-        let (clients, core) = (self.clients.take(), Rc::clone(&self.core));
+        let (clients, event_loop) = (self.clients.take(), Rc::clone(&self.event_loop));
         async move {
             if let Some(clients) = clients
                 && clients.await.is_err()
             {
                 tracing::warn!("the SQL listener stopped unexpectedly");
             }
-            core.is_complete()
+            event_loop.is_complete()
         }
     }
 
     /// Transfers the loop's leaderships to other nodes.
     pub fn hand_over(&self) -> impl Future<Output = ()> + use<> {
-        let (core, peers) = (Rc::clone(&self.core), Rc::clone(&self.peers));
-        async move { maintenance::hand_over(&core, &peers).await }
+        let (event_loop, peers) = (Rc::clone(&self.event_loop), Rc::clone(&self.peers));
+        async move { maintenance::hand_over(&event_loop, &peers).await }
     }
 
     /// Stops the replicas. The last loop to stop waits for the log's final sync.
     pub fn stop(&self) {
         self.turns.abort();
         self.peers.stop();
-        self.core.stop();
+        self.event_loop.stop();
     }
 
     /// Flushes the state stores, so that the next start has no log to apply.
     pub fn flush(&self) -> impl Future<Output = Result<()>> + use<> {
-        let groups = self.core.groups();
+        let groups = self.event_loop.groups();
         async move {
             for group in groups.values() {
                 let store = Arc::clone(&group.store);
@@ -162,7 +170,7 @@ impl LoopThreads {
                 // The receiver is gone if another loop has failed to open.
                 let _ = opened.send(());
                 if exit.run_until_cancelled(start.cancelled()).await.is_some() {
-                    EventLoop::start(open, clients);
+                    RunningLoop::start(open, clients);
                     exit.cancelled().await;
                 }
                 Ok(())

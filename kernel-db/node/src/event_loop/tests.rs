@@ -1,4 +1,5 @@
-//! The shell around the state machines, without SQL: three nodes in one thread, real sockets, logs and stores.
+//! The I/O layer around the state machines, without SQL: three nodes in one thread, real sockets,
+//! logs and stores.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -13,8 +14,8 @@ use testkit::Configs;
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, LocalSet};
 
-use super::Core;
-use super::maintenance::Upkeep;
+use super::EventLoop;
+use super::maintenance::Maintenance;
 use crate::cluster::{Cluster, start_transactions};
 use crate::disk::datadir::DataDir;
 use crate::disk::open::{open, open_log};
@@ -26,9 +27,9 @@ use crate::peers::server::{Calls, PeerServer};
 use crate::protocol::{answer, call};
 use crate::{Durability, NodeConfig};
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::TxnManager;
 use kernel_replication::partition::{Input, Store, Transaction, TxnEnv};
 use kernel_replication::txn::messages::{Answer, Commit, Part, Prepare, TxnId, Work, Write};
+use kernel_replication::txn_manager::TxnManager;
 use kernel_storage::{StateSnapshot, StateStore};
 
 /// Adds one to a counter and returns it.
@@ -56,7 +57,7 @@ impl Calls for NoCalls {
 }
 
 struct Node {
-    core: Rc<Core>,
+    event_loop: Rc<EventLoop>,
     _dir: DataDir,
     peers: Rc<Peers>,
     tasks: Vec<JoinHandle<()>>,
@@ -70,7 +71,7 @@ impl Node {
     /// With what answers the calls of other nodes.
     async fn start_with(
         config: NodeConfig,
-        calls: impl FnOnce(&Rc<NodeConfig>, &Rc<Core>, &Rc<Peers>) -> Rc<dyn Calls>,
+        calls: impl FnOnce(&Rc<NodeConfig>, &Rc<EventLoop>, &Rc<Peers>) -> Rc<dyn Calls>,
     ) -> Self {
         let config = Rc::new(NodeConfig { cores: 1, ..config });
         let dir = DataDir::open(&config).unwrap();
@@ -81,29 +82,33 @@ impl Node {
             .remove(0)
             .open()
             .unwrap();
-        let (core, peers, reports) = (open.core, open.peers, open.reports);
+        let (event_loop, peers, reports) = (open.event_loop, open.peers, open.reports);
         let listener = TcpListener::bind(config.own().unwrap().peer).await.unwrap();
         let server = Rc::new(PeerServer {
             own: config.node_id,
             cluster: config.cluster_number(),
-            core: Rc::clone(&core),
+            event_loop: Rc::clone(&event_loop),
             arrivals: Arrivals::new(
-                Rc::clone(&core),
+                Rc::clone(&event_loop),
                 Rc::clone(&peers),
                 config.snapshot_bytes_per_s,
             ),
-            calls: calls(&config, &core, &peers),
+            calls: calls(&config, &event_loop, &peers),
         });
-        let upkeep = Upkeep::new(Rc::clone(&config), Rc::clone(&core), Rc::clone(&peers));
+        let maintenance = Maintenance::new(
+            Rc::clone(&config),
+            Rc::clone(&event_loop),
+            Rc::clone(&peers),
+        );
         peers.start();
         let tasks = vec![
-            tokio::task::spawn_local(Rc::clone(&core).run(reports)),
+            tokio::task::spawn_local(Rc::clone(&event_loop).run(reports)),
             tokio::task::spawn_local(server.run(listener, Disks::open(dir.path()).unwrap(), true)),
-            tokio::task::spawn_local(Rc::clone(&upkeep).tick()),
-            tokio::task::spawn_local(upkeep.run()),
+            tokio::task::spawn_local(Rc::clone(&maintenance).tick()),
+            tokio::task::spawn_local(maintenance.run()),
         ];
         Self {
-            core,
+            event_loop,
             _dir: dir,
             peers,
             tasks,
@@ -116,7 +121,7 @@ impl Node {
             task.abort();
         }
         self.peers.stop();
-        self.core.stop();
+        self.event_loop.stop();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -149,7 +154,7 @@ async fn leader(nodes: &[Node], group: u32) -> &Node {
     for _ in 0..6_000 {
         if let Some(node) = nodes
             .iter()
-            .find(|n| n.core.role(group).is_some_and(|r| r.open))
+            .find(|n| n.event_loop.role(group).is_some_and(|r| r.open))
         {
             return node;
         }
@@ -165,7 +170,7 @@ async fn count(nodes: &[Node], group: u32) -> u8 {
 async fn try_count(nodes: &[Node], group: u32) -> Result<u8> {
     let node = leader(nodes, group).await;
     let reply = node
-        .core
+        .event_loop
         .submit(group, Arc::new(Count(b"\0\0\0\x63count")), None, None);
     Ok(reply.await.unwrap()?[0])
 }
@@ -194,7 +199,7 @@ fn three_nodes_lose_a_leader(durability: Durability) {
         }
         let lost = nodes
             .iter()
-            .position(|n| n.core.role(1).is_some_and(|r| r.open))
+            .position(|n| n.event_loop.role(1).is_some_and(|r| r.open))
             .unwrap();
         nodes.remove(lost).kill().await;
         assert_eq!(count(&nodes, 1).await, 21);
@@ -257,7 +262,7 @@ fn a_replica_made_anew_is_a_member_of_nothing_on_a_founder_too() {
         for node in nodes.drain(..) {
             node.kill().await;
         }
-        last.core.leave(1);
+        last.event_loop.leave(1);
         let state = |name: &str| configs[2].data_dir.join("state").join(name);
         let closed = || !state("dropped-1").exists();
         until("not closed", Duration::from_secs(30), closed).await;
@@ -266,28 +271,28 @@ fn a_replica_made_anew_is_a_member_of_nothing_on_a_founder_too() {
         std::fs::rename(state("2"), state("dropped-2")).unwrap();
         let again = Node::start(configs[2].clone()).await;
         for group in [1, 2] {
-            let status = again.core.status(group).unwrap();
+            let status = again.event_loop.status(group).unwrap();
             assert_eq!(status.voters, Vec::<u64>::new(), "group {group}");
             assert_eq!(status.last_index, 0);
             assert!(status.term > 0);
         }
-        assert_eq!(again.core.status(0).unwrap().voters, [1, 2, 3]);
+        assert_eq!(again.event_loop.status(0).unwrap().voters, [1, 2, 3]);
         again.kill().await;
     });
 }
 
 #[test]
-fn a_dropped_replica_is_closed_beside_the_core() {
+fn a_dropped_replica_is_closed_off_the_event_loop() {
     let (_files, mut configs) = configs();
     let config = configs.remove(0);
     let dropped = config.data_dir.join("state").join("dropped-1");
     alone(async {
         let node = Node::start(config).await;
         // Something that RocksDB wants to flush.
-        let store = Arc::clone(&node.core.group(1).unwrap().store);
+        let store = Arc::clone(&node.event_loop.group(1).unwrap().store);
         store.drop_history(1).unwrap();
         drop(store);
-        node.core.leave(1);
+        node.event_loop.leave(1);
         let (mut longest, mut last) = (Duration::ZERO, std::time::Instant::now());
         let closed = || {
             longest = longest.max(last.elapsed());
@@ -349,8 +354,9 @@ fn i12_a_transaction_whose_gateway_died_is_finished_by_the_partitions() {
     alone(async {
         let (mut nodes, mut gateways) = (Vec::new(), Vec::new());
         for config in &configs {
-            let node = Node::start_with(config.clone(), |config, core, peers| {
-                let cluster = Cluster::start(Rc::clone(config), Rc::clone(core), Rc::clone(peers));
+            let node = Node::start_with(config.clone(), |config, event_loop, peers| {
+                let cluster =
+                    Cluster::start(Rc::clone(config), Rc::clone(event_loop), Rc::clone(peers));
                 let txns = start_transactions(&cluster);
                 gateways.push(Rc::clone(&txns));
                 Parts::start(cluster, &txns) as Rc<dyn Calls>
@@ -377,7 +383,9 @@ fn i12_a_transaction_whose_gateway_died_is_finished_by_the_partitions() {
             (b"\0\0\0\x63b", 1),
             (b"\0\0\0\x63c", 41),
         ] {
-            let reply = leader.core.submit(2, Arc::new(Count(key)), None, None);
+            let reply = leader
+                .event_loop
+                .submit(2, Arc::new(Count(key)), None, None);
             let reply = tokio::time::timeout(Duration::from_secs(20), reply).await;
             assert_eq!(reply.unwrap().unwrap().unwrap()[0], expected);
         }
@@ -409,7 +417,7 @@ async fn leave_behind(configs: &[NodeConfig]) -> (Vec<Node>, u8) {
             continue;
         };
         expected = counted;
-        let cut = |node: &Node| node.core.status(1).unwrap().first_index > 20;
+        let cut = |node: &Node| node.event_loop.status(1).unwrap().first_index > 20;
         if nodes.iter().all(cut) && expected == 77 {
             break;
         }
@@ -443,20 +451,20 @@ fn a_checkpoint_whose_leader_changes_is_left_for_that_of_the_next() {
     alone(async {
         let (mut nodes, _) = leave_behind(&configs).await;
         nodes.push(Node::start(configs[2].clone()).await);
-        let late = &nodes[2].core;
+        let late = &nodes[2].event_loop;
         let arriving = || is_arriving(&configs[2]);
         until("nothing arrives", Duration::from_secs(30), arriving).await;
-        let leader = leader(&nodes[..2], 1).await.core.status(1).unwrap();
+        let leader = leader(&nodes[..2], 1).await.event_loop.status(1).unwrap();
         assert!(late.status(1).unwrap().applied < leader.first_index);
         let to = 3 - leader.node;
-        let [old, new] = [leader.node, to].map(|node| &nodes[node as usize - 1].core);
+        let [old, new] = [leader.node, to].map(|node| &nodes[node as usize - 1].event_loop);
         old.send(1, Input::TransferLeader(to));
         let changed = || late.status(1).unwrap().term > leader.term;
         until("no other leader", Duration::from_secs(30), changed).await;
         let wanted = new.status(1).unwrap().commit;
         let caught_up = || late.status(1).unwrap().applied >= wanted;
         until("not caught up", Duration::from_secs(50), caught_up).await;
-        assert!(nodes[2].core.group(1).unwrap().store.origin().0 > 20);
+        assert!(nodes[2].event_loop.group(1).unwrap().store.origin().0 > 20);
         for node in nodes {
             node.kill().await;
         }
@@ -473,7 +481,7 @@ fn a_replica_that_is_dropped_while_a_checkpoint_arrives_is_made_anew_at_once() {
         nodes.push(Node::start(configs[2].clone()).await);
         let arriving = || is_arriving(&configs[2]);
         until("nothing arrives", Duration::from_secs(30), arriving).await;
-        let late = &nodes[2].core;
+        let late = &nodes[2].event_loop;
         late.leave(1);
         assert!(late.group(1).is_none());
         let made = || late.join(1).is_ok() && late.group(1).is_some();
@@ -491,16 +499,16 @@ fn a_node_that_the_log_no_longer_reaches_fetches_a_checkpoint() {
     alone(async {
         let (mut nodes, expected) = leave_behind(&configs).await;
         nodes.push(Node::start(configs[2].clone()).await);
-        let wanted = leader(&nodes, 1).await.core.status(1).unwrap().commit;
+        let wanted = leader(&nodes, 1).await.event_loop.status(1).unwrap().commit;
         for _ in 0..3000 {
-            if nodes[2].core.status(1).unwrap().applied >= wanted {
+            if nodes[2].event_loop.status(1).unwrap().applied >= wanted {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        let status = nodes[2].core.status(1).unwrap();
+        let status = nodes[2].event_loop.status(1).unwrap();
         assert!(status.applied >= wanted, "{status:?}");
-        let store = Arc::clone(&nodes[2].core.group(1).unwrap().store);
+        let store = Arc::clone(&nodes[2].event_loop.group(1).unwrap().store);
         assert!(
             store.origin().0 > 20,
             "it came by the log: {:?}",
@@ -549,13 +557,13 @@ fn what_probably_waits_runs_once_before_it_is_parked() {
     config.nodes.truncate(1);
     alone(async {
         let nodes = [Node::start(config).await];
-        let core = &leader(&nodes, 1).await.core;
+        let event_loop = &leader(&nodes, 1).await.event_loop;
         let submit = |may_wait| {
             let txn = Arc::new(Awaiting {
                 runs: AtomicUsize::new(0),
                 may_wait,
             });
-            let reply = core.submit(1, Arc::clone(&txn) as Arc<dyn Transaction>, None, None);
+            let reply = event_loop.submit(1, Arc::clone(&txn) as Arc<dyn Transaction>, None, None);
             (txn, reply)
         };
         let waiting = [submit(false), submit(true)];

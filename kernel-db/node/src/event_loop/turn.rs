@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{Core, Input, Output, TURN, fatal, panicked};
+use super::{EventLoop, Input, Output, TURN, fatal, panicked};
 
 /// Empty vectors whose memory the turns reuse.
 #[derive(Default)]
@@ -12,7 +12,7 @@ pub(super) struct Buffers {
     touched: Vec<u32>,
 }
 
-impl Core {
+impl EventLoop {
     /// A panic ends the process. A loop that stopped half-way would lead and never commit.
     pub(super) fn turn(&self) {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.take_turn())) {

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures::channel::oneshot;
 
-use super::{Core, Siblings};
+use super::{EventLoop, Siblings};
 use crate::monitor::metrics::Counters;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{Input, Request};
@@ -70,7 +70,7 @@ impl<T> Waiters<T> {
     }
 }
 
-impl Core {
+impl EventLoop {
     /// Submits the request that `request` builds from its id and the highest timestamp seen here.
     /// The reply goes to `sink`.
     pub fn submit_to(

@@ -1,8 +1,8 @@
 //! Statements under the setting `dbos.as_of`.
 //!
-//! Each runs like a SELECT with AS OF SYSTEM TIME (`reads.rs`): on a blocking thread, over a
-//! snapshot, without locks. Unlike the clause, the setting also moves the statement's clock, and
-//! accepts any statement. The executor refuses a write when it meets one.
+//! Each runs like a SELECT with AS OF SYSTEM TIME (`reads.rs`): on an explicit transactioning
+//! thread, over a snapshot, without locks. Unlike the clause, the setting also moves the
+//! statement's clock, and accepts any statement. The executor refuses a write when it meets one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
-use super::plans::{Plan, system_tables};
+use super::plans::{CachedPlan, system_tables};
 use super::reads::check_retained;
 use super::submit::{Txn, in_order};
 use crate::cluster::ClusterStore;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
-use kernel_replication::gateway::gone;
 use kernel_replication::partition::{Budget, TxnEnv};
+use kernel_replication::txn_manager::gone;
 use kernel_sql::prepare::Kind;
 use kernel_sql::transaction::schema_changed;
 
@@ -47,11 +47,8 @@ impl Gateway {
         env.budget =
             Budget::until(Arc::clone(&txn.cancel)).with_results(self.config.result_bytes_max);
         let (mut statements, plans) = (txn.work.statements.clone(), txn.plans.clone());
-        let mut catalog = txn
-            .work
-            .catalog
-            .clone()
-            .unwrap_or_else(|| self.schema.catalog());
+        let planned_in = txn.work.catalog.clone();
+        let mut catalog = planned_in.unwrap_or_else(|| self.schema.catalog());
         let unsent = Arc::clone(&self.peers.unsent);
         let run = move || {
             let mut until_us = i64::MAX;
@@ -76,7 +73,8 @@ impl Gateway {
         let (outcomes, version) = ran.map_err(|_| gone())??;
         self.check_plans(&txn.plans, version).await?;
         // A plan does not record what its dynamic SQL has looked up.
-        let is_stale = |plan: &&Arc<Plan>| plan.is_dynamic() && plan.catalog.version < version;
+        let is_stale =
+            |plan: &&Arc<CachedPlan>| plan.is_dynamic() && plan.catalog.version < version;
         match txn.plans.iter().find(is_stale) {
             Some(plan) => Err(schema_changed(plan.catalog.version, version)),
             None => outcomes,
@@ -108,7 +106,7 @@ impl Gateway {
     }
 }
 
-fn check_plan(plan: &Plan) -> Result<()> {
+fn check_plan(plan: &CachedPlan) -> Result<()> {
     if plan.prepared.is_timed() {
         return Err(
             Error::unsupported("AS OF SYSTEM TIME while dbos.as_of is set")

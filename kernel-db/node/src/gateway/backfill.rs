@@ -12,8 +12,8 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Gateway;
-use crate::cluster::UPKEEP_TIMEOUT;
-use crate::cluster::Upkeep;
+use crate::cluster::MAINTENANCE_TIMEOUT;
+use crate::cluster::MaintenanceWork;
 use crate::protocol::{self as peer, maintain};
 use kernel_base::error::{Class, Error, Result};
 use kernel_sql::catalog::{Catalog, IndexState};
@@ -37,7 +37,7 @@ impl Gateway {
             return filled;
         }
         let end = end_backfill(&self.schema.catalog(), table, index, filled.is_err())?;
-        let deadline = deadline.max(Instant::now() + UPKEEP_TIMEOUT);
+        let deadline = deadline.max(Instant::now() + MAINTENANCE_TIMEOUT);
         self.run_internal(end, None, deadline).await?;
         match state(&self.schema.catalog(), table, index) {
             Some(IndexState::Ready) => Ok(()),
@@ -62,7 +62,7 @@ impl Gateway {
             }
             let step = Backfill::new(&catalog, table, index, after.clone(), rows);
             let filled = match step.is_global() {
-                true => self.fill_beside(group, step).await,
+                true => self.backfill_at_gateway(group, step).await,
                 false => self.fill_at(group, step, deadline).await,
             };
             match filled {
@@ -70,7 +70,7 @@ impl Gateway {
                     after = Some(next);
                     rows = (rows * 2).min(STEP_ROWS);
                     // A backfill that makes progress has no deadline.
-                    deadline = deadline.max(Instant::now() + UPKEEP_TIMEOUT);
+                    deadline = deadline.max(Instant::now() + MAINTENANCE_TIMEOUT);
                 }
                 Ok(None) => return Ok(()),
                 Err(error) if error.sqlstate() == "54000" && rows > 1 => rows = rows.div_ceil(8),
@@ -91,7 +91,7 @@ impl Gateway {
         step: Backfill,
         deadline: Instant,
     ) -> Result<Option<Bytes>> {
-        let work = Upkeep {
+        let work = MaintenanceWork {
             wire: maintain::Work::Backfill(peer::Backfill {
                 schema_version: step.catalog.version,
                 table: step.table,
@@ -101,7 +101,7 @@ impl Gateway {
             }),
             txn: Arc::new(step),
         };
-        let reply = self.cluster.upkeep(group, &work, deadline).await?;
+        let reply = self.cluster.maintain(group, &work, deadline).await?;
         Ok(Backfill::decode(&reply))
     }
 

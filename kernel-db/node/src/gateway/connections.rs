@@ -14,7 +14,7 @@ use super::order::Order;
 use super::txn::{OpenTxn, SessionLocks};
 use super::{Gateway, StatementCounter};
 use crate::cluster::Cluster;
-use crate::event_loop::tasks::EventLoop;
+use crate::event_loop::tasks::RunningLoop;
 use crate::peers::OnLoss;
 use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
@@ -39,7 +39,7 @@ pub(super) struct Connection {
     pub info: Rc<ConnInfo>,
     pub order: Rc<Order>,
     /// Its explicit transaction, which may have a catalogue of its own.
-    pub block: RefCell<Weak<RefCell<Option<OpenTxn>>>>,
+    pub explicit: RefCell<Weak<RefCell<Option<OpenTxn>>>>,
     pub locks: SessionLocks,
     pub calls: Rc<Calls>,
     /// Read it through `flags`.
@@ -116,7 +116,7 @@ impl Connections {
                     partitions,
                 ),
                 order,
-                block: RefCell::default(),
+                explicit: RefCell::default(),
                 locks: SessionLocks::default(),
                 running: RefCell::default(),
             })
@@ -201,8 +201,13 @@ impl Connections {
         if self.signal_here(&request) {
             return true;
         }
-        let signal = move |other: &EventLoop| ready(other.parts.connections.signal_here(&request));
-        self.cluster.core.ask_others(signal).await.contains(&true)
+        let signal =
+            move |other: &RunningLoop| ready(other.parts.connections.signal_here(&request));
+        self.cluster
+            .event_loop
+            .ask_others(signal)
+            .await
+            .contains(&true)
     }
 
     fn signal_here(&self, request: &SignalBackend) -> bool {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use tokio::time::Instant;
 
-use super::plans::Plan;
+use super::plans::CachedPlan;
 use super::submit::Txn;
 use crate::monitor::{Answered, Usage};
 use kernel_base::error::Result;
@@ -41,7 +41,7 @@ impl StatementCounter {
     pub(super) fn count_statement(
         &self,
         info: &ConnInfo,
-        (plan, params): (&Plan, &[Value]),
+        (plan, params): (&CachedPlan, &[Value]),
         latency_us: Option<u64>,
         failed: bool,
     ) {

@@ -27,15 +27,15 @@ use super::counting::latency_us;
 use super::forward::Attempt;
 use super::late_requests::LateRequests;
 use super::order::{Order, Ticket};
-use super::plans::{Plan, work_of};
-use super::submit::{Txn, failed, is_beside};
+use super::plans::{CachedPlan, work_of};
+use super::submit::{Txn, failed, runs_at_gateway};
 use super::target::Target;
 use super::{Gateway, StatementCounter, lock_wait, statement_timeout};
 use crate::event_loop::ReplySink;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{ConnInfo, DirectCalls, DirectReply, Lane, Outcome, Statement};
-use kernel_replication::gateway::Overtime;
 use kernel_replication::partition::{Request, Task, Waited};
+use kernel_replication::txn_manager::Overtime;
 use kernel_sql::Value;
 use kernel_sql::transaction::SqlTransaction;
 
@@ -95,7 +95,7 @@ struct Call {
 
 /// The allocations of a call.
 struct Work {
-    plan: Arc<Plan>,
+    plan: Arc<CachedPlan>,
     txn: Arc<SqlTransaction>,
     cancel: Arc<AtomicBool>,
 }
@@ -165,7 +165,9 @@ impl Calls {
     /// The allocations for a call of `statement`, without parameters. `None` if the statement must
     /// be planned again.
     fn work(&self, gateway: &Gateway, statement: &Statement) -> Option<Work> {
-        let plan = Arc::clone(&statement.handle).downcast::<Plan>().ok()?;
+        let plan = Arc::clone(&statement.handle)
+            .downcast::<CachedPlan>()
+            .ok()?;
         let plan = gateway.in_newest_catalog(plan, &None).ok()?;
         let context = self.info.context();
         let is_current = |work: &Work| {
@@ -196,7 +198,7 @@ impl Calls {
     fn local_group(
         &self,
         gateway: &Gateway,
-        plan: &Arc<Plan>,
+        plan: &Arc<CachedPlan>,
         params: &[Value],
         session: Option<(u128, u64)>,
     ) -> Option<u32> {
@@ -205,8 +207,11 @@ impl Calls {
         else {
             return None;
         };
-        let is_led_here = gateway.core.role(group).is_some_and(|role| role.is_leader);
-        (is_led_here && !is_beside(plans, lock_wait(&self.info))).then_some(group)
+        let is_led_here = gateway
+            .event_loop
+            .role(group)
+            .is_some_and(|role| role.is_leader);
+        (is_led_here && !runs_at_gateway(plans, lock_wait(&self.info))).then_some(group)
     }
 
     fn start(&self, gateway: &Gateway, work: Work, group: u32, session: Option<(u128, u64)>) {
@@ -226,7 +231,7 @@ impl Calls {
         let sequence = self.first.get() + slots.len() as u64;
         let sink = self.this.upgrade().expect("a method runs on a live value");
         gateway
-            .core
+            .event_loop
             .submit_to(sink, sequence, group, |id, seen| Request {
                 id,
                 task: Task::Run(Arc::clone(&call.work.txn) as _),

@@ -11,7 +11,7 @@ use futures::future::{Either, LocalBoxFuture};
 use tokio::time::Instant;
 
 use super::Gateway;
-use super::plans::{Plan, work_of};
+use super::plans::{CachedPlan, work_of};
 use super::submit::Txn;
 use super::txn::given_up;
 use crate::cluster::{CATCH_UP, Leader, failed, no_leader, reply, reply_of};
@@ -19,8 +19,8 @@ use crate::peers::OnLoss;
 use crate::protocol::{self as peer, Execute, answer, call, decode_values, encode_values};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
-use kernel_replication::gateway::gone;
 use kernel_replication::partition::{Place, Transaction, Waited};
+use kernel_replication::txn_manager::gone;
 use kernel_sql::transaction::schema_changed;
 
 /// One attempt at a transaction, on its way.
@@ -45,8 +45,15 @@ impl Gateway {
                     parked: false,
                     gone: Some(Arc::clone(&txn.info.hung_up)),
                 };
-                let core = &self.core;
-                Either::Left(core.submit_placed(group, work, txn.session, cancel, waited, place))
+                let event_loop = &self.event_loop;
+                Either::Left(event_loop.submit_placed(
+                    group,
+                    work,
+                    txn.session,
+                    cancel,
+                    waited,
+                    place,
+                ))
             }
             Leader::Node(node) => Either::Right(self.remote_sql(group, node, txn, place)),
             Leader::Unknown => Either::Right(no_leader(group)),
@@ -141,7 +148,7 @@ impl Gateway {
         // nothing which these depend on has changed since the sender's version.
         let mut txn = work_of(&plans, params.into_iter(), context);
         Arc::make_mut(&mut txn).schema_version = planned;
-        Ok(self.core.submit_placed(
+        Ok(self.event_loop.submit_placed(
             execute.group,
             txn,
             session,
@@ -160,7 +167,7 @@ impl Gateway {
 }
 
 fn execute(group: u32, txn: &Txn, place: Option<Place>) -> Execute {
-    let statement = |(plan, (_, params)): (&Arc<Plan>, &(_, Vec<_>))| peer::Statement {
+    let statement = |(plan, (_, params)): (&Arc<CachedPlan>, &(_, Vec<_>))| peer::Statement {
         text: plan.text.to_string(),
         param_oids: plan.param_oids.clone(),
         params: encode_values(params),

@@ -32,7 +32,7 @@ use tokio::time::Instant;
 
 use crate::NodeConfig;
 use crate::cluster::{Cluster, Schema, Snapshots};
-use crate::event_loop::Core;
+use crate::event_loop::EventLoop;
 use crate::peers::Peers;
 use crate::peers::placement::Placement;
 use crate::system_tables::ClusterStatus;
@@ -42,10 +42,10 @@ pub use counting::StatementCounter;
 pub use internal::InternalSql;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{self as pg, ConnInfo, Effect};
-use kernel_replication::gateway::{Overtime, TxnManager};
+use kernel_replication::txn_manager::{Overtime, TxnManager};
 use kernel_sql::catalog::{Actor, Catalog, NameScope};
 use kernel_sql::functions::is_missing_built_in;
-use plans::{Plan, PlanCache};
+use plans::{CachedPlan, PlanCache};
 
 /// See the module's documentation.
 pub struct Gateway {
@@ -53,7 +53,7 @@ pub struct Gateway {
     // These four are the cluster's. Every call uses them, and saves an indirection here.
     config: Rc<NodeConfig>,
     placement: Placement,
-    core: Rc<Core>,
+    event_loop: Rc<EventLoop>,
     peers: Rc<Peers>,
     txns: Rc<TxnManager>,
     schema: Rc<Schema>,
@@ -80,7 +80,7 @@ impl Gateway {
             cluster: Rc::clone(cluster),
             config: Rc::clone(&cluster.config),
             placement: cluster.placement.clone(),
-            core: Rc::clone(&cluster.core),
+            event_loop: Rc::clone(&cluster.event_loop),
             peers: Rc::clone(&cluster.peers),
             txns: Rc::clone(txns),
             schema: Rc::clone(schema),
@@ -130,7 +130,7 @@ impl Gateway {
         conn: &Rc<ConnInfo>,
         old: &pg::Statement,
     ) -> Option<LocalBoxFuture<'static, Result<pg::Statement>>> {
-        let plan = old.handle.downcast_ref::<Plan>()?;
+        let plan = old.handle.downcast_ref::<CachedPlan>()?;
         if *plan.scope() == conn.scope() {
             return None;
         }
@@ -200,7 +200,12 @@ impl Gateway {
     }
 
     /// Plans `text` at the catalogue's present version.
-    fn plan(&self, scope: &Arc<NameScope>, text: &str, param_oids: &[u32]) -> Result<Arc<Plan>> {
+    fn plan(
+        &self,
+        scope: &Arc<NameScope>,
+        text: &str,
+        param_oids: &[u32],
+    ) -> Result<Arc<CachedPlan>> {
         let catalog = self.schema.catalog();
         self.plans
             .borrow_mut()
@@ -210,22 +215,27 @@ impl Gateway {
     /// The catalogue as the connection sees it, with its uncommitted changes.
     fn catalog_of(&self, connection: &Connection) -> Arc<Catalog> {
         let catalog = self.schema.catalog();
-        if let Some(block) = connection.block.borrow().upgrade()
-            && let Some(open) = &mut *block.borrow_mut()
+        if let Some(explicit) = connection.explicit.borrow().upgrade()
+            && let Some(open) = &mut *explicit.borrow_mut()
         {
             return open.catalog(&catalog);
         }
         catalog
     }
 
-    fn plan_for(&self, connection: &Connection, text: &str, oids: &[u32]) -> Result<Arc<Plan>> {
+    fn plan_for(
+        &self,
+        connection: &Connection,
+        text: &str,
+        oids: &[u32],
+    ) -> Result<Arc<CachedPlan>> {
         let catalog = self.catalog_of(connection);
         let scope = connection.info.scope();
         self.plans.borrow_mut().get(&catalog, &scope, text, oids)
     }
 
     /// The plan of the same statement in `catalog`.
-    fn current(&self, plan: &Arc<Plan>, catalog: &Arc<Catalog>) -> Result<Arc<Plan>> {
+    fn current(&self, plan: &Arc<CachedPlan>, catalog: &Arc<Catalog>) -> Result<Arc<CachedPlan>> {
         match plan.catalog.is_same(catalog) {
             true => Ok(Arc::clone(plan)),
             false => self.plans.borrow_mut().successor(plan, catalog),
@@ -244,7 +254,7 @@ pub fn statement_timeout(config: &NodeConfig, info: &ConnInfo) -> Duration {
 
 /// Whether the statement is an INSERT into a table with triggers.
 pub fn inserts_with_triggers(statement: &pg::Statement) -> bool {
-    let plan = statement.handle.downcast_ref::<Plan>();
+    let plan = statement.handle.downcast_ref::<CachedPlan>();
     plan.is_some_and(|plan| plan.prepared.inserts_with_triggers())
 }
 
@@ -264,7 +274,7 @@ fn lock_wait(info: &ConnInfo) -> Option<Duration> {
     }
 }
 
-fn statement(plan: &Arc<Plan>) -> Result<pg::Statement> {
+fn statement(plan: &Arc<CachedPlan>) -> Result<pg::Statement> {
     let column = |(c, origin): (&kernel_sql::prepare::Column, _)| pg::Column {
         name: c.name.clone(),
         data_type: c.data_type,
@@ -285,7 +295,7 @@ fn statement(plan: &Arc<Plan>) -> Result<pg::Statement> {
     })
 }
 
-fn effect(plan: &Plan) -> Effect {
+fn effect(plan: &CachedPlan) -> Effect {
     match &plan.prepared {
         _ if plan.is_ddl() => Effect::Schema,
         _ if plan.is_dynamic() => Effect::Dynamic,

@@ -23,7 +23,7 @@ const KEPT_BYTES_MAX: usize = 16 << 10;
 
 /// A planned statement with the text it came from, so that another node can plan it too.
 #[derive(Debug)]
-pub struct Plan {
+pub struct CachedPlan {
     pub text: Arc<str>,
     /// For the fingerprint of a request (I11).
     pub text_hash: u64,
@@ -37,10 +37,10 @@ pub struct Plan {
     /// What its runs are counted under.
     pub subject: Option<Subject>,
     /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
-    next: Mutex<Option<Arc<Plan>>>,
+    next: Mutex<Option<Arc<CachedPlan>>>,
 }
 
-impl Plan {
+impl CachedPlan {
     pub fn new(text: &str, param_oids: &[u32], prepared: Prepared) -> Self {
         Self {
             text: text.into(),
@@ -105,7 +105,7 @@ impl Plan {
 
 /// The statements of `plans`, which are of one catalogue, as one transaction of one partition.
 pub(super) fn work_of(
-    plans: &[Arc<Plan>],
+    plans: &[Arc<CachedPlan>],
     params: impl Iterator<Item = Vec<Value>>,
     context: Arc<Context>,
 ) -> Arc<SqlTransaction> {
@@ -133,7 +133,7 @@ impl Txn {
 }
 
 /// Those that any of `plans` mentions.
-pub fn system_tables(plans: &[Arc<Plan>]) -> Vec<&'static str> {
+pub fn system_tables(plans: &[Arc<CachedPlan>]) -> Vec<&'static str> {
     let all = plans.iter().flat_map(|plan| &plan.system_tables);
     all.copied().collect()
 }
@@ -143,7 +143,7 @@ type PlanKey = (Arc<str>, Vec<u32>, Arc<NameScope>);
 
 /// Bounded: the plan that was unused for longest goes first.
 pub struct PlanCache {
-    plans: LruCache<PlanKey, Arc<Plan>>,
+    plans: LruCache<PlanKey, Arc<CachedPlan>>,
     /// Hashes of texts that were planned once. Most texts with literal values never come again, and
     /// their plans would push the others out.
     seen_once: LruCache<u64, ()>,
@@ -165,7 +165,7 @@ impl PlanCache {
         scope: &Arc<NameScope>,
         text: &str,
         param_oids: &[u32],
-    ) -> Result<Arc<Plan>> {
+    ) -> Result<Arc<CachedPlan>> {
         let key = (
             Arc::<str>::from(text),
             param_oids.to_vec(),
@@ -181,7 +181,7 @@ impl PlanCache {
             }
         }
         let prepared = prepare(&catalog.scoped(scope), text, &param_types(param_oids)?)?;
-        let plan = Arc::new(Plan::new(text, param_oids, prepared));
+        let plan = Arc::new(CachedPlan::new(text, param_oids, prepared));
         // DDL is run once; keeping it would only push others out.
         if !plan.is_ddl() && text.len() <= KEPT_BYTES_MAX && self.may_recur(&plan) {
             self.plans.put(key, Arc::clone(&plan));
@@ -190,14 +190,18 @@ impl PlanCache {
     }
 
     /// True for a statement with parameters, and for one whose text was planned before.
-    fn may_recur(&mut self, plan: &Plan) -> bool {
+    fn may_recur(&mut self, plan: &CachedPlan) -> bool {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&plan.text);
         !plan.prepared.params.is_empty() || self.seen_once.put(hash, ()).is_some()
     }
 
     /// The plan of the same statement in another catalogue. As in PostgreSQL its parameters keep
     /// their types, and its result must keep its columns.
-    pub fn successor(&mut self, plan: &Plan, catalog: &Arc<Catalog>) -> Result<Arc<Plan>> {
+    pub fn successor(
+        &mut self,
+        plan: &CachedPlan,
+        catalog: &Arc<Catalog>,
+    ) -> Result<Arc<CachedPlan>> {
         let mut next = plan.next.lock().unwrap_or_else(PoisonError::into_inner);
         let newest = next.as_deref().unwrap_or(plan);
         if let Some(next) = next.as_ref().filter(|next| next.catalog.is_same(catalog)) {
@@ -211,7 +215,7 @@ impl PlanCache {
     }
 
     /// Returns a copy of the cached plan, so that successors do not form chains.
-    fn replanned(&mut self, plan: &Plan, catalog: &Arc<Catalog>) -> Result<Arc<Plan>> {
+    fn replanned(&mut self, plan: &CachedPlan, catalog: &Arc<Catalog>) -> Result<Arc<CachedPlan>> {
         let old = &plan.prepared;
         let mut new = self.get(catalog, plan.scope(), &plan.text, &plan.param_oids)?;
         if new.prepared.params != old.params {

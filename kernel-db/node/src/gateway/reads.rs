@@ -2,7 +2,8 @@
 //!
 //! Each partition's leader is asked for its newest timestamp; the highest of them, T, is fresh in all. Then each leader
 //! promises that everything up to T is applied there and that later commits are above it (its ceiling is in the log, I13),
-//! and the row executor runs on a blocking thread over what was current at T. Nothing of it occupies a core but finding T.
+//! and the row executor runs on an explicit transactioning thread over what was current at T.
+//! Nothing of it occupies an event loop but finding T.
 //!
 //! AS OF SYSTEM TIME names T itself: not in the future, within `history_window_s`, and for today's tables. Stores refuse
 //! a T below their watermark at every read (72000), so a long read is never wrong. If the schema has changed since T, the statement is
@@ -22,15 +23,15 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
-use super::plans::{Plan, system_tables};
+use super::plans::{CachedPlan, system_tables};
 use super::submit::{Txn, in_order};
 use crate::clock::wall_us;
 use crate::cluster::ClusterStore;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_pg_server::Outcome;
-use kernel_replication::gateway::gone;
 use kernel_replication::partition::{Budget, Scan, Slot, Store, TOO_LONG};
+use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::prepare::Prepared;
 use kernel_sql::transaction::schema_changed;
@@ -66,11 +67,8 @@ impl Gateway {
         let gateway = self.own();
         let (mut statements, plans) = (txn.work.statements.clone(), txn.plans.clone());
         let (system, context) = (system_tables(&txn.plans), txn.context());
-        let mut catalog = txn
-            .work
-            .catalog
-            .clone()
-            .unwrap_or_else(|| self.schema.catalog());
+        let planned_in = txn.work.catalog.clone();
+        let mut catalog = planned_in.unwrap_or_else(|| self.schema.catalog());
         // Several attempts fit into the time in which a leader is looked for.
         let patience = Duration::from_millis(gateway.config.leader_wait_ms) / 4;
         let deadline = txn.deadline.min(Instant::now() + patience);
@@ -86,7 +84,7 @@ impl Gateway {
             let sources = gateway.snapshots.promised(&groups, ts, deadline).await?;
             let (config, run_limit) = (&gateway.config, gateway.config.run_limit_steps);
             let unsent = Arc::clone(&gateway.peers.unsent);
-            // Beside the core the bound is the statement timeout, not the run limit.
+            // At the gateway the bound is the statement timeout, not the run limit.
             env.budget = Budget::until(Arc::clone(&cancel)).with_results(config.result_bytes_max);
             let mut store = gateway.cluster.store_for_reads(ts, sources, cancel);
             if past.is_some() {
@@ -132,11 +130,11 @@ impl Gateway {
 
     /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns
     /// a version, at least `met`, in which all are valid.
-    pub(super) async fn check_plans(&self, plans: &[Arc<Plan>], met: u64) -> Result<u64> {
+    pub(super) async fn check_plans(&self, plans: &[Arc<CachedPlan>], met: u64) -> Result<u64> {
         let wait = Duration::from_millis(self.config.leader_wait_ms);
         self.schema.catch_up(met, Instant::now() + wait).await?;
         let catalog = self.schema.catalog();
-        let is_valid = |plan: &&Arc<Plan>| {
+        let is_valid = |plan: &&Arc<CachedPlan>| {
             plan.catalog.is_same(&catalog)
                 || plan.catalog.routes_like(&catalog)
                     && plan.prepared.dependencies.hold_in(&catalog)
@@ -179,7 +177,7 @@ impl ClusterStore {
     pub(super) fn go_back(
         &mut self,
         groups: &[u32],
-        plan: &Plan,
+        plan: &CachedPlan,
     ) -> Result<Option<(Prepared, i64)>> {
         let (oldest, newest) = self.schemas(groups)?;
         if oldest >= plan.catalog.version {

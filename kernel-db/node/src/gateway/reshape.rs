@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::plans::Plan;
+use super::plans::CachedPlan;
 use super::{Gateway, statement};
 use kernel_base::error::Result;
 use kernel_pg_server::{Bound, Outcome};
@@ -13,7 +13,7 @@ use kernel_sql::prepare::Prepared;
 pub(super) type Described = Option<Arc<Prepared>>;
 
 pub(super) fn described(bound: &Bound) -> Described {
-    let plan = bound.statement.handle.downcast_ref::<Plan>()?;
+    let plan = bound.statement.handle.downcast_ref::<CachedPlan>()?;
     let may = bound.statement.may_reshape.get() && plan.prepared.returns_rows();
     (may && !plan.is_dynamic()).then(|| Arc::clone(&plan.prepared))
 }
@@ -22,10 +22,10 @@ impl Gateway {
     /// As `current`. With `described` the result may have other columns.
     pub(super) fn current_shape(
         &self,
-        plan: &Arc<Plan>,
+        plan: &Arc<CachedPlan>,
         catalog: &Arc<Catalog>,
         described: &Described,
-    ) -> Result<Arc<Plan>> {
+    ) -> Result<Arc<CachedPlan>> {
         let current = self.current(plan, catalog);
         if current.is_ok() || described.is_none() {
             return current;
@@ -38,7 +38,7 @@ impl Gateway {
 /// Adds the columns of `ran` to its outcome, if they are not the described ones.
 pub(super) fn show_columns(
     outcome: &mut Outcome,
-    ran: &Arc<Plan>,
+    ran: &Arc<CachedPlan>,
     described: &Described,
 ) -> Result<()> {
     let differs = |old: &Arc<Prepared>| {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::forward::Attempt;
 use super::order::Ticket;
-use super::plans::{Plan, work_of};
+use super::plans::{CachedPlan, work_of};
 use super::reads::EmptyStore;
 use super::reshape::{Described, described, show_columns};
 use super::target::{Target, is_plain_read};
@@ -23,9 +23,9 @@ use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::scratch::Scratch;
 use kernel_pg_server::{Access, Bound, ConnInfo, Failed, Lane, Outcome};
-use kernel_replication::gateway::Bounds;
-use kernel_replication::gateway::{gone, is_routing};
 use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
+use kernel_replication::txn_manager::Bounds;
+use kernel_replication::txn_manager::{gone, is_routing};
 use kernel_sql::Value;
 use kernel_sql::exec;
 use kernel_sql::prepare::Prepared;
@@ -37,7 +37,7 @@ const CANCEL_WAIT: Duration = Duration::from_millis(500);
 /// A transaction with the plans that its client prepared.
 #[derive(Clone)]
 pub(super) struct Txn {
-    pub plans: Vec<Arc<Plan>>,
+    pub plans: Vec<Arc<CachedPlan>>,
     /// Their statements with parameters, for every attempt.
     pub work: Arc<SqlTransaction>,
     pub session: Option<(u128, u64)>,
@@ -46,7 +46,7 @@ pub(super) struct Txn {
     pub cancel: Arc<AtomicBool>,
     pub began: Instant,
     pub deadline: Instant,
-    pub overtime: kernel_replication::gateway::Overtime,
+    pub overtime: kernel_replication::txn_manager::Overtime,
     pub info: Rc<ConnInfo>,
     /// As `ConnInfo::ordered` when it was sent.
     pub ordered: bool,
@@ -54,7 +54,8 @@ pub(super) struct Txn {
     pub access: Access,
     /// For each lock.
     pub lock_wait: Option<Duration>,
-    /// It runs beside the cores and has not begun to commit: to give it up means that nothing happened.
+    /// It runs at the gateway and has not begun to commit: to give it up means that nothing
+    /// happened.
     pub harmless: Rc<Cell<bool>>,
     /// Of a transaction of one statement.
     pub described: Described,
@@ -66,9 +67,9 @@ impl Gateway {
             return Lane::Alone;
         }
         let params = txn.iter().map(|b| b.params.as_slice());
-        let lane = |plans: &[Arc<Plan>]| match self.target(plans, params, None) {
+        let lane = |plans: &[Arc<CachedPlan>]| match self.target(plans, params, None) {
             Ok(Target::Here) => Lane::Any,
-            Ok(Target::Group(_)) if is_beside(plans, lock_wait(info)) => Lane::Several,
+            Ok(Target::Group(_)) if runs_at_gateway(plans, lock_wait(info)) => Lane::Several,
             Ok(Target::Group(group)) => Lane::Partition(group),
             Ok(Target::Several(_)) => Lane::Several,
             _ => Lane::Alone,
@@ -208,11 +209,11 @@ impl Gateway {
         txn.deadline = now + (txn.deadline - txn.began);
         txn.began = now;
         if self.is_planned_before(&txn.plans) {
-            self.plan_anew(txn)?;
+            self.plan_again(txn)?;
         }
         let at_leader = match self.target(&txn.plans, txn.params(), txn.session)? {
             Target::Here => true,
-            Target::Group(_) => !is_beside(&txn.plans, txn.lock_wait),
+            Target::Group(_) => !runs_at_gateway(&txn.plans, txn.lock_wait),
             _ => false,
         };
         if txn.ordered && !at_leader {
@@ -254,11 +255,11 @@ impl Gateway {
             return Ok(());
         }
         self.schema.refresh(give_up).await?;
-        self.plan_anew(txn)
+        self.plan_again(txn)
     }
 
     /// At the catalogue's version known here.
-    fn plan_anew(&self, txn: &mut Txn) -> Result<()> {
+    fn plan_again(&self, txn: &mut Txn) -> Result<()> {
         let catalog = self.schema.catalog();
         for plan in &mut txn.plans {
             // I11: its client may have repeated it on another connection before a repartitioning.
@@ -282,10 +283,10 @@ impl Gateway {
         Attempt::Other(match self.target(&txn.plans, txn.params(), txn.session) {
             // No partition says that the schema changed since: functions may have.
             Ok(Target::Here) if self.is_planned_before(&txn.plans) => {
-                let mut anew = Txn::clone(txn);
-                anew.described = None;
-                match self.plan_anew(&mut anew) {
-                    Ok(()) => return self.attempt(&Rc::new(anew), ticket),
+                let mut replanned = Txn::clone(txn);
+                replanned.described = None;
+                match self.plan_again(&mut replanned) {
+                    Ok(()) => return self.attempt(&Rc::new(replanned), ticket),
                     Err(error) => std::future::ready(Err(error)).boxed_local(),
                 }
             }
@@ -293,8 +294,8 @@ impl Gateway {
                 ticket.asks_nobody();
                 self.run_here(txn)
             }
-            Ok(Target::Group(group)) if is_beside(&txn.plans, txn.lock_wait) => {
-                self.one_shot(group, txn)
+            Ok(Target::Group(group)) if runs_at_gateway(&txn.plans, txn.lock_wait) => {
+                self.run_at_gateway(group, txn)
             }
             Ok(Target::Group(group)) => {
                 let place = txn.ordered.then(|| ticket.place());
@@ -304,7 +305,7 @@ impl Gateway {
                 }
             }
             Ok(Target::Read(groups)) => self.read(groups, txn),
-            Ok(Target::Several(home)) => self.one_shot(home, txn),
+            Ok(Target::Several(home)) => self.run_at_gateway(home, txn),
             Ok(Target::Dynamic(home)) => self.run_dynamic(home, txn),
             Err(error) => std::future::ready(Err(error)).boxed_local(),
         })
@@ -321,37 +322,38 @@ impl Gateway {
             Either::Right(elsewhere) => elsewhere.await,
         };
         match reply {
-            // Undone there and begun anew beside the core; the same partition keeps its number (I11).
+            // Undone there and begun anew at the gateway; the same partition keeps its number
+            // (I11).
             Err(error) if is_too_long(&error) => match is_plain_read(&txn.plans) {
                 true => self.read(vec![group], &txn).await,
-                false => self.one_shot(group, &txn).await,
+                false => self.run_at_gateway(group, &txn).await,
             },
             reply => Outcome::of_reply(&reply?),
         }
     }
 
-    fn is_planned_before(&self, plans: &[Arc<Plan>]) -> bool {
+    fn is_planned_before(&self, plans: &[Arc<CachedPlan>]) -> bool {
         let catalog = self.schema.borrow_catalog();
         plans.iter().any(|plan| !plan.catalog.is_same(&catalog))
     }
 
     /// The plans in this node's catalogue.
-    fn plans_of(&self, txn: &[Bound], described: &Described) -> Result<Vec<Arc<Plan>>> {
+    fn plans_of(&self, txn: &[Bound], described: &Described) -> Result<Vec<Arc<CachedPlan>>> {
         txn.iter()
             .map(|bound| self.newest_plan(bound, described))
             .collect()
     }
 
-    fn newest_plan(&self, bound: &Bound, described: &Described) -> Result<Arc<Plan>> {
+    fn newest_plan(&self, bound: &Bound, described: &Described) -> Result<Arc<CachedPlan>> {
         self.in_newest_catalog(plan_of(bound)?, described)
     }
 
     /// The plan of the same statement in this node's catalogue.
     pub(super) fn in_newest_catalog(
         &self,
-        plan: Arc<Plan>,
+        plan: Arc<CachedPlan>,
         described: &Described,
-    ) -> Result<Arc<Plan>> {
+    ) -> Result<Arc<CachedPlan>> {
         let catalog = self.schema.borrow_catalog();
         match plan.catalog.is_same(&catalog) {
             true => Ok(plan),
@@ -359,7 +361,8 @@ impl Gateway {
         }
     }
 
-    /// On the core; what takes too long there begins anew beside it, where it may take as long as the statement.
+    /// On the event loop; what takes too long there begins anew beside it, where it may take as
+    /// long as the statement.
     fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
         let mut env = self.cluster.txn_env(Some(txn.context()));
         match run_nowhere(
@@ -429,7 +432,7 @@ impl Txn {
             }
         }
         self.cancel.store(true, Ordering::Relaxed);
-        let writes = |plan: &Arc<Plan>| plan.prepared.writes();
+        let writes = |plan: &Arc<CachedPlan>| plan.prepared.writes();
         match tokio::time::timeout(CANCEL_WAIT, attempt).await {
             Ok(Err(error)) if error.sqlstate() == "57014" => Err(timed_out(false)),
             // It may have been over at that moment.
@@ -478,14 +481,14 @@ fn is_recoverable(error: &Error) -> bool {
     error.is_retry(SCHEMA_CHANGED) || is_routing(error)
 }
 
-/// On the core nobody takes locks one by one, so nobody could stop waiting for one.
-pub(super) fn is_beside(plans: &[Arc<Plan>], lock_wait: Option<Duration>) -> bool {
+/// On the event loop nobody takes locks one by one, so nobody could stop waiting for one.
+pub(super) fn runs_at_gateway(plans: &[Arc<CachedPlan>], lock_wait: Option<Duration>) -> bool {
     lock_wait.is_some() && plans.iter().any(|plan| plan.prepared.writes())
 }
 
-pub(super) fn plan_of(bound: &Bound) -> Result<Arc<Plan>> {
+pub(super) fn plan_of(bound: &Bound) -> Result<Arc<CachedPlan>> {
     Arc::clone(&bound.statement.handle)
-        .downcast::<Plan>()
+        .downcast::<CachedPlan>()
         .map_err(|_| match crate::admin::steps::step_of(bound) {
             Some(_) => Error::new(
                 "25001",
@@ -537,8 +540,8 @@ fn overtaken() -> Error {
     .hint("this statement had no effect: send it again")
 }
 
-/// A read-only connection runs what may write in a read-only block. It submits such a statement
-/// only if a function has been replaced since the statement was prepared.
+/// A read-only connection runs what may write in a read-only explicit transaction. It submits such
+/// a statement only if a function has been replaced since the statement was prepared.
 fn began_to_write() -> Error {
     let message = "cannot run a statement that now may write in a read-only transaction";
     Error::new("25006", message)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::Gateway;
-use super::plans::Plan;
+use super::plans::CachedPlan;
 use kernel_base::error::{Error, Result};
 use kernel_sql::prepare::{Kind, Route};
 use kernel_sql::{Value, codec};
@@ -18,7 +18,8 @@ pub(super) enum Target {
     Group(u32),
     /// Reads several partitions, or tables of the node itself.
     Read(Vec<u32>),
-    /// Writes in several partitions, or in one that is not known before: beside the cores. With its home partition.
+    /// Writes in several partitions, or in one that is not known before: at the gateway. With its
+    /// home partition.
     Several(u32),
     /// May run DDL or dynamic SQL. With its home partition.
     Dynamic(u32),
@@ -28,7 +29,7 @@ impl Gateway {
     /// Works out where the statements run, all of them together.
     pub(super) fn target<'p>(
         &self,
-        plans: &[Arc<Plan>],
+        plans: &[Arc<CachedPlan>],
         mut params: impl Iterator<Item = &'p [Value]> + Clone,
         session: Option<(u128, u64)>,
     ) -> Result<Target> {
@@ -77,7 +78,8 @@ impl Gateway {
             return Ok(Target::Several(self.home_of(params.next(), session)));
         }
         Ok(match groups.len() {
-            // The past of one partition is read like that of several: beside its core, from its history.
+            // The past of one partition is read like that of several: at the gateway, from its
+            // history.
             1.. if timed => Target::Read(groups),
             _ if system => Target::Read(groups),
             0 if anywhere => Target::Group(self.cluster.any_group(session)),
@@ -87,9 +89,9 @@ impl Gateway {
         })
     }
 
-    /// The partition that remembers a request which runs beside the cores (I11): the same for the same request, so that a
-    /// retry finds it, and if possible one that the request writes in anyway. Procedures are mostly called with a partition
-    /// key as their first argument.
+    /// The partition that remembers a request which runs at the gateway (I11): the same for the
+    /// same request, so that a retry finds it, and if possible one that the request writes in
+    /// anyway. Procedures are mostly called with a partition key as their first argument.
     fn home_of(&self, params: Option<&[Value]>, session: Option<(u128, u64)>) -> u32 {
         match params.and_then(|p| p.first()) {
             Some(value) => self.placement.group_of(codec::slot(value)),
@@ -113,12 +115,12 @@ impl Gateway {
 }
 
 /// Needs no locks: it may see a snapshot, as reads of several partitions do.
-pub(super) fn is_plain_read(plans: &[Arc<Plan>]) -> bool {
+pub(super) fn is_plain_read(plans: &[Arc<CachedPlan>]) -> bool {
     plans.iter().all(|plan| plan.prepared.is_plain_read)
 }
 
-/// The core would give it up after many steps.
-fn is_long_read(plans: &[Arc<Plan>]) -> bool {
-    let long = |plan: &Arc<Plan>| plan.prepared.is_long.load(Ordering::Relaxed);
+/// The event loop would give it up after many steps.
+fn is_long_read(plans: &[Arc<CachedPlan>]) -> bool {
+    let long = |plan: &Arc<CachedPlan>| plan.prepared.is_long.load(Ordering::Relaxed);
     is_plain_read(plans) && plans.iter().any(long)
 }

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::event_loop::loops::Loops;
-use crate::event_loop::tasks::EventLoop;
+use crate::event_loop::tasks::RunningLoop;
 use crate::peers::LinkLoad;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Budget;
@@ -73,17 +73,17 @@ struct Sample {
 }
 
 impl Sample {
-    fn of(event_loop: &EventLoop) -> Self {
-        let (core, groups) = (&event_loop.core, event_loop.core.groups());
-        let groups = groups
-            .iter()
-            .filter_map(|(number, group)| Some((core.status(*number)?, group.store.size_bytes())));
+    fn of(running: &RunningLoop) -> Self {
+        let (event_loop, groups) = (&running.event_loop, running.event_loop.groups());
+        let groups = groups.iter().filter_map(|(number, group)| {
+            Some((event_loop.status(*number)?, group.store.size_bytes()))
+        });
         Self {
-            counters: core.counters().clone(),
-            waiting: core.waiting(),
-            log_disk_bytes: core.log_disk_bytes(),
+            counters: event_loop.counters().clone(),
+            waiting: event_loop.waiting(),
+            log_disk_bytes: event_loop.log_disk_bytes(),
             groups: groups.collect(),
-            links: event_loop.peers.loads(),
+            links: running.peers.loads(),
         }
     }
 }
@@ -175,7 +175,7 @@ const GROUP_GAUGES: [(&str, &str, GroupValue); 15] = [
         |(_, bytes)| *bytes,
     ),
     ("tip_bytes", "Bytes of current rows in memory", |(s, _)| {
-        s.tip_bytes as u64
+        s.overlay_bytes as u64
     }),
     (
         "reply_bytes",
@@ -242,7 +242,7 @@ impl Metrics {
 
     /// All numbers in the text format.
     async fn text(&self) -> Result<String> {
-        let sample = |event_loop: &EventLoop| std::future::ready(Sample::of(event_loop));
+        let sample = |running: &RunningLoop| std::future::ready(Sample::of(running));
         let samples = self.loops.ask_each(0..self.loops.count(), sample).await;
         let registry = Registry::new();
         Self::counts(&registry, &samples)?;

@@ -19,7 +19,7 @@ use super::usage::Second;
 use super::{SECOND_US, samples};
 use crate::NodeConfig;
 use crate::clock::wall_us;
-use crate::event_loop::tasks::EventLoop;
+use crate::event_loop::tasks::RunningLoop;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::{ReplicaSample, Sample};
 
@@ -35,8 +35,11 @@ pub struct Recorder {
 
 impl Recorder {
     /// Loads the saved events, records the node's start, and spawns the tasks.
-    pub fn start(config: &NodeConfig, first: &Rc<EventLoop>) -> Self {
-        let (node, history) = (config.node_id, Arc::clone(&first.core.loops().history));
+    pub fn start(config: &NodeConfig, first: &Rc<RunningLoop>) -> Self {
+        let (node, history) = (
+            config.node_id,
+            Arc::clone(&first.event_loop.loops().history),
+        );
         let file = EventFile::load(&config.data_dir, &history);
         let detail = format!("node {node} started as process {}", std::process::id());
         history.record(Event::now(EventKind::NodeStarted, node, &detail));
@@ -83,7 +86,7 @@ impl Saver {
     }
 }
 
-async fn watch_and_save(node: u64, first: Rc<EventLoop>, saver: Rc<Saver>) {
+async fn watch_and_save(node: u64, first: Rc<RunningLoop>, saver: Rc<Saver>) {
     let mut reachability = Reachability::default();
     loop {
         reachability.check(node, &first.peers, &saver.history);
@@ -95,8 +98,8 @@ async fn watch_and_save(node: u64, first: Rc<EventLoop>, saver: Rc<Saver>) {
     }
 }
 
-async fn sample_and_pull(node: u64, first: Rc<EventLoop>) {
-    let (history, mut puller) = (&first.core.loops().history, Puller::default());
+async fn sample_and_pull(node: u64, first: Rc<RunningLoop>) {
+    let (history, mut puller) = (&first.event_loop.loops().history, Puller::default());
     loop {
         let began = wall_us();
         let rest = SECOND_US - began.rem_euclid(SECOND_US);
@@ -114,9 +117,11 @@ async fn sample_and_pull(node: u64, first: Rc<EventLoop>) {
     }
 }
 
-async fn take_sample(node: u64, at_us: i64, first: &EventLoop) -> Sample {
+async fn take_sample(node: u64, at_us: i64, first: &RunningLoop) -> Sample {
     let (mut second, mut replicas) = end_second(first);
-    let others = first.core.ask_others(|other| ready(end_second(other)));
+    let others = first
+        .event_loop
+        .ask_others(|other| ready(end_second(other)));
     for (part, more_replicas) in others.await {
         second.statements += part.statements;
         second.errors += part.errors;
@@ -137,12 +142,12 @@ async fn take_sample(node: u64, at_us: i64, first: &EventLoop) -> Sample {
 }
 
 /// One loop's part of a sample.
-fn end_second(event_loop: &EventLoop) -> (Second, Vec<ReplicaSample>) {
-    let groups = event_loop.core.groups();
+fn end_second(running: &RunningLoop) -> (Second, Vec<ReplicaSample>) {
+    let groups = running.event_loop.groups();
     let partitions = groups.keys().filter(|group| **group != SYSTEM);
-    let statuses = partitions.filter_map(|group| event_loop.core.status(*group));
+    let statuses = partitions.filter_map(|group| running.event_loop.status(*group));
     (
-        event_loop.parts.counter.usage.borrow_mut().end_second(),
+        running.parts.counter.usage.borrow_mut().end_second(),
         statuses.map(|s| samples::of_replica(&s)).collect(),
     )
 }

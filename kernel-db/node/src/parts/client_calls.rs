@@ -57,7 +57,7 @@ impl Backend for Parts {
 
     fn transaction_id(&self) -> i64 {
         let node = self.cluster.config.node_id % (1 << ID_NODE_BITS);
-        (self.cluster.core.loops().unique_us() - ID_EPOCH_US) << ID_NODE_BITS | node as i64
+        (self.cluster.event_loop.loops().unique_us() - ID_EPOCH_US) << ID_NODE_BITS | node as i64
     }
 
     fn prepare(
@@ -126,7 +126,7 @@ impl Backend for Parts {
     }
 
     fn begin(&self, conn: &Rc<ConnInfo>, mode: BlockMode) -> Result<Rc<dyn Block>> {
-        Ok(self.gateway.begin_block(conn, mode))
+        Ok(self.gateway.begin_explicit(conn, mode))
     }
 
     fn seen(&self) -> u64 {

@@ -18,7 +18,7 @@ use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::gateway::{Connections, Gateway, InternalSql, StatementCounter};
 use crate::system_tables::ClusterStatus;
 use crate::system_tables::cluster_view::{self, ClusterView};
-use kernel_replication::gateway::TxnManager;
+use kernel_replication::txn_manager::TxnManager;
 
 /// See the module's documentation.
 pub struct Parts {
@@ -43,7 +43,7 @@ impl Parts {
         let snapshots = Snapshots::new(&cluster, txns);
         let counter = Rc::default();
         let connections = Connections::new(&cluster, &counter);
-        let (view, view_jobs) = ClusterView::new(Arc::clone(&cluster.core.loops().history));
+        let (view, view_jobs) = ClusterView::new(Arc::clone(&cluster.event_loop.loops().history));
         let status = ClusterStatus::new(
             &cluster,
             txns,
@@ -76,7 +76,7 @@ impl Parts {
             admin: Jobs::start(&cluster, txns, &schema, &snapshots, &status, &sql, &audit),
             logins: Logins::new(&cluster, &schema, &audit),
             listeners: Listeners::new(&gateway, &connections),
-            clock: cluster.core.clock(),
+            clock: cluster.event_loop.clock(),
             cluster,
             schema,
             counter,

@@ -28,11 +28,12 @@ type Response = LocalBoxFuture<'static, Result<answer::Body>>;
 
 impl Calls for Parts {
     fn call(&self, _from: u64, body: Body, cancel: Arc<AtomicBool>) -> Response {
-        let (core, replicas) = (&self.cluster.core, &self.cluster.replicas);
+        let (event_loop, replicas) = (&self.cluster.event_loop, &self.cluster.replicas);
+        let loops = event_loop.loops();
         match body {
             Body::Execute(execute) => self.gateway.run_forwarded(execute, cancel),
             Body::Transact(Transact { group, work }) => match Work::from_bytes(work) {
-                Ok(work) => reply(core.submit_work(group, work, None)),
+                Ok(work) => reply(event_loop.submit_work(group, work, None)),
                 Err(error) => failed(error),
             },
             Body::Maintain(Maintain { group, work }) => match work {
@@ -73,18 +74,17 @@ impl Calls for Parts {
                 let jobs = Rc::clone(&self.admin);
                 respond(async move { jobs.serve(request.work).await })
             }
-            Body::PullHistory(pull) => respond(std::future::ready(Ok(core
-                .loops()
-                .history
-                .page(&pull)
-                .encode_to_vec()))),
+            Body::PullHistory(pull) => {
+                let page = loops.history.page(&pull).encode_to_vec();
+                respond(std::future::ready(Ok(page)))
+            }
             Body::BackupScan(request) => self.admin.backups.backup_scan(request),
             Body::HoldHistory(ts) => {
-                core.loops().holds.renew(ts, std::time::Instant::now());
+                loops.holds.renew(ts, std::time::Instant::now());
                 empty_reply()
             }
             Body::ReleaseHistory(ts) => {
-                core.loops().holds.release(ts, std::time::Instant::now());
+                loops.holds.release(ts, std::time::Instant::now());
                 empty_reply()
             }
             Body::Purge(request) => self.admin.purges.answer(request),
@@ -101,11 +101,12 @@ impl Parts {
         let txn: Result<Arc<dyn Transaction>> = match work {
             maintain::Work::Backfill(step) => {
                 let gateway = Rc::clone(&self.gateway);
-                let (schema, core) = (Rc::clone(&self.schema), Rc::clone(&self.cluster.core));
+                let (schema, event_loop) =
+                    (Rc::clone(&self.schema), Rc::clone(&self.cluster.event_loop));
                 return async move {
                     (schema.catch_up(step.schema_version, Instant::now() + CATCH_UP)).await?;
                     let step = Arc::new(gateway.backfill_step(step)?);
-                    reply(core.submit(group, step, None, None)).await
+                    reply(event_loop.submit(group, step, None, None)).await
                 }
                 .boxed_local();
             }
@@ -121,7 +122,7 @@ impl Parts {
             }
         };
         match txn {
-            Ok(txn) => reply(self.cluster.core.submit(group, txn, None, None)),
+            Ok(txn) => reply(self.cluster.event_loop.submit(group, txn, None, None)),
             Err(error) => failed(error),
         }
     }

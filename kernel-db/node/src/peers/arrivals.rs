@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::{OnLoss, Peers};
 use crate::State;
-use crate::event_loop::Core;
+use crate::event_loop::EventLoop;
 use crate::protocol::{FetchPiece, SnapshotDone, answer, call};
 use kernel_base::error::{Class, Error, Result};
 use kernel_replication::partition::Input;
@@ -41,7 +41,7 @@ const LOOK: Duration = Duration::from_millis(20);
 
 /// See the module's documentation.
 pub struct Arrivals {
-    core: Rc<Core>,
+    event_loop: Rc<EventLoop>,
     peers: Rc<Peers>,
     bytes_per_s: u64,
     /// Groups with a checkpoint on its way.
@@ -58,9 +58,9 @@ struct Active {
 }
 
 impl Arrivals {
-    pub fn new(core: Rc<Core>, peers: Rc<Peers>, bytes_per_s: u64) -> Rc<Self> {
+    pub fn new(event_loop: Rc<EventLoop>, peers: Rc<Peers>, bytes_per_s: u64) -> Rc<Self> {
         Rc::new(Self {
-            core,
+            event_loop,
             peers,
             bytes_per_s,
             active: RefCell::default(),
@@ -69,7 +69,7 @@ impl Arrivals {
 
     /// Takes Raft's message about a checkpoint; the replica gets it when the checkpoint is here.
     pub fn arrive(self: &Rc<Self>, group: u32, message: Message) {
-        let Some(store) = self.core.group(group).map(|g| Arc::clone(&g.store)) else {
+        let Some(store) = self.event_loop.group(group).map(|g| Arc::clone(&g.store)) else {
             return;
         };
         if self.is_over(group, &message) {
@@ -77,7 +77,7 @@ impl Arrivals {
         }
         if store.meta().applied_index >= index_of(&message) {
             // Raft answers that by itself.
-            self.core.send(group, Input::Message(message));
+            self.event_loop.send(group, Input::Message(message));
         } else if self.begins(group, &message) {
             tokio::task::spawn_local(Rc::clone(self).bring(group, store, message));
         }
@@ -112,8 +112,8 @@ impl Arrivals {
 
     /// True if the message is of a leader that has a successor, or to a replica that was here before.
     fn is_over(&self, group: u32, message: &Message) -> bool {
-        let status = self.core.status(group);
-        status.is_none_or(|s| s.term > message.term) || !self.core.is_for(group, message)
+        let status = self.event_loop.status(group);
+        status.is_none_or(|s| s.term > message.term) || !self.event_loop.is_for(group, message)
     }
 
     /// Waits for `work` until the checkpoint is over.
@@ -167,12 +167,16 @@ impl Arrivals {
     /// Gives the replica what has arrived. True when it has it.
     async fn install(&self, group: u32, store: &Arc<State>, message: &Message) -> bool {
         let index = index_of(message);
-        self.core.send(group, Input::Message(message.clone()));
+        self.event_loop.send(group, Input::Message(message.clone()));
         // Answered behind the message, whatever the answer is: Raft has taken it by then, or never will.
-        let _ = self.core.snapshot_ts(group).await;
+        let _ = self.event_loop.snapshot_ts(group).await;
         // What Raft takes is committed. It ends in the state, or with the process or the replica. Nothing else may arrive
         // before, since that would take the place of what is being installed.
-        let taken = |group| self.core.status(group).is_some_and(|s| s.commit >= index);
+        let taken = |group| {
+            self.event_loop
+                .status(group)
+                .is_some_and(|s| s.commit >= index)
+        };
         while store.meta().applied_index < index {
             if !taken(group) {
                 return false;

@@ -1,4 +1,5 @@
-//! Connections from the other nodes: Raft messages go to the core's inbox, calls to the gateway.
+//! Connections from the other nodes: Raft messages go to the event loop's inbox, calls to the
+//! gateway.
 //!
 //! Calls are started in the order in which they arrive and answered in the order in which they finish.
 
@@ -21,7 +22,7 @@ use super::arrivals::Arrivals;
 use super::disks::Disks;
 use super::tls;
 use crate::clock::NodeClock;
-use crate::event_loop::Core;
+use crate::event_loop::EventLoop;
 use crate::protocol::{
     Answer, Call, FetchPiece, FrameReader, Hello, PROTOCOL, RaftBatch, answer, call, encode_frame,
     frame, to_failure, write_frames,
@@ -54,7 +55,7 @@ pub trait Calls {
 pub struct PeerServer {
     pub own: u64,
     pub cluster: u128,
-    pub core: Rc<Core>,
+    pub event_loop: Rc<EventLoop>,
     pub arrivals: Rc<Arrivals>,
     pub calls: Rc<dyn Calls>,
 }
@@ -74,7 +75,7 @@ impl PeerServer {
                     // Without it small frames wait for the peer's acknowledgement.
                     let _ = stream.set_nodelay(true);
                     let (server, disks) = (Rc::clone(&self), Rc::clone(&disks));
-                    let is_secure = self.core.loops().certificates.is_some();
+                    let is_secure = self.event_loop.loops().certificates.is_some();
                     let guest = (is_secure || owner_only).then(|| lobby.enter());
                     connections.spawn_local(async move {
                         if let Some(socket) = server.authenticate(stream, guest).await
@@ -95,7 +96,7 @@ impl PeerServer {
 
     /// Returns the connection if it may come from a node. Without `guest`, any connection may.
     async fn authenticate(&self, stream: TcpStream, guest: Option<Guest>) -> Option<Socket> {
-        let accepted = match (&self.core.loops().certificates, guest) {
+        let accepted = match (&self.event_loop.loops().certificates, guest) {
             (Some(certificates), guest) => tls::accept(certificates, stream, guest?).await,
             (None, Some(guest)) => tls::accept_local(stream, guest).await,
             (None, None) => Ok(Socket::Tcp(stream)),
@@ -124,15 +125,15 @@ impl PeerServer {
                 return Err(error);
             }
         };
-        let loops = self.core.loops();
+        let loops = self.event_loop.loops();
         let index = hello.event_loop as usize % loops.count();
-        if index == self.core.index() {
+        if index == self.event_loop.index() {
             return self.serve(from, stream, buffered).await;
         }
         let not_moved = |e| Error::retry("08006", format!("cannot move it to its event loop: {e}"));
         let stream = stream.into_std().map_err(not_moved)?;
-        let served = loops.ask(index, move |event_loop| {
-            let server = Rc::clone(&event_loop.server);
+        let served = loops.ask(index, move |running| {
+            let server = Rc::clone(&running.server);
             async move {
                 let stream = stream.register().map_err(not_moved)?;
                 server.serve(from, stream, buffered).await
@@ -144,7 +145,7 @@ impl PeerServer {
     async fn serve(&self, from: u64, mut stream: Socket, buffered: BytesMut) -> Result<()> {
         let (read, write) = stream.split();
         let frames = FrameReader::resume(read, buffered);
-        let answers = Rc::new(Answers::new(self.core.clock()));
+        let answers = Rc::new(Answers::new(self.event_loop.clock()));
         tokio::select! {
             result = self.read(from, frames, &answers) => result,
             result = answers.write(write) => result,
@@ -152,7 +153,7 @@ impl PeerServer {
     }
 
     fn check(&self, hello: &Hello, disks: &Disks) -> Result<u64> {
-        let versions = &self.core.loops().versions;
+        let versions = &self.event_loop.loops().versions;
         versions.admit(hello.from, hello.protocol, hello.floor)?;
         if hello.cluster[..] != self.cluster.to_be_bytes() || hello.to != self.own {
             return Err(Error::new(
@@ -198,8 +199,8 @@ impl PeerServer {
                     entry.data = Bytes::copy_from_slice(&entry.data);
                 }
             }
-            let (group, loops) = (message.group, self.core.loops());
-            if self.core.owns(group) {
+            let (group, loops) = (message.group, self.event_loop.loops());
+            if self.event_loop.owns(group) {
                 self.deliver(group, decoded);
             } else {
                 loops.post(loops.owner(group), move |to| {
@@ -217,29 +218,29 @@ impl PeerServer {
             message.get_msg_type(),
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
         );
-        if fills && let Err(error) = self.core.join(group) {
+        if fills && let Err(error) = self.event_loop.join(group) {
             // The leader says it again.
             tracing::warn!(group, "cannot create a replica: {error}");
         }
         if message.get_msg_type() == MessageType::MsgTimeoutNow
-            && let Some(replica) = self.core.group(group)
+            && let Some(replica) = self.event_loop.group(group)
         {
             replica.leadership.borrow_mut().note_handover(message.term);
         }
         if message.get_msg_type() == MessageType::MsgSnapshot {
             self.arrivals.arrive(group, message);
         } else {
-            self.core.send(group, Input::Message(message));
+            self.event_loop.send(group, Input::Message(message));
         }
     }
 
     /// A piece of a checkpoint that is offered here.
     fn piece(&self, from: u64, ask: FetchPiece) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let Some(store) = self.core.store(ask.group) else {
+        let Some(store) = self.event_loop.store(ask.group) else {
             let error = Error::retry("DB004", "this node has no replica of the partition");
             return std::future::ready(Err(error)).boxed_local();
         };
-        self.core
+        self.event_loop
             .send(ask.group, Input::SnapshotProgress { to: from });
         let work = tokio::task::spawn_blocking(move || {
             let limit = ask.limit.min(PIECE_BYTES_MAX);
@@ -269,7 +270,7 @@ impl PeerServer {
             );
             return;
         }
-        if let Err(error) = self.core.clock().observe(call.seen)
+        if let Err(error) = self.event_loop.clock().observe(call.seen)
             && is_for_a_partition(&body)
         {
             answers.push(id, Err(error));
@@ -282,7 +283,7 @@ impl PeerServer {
             call::Body::FetchPiece(ask) => self.piece(from, ask),
             call::Body::SnapshotDone(done) => {
                 let (to, arrived) = (from, done.arrived);
-                self.core
+                self.event_loop
                     .send(done.group, Input::SnapshotDone { to, arrived });
                 std::future::ready(Ok(answer::Body::Reply(Bytes::new()))).boxed_local()
             }

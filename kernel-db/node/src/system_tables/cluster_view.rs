@@ -24,7 +24,7 @@ use crate::parts::Parts;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Action, Entry};
 use kernel_base::transaction::{Store, TOO_LONG};
-use kernel_replication::gateway::gone;
+use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::introspect::{BLOCKERS, LOCKS, Signal, SystemTables};
 

@@ -18,14 +18,14 @@ use futures::future::{join, join_all};
 use crate::cluster::stored_version;
 use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::event_loop::loops::FIRST;
-use crate::event_loop::tasks::EventLoop;
+use crate::event_loop::tasks::RunningLoop;
 use crate::gateway::{Connections, StatementCounter};
 use crate::monitor::metrics::resident_bytes;
 use crate::peers::OnLoss;
 use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
 use cluster_view::ClusterView;
-use kernel_replication::gateway::TxnManager;
 use kernel_replication::partition::{ReplicaStatus, Role};
+use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::Value;
 use kernel_sql::introspect::ACTIVITY;
 pub use statistics::VERSIONS;
@@ -143,9 +143,9 @@ impl ClusterStatus {
         let mut status = self.loop_status(&tables);
         status.tables.extend(self.node_statistics(&tables).await);
         let of_other =
-            move |other: &EventLoop| std::future::ready(other.parts.status.loop_status(&tables));
+            move |other: &RunningLoop| std::future::ready(other.parts.status.loop_status(&tables));
         // A table may occur several times: `gather` joins its parts.
-        let others = self.cluster.core.ask_others(of_other).await;
+        let others = self.cluster.event_loop.ask_others(of_other).await;
         status
             .tables
             .extend(others.into_iter().flat_map(|other| other.tables));
@@ -155,12 +155,12 @@ impl ClusterStatus {
     /// This loop's part of `tables`. The first loop describes the node itself.
     fn loop_status(&self, tables: &[String]) -> NodeStatus {
         let mut own = Vec::new();
-        if let (FIRST, Ok(node)) = (self.cluster.core.index(), self.cluster.config.own()) {
+        if let (FIRST, Ok(node)) = (self.cluster.event_loop.index(), self.cluster.config.own()) {
             own.push(self.node_row(node, true));
         }
         let (mut replicas, mut leaders) = (Vec::new(), Vec::new());
         for group in self.cluster.placement.partition_groups() {
-            if let Some(status) = self.cluster.core.status(group) {
+            if let Some(status) = self.cluster.event_loop.status(group) {
                 replicas.push(replica_row(&status));
                 leaders.push(self.leader_row(&status));
             }
@@ -213,7 +213,7 @@ impl ClusterStatus {
     fn leader_row(&self, status: &ReplicaStatus) -> Vec<Value> {
         let store = self
             .cluster
-            .core
+            .event_loop
             .group(status.group)
             .map(|g| Arc::clone(&g.store));
         let version = store.and_then(|store| stored_version(&store).ok());

@@ -1,4 +1,4 @@
-//! Apply: committed entries become rows. Runs off the core, on leader and follower alike.
+//! Apply: committed entries become rows. Runs off the event loop, on leader and follower alike.
 //!
 //! I7: apply sees bytes only; no SQL, clock or randomness, so that all replicas end with the same state. An error here
 //! must stop the node: a replica that skips an entry is no replica.

@@ -10,7 +10,7 @@ use super::apply::payload::{
 };
 use super::encode;
 use super::named::Named;
-use super::sessions::Outcome;
+use super::sessions::StoredResponse;
 use crate::txn::messages::{Answer, Write};
 use kernel_base::error::Result;
 use kernel_storage::{Op, Section};
@@ -22,9 +22,9 @@ pub enum Rests {
     Effect,
     /// It saw the state up to the entry, and came before the entry was proposed: the entry's commit shows that this leader
     /// still led when the reply was made.
-    Tip,
-    /// As `Tip`, but it came after the proposal: it needs a lease or a quorum's word too.
-    TipLate,
+    Overlay,
+    /// As `Overlay`, but it came after the proposal: it needs a lease or a quorum's word too.
+    OverlayLate,
 }
 
 /// A reply that must not leave yet (I4).
@@ -55,7 +55,7 @@ pub struct Batch {
     pub evicted: Vec<Bytes>,
     /// The writes of each prepared record of this batch, by the record's key.
     prepared: HashMap<Bytes, Vec<Write>>,
-    /// Bytes of kept outcomes and prepared writes; the tip counts those of rows.
+    /// Bytes of kept outcomes and prepared writes; the overlay counts those of rows.
     pub bytes: usize,
     /// An entry is wanted even without changes: to raise the ceiling, or to tell the floor.
     pub wanted: bool,
@@ -94,7 +94,7 @@ impl Batch {
         std::mem::replace(self, next)
     }
 
-    pub fn add_outcome(&mut self, session: u128, number: u64, outcome: &Outcome) {
+    pub fn add_outcome(&mut self, session: u128, number: u64, outcome: &StoredResponse) {
         let (tag, reply) = outcome.parts();
         self.bytes += reply.len() + 32;
         encode::session_reply(&mut self.sessions, session, number, tag, reply);

@@ -9,7 +9,7 @@ use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
 
-use super::tip::Record;
+use super::overlay::Record;
 use crate::txn::messages::Span;
 use kernel_storage::{Op, Section};
 
@@ -221,7 +221,7 @@ mod tests {
     use foldhash::HashMap;
 
     use super::*;
-    use crate::partition::tip::table::Base;
+    use crate::partition::overlay::table::Base;
 
     fn put(key: &'static str) -> Op {
         Op::Put {

@@ -1,9 +1,10 @@
-//! The leader's executor: runs transactions one after another on the tip, gathers them in batches, and holds every reply
-//! until what it rests on is committed.
+//! The leader's executor: runs transactions one after another on the overlay, gathers them in
+//! batches, and holds every reply until what it rests on is committed.
 //!
 //! One executor lives for one term of leadership (I1): it is opened on the state that has applied the whole log (I2), so
-//! that every batch is computed on the log's prefix before it (I3), and dropped with its tip when leadership is lost (I6).
-//! It names no raft: the replica proposes what `seal` gives, and tells what was committed.
+//! that every batch is computed on the log's prefix before it (I3), and dropped with its overlay
+//! when leadership is lost (I6). It names no raft: the replica proposes what `seal` gives, and
+//! tells what was committed.
 
 mod commit;
 mod counters;
@@ -25,25 +26,25 @@ use bytes::Bytes;
 use promises::SnapshotWait;
 
 use super::batch::{Batch, Held, InFlight, Rests, Stamp};
-use super::capture::Capture;
+use super::change_log::ChangeLog;
 use super::changes::Changes;
 use super::fence;
 use super::in_doubt::InDoubt;
 use super::journal::Journal;
 use super::leases::Leases;
 use super::locks::Locks;
+use super::overlay::table::SLOT_OVERHEAD;
+use super::overlay::{Overlay, OverlayLimits, OverlayStats};
 use super::pipelines::{Pipelines, out_of_turn};
 use super::queues::Queues;
 use super::reads::{Answer, Reads};
 use super::replica::{Now, Output, ReplicaConfig, Request, Task};
-use super::sessions::{Outcome, Seen, Sessions};
-use super::tip::table::SLOT_OVERHEAD;
-use super::tip::{Tip, TipLimits, TipStats};
+use super::sessions::{Seen, Sessions, StoredResponse};
 use super::waits::Waits;
 use crate::raft::Lease;
 use crate::txn::HybridClock;
 use kernel_base::error::{Class, Error, Result};
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::StateStore;
 
 /// I13: commits and read promises stay within this time of the clock, at or below a ceiling that the log holds.
@@ -54,7 +55,7 @@ const FREE_ROWS_PER_TICK: usize = 20_000;
 
 pub struct Executor<S: StateStore> {
     term: u64,
-    tip: Tip<S>,
+    overlay: Overlay<S>,
     clock: HybridClock,
     sessions: Sessions<S>,
     batch: Batch,
@@ -75,7 +76,7 @@ pub struct Executor<S: StateStore> {
     pipelines: Pipelines,
     doubt: InDoubt,
     changes: Changes,
-    capture: Capture,
+    change_log: ChangeLog,
     /// The open batch must be closed before the next request is executed.
     close_first: bool,
     /// Highest index known to be committed.
@@ -111,32 +112,32 @@ impl<S: StateStore> Executor<S> {
         let patience_us = config.resolve_after_ms * 1000;
         let doubt = InDoubt::load(&**store, &mut locks, now, patience_us)?;
         let mut nobody = Locks::default();
-        let waiting = match config.planted.is(Mutation::LeasesForgotten) {
+        let waiting = match config.injected.is(InjectedBug::LeasesForgotten) {
             true => &mut nobody,
             false => &mut locks,
         };
         let leases = Leases::open(term, &**store, waiting, now.mono_us)?;
         let meta = store.meta();
         let tick_us = config.tick_ms * 1000;
-        let limits = TipLimits {
-            tip_bytes_max: config.tip_bytes_max,
+        let limits = OverlayLimits {
+            overlay_bytes_max: config.overlay_bytes_max,
             write_set_bytes_max: config.write_set_bytes_max,
-            ..TipLimits::default()
+            ..OverlayLimits::default()
         };
         // I13: what earlier leaders promised to readers stays true.
-        let promised = if config.planted.is(Mutation::ForgottenReadCeiling) {
+        let promised = if config.injected.is(InjectedBug::ForgottenReadCeiling) {
             0
         } else {
             meta.ceiling
         };
         let floor_ts = meta.last_ts.max(promised);
-        let no_margin = config.planted.is(Mutation::LeaseWithoutMargin);
+        let no_margin = config.injected.is(InjectedBug::LeaseWithoutMargin);
         let lease_ticks = config.election_ticks + if no_margin { 2 } else { 0 };
-        let mut tip = Tip::new(store.clone(), limits);
-        tip.journal = Journal::load(&**store)?;
+        let mut overlay = Overlay::new(store.clone(), limits);
+        overlay.journal = Journal::load(&**store)?;
         Ok(Self {
             term,
-            tip,
+            overlay,
             clock: HybridClock::above(floor_ts),
             sessions: Sessions::load(store, config.sessions_max, config.reply_bytes_max)?,
             batch: Batch::default(),
@@ -158,7 +159,7 @@ impl<S: StateStore> Executor<S> {
             doubt,
             // Every change above it will be this executor's.
             changes: Changes::new(meta.last_ts, config.changes_bytes_max),
-            capture: Capture::load(&**store, config.planted)?,
+            change_log: ChangeLog::load(&**store, config.injected)?,
             close_first: false,
             committed_index: meta.applied_index,
             ceiling_committed: meta.ceiling,
@@ -189,17 +190,17 @@ impl<S: StateStore> Executor<S> {
 
     /// The version of the topology that may change the members.
     pub fn fence(&mut self) -> Result<u64> {
-        fence::read(&mut self.tip.begin())
+        fence::read(&mut self.overlay.begin())
     }
 
-    pub fn tip_stats(&self) -> TipStats {
-        self.tip.stats()
+    pub fn overlay_stats(&self) -> OverlayStats {
+        self.overlay.stats()
     }
 
     /// The memory of the rows that wait for apply, without their keys and values. For small rows
     /// it is several times the size of their entries.
     pub(crate) fn unapplied_overhead(&self) -> u64 {
-        (self.tip.unapplied_rows * SLOT_OVERHEAD) as u64
+        (self.overlay.unapplied_rows * SLOT_OVERHEAD) as u64
     }
 
     pub fn committed_ts(&self) -> u64 {
@@ -220,21 +221,24 @@ impl<S: StateStore> Executor<S> {
 
     /// The open batch has reached its bound: it must be closed before anything else is executed.
     pub fn is_full(&self, config: &ReplicaConfig) -> bool {
-        let bytes = self.tip.batch_bytes() + self.batch.bytes + self.tip.journal.due_bytes();
+        let bytes =
+            self.overlay.batch_bytes() + self.batch.bytes + self.overlay.journal.due_bytes();
         self.close_first || bytes >= config.batch_bytes_max
     }
 
     /// True if the open batch needs an entry.
     pub fn has_batch(&self) -> bool {
-        let deferred = self.tip.records.len() == self.deferred
-            && self.tip.ranges.is_empty()
+        let deferred = self.overlay.records.len() == self.deferred
+            && self.overlay.ranges.is_empty()
             && self.batch.sessions.is_empty()
             && self.batch.held.is_empty();
-        (self.is_dirty() && !deferred) || self.batch.wanted || self.tip.journal.is_due()
+        (self.is_dirty() && !deferred) || self.batch.wanted || self.overlay.journal.is_due()
     }
 
     fn is_dirty(&self) -> bool {
-        !self.tip.batch_is_empty() || !self.batch.sessions.is_empty() || self.tip.journal.is_due()
+        !self.overlay.batch_is_empty()
+            || !self.batch.sessions.is_empty()
+            || self.overlay.journal.is_due()
     }
 
     /// Accepts a request: executes it, or queues it behind a full batch, or refuses it.
@@ -248,7 +252,7 @@ impl<S: StateStore> Executor<S> {
     ) {
         let holds = |txn| self.locks.owns(txn);
         let urgent =
-            request.task.ends_waits(holds) && !config.planted.is(Mutation::SettlementRefused);
+            request.task.ends_waits(holds) && !config.injected.is(InjectedBug::SettlementRefused);
         let refused = if self.requests >= config.queue_max && !urgent {
             Some(Error::busy(format!(
                 "{} requests are waiting at this partition (queue_max)",
@@ -267,7 +271,7 @@ impl<S: StateStore> Executor<S> {
             out.push(refusal(request.id, error));
             return;
         }
-        let forgotten = config.planted.is(Mutation::SeenForgotten);
+        let forgotten = config.injected.is(InjectedBug::SeenForgotten);
         self.follow(if forgotten { 0 } else { request.seen });
         self.requests += 1;
         if !self.queue.is_empty() || self.is_full(config) {
@@ -344,7 +348,7 @@ impl<S: StateStore> Executor<S> {
         let id = request.id;
         if request.has_nobody() {
             let error = Error::new("57014", "canceled on user request");
-            self.hold(id, Err(error), Rests::Tip);
+            self.hold(id, Err(error), Rests::Overlay);
             return true;
         }
         let txn = match &request.task {
@@ -368,7 +372,7 @@ impl<S: StateStore> Executor<S> {
                     return true;
                 }
                 Seen::Refused(error) => {
-                    self.hold(id, Err(error), Rests::Tip);
+                    self.hold(id, Err(error), Rests::Overlay);
                     return true;
                 }
             }
@@ -381,11 +385,11 @@ impl<S: StateStore> Executor<S> {
                 return false;
             }
         };
-        let mut rests = if wrote { Rests::Effect } else { Rests::Tip };
+        let mut rests = if wrote { Rests::Effect } else { Rests::Overlay };
         if let Some((session, number)) = session
-            && let Some(outcome) = Outcome::of(&result).map(|outcome| outcome.with(asker))
+            && let Some(outcome) = StoredResponse::of(&result).map(|outcome| outcome.with(asker))
         {
-            if config.planted.is(Mutation::ForgottenSessionWrite) {
+            if config.injected.is(InjectedBug::ForgottenSessionWrite) {
                 self.sessions.record(session, number, outcome);
             } else {
                 self.record_outcome(session, number, outcome);
@@ -398,7 +402,7 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// I11: the outcome travels in the entry of the effect.
-    fn record_outcome(&mut self, session: u128, number: u64, outcome: Outcome) {
+    fn record_outcome(&mut self, session: u128, number: u64, outcome: StoredResponse) {
         self.batch.add_outcome(session, number, &outcome);
         if let Some(evicted) = self.sessions.record(session, number, outcome) {
             self.batch.add_eviction(evicted);
@@ -418,7 +422,7 @@ impl<S: StateStore> Executor<S> {
         } else if let Some(newest) = self.in_flight.back_mut() {
             let rests = match rests {
                 Rests::Effect => Rests::Effect,
-                Rests::Tip | Rests::TipLate => Rests::TipLate,
+                Rests::Overlay | Rests::OverlayLate => Rests::OverlayLate,
             };
             newest.held.push(Held {
                 id,
@@ -431,7 +435,8 @@ impl<S: StateStore> Executor<S> {
         }
     }
 
-    /// An outcome that was recorded: told at once if its entry is committed, else held with the tip.
+    /// An outcome that was recorded: told at once if its entry is committed, else held with the
+    /// overlay.
     fn repeat(&mut self, id: u64, result: Result<Bytes>, out: &mut Vec<Output>) {
         if self.is_dirty() || !self.in_flight.is_empty() {
             self.hold(id, result, Rests::Effect);
@@ -450,12 +455,13 @@ impl<S: StateStore> Executor<S> {
         let ceiling = (wall_us + CEILING_AHEAD_US).max(ts);
         self.ceiling_proposed = self.ceiling_proposed.max(ceiling);
         self.floor_told = floor;
-        let mut ops = self.tip.close_batch(index);
-        self.tip.journal.seal(ts, &mut ops);
-        self.capture.extend(index, &mut ops, &self.tip.stamped);
-        let sections = self.tip.take_sections(&mut ops);
-        let named = std::mem::take(&mut self.tip.named);
-        let rewritten = std::mem::take(&mut self.tip.rewritten);
+        let mut ops = self.overlay.close_batch(index);
+        self.overlay.journal.seal(ts, &mut ops);
+        self.change_log
+            .extend(index, &mut ops, &self.overlay.stamped);
+        let sections = self.overlay.take_sections(&mut ops);
+        let named = std::mem::take(&mut self.overlay.named);
+        let rewritten = std::mem::take(&mut self.overlay.rewritten);
         self.changes.rewritten(ts, rewritten);
         self.changes.closed(ts, &ops, &sections);
         self.doubt.sealed(index, ts);
@@ -488,7 +494,7 @@ impl<S: StateStore> Executor<S> {
                 id, result, rests, ..
             } in entry.held
             {
-                if rests == Rests::TipLate {
+                if rests == Rests::OverlayLate {
                     self.reads.push(Answer::reply(id, result));
                 } else {
                     self.requests -= 1;
@@ -501,16 +507,16 @@ impl<S: StateStore> Executor<S> {
 
     /// The state store has applied everything up to `index`.
     pub fn applied(&mut self, index: u64) {
-        self.tip.applied(index);
+        self.overlay.applied(index);
         #[cfg(any(test, feature = "paranoid"))]
-        self.tip.check();
+        self.overlay.check();
         self.doubt.applied(index);
         self.queue.append(&mut self.paced);
     }
 
     /// Work that can wait for a tick.
     pub fn tidy(&mut self) {
-        self.tip.free(FREE_ROWS_PER_TICK);
+        self.overlay.free(FREE_ROWS_PER_TICK);
     }
 
     /// Answers reads that a valid lease covers.

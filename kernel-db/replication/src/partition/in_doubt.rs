@@ -29,7 +29,7 @@ const HEARD_AGO_US_MAX: u64 = 40_000_000;
 /// Records dropped at one tick: more than come in that time, few enough not to be felt.
 const DROP_STEP: usize = 512;
 
-pub struct Prepared {
+pub struct PreparedTxn {
     pub record: PreparedRecord,
     /// None while its batch is open.
     pub ts: Option<u64>,
@@ -92,7 +92,7 @@ pub enum Reminder {
 
 /// See the module's description.
 pub struct InDoubt {
-    prepared: BTreeMap<TxnId, Prepared>,
+    prepared: BTreeMap<TxnId, PreparedTxn>,
     unsettled: BTreeMap<u64, Unsettled>,
     decided: BTreeMap<TxnId, Decided>,
     /// Decisions to commit that somebody may not know.
@@ -155,7 +155,7 @@ impl InDoubt {
         Ok(doubt)
     }
 
-    pub fn prepared(&self, txn: TxnId) -> Option<&Prepared> {
+    pub fn prepared(&self, txn: TxnId) -> Option<&PreparedTxn> {
         self.prepared.get(&txn)
     }
 
@@ -183,7 +183,7 @@ impl InDoubt {
             let patience_us = STAGED_SILENCE_US.min(HEARD_AGO_US_MAX.saturating_sub(ago_us));
             ask.next_us = now.mono_us + patience_us;
         }
-        let prepared = Prepared {
+        let prepared = PreparedTxn {
             record,
             ts,
             settled_to: None,
@@ -198,7 +198,7 @@ impl InDoubt {
     }
 
     /// The open batch settles it. Returns what was prepared.
-    pub fn settle(&mut self, txn: TxnId) -> Option<Prepared> {
+    pub fn settle(&mut self, txn: TxnId) -> Option<PreparedTxn> {
         let prepared = self.prepared.remove(&txn)?;
         if let Some(unsettled) = self.unsettled.get_mut(&prepared.number) {
             unsettled.settled = Settled::Open;

@@ -1,7 +1,7 @@
 //! Read leases: rows that a client may go on reading from its own memory, because nobody changes them meanwhile.
 //!
 //! A lease is a shared lock that ends by itself: its keys are in `Locks` under a name of its own, so that every way to write
-//! them meets it and waits. Nobody waits in a circle: a lease waits for nothing.
+//! them meets it and waits. Nobody waits in a cycle: a lease waits for nothing.
 //!
 //! What holds:
 //! * The holder counts the time from before it asked; the leader counts it, and a margin for clocks that run at different

@@ -60,21 +60,21 @@ struct Owner {
     prepared: bool,
     /// When it was last heard of, on the monotonic clock.
     heard_us: u64,
-    stay: u64,
+    epoch: u64,
     requester: Requester,
 }
 
 impl Owner {
     fn of<'a>(
         owners: &'a mut foldhash::HashMap<TxnId, Self>,
-        stays: &mut u64,
+        epochs: &mut u64,
         txn: TxnId,
     ) -> &'a mut Self {
         owners.entry(txn).or_insert_with(|| {
-            *stays += 1;
-            let stay = *stays;
+            *epochs += 1;
+            let epoch = *epochs;
             Self {
-                stay,
+                epoch,
                 ..Self::default()
             }
         })
@@ -90,7 +90,7 @@ pub struct Locks {
     /// Spans held by all owners together.
     count: usize,
     /// Stays of owners so far.
-    stays: u64,
+    epochs: u64,
 }
 
 impl Locks {
@@ -109,8 +109,8 @@ impl Locks {
 
     /// Another number each time that the owner comes, from 1 on; 0: it holds nothing. Whoever lost its locks is not taken for one who
     /// has them when it locks again.
-    pub fn stay(&self, txn: TxnId) -> u64 {
-        self.owners.get(&txn).map_or(0, |owner| owner.stay)
+    pub fn epoch(&self, txn: TxnId) -> u64 {
+        self.owners.get(&txn).map_or(0, |owner| owner.epoch)
     }
 
     /// Locks of others that a lock of `mode` on `span` would conflict with.
@@ -213,7 +213,7 @@ impl Locks {
 
     /// Starts a lock epoch for `txn`, unless it has one.
     pub fn enter(&mut self, txn: TxnId, now_us: u64) {
-        let owner = Owner::of(&mut self.owners, &mut self.stays, txn);
+        let owner = Owner::of(&mut self.owners, &mut self.epochs, txn);
         owner.heard_us = owner.heard_us.max(now_us);
     }
 
@@ -261,7 +261,7 @@ impl Locks {
     }
 
     fn hold(&mut self, txn: TxnId, span: Span, mode: LockMode, written: bool, now_us: u64) {
-        let owner = Owner::of(&mut self.owners, &mut self.stays, txn);
+        let owner = Owner::of(&mut self.owners, &mut self.epochs, txn);
         owner.heard_us = owner.heard_us.max(now_us);
         let holder = Holder { txn, mode, written };
         if span.is_key() {
@@ -333,7 +333,7 @@ impl Locks {
 
     /// From now on the owner keeps its locks until it is settled.
     pub fn set_prepared(&mut self, txn: TxnId) {
-        Owner::of(&mut self.owners, &mut self.stays, txn).prepared = true;
+        Owner::of(&mut self.owners, &mut self.epochs, txn).prepared = true;
     }
 
     /// Everything an owner holds.
@@ -572,14 +572,14 @@ mod tests {
     #[test]
     fn an_owner_that_comes_again_is_another() {
         let mut locks = Locks::default();
-        assert_eq!(locks.stay(txn(1)), 0);
+        assert_eq!(locks.epoch(txn(1)), 0);
         locks.acquire(txn(1), key("a"), Update, 0);
-        let first = locks.stay(txn(1));
+        let first = locks.epoch(txn(1));
         locks.acquire(txn(1), key("b"), Update, 0);
-        assert_eq!((first, locks.stay(txn(1))), (1, 1));
+        assert_eq!((first, locks.epoch(txn(1))), (1, 1));
         locks.release(txn(1));
         locks.acquire(txn(1), key("b"), Update, 0);
-        assert_eq!(locks.stay(txn(1)), 2);
+        assert_eq!(locks.epoch(txn(1)), 2);
     }
 
     #[test]

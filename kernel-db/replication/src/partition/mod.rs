@@ -2,7 +2,7 @@
 //! replicated (H-Store's execution model on Raft).
 //!
 //! * [`Replica`]: one member of the group as a state machine; the leader's executor, its batches, sessions and reads.
-//! * [`Tip`]: the leader's view of the current state, uncommitted writes included.
+//! * [`Overlay`]: the leader's view of the current state, uncommitted writes included.
 //! * [`apply`]: committed entries become rows, on every member.
 //! * [`Transaction`], [`Store`]: what is executed, and what it sees.
 //! * `locks`, `queues`, `waits`, `watches`, `changes`, `records`, `in_doubt`: what transactions that run elsewhere hold, wait for, may have missed,
@@ -10,7 +10,7 @@
 
 pub mod apply;
 mod batch;
-pub(crate) mod capture;
+pub(crate) mod change_log;
 mod changes;
 mod encode;
 mod executor;
@@ -21,13 +21,13 @@ mod leases;
 mod lines;
 mod locks;
 mod named;
+mod overlay;
 mod pipelines;
 mod queues;
 mod reads;
 pub mod records;
 mod replica;
 mod sessions;
-mod tip;
 pub mod waits;
 mod watches;
 
@@ -39,11 +39,11 @@ pub use kernel_base::transaction::{
 };
 pub use kernel_base::unsent::{Taken, Unsent};
 pub use locks::too_many_locks;
+pub use overlay::view::TxnView;
+pub use overlay::{Overlay, OverlayLimits, OverlayStats};
 pub use pipelines::{OUT_OF_TURN, Place};
 pub use replica::{
     Durability, FollowerStatus, Input, MemberChange, Now, Output, Replica, ReplicaConfig,
     ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
 pub use sessions::{WINDOW as REQUEST_WINDOW, decode_outcome, encode_outcome, encode_outcome_for};
-pub use tip::view::TxnView;
-pub use tip::{Tip, TipLimits, TipStats};

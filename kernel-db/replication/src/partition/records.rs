@@ -1,5 +1,6 @@
 //! What a partition keeps of transactions over several partitions until they are finished: rows of a table of their own,
-//! written through the tip as all rows are, so that undo, batches, apply, snapshots and recovery are the same (I8, I12).
+//! written through the overlay as all rows are, so that undo, batches, apply, snapshots and
+//! recovery are the same (I8, I12).
 //!
 //! A participant keeps what it has prepared; the coordinator keeps what it has decided. The table has no name in SQL.
 

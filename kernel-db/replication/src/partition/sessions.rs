@@ -38,7 +38,7 @@ const FAILED: u8 = 1;
 
 /// The outcome of a request as it is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum StoredResponse {
     Reply(Bytes),
     /// An `ErrorReply`, encoded.
     Failed(Bytes),
@@ -49,7 +49,7 @@ pub enum Seen {
     /// Never executed.
     New,
     /// Executed; the outcome as it was recorded.
-    Done(Outcome),
+    Done(StoredResponse),
     /// Cannot be told any more, or not yet, or was never valid.
     Refused(Error),
 }
@@ -62,7 +62,7 @@ struct Session {
     /// The newest at the opening: of requests up to it the state store knows which were executed.
     opened_at: u64,
     /// By number modulo the window; grows to what the session uses. An outcome that is not here is in the state store.
-    ring: Vec<Option<(u64, Option<Outcome>)>>,
+    ring: Vec<Option<(u64, Option<StoredResponse>)>>,
     /// Of the outcomes that are here.
     bytes: usize,
 }
@@ -225,12 +225,12 @@ impl<S: StateStore> Sessions<S> {
             let message = "this request has already run, and its stored response was purged";
             return Some(Seen::Refused(Error::unknown(message)));
         }
-        let outcome = record.and_then(|record| Outcome::from_record(&record));
+        let outcome = record.and_then(|record| StoredResponse::from_record(&record));
         Some(outcome.map_or_else(|error| Seen::Refused(unread(error)), Seen::Done))
     }
 
     /// Keeps an outcome. Returns the session that had to go for it.
-    pub fn record(&mut self, id: u128, number: u64, outcome: Outcome) -> Option<u128> {
+    pub fn record(&mut self, id: u128, number: u64, outcome: StoredResponse) -> Option<u128> {
         let mut gone = None;
         if self.live.len() >= self.max
             && !self.live.contains(&id)
@@ -246,7 +246,7 @@ impl<S: StateStore> Sessions<S> {
         gone
     }
 
-    fn keep(&mut self, id: u128, number: u64, outcome: Outcome) {
+    fn keep(&mut self, id: u128, number: u64, outcome: StoredResponse) {
         let session = self.live.get_or_insert_mut(id, Session::default);
         self.bytes -= session.bytes;
         session.put(number, outcome);
@@ -286,7 +286,7 @@ impl<S: StateStore> Sessions<S> {
 }
 
 impl Session {
-    fn put(&mut self, number: u64, outcome: Outcome) {
+    fn put(&mut self, number: u64, outcome: StoredResponse) {
         self.newest = self.newest.max(number);
         self.owner = self.owner.or_else(|| Some(outcome.fingerprint()?.owner));
         let place = (number % WINDOW) as usize;
@@ -316,7 +316,7 @@ impl Session {
     }
 }
 
-impl Outcome {
+impl StoredResponse {
     /// None if it must not be kept: the request may be tried again.
     pub fn of(result: &Result<Bytes>) -> Option<Self> {
         match result {
@@ -421,12 +421,12 @@ pub fn encode_outcome(result: &Result<Bytes>) -> Option<Bytes> {
 
 /// As [`encode_outcome`], with the request's fingerprint.
 pub fn encode_outcome_for(result: &Result<Bytes>, asker: Option<Fingerprint>) -> Option<Bytes> {
-    Outcome::of(result).map(|outcome| outcome.with(asker).record())
+    StoredResponse::of(result).map(|outcome| outcome.with(asker).record())
 }
 
 /// The reverse of `encode_outcome`.
 pub fn decode_outcome(recorded: &Bytes) -> Result<Bytes> {
-    Outcome::from_record(recorded)?.result()
+    StoredResponse::from_record(recorded)?.result()
 }
 
 #[cfg(test)]
@@ -439,7 +439,7 @@ mod tests {
     fn outcomes_that_left_memory_are_told_from_the_store() {
         let store = Arc::new(MemState::default());
         let mut sessions = Sessions::load(&store, 8, 1_000).unwrap();
-        let outcome = |number: u64| Outcome::Reply(vec![number as u8; 100].into());
+        let outcome = |number: u64| StoredResponse::Reply(vec![number as u8; 100].into());
         for number in 1..=40 {
             assert_eq!(sessions.record(7, number, outcome(number)), None);
             assert!(sessions.bytes <= 1_000);
@@ -480,7 +480,7 @@ mod tests {
     fn an_evicted_session_is_refused_before_and_after_that_is_applied() {
         let store = Arc::new(MemState::default());
         let mut sessions = Sessions::load(&store, 1, 1_000).unwrap();
-        let reply = || Outcome::Reply(Bytes::new());
+        let reply = || StoredResponse::Reply(Bytes::new());
         assert_eq!(sessions.record(1, 1, reply()), None);
         assert_eq!(sessions.record(2, 1, reply()), Some(1));
         let refused =

@@ -19,7 +19,7 @@ use super::io::{DriverConfig, Effect, Proposed};
 use super::log_view::{LogView, StateEnd};
 use super::promise::Promise;
 use kernel_base::error::{Error, Result};
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::{Checkpoint, LogStore, LogWrite};
 
 /// Bytes of entries in one message to a follower.
@@ -310,7 +310,7 @@ impl Driver {
                 messages: after,
             });
             self.node.advance_append_async(ready);
-            if self.config.planted.is(Mutation::AppliedUnwritten) && snapshot.is_none() {
+            if self.config.injected.is(InjectedBug::AppliedUnwritten) && snapshot.is_none() {
                 self.node.on_persist_ready(number);
             }
             match (snapshot, write) {
@@ -384,7 +384,7 @@ impl Driver {
         }
         // A leader that has left steps down: raft-rs would panic when it commits what was proposed before, and the voters that
         // are left may elect another without it, so that no lease holds.
-        let stays = self.config.planted.is(Mutation::LeaderStays);
+        let stays = self.config.injected.is(InjectedBug::LeaderStays);
         if self.is_leader() && self.has_left() && !stays {
             self.hand_on();
         }
@@ -424,10 +424,10 @@ impl Driver {
         let changed = voted || hard_state.commit != self.last_commit;
         (self.last_vote, self.last_member) = (vote, self.member());
         self.last_commit = hard_state.commit;
-        let planted = self.config.planted;
-        let vote_synced = voted && !planted.is(Mutation::VoteNotSynced);
+        let injected = self.config.injected;
+        let vote_synced = voted && !injected.is(InjectedBug::VoteNotSynced);
         let entries_synced =
-            !entries.is_empty() && self.config.sync && !planted.is(Mutation::AckBeforeFsync);
+            !entries.is_empty() && self.config.sync && !injected.is(InjectedBug::AckBeforeFsync);
         Some(Effect::Write {
             token,
             write: LogWrite {

@@ -3,7 +3,7 @@
 use raft::StateRole;
 use raft::eraftpb::{Entry, Message};
 
-use kernel_base::injected_bugs::Planted;
+use kernel_base::injected_bugs::Injection;
 use kernel_storage::{Checkpoint, LogWrite};
 
 pub struct DriverConfig {
@@ -24,7 +24,7 @@ pub struct DriverConfig {
     /// The tail of the log may be lost (see `ReplicaConfig::log_tail_lost`).
     pub tail_lost: bool,
     pub seed: u64,
-    pub planted: Planted,
+    pub injected: Injection,
 }
 
 /// What the replica has to do or to know.

@@ -47,7 +47,8 @@ use kernel_base::error::{Error, Result};
 /// A transaction's name and age. Smaller is older.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Message)]
 pub struct TxnId {
-    /// When it began: hybrid logical, microseconds. A one-shot that starts anew keeps it and so grows old.
+    /// When it began: hybrid logical, microseconds. An implicit transaction that starts anew keeps
+    /// it and so grows old.
     #[prost(uint64, tag = "1")]
     pub start: u64,
     /// The gateway's node.
@@ -180,9 +181,9 @@ pub struct Part {
     /// Its deadline is at most `STAGED_AHEAD_US_MAX` ahead. The coordinator's part of such a transaction says so too.
     #[prost(bool, tag = "8")]
     pub staged: bool,
-    /// With `term`, as `Locked::stay`. 0: the asking node's version does not know it.
+    /// With `term`, as `Locked::epoch`. 0: the asking node's version does not know it.
     #[prost(uint64, tag = "9")]
-    pub stay: u64,
+    pub epoch: u64,
     /// It waits for prepared transactions that have read a key which it has locked and written.
     /// Only for a transaction that is prepared nowhere or has no `reads`, so that no cycle closes.
     #[prost(bool, tag = "10")]
@@ -370,7 +371,7 @@ pub struct Locked {
     pub rows: Vec<LockedRow>,
     /// Which of the transaction's stays among the leader's locks this is: in another one, what was locked before is lost.
     #[prost(uint64, tag = "3")]
-    pub stay: u64,
+    pub epoch: u64,
     /// As asked for by `Lock::changed_too`.
     #[prost(bool, tag = "4")]
     pub changed: bool,
@@ -390,9 +391,9 @@ pub struct Rows {
     /// Fewer rows than asked although the range goes on (size bound). Only what was read is locked.
     #[prost(bool, tag = "4")]
     pub more: bool,
-    /// As `Locked::stay`; 0 if nothing is locked.
+    /// As `Locked::epoch`; 0 if nothing is locked.
     #[prost(uint64, tag = "5")]
-    pub stay: u64,
+    pub epoch: u64,
     /// As in `Locked`.
     #[prost(uint64, tag = "6")]
     pub schema_version: u64,
@@ -439,7 +440,7 @@ pub struct Decision {
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Outcome {
+pub struct ResponseRecord {
     /// As it was recorded: `partition::decode_outcome`. None: never executed here.
     #[prost(bytes = "bytes", optional, tag = "1")]
     pub recorded: Option<Bytes>,
@@ -468,11 +469,11 @@ pub enum Answer {
     Committed(Stamp),
     /// The request was executed before: this is what was recorded then. Nothing was changed.
     #[prost(message, tag = "5")]
-    Repeated(Outcome),
+    Repeated(ResponseRecord),
     #[prost(message, tag = "6")]
     Decided(Decision),
     #[prost(message, tag = "7")]
-    Known(Outcome),
+    Known(ResponseRecord),
     #[prost(message, tag = "8")]
     Kept(Kept),
     #[prost(message, tag = "9")]

@@ -1,9 +1,9 @@
 //! Transactions over several partitions and transaction blocks: their time, what is asked of partitions for them, and how they
-//! commit. The partition's side of it is in `partition/`, the gateway's in `gateway/`.
+//! commit. The partition's side of it is in `partition/`, the gateway's in `txn_manager/`.
 
 mod clock;
+pub mod lock_epochs;
 pub mod messages;
-pub mod stays;
 pub mod two_phase;
 
 pub use clock::{HybridClock, OFFSET_MAX_US};

@@ -235,7 +235,7 @@ fn unexpected(answer: &Answer) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::super::messages::{Decision, Outcome, Stamp};
+    use super::super::messages::{Decision, ResponseRecord, Stamp};
     use super::*;
 
     const TXN: TxnId = TxnId {
@@ -331,7 +331,8 @@ mod tests {
         let mut commit = begun();
         commit.question();
         let recorded = Some(Bytes::from_static(b"first"));
-        let Turn::Over(end) = commit.answered(Ok(Answer::Repeated(Outcome { recorded }))) else {
+        let Turn::Over(end) = commit.answered(Ok(Answer::Repeated(ResponseRecord { recorded })))
+        else {
             panic!("it goes on");
         };
         assert_eq!(commit.told(&end), (vec![1, 3, 2], None));

@@ -16,7 +16,9 @@
 //! | `forget`, `release`, `alive`, `lookup SESSION NUMBER` | |
 //!
 //! A part: `put COUNTER=VALUE`, `del COUNTER`, `check COUNTER` or `check FROM..TO` (what was read), `since` (at the last
-//! snapshot timestamp), `staged`, `waits` (for prepared readers), `held TERM` (locks were taken), `stay NUMBER` (in which stay), `guard COUNTER=VALUE`, `deadline MS` from now (10000 if not given).
+//! snapshot timestamp), `staged`, `waits` (for prepared readers), `held TERM` (locks were taken),
+//! `epoch NUMBER` (in which lock epoch), `guard COUNTER=VALUE`, `deadline MS` from now (10000 if
+//! not given).
 //!
 //! `take N ID COUNTER [nowait|skip]` is a transaction of the partition that asks for a row as FOR UPDATE does, then adds.
 //! `await N ID COUNTER MS [SESSION NUMBER] [line] [remote]` is one that takes 1 from a counter; while that is 0 it waits for a
@@ -207,7 +209,7 @@ impl<'a> Words<'a> {
                 "waits" => part.waits_for_readers = true,
                 "staged" => part.staged = true,
                 "held" => part.term = Some(self.number()?),
-                "stay" => part.stay = self.number()?,
+                "epoch" => part.epoch = self.number()?,
                 "deadline" => {
                     part.deadline_ts = self.deadline()?;
                 }

@@ -19,9 +19,9 @@ use draw::{Active, LISTS, REGISTERS};
 use kept::Kept;
 pub use kept::lease_told;
 use kernel_base::error::{Class, Error};
-use kernel_replication::gateway::{Far, Isolation, Page, PageRequest};
 use kernel_replication::partition::{Fence, WAITS, Waited};
 use kernel_replication::txn::messages::Work;
+use kernel_replication::txn_manager::{Far, Isolation, Page, PageRequest};
 use kernel_storage::memory::MemState;
 
 /// Lanes of one session, and sessions.

@@ -1,4 +1,5 @@
-//! Disasters: crashes, cuts, pauses, slow and failing disks, clocks that jump, leaders that are told to go.
+//! Faults: crashes, cuts, pauses, slow and failing disks, clocks that jump, leaders that are told
+//! to go.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +9,19 @@ use kernel_base::error::Error;
 use kernel_replication::partition::{Durability, Input};
 
 impl World {
-    /// The next disaster, or, if it is one that is left out, nothing.
-    pub fn disaster(&mut self) -> Result<(), Error> {
+    /// The next fault, or, if it is one that is left out, nothing.
+    pub fn next_fault(&mut self) -> Result<(), Error> {
         if self.calm {
             return Ok(());
         }
-        let number = self.totals.get("disasters");
-        self.totals.add("disasters", 1);
+        let number = self.totals.get("faults");
+        self.totals.add("faults", 1);
         // Random numbers of its own: one that is left out changes nothing before it, nor what the others are.
-        let own = Rng::new(self.plan.disasters ^ ((number + 1) << 32));
+        let own = Rng::new(self.plan.fault_seed ^ ((number + 1) << 32));
         let others = std::mem::replace(&mut self.rng, own);
         // A run that goes on because too little has happened needs rest more than faults.
         let late = self.now >= self.plan.length_us;
-        let pause = self.plan.disaster_us * if late { 5 } else { 1 };
+        let pause = self.plan.fault_interval_us * if late { 5 } else { 1 };
         self.after(pause / 5, pause * 9 / 5, Event::Fault);
         let only = self.plan.only.as_ref();
         let struck = match only.is_none_or(|only| only.contains(&number)) {

@@ -1,15 +1,17 @@
-//! The smallest runs that find each planted fault, among them bugs of this kernel that the simulator found: what `make sim-small` printed.
+//! The smallest runs that find each injected bug, among them bugs of this kernel that the simulator
+//! found: what `make sim-small` printed.
 //!
 //! Without the fault they are right, for good. With it they fail, so that they are known to look at the right place. A change of the kernel may
-//! move a run elsewhere: then one of the next seeds fails under the same disasters, or `make sim-small MUTATION=name` finds a new run.
+//! move a run elsewhere: then one of the next seeds fails under the same faults, or `make sim-small
+//! MUTATION=name` finds a new run.
 
 use super::plan::Plan;
-use super::runs::{mutation, number, run_all};
+use super::runs::{bug, number, run_all};
 use super::shrink::Small;
 use super::world::Failure;
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 
-/// Seeds tried with the disasters of one.
+/// Seeds tried with the faults of one.
 const SEEDS: u64 = 60;
 
 struct Kept {
@@ -25,14 +27,14 @@ fn kept(
     plain: bool,
     quiet: bool,
     length_ms: u64,
-    disasters: &[u64],
+    faults: &[u64],
 ) -> Kept {
     let run = Small {
         seed,
         plain,
         quiet,
         length_us: length_ms * 1000,
-        disasters: disasters.to_vec(),
+        faults: faults.to_vec(),
     };
     Kept {
         fault,
@@ -47,7 +49,7 @@ pub fn seed_of(fault: &str) -> u64 {
     kept.map_or(0, |kept| kept.run.seed)
 }
 
-/// All disasters of a short run.
+/// All faults of a short run.
 const FIRST: &[u64] = &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 
 fn all() -> Vec<Kept> {
@@ -137,17 +139,17 @@ impl Kept {
         self.run.seed + self.offset
     }
 
-    fn plan(&self, mutation: Option<Mutation>) -> Plan {
+    fn plan(&self, bug: Option<InjectedBug>) -> Plan {
         self.run.plan(&Plan {
-            mutation,
-            sought: Mutation::named(self.fault),
+            bug,
+            sought: InjectedBug::named(self.fault),
             ..Plan::plain(self.run.seed)
         })
     }
 
     /// The failure of the first of `seeds` seeds that finds the bug.
     fn find(&self, seeds: u64) -> Option<Failure> {
-        let plan = |_| self.plan(Mutation::named(self.fault));
+        let plan = |_| self.plan(InjectedBug::named(self.fault));
         // The run's own seed first, so that no other is started in vain.
         let own = run_all(self.seed(), 1, plan).err();
         own.or_else(|| run_all(self.seed() + 1, seeds - 1, plan).err())
@@ -176,8 +178,8 @@ fn check(chosen: impl Fn(&Small) -> bool) {
 #[test]
 #[ignore = "run it by name"]
 fn report_kept_runs() {
-    let one = mutation();
-    let is_chosen = |kept: &Kept| one.is_none() || one == Mutation::named(kept.fault);
+    let one = bug();
+    let is_chosen = |kept: &Kept| one.is_none() || one == InjectedBug::named(kept.fault);
     for mut kept in all().into_iter().filter(is_chosen) {
         kept.run.seed = number("SEED", kept.run.seed);
         let found = kept.find(number("RUNS", SEEDS).max(1)).map(|failure| {
@@ -207,7 +209,7 @@ fn other_kept_runs_pass_and_find_their_bugs() {
 
 #[test]
 fn quick_every_fault_has_its_run() {
-    for (name, _) in Mutation::ALL {
+    for (name, _) in InjectedBug::ALL {
         assert!(all().iter().any(|kept| kept.fault == name), "{name}");
     }
 }

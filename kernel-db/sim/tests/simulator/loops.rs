@@ -58,7 +58,7 @@ fn single_node(seed: u64) -> Plan {
         loops: 2,
         length_us: 10_000_000,
         only: Some((0..64).collect()),
-        disaster_us: 300_000,
+        fault_interval_us: 300_000,
         ..Plan::plain(seed)
     }
 }

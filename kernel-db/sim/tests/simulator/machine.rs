@@ -76,7 +76,8 @@ impl Machine {
     }
 
     /// The process dies, and with `machine` the operating system: of what was not synced, only some is left. A process
-    /// alone takes nothing that was written, but the twin loses some of it in `Fsync` too: nothing may rest on it.
+    /// alone takes nothing that was written, but the fake loses some of it in `Fsync` too: nothing
+    /// may rest on it.
     pub fn crash(&mut self, machine: bool, seed: u64) -> Result<LogLoss> {
         self.life += 1;
         // The log writer may have got any part of its work done.

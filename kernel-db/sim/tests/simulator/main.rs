@@ -1,4 +1,5 @@
-//! The seeded simulator: the state machines of three or more nodes in one thread, over the in-memory twins.
+//! The seeded simulator: the state machines of three or more nodes in one thread, over the
+//! in-memory fakes.
 //!
 //! One seed decides everything: how many nodes, delays, losses, duplicates, cut connections, crashes between any two outputs
 //! (which lose and tear what was not synced or flushed), disks that are slow or fail, pauses, clocks that are off and jump,
@@ -8,10 +9,11 @@
 //! neither comes nor goes; snapshots stay as they were read; all replicas hold the same. Invariants are looked at on the
 //! way.
 //!
-//! * `runs`: many seeds at a time, their totals, planted faults; `make sim` and `make sim-mutations`.
+//! * `runs`: many seeds at a time, their totals, injected bugs; `make sim` and `make
+//!   sim-mutations`.
 //! * `shrink`: a failing run, made smaller. `kept`: such runs, for good.
-//! * `plan`: what a run is like. * `world`, `network`, `faults`: events, links, disasters. * `moves`: nodes that come and
-//!   go. * `machine`, `member`: one node.
+//! * `plan`: what a run is like. * `world`, `network`, `faults`: events, links, faults. * `moves`:
+//!   nodes that come and go. * `machine`, `member`: one node.
 //! * `clients`: sessions that work and retry, and keep rows under read leases (`recalls`). * `gateway`: the production
 //!   transaction manager of each node. * `load`, `ranks`: their
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.

@@ -12,7 +12,7 @@ use super::plan::Plan;
 use super::rng::Rng;
 use super::world::{Event, Node, World};
 use kernel_base::error::Error;
-use kernel_base::injected_bugs::Planted;
+use kernel_base::injected_bugs::Injection;
 use kernel_base::topology::{NodeAddress, Topology};
 use kernel_replication::membership::{Step, Stepper};
 use kernel_replication::partition::{Durability, Input, MemberChange, Role};
@@ -37,17 +37,17 @@ pub struct Moves {
 impl Moves {
     pub fn new(plan: &Plan, seed: u64) -> Result<Self, Error> {
         let nodes = (1..=plan.nodes).map(address).collect::<Result<_, _>>()?;
-        let planted = Planted::new(plan.mutation);
+        let injected = Injection::new(plan.bug);
         Ok(Self {
             topology: Topology {
-                planted,
+                injected,
                 ..Topology::new(nodes, plan.all_groups(), plan.nodes as u32)
             },
             rng: Rng::new(seed ^ 0x6d6f_7665),
             gone: BTreeSet::new(),
             asked: None,
             guess: 1,
-            steps: Stepper::with(planted),
+            steps: Stepper::with(injected),
         })
     }
 
@@ -122,7 +122,7 @@ impl World {
         let Some((_, node)) = self.moves.asked.take_if(|(asked, _)| *asked == question) else {
             return Ok(());
         };
-        let anew = Stepper::with(Planted::new(self.plan.mutation));
+        let anew = Stepper::with(Injection::new(self.plan.bug));
         let mut steps = std::mem::replace(&mut self.moves.steps, anew);
         let Some(moving) = self.moves.topology.moving.clone() else {
             return Ok(());

@@ -11,10 +11,10 @@ use super::loops::LoopId;
 use super::stalls::Stall;
 use super::world::{Event, World};
 use kernel_base::error::Error;
-use kernel_replication::gateway::{Far, Page, PageRequest};
 use kernel_replication::partition::{Input, Request, Task, Waited};
 use kernel_replication::raft::member_id::node_of;
 use kernel_replication::txn::messages::Work;
+use kernel_replication::txn_manager::{Far, Page, PageRequest};
 use kernel_storage::{StateSnapshot, StateStore};
 
 /// A client gives up on an answer after this time, and asks again.

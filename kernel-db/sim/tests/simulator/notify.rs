@@ -11,9 +11,9 @@ use super::load::{decode, encode, key, row_of, slot_of};
 use super::rng::Rng;
 use kernel_base::error::{Error, Result};
 use kernel_base::notifications::{self, Notification, Page};
-use kernel_replication::gateway::{Body, Bounds, Isolation, Job, Task, TxnManager};
 use kernel_replication::partition::{Budget, RowLock, Scan, Store};
 use kernel_replication::txn::messages::{LockMode, WaitPolicy};
+use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, Task, TxnManager};
 
 const SENT: u32 = 122;
 const GUARDED: u32 = 123;

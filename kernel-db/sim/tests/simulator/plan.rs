@@ -1,7 +1,7 @@
 //! What a run is like: how many nodes and groups, how bad the network, which bounds. The seed draws it.
 
 use super::rng::Rng;
-use kernel_base::injected_bugs::{Mutation, Planted};
+use kernel_base::injected_bugs::{InjectedBug, Injection};
 use kernel_replication::partition::{Durability, ReplicaConfig};
 
 /// Simulated time of clients and faults, in microseconds.
@@ -20,17 +20,18 @@ pub struct Plan {
     pub loss: u64,
     pub double: u64,
     pub late: u64,
-    /// Mean time between two disasters, in microseconds.
-    pub disaster_us: u64,
-    /// Decides what the disasters are. A run that is made smaller has other seeds, but the same disasters.
-    pub disasters: u64,
+    /// Mean time between two faults, in microseconds.
+    pub fault_interval_us: u64,
+    /// Decides what the faults are. A run that is made smaller has other seeds, but the same
+    /// faults.
+    pub fault_seed: u64,
     /// The numbers of those that happen, from 0; all if there is no list. With a list the run ends in time, however little
     /// happened.
     pub only: Option<Vec<u64>>,
     pub durability: Durability,
     pub sessions_max: usize,
     pub log_bytes_max: u64,
-    pub tip_bytes_max: usize,
+    pub overlay_bytes_max: usize,
     pub queue_max: usize,
     /// The shorter, the more elections meet a lease that still runs.
     pub election_ticks: usize,
@@ -44,10 +45,10 @@ pub struct Plan {
     pub ranks: bool,
     /// Nodes are added, removed, and lose their disks.
     pub moves: bool,
-    /// Planted in every replica.
-    pub mutation: Option<Mutation>,
-    /// Planted or not: more happens of what this fault shows in.
-    pub sought: Option<Mutation>,
+    /// Injected in every replica.
+    pub bug: Option<InjectedBug>,
+    /// Injected or not: more happens of what this fault shows in.
+    pub sought: Option<InjectedBug>,
     /// Look at the invariants at every step, not only at the history at the end.
     pub watch: bool,
 }
@@ -75,8 +76,8 @@ impl Plan {
             loss: one_in(3, 40, 8),
             double: one_in(4, 60, 10),
             late: one_in(4, 20, 4),
-            disaster_us: one_in(3, 700_000, 1_200_000),
-            disasters: seed,
+            fault_interval_us: one_in(3, 700_000, 1_200_000),
+            fault_seed: seed,
             only: None,
             durability: if memory {
                 Durability::Memory
@@ -85,7 +86,7 @@ impl Plan {
             },
             sessions_max: one_in(6, 3, 64) as usize,
             log_bytes_max: one_in(5, 30_000, 200_000),
-            tip_bytes_max: one_in(4, 4_000, 64 << 20) as usize,
+            overlay_bytes_max: one_in(4, 4_000, 64 << 20) as usize,
             queue_max: one_in(8, 4, 10_000) as usize,
             election_ticks: one_in(2, 5, 10) as usize,
             moves: one_in(2, 1, 0) == 1,
@@ -93,7 +94,7 @@ impl Plan {
             rollbacks: one_in(2, 1, 0) == 1,
             leases: one_in(2, 1, 0) == 1,
             ranks: one_in(2, 1, 0) == 1,
-            mutation: None,
+            bug: None,
             sought: None,
             watch: true,
         };
@@ -119,7 +120,7 @@ impl Plan {
     /// How many lanes count. Those who do stand in each other's way: if all did, long runs would come to too little, so that is
     /// only to find what would be missed.
     pub fn counting(&self) -> usize {
-        match (self.ranks, self.mutation) {
+        match (self.ranks, self.bug) {
             (false, _) => 0,
             (true, None) => 3,
             (true, Some(_)) => usize::MAX,
@@ -129,7 +130,7 @@ impl Plan {
     /// Thousandths of messages that are late. `is_ack`: of responses to appends.
     pub fn late_permille(&self, is_ack: bool) -> u64 {
         match self.sought {
-            Some(Mutation::LateAckCounts) if is_ack => 200,
+            Some(InjectedBug::LateAckCounts) if is_ack => 200,
             _ => self.late,
         }
     }
@@ -138,7 +139,7 @@ impl Plan {
     pub fn late_us(&self) -> u64 {
         match self.sought {
             // A replica is dropped, and another made, while it is on its way.
-            Some(Mutation::LateHeartbeat | Mutation::LateAckCounts) => 10_000_000,
+            Some(InjectedBug::LateHeartbeat | InjectedBug::LateAckCounts) => 10_000_000,
             _ => 1_500_000,
         }
     }
@@ -147,10 +148,10 @@ impl Plan {
     pub fn begin_permille(&self) -> u64 {
         match self.sought {
             Some(
-                Mutation::EmptyVoter
-                | Mutation::LateAckCounts
-                | Mutation::TurnedBackDropped
-                | Mutation::BackToLostDisk,
+                InjectedBug::EmptyVoter
+                | InjectedBug::LateAckCounts
+                | InjectedBug::TurnedBackDropped
+                | InjectedBug::BackToLostDisk,
             ) => 60,
             _ => 25,
         }
@@ -158,19 +159,19 @@ impl Plan {
 
     /// A leader may be lost while a checkpoint is installed, not only before and after.
     pub fn installs_slowly(&self) -> bool {
-        self.sought == Some(Mutation::CampaignAmidCheckpoint)
+        self.sought == Some(InjectedBug::CampaignAmidCheckpoint)
     }
 
     /// The transactions of one node take their time between two read locks, so that leaders change meanwhile.
     pub fn slow_readers(&self) -> bool {
-        self.sought == Some(Mutation::LocksNotLookedAt)
+        self.sought == Some(InjectedBug::LocksNotLookedAt)
     }
 
     /// Thousandths of operations that lock rows in one global order, with lock timeouts.
     pub fn ordered_permille(&self) -> u64 {
         match self.sought {
-            Some(Mutation::AbandonedWaitKept) => 900,
-            _ if self.disasters % 4 == 1 => 150,
+            Some(InjectedBug::AbandonedWaitKept) => 900,
+            _ if self.fault_seed % 4 == 1 => 150,
             _ => 0,
         }
     }
@@ -179,19 +180,19 @@ impl Plan {
     pub fn crossing_permille(&self) -> u64 {
         match self.sought {
             Some(
-                Mutation::LocalDeadlocksOnly
-                | Mutation::PrepareWithoutReadLocks
-                | Mutation::SettlementRefused
-                | Mutation::LocksNotLookedAt,
+                InjectedBug::LocalDeadlocksOnly
+                | InjectedBug::PrepareWithoutReadLocks
+                | InjectedBug::SettlementRefused
+                | InjectedBug::LocksNotLookedAt,
             ) => 800,
-            _ if self.disasters % 4 == 2 => 200,
+            _ if self.fault_seed % 4 == 2 => 200,
             _ => 0,
         }
     }
 
     /// A table's schema changes beside its writers.
     pub fn changes_schema(&self) -> bool {
-        self.disasters % 16 == 8 || self.sought == Some(Mutation::TableLockedInOnePartition)
+        self.fault_seed % 16 == 8 || self.sought == Some(InjectedBug::TableLockedInOnePartition)
     }
 
     /// The movers that wait for the schema's lock can fill a partition's whole queue, so few
@@ -203,34 +204,34 @@ impl Plan {
     /// A table's slots move beside its writers. Such a run has no other schema changes.
     pub fn moves_slots(&self) -> bool {
         let is_wanted =
-            self.disasters % 32 == 16 || self.sought == Some(Mutation::ResolvedWritesNotCopied);
+            self.fault_seed % 32 == 16 || self.sought == Some(InjectedBug::ResolvedWritesNotCopied);
         is_wanted && !self.changes_schema()
     }
 
     /// Clients notify, listen and take an advisory lock.
     pub fn notifies(&self) -> bool {
-        self.disasters % 16 == 3
+        self.fault_seed % 16 == 3
             || matches!(
                 self.sought,
-                Some(Mutation::LogHeadShared | Mutation::SnapshotBeforeLastHolder)
+                Some(InjectedBug::LogHeadShared | InjectedBug::SnapshotBeforeLastHolder)
             )
     }
 
     /// In one run of sixteen, ordinary transactions escalate their locks and commit in stages.
     pub fn gateway_locks_max(&self) -> usize {
-        match self.disasters % 16 {
+        match self.fault_seed % 16 {
             12 => 8,
             _ => usize::MAX,
         }
     }
 
-    /// Thousandths of disasters that are replaced by a transfer of leadership.
+    /// Thousandths of faults that are replaced by a transfer of leadership.
     pub fn transfer_permille(&self) -> u64 {
         match self.sought {
             Some(
-                Mutation::LeasesForgotten
-                | Mutation::ForgottenReadCeiling
-                | Mutation::LocksNotLookedAt,
+                InjectedBug::LeasesForgotten
+                | InjectedBug::ForgottenReadCeiling
+                | InjectedBug::LocksNotLookedAt,
             ) => 900,
             _ => 0,
         }
@@ -239,8 +240,8 @@ impl Plan {
     /// Thousandths of operations that read or write one register, and that read a snapshot.
     pub fn focus_permille(&self) -> (u64, u64) {
         match self.sought {
-            Some(Mutation::LeasesForgotten) => (900, 0),
-            Some(Mutation::ForgottenReadCeiling) => (0, 600),
+            Some(InjectedBug::LeasesForgotten) => (900, 0),
+            Some(InjectedBug::ForgottenReadCeiling) => (0, 600),
             _ => (0, 0),
         }
     }
@@ -248,18 +249,18 @@ impl Plan {
     /// A leader that leaves its group does not transfer leadership first. Otherwise a leader is
     /// removed only if it was elected during the change, which is rare.
     pub fn leaders_remove_themselves(&self) -> bool {
-        self.sought == Some(Mutation::LeaderStays)
+        self.sought == Some(InjectedBug::LeaderStays)
     }
 
     /// Links stall during elections. In one run of eight, so that the others in `kept.rs` keep
-    /// their disasters.
+    /// their faults.
     pub fn stalls_links(&self) -> bool {
-        self.disasters % 8 == 7 || self.sought == Some(Mutation::VoteInsideLease)
+        self.fault_seed % 8 == 7 || self.sought == Some(InjectedBug::VoteInsideLease)
     }
 
     /// In one run of eight the window is so small that the leader paces followers all the time.
     fn in_flight_bytes_max(&self) -> u64 {
-        match self.disasters % 16 {
+        match self.fault_seed % 16 {
             7 | 10 => 500,
             _ => u64::MAX,
         }
@@ -285,9 +286,9 @@ impl Plan {
             // Few replies in memory where few sessions are remembered.
             reply_bytes_max: self.sessions_max * 100,
             log_bytes_max: self.log_bytes_max,
-            tip_bytes_max: self.tip_bytes_max,
+            overlay_bytes_max: self.overlay_bytes_max,
             queue_max: match self.sought {
-                Some(Mutation::SettlementRefused) => 4,
+                Some(InjectedBug::SettlementRefused) => 4,
                 _ => self.queue_max,
             },
             snapshot_patience_ticks: 60,
@@ -295,7 +296,7 @@ impl Plan {
             batch_bytes_max: 4_000,
             in_flight_bytes_max: self.in_flight_bytes_max(),
             durability: self.durability,
-            planted: Planted::new(self.mutation),
+            injected: Injection::new(self.bug),
             seed,
             ..ReplicaConfig::new(node, group, self.founders(node))
         }

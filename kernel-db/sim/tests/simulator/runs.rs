@@ -1,4 +1,4 @@
-//! Many seeds on all processors, their totals, and planted faults.
+//! Many seeds on all processors, their totals, and injected bugs.
 //!
 //! `make sim SEED=n RUNS=m [MUTATION=name]` and `make sim-mutations` call the ignored tests
 //! `make_sim*` below.
@@ -13,7 +13,7 @@ use super::plan::Plan;
 use super::shrink::smallest;
 use super::totals::Totals;
 use super::world::{Failure, Lines, Summary, run};
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
 const EXPECTED: [&str; 41] = [
@@ -95,7 +95,8 @@ pub fn guarded(seed: u64, plan: &Plan, lines: Option<Lines>) -> Result<Summary, 
     })
 }
 
-/// Panics of runs are told by whoever asked for the run: broken replicas panic, which is hoped for while faults are planted.
+/// Panics of runs are told by whoever asked for the run: broken replicas panic, which is hoped for
+/// while bugs are injected.
 fn quiet_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -203,15 +204,15 @@ pub fn number(name: &str, default: u64) -> u64 {
     }
 }
 
-/// The mutation asked for by name; an unknown one is an error.
-pub fn mutation() -> Option<Mutation> {
+/// The injected bug asked for by name; an unknown one is an error.
+pub fn bug() -> Option<InjectedBug> {
     let name = std::env::var("MUTATION").unwrap_or_default();
     if name.is_empty() {
         return None;
     }
-    let names: Vec<_> = Mutation::ALL.iter().map(|(name, _)| *name).collect();
-    match Mutation::named(&name) {
-        Some(mutation) => Some(mutation),
+    let names: Vec<_> = InjectedBug::ALL.iter().map(|(name, _)| *name).collect();
+    match InjectedBug::named(&name) {
+        Some(bug) => Some(bug),
         None => panic!(
             "there is no mutation {name:?}; there are {}",
             names.join(", ")
@@ -220,13 +221,13 @@ pub fn mutation() -> Option<Mutation> {
 }
 
 fn plan_with(
-    mutation: Option<Mutation>,
+    bug: Option<InjectedBug>,
     watch: bool,
     plan: fn(u64) -> Plan,
 ) -> impl Fn(u64) -> Plan + Sync {
     move |seed| Plan {
-        mutation,
-        sought: mutation,
+        bug,
+        sought: bug,
         watch,
         ..plan(seed)
     }
@@ -241,7 +242,7 @@ fn watched() -> bool {
 #[ignore = "make sim"]
 fn make_sim() {
     let (first, runs) = (number("SEED", 0), number("RUNS", 100));
-    let plan = plan_with(mutation(), watched(), Plan::of_seed);
+    let plan = plan_with(bug(), watched(), Plan::of_seed);
     let began = std::time::Instant::now();
     match run_all(first, runs, &plan) {
         Ok(totals) => {
@@ -260,32 +261,32 @@ fn make_sim() {
 }
 
 /// The plainest runs that can meet the fault.
-fn plan_for(mutation: Mutation) -> fn(u64) -> Plan {
-    match mutation {
-        Mutation::LostWakeUp
-        | Mutation::RollbackBeforeDecided
-        | Mutation::LateStepTaken
-        | Mutation::LeaseNotAwaited
-        | Mutation::LeaderStays
-        | Mutation::RangeNotLocked
-        | Mutation::EmptyVoter
-        | Mutation::LateHeartbeat
-        | Mutation::LateAckCounts
-        | Mutation::TurnedBackDropped
-        | Mutation::BackToLostDisk
-        | Mutation::LeasesForgotten => Plan::of_seed,
+fn plan_for(bug: InjectedBug) -> fn(u64) -> Plan {
+    match bug {
+        InjectedBug::LostWakeUp
+        | InjectedBug::RollbackBeforeDecided
+        | InjectedBug::LateStepTaken
+        | InjectedBug::LeaseNotAwaited
+        | InjectedBug::LeaderStays
+        | InjectedBug::RangeNotLocked
+        | InjectedBug::EmptyVoter
+        | InjectedBug::LateHeartbeat
+        | InjectedBug::LateAckCounts
+        | InjectedBug::TurnedBackDropped
+        | InjectedBug::BackToLostDisk
+        | InjectedBug::LeasesForgotten => Plan::of_seed,
         _ => Plan::plain,
     }
 }
 
-/// How many seeds from its first one on it took until each planted fault was found, told as soon as it is known; returns those not
-/// found.
+/// How many seeds from its first one on it took until each injected bug was found, told as soon as
+/// it is known; returns those not found.
 fn hunt(runs: u64, watch: bool, first: fn(&str) -> u64) -> Vec<&'static str> {
     let mut missed = Vec::new();
-    for (name, mutation) in Mutation::ALL {
+    for (name, bug) in InjectedBug::ALL {
         let first = first(name);
-        let plan = plan_for(mutation);
-        match run_all(first, runs, plan_with(Some(mutation), watch, plan)) {
+        let plan = plan_for(bug);
+        match run_all(first, runs, plan_with(Some(bug), watch, plan)) {
             Err(failure) => {
                 let seeds = failure.seed - first + 1;
                 let line = failure.error.lines().next().unwrap_or("");
@@ -308,7 +309,7 @@ fn make_sim_mutations() {
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
 
-/// Seeds tried for each planted fault: most take one or two, the rarest some hundreds.
+/// Seeds tried for each injected bug: most take one or two, the rarest some hundreds.
 const HUNT_RUNS: u64 = 1_600;
 
 /// Runs these seeds without an injected bug, and shows the first that fails.
@@ -334,7 +335,7 @@ fn more_seeds_give_correct_histories() {
 /// Every run moves slots.
 fn check_slot_moves(runs: u64) {
     let plan = |seed| Plan {
-        sought: Some(Mutation::ResolvedWritesNotCopied),
+        sought: Some(InjectedBug::ResolvedWritesNotCopied),
         ..Plan::of_seed(seed)
     };
     let totals = run_all(number("SEED", 0), runs, plan).unwrap_or_else(|failure| {
@@ -369,7 +370,7 @@ fn long_the_history_is_right_while_nodes_come_and_go() {
 
 #[test]
 #[ignore = "long: make test-long"]
-fn long_every_planted_fault_is_found() {
+fn long_every_injected_bug_is_found() {
     // The rarest take hundreds of seeds: one that found it comes first.
     let missed = hunt(HUNT_RUNS, true, seed_of);
     assert!(
@@ -378,17 +379,18 @@ fn long_every_planted_fault_is_found() {
     );
 }
 
-/// The seed that finds each planted fault, or that of `MUTATION`, made small: for the list in `kept.rs`.
+/// The seed that finds each injected bug, or that of `MUTATION`, made small: for the list in
+/// `kept.rs`.
 #[test]
 #[ignore = "make sim-small"]
 fn make_sim_small() {
     quiet_panics();
-    let one = mutation();
-    for (name, mutation) in Mutation::ALL {
-        if one.is_some_and(|one| one != mutation) {
+    let one = bug();
+    for (name, bug) in InjectedBug::ALL {
+        if one.is_some_and(|one| one != bug) {
             continue;
         }
-        let plan = plan_with(Some(mutation), true, plan_for(mutation));
+        let plan = plan_with(Some(bug), true, plan_for(bug));
         match run_all(number("SEED", 0), number("RUNS", HUNT_RUNS), &plan) {
             Err(failure) => {
                 println!(
@@ -402,11 +404,11 @@ fn make_sim_small() {
 }
 
 #[test]
-fn quick_a_mutation_has_a_name() {
-    for (name, mutation) in Mutation::ALL {
-        assert_eq!(Mutation::named(name), Some(mutation));
+fn quick_an_injected_bug_has_a_name() {
+    for (name, bug) in InjectedBug::ALL {
+        assert_eq!(InjectedBug::named(name), Some(bug));
     }
-    assert_eq!(Mutation::named("no-such-mutation"), None);
+    assert_eq!(InjectedBug::named("no-such-mutation"), None);
 }
 
 #[test]

@@ -8,9 +8,9 @@ use super::load::{decode, encode, key, row_of, slot_of};
 use super::rng::Rng;
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::{FIRST_VERSION, next_row, version_of};
-use kernel_replication::gateway::{Body, Bounds, Isolation, Job, Task, TxnManager};
 use kernel_replication::partition::{Budget, RowLock, Scan, Store};
 use kernel_replication::txn::messages::{LockMode, WaitPolicy, schema_version_key};
+use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, Task, TxnManager};
 
 pub const VERSIONED: u32 = 119;
 const ROWS: u64 = 12;

@@ -1,27 +1,28 @@
-//! A run that fails, made smaller for as long as it fails: shorter, on a quiet network, with few disasters.
+//! A run that fails, made smaller for as long as it fails: shorter, on a quiet network, with few
+//! faults.
 
 use super::plan::{LENGTH_US, Plan};
 use super::runs::guarded;
 
-/// More disasters than any run has.
-const DISASTERS_MAX: u64 = 256;
+/// More faults than any run has.
+const FAULTS_MAX: u64 = 256;
 
 /// What is left of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Small {
-    /// Of the plan, and of all that is random beside the disasters.
+    /// Of the plan, and of all that is random beside the faults.
     pub seed: u64,
     /// Nodes stay, nobody waits or keeps anything, and nothing is rolled back.
     pub plain: bool,
-    /// No message is lost, doubled or late, if no disaster makes it so.
+    /// No message is lost, doubled or late, if no fault makes it so.
     pub quiet: bool,
     pub length_us: u64,
-    /// Numbers of the disasters that are left.
-    pub disasters: Vec<u64>,
+    /// Numbers of the faults that are left.
+    pub faults: Vec<u64>,
 }
 
 impl Small {
-    /// With what is planted in another plan, and looked at there.
+    /// With what is injected in another plan, and looked at there.
     pub fn plan(&self, like: &Plan) -> Plan {
         let mut plan = match self.plain {
             true => Plan::plain(self.seed),
@@ -32,8 +33,8 @@ impl Small {
         }
         Plan {
             length_us: self.length_us,
-            only: Some(self.disasters.clone()),
-            mutation: like.mutation,
+            only: Some(self.faults.clone()),
+            bug: like.bug,
             sought: like.sought,
             watch: like.watch,
             ..plan
@@ -53,7 +54,7 @@ pub fn smallest(seed: u64, plan: &Plan) -> Option<(Small, String)> {
         plain: false,
         quiet: false,
         length_us: LENGTH_US,
-        disasters: (0..DISASTERS_MAX).collect(),
+        faults: (0..FAULTS_MAX).collect(),
     };
     let plain = Small {
         plain: true,
@@ -75,11 +76,11 @@ pub fn smallest(seed: u64, plan: &Plan) -> Option<(Small, String)> {
     };
     while try_it(&|run| run.length_us /= 2) {}
     try_it(&|run| run.quiet = true);
-    let mut step = DISASTERS_MAX / 2;
+    let mut step = FAULTS_MAX / 2;
     while step > 0 {
-        for first in (0..DISASTERS_MAX).step_by(step as usize) {
+        for first in (0..FAULTS_MAX).step_by(step as usize) {
             let gone = first..first + step;
-            try_it(&|run| run.disasters.retain(|number| !gone.contains(number)));
+            try_it(&|run| run.faults.retain(|number| !gone.contains(number)));
         }
         step /= 2;
     }

@@ -8,9 +8,9 @@ use super::load::{decode, encode, key, row_of, slot_of};
 use super::rng::Rng;
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::{FIRST_VERSION, next_row, version_of};
-use kernel_replication::gateway::{Body, Bounds, Isolation, Job, SlotCopy, Task, TxnManager};
 use kernel_replication::partition::{Budget, Slot, Store};
 use kernel_replication::txn::messages::{Write, schema_version_key};
+use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, SlotCopy, Task, TxnManager};
 
 pub const TALLY: u32 = 125;
 const ROWS: u64 = 12;

@@ -1,8 +1,8 @@
 //! Events in order of time, the nodes that they happen to, and one run from start to verdict.
 //!
 //! * here: the loop, inputs and outputs of replicas, disks. * [`super::network`]: messages and clients' questions.
-//! * [`super::faults`]: disasters. * [`super::moves`]: nodes that come and go. * [`super::watch`]: invariants looked at on the
-//!   way. * [`super::verdict`]: the end.
+//! * [`super::faults`]: faults. * [`super::moves`]: nodes that come and go. * [`super::watch`]:
+//!   invariants looked at on the way. * [`super::verdict`]: the end.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -70,7 +70,7 @@ pub enum Event {
     ApplyDone(u64, u32, u64),
     Drained(u64, u32, u64),
     StateFlush(u64, u32),
-    /// Time to make one, off the core.
+    /// Time to make one, off the event loop.
     Checkpoint(u64, u32, u64, Bytes),
     /// At the sender of a checkpoint: whether it arrived.
     Shipped(u64, u32, u64, bool),
@@ -288,7 +288,7 @@ impl World {
         self.plan.only.is_some()
             || self.plan.is_congested() && self.now >= 2 * self.plan.length_us
             || self.clients.operations.len() >= OPERATIONS_MIN
-                && self.totals.get("disasters") >= FAULTS_MIN
+                && self.totals.get("faults") >= FAULTS_MIN
     }
 
     /// The node is paused: what happens to it happens when it goes on.
@@ -337,7 +337,7 @@ impl World {
             }
             Event::StateFlush(node, group) => self.state_flush(node, group),
             Event::Probe(node, group) => self.probe(node, group),
-            Event::Fault => self.disaster(),
+            Event::Fault => self.next_fault(),
             Event::Direct => self.direct(),
             Event::LateStep(group, version, change) => self.late_step(group, version, change),
             Event::Cut(_) | Event::Join(_) | Event::Release => {

@@ -66,7 +66,7 @@ use kernel_base::pushdown::RowBatch;
 const RECENT_BYTES_MAX: usize = 32 << 20;
 /// While all partitions together are over their bound, those with more than this spill.
 const RECENT_BYTES_MIN: usize = 1 << 20;
-/// Changes written under one lock of the recent ones, which readers on the core may wait for.
+/// Changes written under one lock of the recent ones, which readers on the event loop may wait for.
 const LOCK_OPS: usize = 16;
 
 /// See the module's description. Locks are taken in the order of the fields.
@@ -199,7 +199,7 @@ impl RocksState {
             self.spilled.store(meta.applied_index, Ordering::SeqCst);
         }
         drop(recent);
-        // Freed behind the lock: readers on the core would wait for it.
+        // Freed behind the lock: readers on the event loop would wait for it.
         let spilled = std::mem::take(&mut *self.write_recent());
         self.reclaim.estimate().add_spill(spilled.superseded());
         if by_flush && !spilled.growth().is_empty() {
@@ -274,7 +274,7 @@ impl RocksState {
             if unread.is_empty() {
                 continue;
             }
-            // Without the lock: readers on the core would wait for the disk.
+            // Without the lock: readers on the event loop would wait for the disk.
             let stored = read_rows(&self.db, unread.iter().map(|(key, _)| *key))?;
             let mut recent = self.write_recent();
             for ((key, value), stored) in unread.into_iter().zip(stored) {

@@ -1,8 +1,8 @@
 //! Reads of the state store as of a time: current rows that were there already, and versions that stopped being current since.
 //!
 //! The lock of the recent changes is held for short pieces only: the thread that applies waits for it, and behind that one
-//! whoever reads on the core. So changes come in between. What holds: current rows are read first and the history last, so
-//! a version that ends meanwhile is found in one of them at least.
+//! whoever reads on the event loop. So changes come in between. What holds: current rows are read
+//! first and the history last, so a version that ends meanwhile is found in one of them at least.
 
 use std::collections::BTreeMap;
 

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::{RocksShared, RocksState, torn_blobs};
+use crate::fake_tests::{IDENTITY, copy_dir};
 use crate::spare_files::allocated_bytes;
-use crate::twin_tests::{IDENTITY, copy_dir};
 use crate::{AppliedEntry, Op, StateSnapshot, StateStore};
 
 /// The size of each table.

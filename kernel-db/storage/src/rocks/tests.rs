@@ -1,4 +1,5 @@
-//! What the state store on RocksDB promises beside what its twin does: bounded memory, and what a crash leaves.
+//! What the state store on RocksDB promises beside what its fake does: bounded memory, and what a
+//! crash leaves.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -10,8 +11,8 @@ use super::keys::{HISTORY, META, NEWEST, PAGE, current_key, decode_meta, decode_
 use super::rows::each;
 use super::shared::BLOB_BYTES_MIN;
 use super::{RocksShared, RocksState};
+use crate::fake_tests::{IDENTITY, copy_dir, ended};
 use crate::memory::MemState;
-use crate::twin_tests::{IDENTITY, copy_dir, ended};
 use crate::{AppliedEntry, Op, Section, SessionRecord, StateSnapshot, StateStore, Versioned};
 
 /// Entry `index` writes one key of its own and one that all entries write, and deletes the key of three entries ago.
@@ -43,11 +44,11 @@ fn i8_recent_changes_are_bounded_and_a_crash_between_spills_replays_to_the_same_
     let dir = tempfile::tempdir().unwrap();
     let shared = RocksShared::new(1 << 20, 100 << 10).with_files_only();
     let real = RocksState::open(&dir.path().join("a"), &shared, IDENTITY).unwrap();
-    let twin = MemState::new();
+    let fake = MemState::new();
     let entries: Vec<AppliedEntry> = (1..=2000).map(busy_entry).collect();
     for some in entries.chunks(7) {
         real.apply(some).unwrap();
-        twin.apply(some).unwrap();
+        fake.apply(some).unwrap();
         assert!(shared.recent_bytes() < 110 << 10);
     }
     let durable = real.durable_index();
@@ -57,13 +58,13 @@ fn i8_recent_changes_are_bounded_and_a_crash_between_spills_replays_to_the_same_
     assert_eq!(again.meta().applied_index, durable);
     again.apply(&entries).unwrap();
     for store in [&real, &again] {
-        assert_eq!(store.meta(), twin.meta());
+        assert_eq!(store.meta(), fake.meta());
         for ts in [1995, 1500, 3, 2000] {
             let (mut left, mut right) = (Vec::new(), Vec::new());
             store
                 .scan_at(b"0000", b"0001", false, usize::MAX, ts, &mut left)
                 .unwrap();
-            twin.scan_at(b"0000", b"0001", false, usize::MAX, ts, &mut right)
+            fake.scan_at(b"0000", b"0001", false, usize::MAX, ts, &mut right)
                 .unwrap();
             assert_eq!(left, right, "at {ts}");
             assert_eq!(left.len(), 4, "at {ts}");
@@ -150,17 +151,17 @@ fn history_that_is_not_kept_is_never_read_as_if_it_were() {
             shared
         };
         let real = RocksState::open(&dir.path().join("a"), &shared, IDENTITY).unwrap();
-        let twin = MemState::new();
+        let fake = MemState::new();
         let entries: Vec<AppliedEntry> = (1..=900).map(busy_entry).collect();
         let apply = |entries: &[AppliedEntry]| {
             real.apply(entries).unwrap();
-            twin.apply(entries).unwrap();
+            fake.apply(entries).unwrap();
         };
         let check = |store: &RocksState, gone_below: u64, last: u64| {
             for ts in (1..=last).step_by(7).chain([gone_below, last]) {
                 let expected = match ts < gone_below {
                     true => Err("72000".to_owned()),
-                    false => rows_at(&twin, ts),
+                    false => rows_at(&fake, ts),
                 };
                 assert_eq!(rows_at(store, ts), expected, "at {ts}");
             }
@@ -234,7 +235,7 @@ fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
         } else {
             shared
         };
-        let twin = MemState::new();
+        let fake = MemState::new();
         let entries: Vec<AppliedEntry> = (1..=600).map(rewriting_entry).collect();
         // Each time by a new store, which must find out where pages have ended.
         let open = || RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
@@ -242,7 +243,7 @@ fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
             let real = open();
             real.apply(some).unwrap();
             real.flush().unwrap();
-            twin.apply(some).unwrap();
+            fake.apply(some).unwrap();
         }
         let real = open();
         let records = |space| {
@@ -256,15 +257,15 @@ fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
             records
         };
         let (single, pages) = (records(HISTORY), records(PAGE));
-        assert!(ended(&twin, 0).unwrap().len() > 1800);
+        assert!(ended(&fake, 0).unwrap().len() > 1800);
         assert!(single < 100 && pages < 100, "{single} and {pages} records");
         for dropped in [0, 3333, 7000] {
             real.drop_history(dropped).unwrap();
-            twin.drop_history(dropped).unwrap();
+            fake.drop_history(dropped).unwrap();
             for ts in (900..7100).step_by(59).chain([dropped, 2499]) {
-                assert_eq!(rows_at(&real, ts), rows_at(&twin, ts), "at {ts}");
+                assert_eq!(rows_at(&real, ts), rows_at(&fake, ts), "at {ts}");
             }
-            let first = ended(&twin, dropped);
+            let first = ended(&fake, dropped);
             assert!(ended(&real, dropped) == first, "after {dropped}");
         }
         assert_eq!((records(HISTORY), records(PAGE)), (0, 0));
@@ -338,7 +339,7 @@ fn rows_of_the_past_are_found_among_many_that_were_rewritten() {
     let dir = tempfile::tempdir().unwrap();
     let shared = RocksShared::new(8 << 20, 4 << 20);
     let real = RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
-    let twin = MemState::new();
+    let fake = MemState::new();
     let write = |index: u64, rows: &mut dyn Iterator<Item = u64>| {
         let put = |row| Op::Put {
             key: Bytes::from(format!("0000row {row:08}")),
@@ -353,7 +354,7 @@ fn rows_of_the_past_are_found_among_many_that_were_rewritten() {
             ..AppliedEntry::default()
         };
         real.apply(std::slice::from_ref(&entry)).unwrap();
-        twin.apply(&[entry]).unwrap();
+        fake.apply(&[entry]).unwrap();
     };
     write(1, &mut (0..2000));
     // One row in a thousand stays as it was.
@@ -368,7 +369,7 @@ fn rows_of_the_past_are_found_among_many_that_were_rewritten() {
                 let read = store.scan_at(from, to, reverse, limit, ts, &mut rows);
                 read.map(|()| rows).unwrap()
             };
-            assert_eq!(read(&real), read(&twin), "{limit} rows at {ts}");
+            assert_eq!(read(&real), read(&fake), "{limit} rows at {ts}");
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::Backups;
 use crate::admin::repartition::check_not_growing;
 use crate::admin::steps::{invalid, on_thread};
-use crate::cluster::Upkeep;
+use crate::cluster::MaintenanceWork;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::maintain;
 use kernel_base::error::{Error, Result};
@@ -119,11 +119,14 @@ impl Backups {
         let group_of = |slot| self.cluster.placement.group_of(slot);
         let loads = Load::split(records, catalog.version, restore.id_floor, groups, group_of)?;
         let load = |(group, load): (u32, Load)| async move {
-            let work = Upkeep {
+            let work = MaintenanceWork {
                 wire: maintain::Work::RestoreRows(load.0.clone()),
                 txn: Arc::new(load),
             };
-            self.cluster.upkeep(group, &work, deadline).await.map(drop)
+            self.cluster
+                .maintain(group, &work, deadline)
+                .await
+                .map(drop)
         };
         let loads = stream::iter(loads).map(load);
         loads.buffer_unordered(LOADS_AT_ONCE).try_collect().await

@@ -16,8 +16,8 @@ use crate::protocol::{BackupScan, Page, SnapshotScan, answer, call};
 use kernel_api::records::{Record, Step};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::RowBatch;
-use kernel_replication::gateway::Source;
-use kernel_replication::gateway::gone;
+use kernel_replication::txn_manager::Source;
+use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::catalog::FIRST_TABLE_ID;
 use kernel_storage::StateSnapshot;
@@ -45,7 +45,7 @@ impl Backups {
         let group = groups.find(|group| i64::from(*group) - 1 == partition);
         let group = group.ok_or_else(|| invalid("partition"))?;
         // A promise for a time in the future would move the partition's clock.
-        if ts > self.cluster.core.clock().seen() {
+        if ts > self.cluster.event_loop.clock().seen() {
             let wall_us = crate::clock::wall_us().cast_unsigned();
             if ts > wall_us.max(self.snapshots.newest_of(&[group], deadline).await?) {
                 return Err(Error::retry("40001", "the backup's stamp is in the future"));

@@ -79,13 +79,13 @@ impl Backups {
 
     /// Followers hold the history too, because they may become leaders.
     pub async fn hold_history(&self, ts: u64) {
-        (self.cluster.core.loops().holds).renew(ts, std::time::Instant::now());
+        (self.cluster.event_loop.loops().holds).renew(ts, std::time::Instant::now());
         self.spread_hold(call::Body::HoldHistory(ts)).await;
     }
 
     /// A purge waits for every hold, so a backup does not leave its own to expire.
     pub async fn release_history(&self, ts: u64) {
-        (self.cluster.core.loops().holds).release(ts, std::time::Instant::now());
+        (self.cluster.event_loop.loops().holds).release(ts, std::time::Instant::now());
         self.spread_hold(call::Body::ReleaseHistory(ts)).await;
     }
 

@@ -16,9 +16,9 @@ impl Journals {
         for group in self.cluster.placement.partition_groups() {
             let Some(state) = self
                 .cluster
-                .core
+                .event_loop
                 .store(group)
-                .filter(|_| self.cluster.core.leads(group))
+                .filter(|_| self.cluster.event_loop.leads(group))
             else {
                 warnings.remove(&group);
                 continue;
@@ -55,7 +55,7 @@ impl Journals {
             _ => return,
         };
         *reported = level;
-        self.cluster.core.loops().history.record(Event {
+        self.cluster.event_loop.loops().history.record(Event {
             partition: Some(partition),
             ..Event::now(kind, self.cluster.config.node_id, &detail)
         });

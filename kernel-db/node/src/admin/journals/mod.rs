@@ -13,12 +13,12 @@ use tokio::time::{Instant, sleep};
 use crate::WhenFull;
 use crate::clock::wall_us;
 use crate::cluster::Cluster;
-use crate::cluster::Upkeep;
+use crate::cluster::MaintenanceWork;
 use crate::protocol::maintain;
 use kernel_base::error::Result;
 use kernel_base::journal::{Action, Command, Entry, Limits, PageBuilder, Reader};
-use kernel_replication::gateway::gone;
 use kernel_replication::partition::AppliedRows;
+use kernel_replication::txn_manager::gone;
 use kernel_sql::provenance::writers_up_to;
 
 const PAGE_BYTES: usize = 512 << 10;
@@ -88,12 +88,15 @@ impl Journals {
 
     pub async fn change(&self, group: u32, action: Action) -> Result<()> {
         let command = Command::new(action);
-        let work = Upkeep {
+        let work = MaintenanceWork {
             wire: maintain::Work::Journal(command.to_bytes()),
             txn: Arc::new(command),
         };
         let deadline = Instant::now() + COMMAND_TIMEOUT;
-        self.cluster.upkeep(group, &work, deadline).await.map(drop)
+        self.cluster
+            .maintain(group, &work, deadline)
+            .await
+            .map(drop)
     }
 
     pub async fn record_reads(self: Rc<Self>, queue: Arc<ReadQueue>) {
@@ -120,7 +123,7 @@ impl Journals {
             sleep(TRIM_INTERVAL).await;
             self.report_backlogs(&mut warnings).await;
             for group in self.cluster.placement.partition_groups() {
-                if self.cluster.core.leads(group)
+                if self.cluster.event_loop.leads(group)
                     && let Err(error) = self.trim_journal(group).await
                 {
                     tracing::debug!(group, "cannot remove old provenance events: {error}");
@@ -130,7 +133,7 @@ impl Journals {
     }
 
     async fn trim_journal(&self, group: u32) -> Result<()> {
-        let Some(state) = self.cluster.core.store(group) else {
+        let Some(state) = self.cluster.event_loop.store(group) else {
             return Ok(());
         };
         let limits = Limits {

@@ -19,7 +19,7 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::NodeAddress;
-use crate::cluster::Upkeep;
+use crate::cluster::MaintenanceWork;
 use crate::cluster::{Cluster, Schema};
 use crate::disk::datadir;
 use crate::event_loop::maintenance::give_away;
@@ -107,13 +107,13 @@ impl Membership {
 
     /// The newest topology.
     pub async fn read_topology(&self) -> Result<Topology> {
-        let work = Upkeep {
+        let work = MaintenanceWork {
             txn: Arc::new(ReadTopology),
             wire: maintain::Work::TopologyRead(true),
         };
         let bytes = self
             .cluster
-            .upkeep(SYSTEM, &work, Instant::now() + STEP_TIMEOUT)
+            .maintain(SYSTEM, &work, Instant::now() + STEP_TIMEOUT)
             .await?;
         match bytes.is_empty() {
             true => Ok(Topology::clone(&self.cluster.placement.topology())),
@@ -127,12 +127,12 @@ impl Membership {
     /// Writes the next version and tells everybody. 40001 if somebody else did.
     async fn write_topology(&self, next: Topology) -> Result<()> {
         let known = self.cluster.placement.topology();
-        let work = Upkeep {
+        let work = MaintenanceWork {
             wire: maintain::Work::TopologyWrite(next.to_bytes()?.into()),
             txn: Arc::new(WriteTopology(next.clone())),
         };
         self.cluster
-            .upkeep(SYSTEM, &work, Instant::now() + STEP_TIMEOUT)
+            .maintain(SYSTEM, &work, Instant::now() + STEP_TIMEOUT)
             .await?;
         self.record_membership(&known, &next);
         let bytes = Bytes::from(next.to_bytes()?);
@@ -186,10 +186,10 @@ impl Membership {
         );
         self.follow_topology();
         self.cluster
-            .core
+            .event_loop
             .tell_others(|other| other.parts.admin.membership.follow_topology());
         // Another loop may adopt a newer one meanwhile, so the file gets the newest.
-        let _writing = self.cluster.core.loops().topology_file.lock();
+        let _writing = self.cluster.event_loop.loops().topology_file.lock();
         let newest = self.cluster.placement.topology();
         if let Err(error) = datadir::keep_topology(&self.cluster.config.data_dir, &newest) {
             tracing::warn!("could not save the topology: {error}");
@@ -208,10 +208,10 @@ impl Membership {
     /// Follows the row, drops replicas that are members no more, and, on the system group's leader, moves what is to move.
     pub async fn run(self: Rc<Self>) {
         loop {
-            let groups: Vec<u32> = self.cluster.core.groups().keys().copied().collect();
-            let member = |group: &u32| Some((*group, self.cluster.core.member(*group)?));
+            let groups: Vec<u32> = self.cluster.event_loop.groups().keys().copied().collect();
+            let member = |group: &u32| Some((*group, self.cluster.event_loop.member(*group)?));
             let here = groups.iter().filter_map(member).collect::<Vec<_>>();
-            let quarantined = self.cluster.core.quarantined_groups();
+            let quarantined = self.cluster.event_loop.quarantined_groups();
             match self.read_topology().await {
                 Ok(topology) => {
                     self.adopt_topology(topology.clone());
@@ -226,7 +226,7 @@ impl Membership {
                     self.ask_for_topology().await;
                 }
             }
-            while self.cluster.core.leads(SYSTEM) {
+            while self.cluster.event_loop.leads(SYSTEM) {
                 match self.move_on().await {
                     Ok(true) => {}
                     Ok(false) => break,
@@ -267,10 +267,14 @@ impl Membership {
             return;
         }
         for &(group, member) in here {
-            let leads = self.cluster.core.role(group).is_some_and(|r| r.is_leader);
-            let same = self.cluster.core.member(group) == Some(member);
+            let leads = self
+                .cluster
+                .event_loop
+                .role(group)
+                .is_some_and(|r| r.is_leader);
+            let same = self.cluster.event_loop.member(group) == Some(member);
             if same && !leads && !topology.concerns(group, self.cluster.config.node_id) {
-                self.cluster.core.leave(group);
+                self.cluster.event_loop.leave(group);
             }
         }
     }
@@ -312,7 +316,7 @@ impl Membership {
                 Ok(_) => return Err(Error::internal("a step was answered with something else")),
                 Err(error) => tracing::info!(group, "moving: {error}"),
             }
-            if !self.cluster.core.leads(SYSTEM) {
+            if !self.cluster.event_loop.leads(SYSTEM) {
                 return Ok(false);
             }
             if self.cluster.placement.topology().version != topology.version {
@@ -327,9 +331,9 @@ impl Membership {
 
     /// Begins to transfer this node's leaderships. Returns how many another node could take.
     pub async fn hand_over(&self) -> usize {
-        let own = give_away(&self.cluster.core, &self.cluster.peers, |_, _| true);
-        let others = self.cluster.core.ask_others(|other| {
-            std::future::ready(give_away(&other.core, &other.peers, |_, _| true))
+        let own = give_away(&self.cluster.event_loop, &self.cluster.peers, |_, _| true);
+        let others = self.cluster.event_loop.ask_others(|other| {
+            std::future::ready(give_away(&other.event_loop, &other.peers, |_, _| true))
         });
         own + others.await.into_iter().sum::<usize>()
     }
@@ -370,8 +374,8 @@ impl Membership {
         let topology = self.cluster.placement.topology();
         for group in self.cluster.config.partitions + 1..=topology.partition_groups() {
             if topology.voters(group) == [self.cluster.config.node_id]
-                && self.cluster.core.owns(group)
-                && let Err(error) = self.cluster.core.join(group)
+                && self.cluster.event_loop.owns(group)
+                && let Err(error) = self.cluster.event_loop.join(group)
             {
                 tracing::warn!(group, "cannot create a replica: {error}");
             }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::Membership;
 use super::ReadTopology;
-use crate::cluster::Upkeep;
+use crate::cluster::MaintenanceWork;
 use crate::monitor::EventKind;
 use crate::protocol::maintain;
 use kernel_base::error::Result;
@@ -27,7 +27,7 @@ impl Membership {
         let node = self.cluster.config.node_id;
         for &group in quarantined {
             if !topology.concerns(group, node) {
-                self.cluster.core.discard(group)?;
+                self.cluster.event_loop.discard(group)?;
             } else if let Some(marked) = topology.mark_damaged(group, node)
                 && self.has_quorum(group).await
             {
@@ -37,10 +37,10 @@ impl Membership {
             }
         }
         let is_deleted = |group: &u32| {
-            self.cluster.core.owns(*group)
+            self.cluster.event_loop.owns(*group)
                 && !topology.concerns(*group, node)
-                && self.cluster.core.group(*group).is_none()
-                && !self.cluster.core.quarantined_groups().contains(group)
+                && self.cluster.event_loop.group(*group).is_none()
+                && !self.cluster.event_loop.quarantined_groups().contains(group)
         };
         if let Some(group) = topology.damaged_on(node).find(is_deleted) {
             self.write_topology(topology.unmark_damaged(group)).await?;
@@ -51,12 +51,12 @@ impl Membership {
 
     /// A leader responds to a read only while a majority follows it.
     async fn has_quorum(&self, group: u32) -> bool {
-        let read = Upkeep {
+        let read = MaintenanceWork {
             txn: Arc::new(ReadTopology),
             wire: maintain::Work::TopologyRead(true),
         };
         let deadline = Instant::now() + PROBE_TIMEOUT;
-        self.cluster.upkeep(group, &read, deadline).await.is_ok()
+        self.cluster.maintain(group, &read, deadline).await.is_ok()
     }
 
     fn record_rebuild(&self, group: u32, change: &str) {

@@ -13,7 +13,7 @@ use super::Membership;
 use crate::peers::OnLoss;
 use crate::protocol::{Admin, admin, answer, call};
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::gone;
+use kernel_replication::txn_manager::gone;
 
 /// For the other node's checks, which start a program.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -80,7 +80,7 @@ impl Membership {
     async fn preflight(&self) -> Result<()> {
         let Some(preflight) = self
             .cluster
-            .core
+            .event_loop
             .loops()
             .restart
             .preflight
@@ -95,7 +95,7 @@ impl Membership {
     }
 
     async fn begin_restart(self: &Rc<Self>) -> Result<()> {
-        let Some(claim) = self.cluster.core.loops().restart.claim()? else {
+        let Some(claim) = self.cluster.event_loop.loops().restart.claim()? else {
             return Ok(());
         };
         self.preflight().await?;
@@ -121,7 +121,7 @@ impl Membership {
             // The pause also lets the response to the request leave.
             tokio::time::sleep(HAND_OVER_POLL).await;
             if still_led == 0 || Instant::now() > deadline {
-                return self.cluster.core.loops().restart.due.cancel();
+                return self.cluster.event_loop.loops().restart.due.cancel();
             }
         }
     }

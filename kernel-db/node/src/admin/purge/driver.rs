@@ -14,12 +14,12 @@ use super::Purges;
 use super::local::{Goal, Request, Verdict};
 use super::{NodeReport, PurgeWork, Report};
 use crate::admin::repartition::check_not_growing;
-use crate::cluster::Upkeep;
+use crate::cluster::MaintenanceWork;
 use crate::peers::OnLoss;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::{SnapshotAt, answer, call, maintain};
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::gone;
+use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode, encode};
 
 /// Running statements and listeners get this long to read what the purge is about to remove.
@@ -115,11 +115,17 @@ impl Driver {
     }
 
     async fn work<T: DeserializeOwned>(&self, group: u32, work: PurgeWork) -> Result<T> {
-        let work = Upkeep {
+        let work = MaintenanceWork {
             wire: maintain::Work::Purge(encode(&work)?),
             txn: Arc::new(work),
         };
-        decode(&self.purges.cluster.upkeep(group, &work, deadline()).await?)
+        decode(
+            &self
+                .purges
+                .cluster
+                .maintain(group, &work, deadline())
+                .await?,
+        )
     }
 
     async fn delete_notifications(&self) {

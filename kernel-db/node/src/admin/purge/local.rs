@@ -14,12 +14,12 @@ use crate::State;
 use crate::disk::{datadir, reclaim};
 use crate::event_loop::loops::FIRST;
 use crate::event_loop::maintenance::flush_report;
-use crate::event_loop::tasks::EventLoop;
+use crate::event_loop::tasks::RunningLoop;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::answer;
 use kernel_base::error::Result;
-use kernel_replication::gateway::gone;
 use kernel_replication::partition::Input;
+use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{decode, encode};
 
 #[derive(Serialize, Deserialize)]
@@ -61,7 +61,7 @@ pub(super) enum Verdict {
 impl Purges {
     /// The work is a task of the first loop, so it continues if the caller goes away.
     pub fn answer(&self, request: Bytes) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let verdict = self.cluster.core.loops().ask(FIRST, move |first| {
+        let verdict = self.cluster.event_loop.loops().ask(FIRST, move |first| {
             let purges = Rc::clone(&first.parts.admin.purges);
             async move {
                 match decode(&request)? {
@@ -82,11 +82,11 @@ impl Purges {
     }
 
     async fn older_readers(&self, stamp: u64, transactions: bool) -> Verdict {
-        let loops = self.cluster.core.loops();
+        let loops = self.cluster.event_loop.loops();
         if (loops.holds.oldest(std::time::Instant::now())).is_some_and(|held| held < stamp) {
             return Verdict::Waiting("a running backup to end".to_owned());
         }
-        let has_older = move |each: &EventLoop| {
+        let has_older = move |each: &RunningLoop| {
             let connections = each.parts.connections.list().into_iter();
             let mut starts = connections.filter_map(|info| info.activity.transaction_us.get());
             ready(starts.any(|start| start.unsigned_abs() <= stamp))
@@ -105,7 +105,7 @@ impl Purges {
     /// Visits one replica at a time, which bounds the disk space that the copies need.
     async fn rewrite_files(&self, goal: Goal) -> Result<Verdict> {
         let mut log_goal = self.log_goal.lock().await;
-        let (loops, mut obstacle) = (self.cluster.core.loops(), None);
+        let (loops, mut obstacle) = (self.cluster.event_loop.loops(), None);
         for (group, &index) in (SYSTEM..).zip(&goal.indexes) {
             let step = loops.ask(loops.owner(group), move |owner| {
                 let (purges, server) = (
@@ -138,7 +138,7 @@ impl Purges {
         if log_goal.as_ref().is_some_and(|done| done.covers(&goal)) {
             return Ok(Verdict::Clear);
         }
-        self.cluster.core.purge_log().await?;
+        self.cluster.event_loop.purge_log().await?;
         *log_goal = Some(goal);
         Ok(Verdict::Rewritten)
     }
@@ -146,12 +146,14 @@ impl Purges {
     /// Takes the next step for the replica of `group`, on its loop. Returns None if it was clean
     /// already, and otherwise what it has yet to do. No checkpoint may be arriving.
     async fn purge_replica(&self, group: u32, index: u64) -> Result<Option<&'static str>> {
-        let core = &self.cluster.core;
+        let event_loop = &self.cluster.event_loop;
         let dir = datadir::states(&self.cluster.config.data_dir).join(group.to_string());
-        let (Some(status), Some(store)) = (core.status(group), core.store(group)) else {
+        let (Some(status), Some(store)) = (event_loop.status(group), event_loop.store(group))
+        else {
             // It is quarantined, it is being dropped, or it was never here.
-            let remains =
-                dir.exists() || State::was_dropped(&dir) || core.log_holds_before(group, index)?;
+            let remains = dir.exists()
+                || State::was_dropped(&dir)
+                || event_loop.log_holds_before(group, index)?;
             return Ok(remains.then_some("to be deleted"));
         };
         if status.applied < index {
@@ -164,12 +166,12 @@ impl Purges {
         }
         if store.abandon_incoming()? || !store.is_purged(index) {
             let purged = reclaim::on_thread(Arc::clone(&store), State::purge).await;
-            core.send(group, Input::CheckpointGone);
+            event_loop.send(group, Input::CheckpointGone);
             return purged.map(|()| Some("to truncate its log"));
         }
-        if core.log_holds_before(group, index)? {
-            core.send(group, Input::Applied(flush_report(&*store)));
-            core.send(group, Input::Truncate { index });
+        if event_loop.log_holds_before(group, index)? {
+            event_loop.send(group, Input::Applied(flush_report(&*store)));
+            event_loop.send(group, Input::Truncate { index });
             return Ok(Some("to truncate its log"));
         }
         Ok(store

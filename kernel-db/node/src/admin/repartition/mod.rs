@@ -5,8 +5,8 @@
 //! * `record` is the system group's row about the copies of the tables.
 //!
 //! The gateway's `late_requests` keeps request ids unique across the switch (I11).
-//! `kernel_replication::gateway::SlotCopy` describes the copy. The catalogue holds the number of
-//! partitions, and each event loop routes by the number in its own catalogue.
+//! `kernel_replication::txn_manager::SlotCopy` describes the copy. The catalogue holds the number
+//! of partitions, and each event loop routes by the number in its own catalogue.
 
 mod mover;
 mod record;
@@ -22,7 +22,7 @@ use crate::cluster::{Cluster, Schema};
 use kernel_base::error::Result;
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
-use kernel_replication::gateway::{Bounds, Explicit, SlotCopy, TxnManager};
+use kernel_replication::txn_manager::{Bounds, Explicit, SlotCopy, TxnManager};
 use kernel_sql::catalog::{DEFAULT_DATABASE, Growth, Key, Layout};
 use kernel_sql::schema::{CommitRows, catalog_lock_key};
 pub use statements::{check_not_growing, is_statement, statement};

@@ -15,8 +15,8 @@ use super::record::Record;
 use super::{EXCLUSIVE, bounds, lock_layout, slot_copy};
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::{Bounds, Copied, Explicit, SlotCopy, may_pass};
 use kernel_replication::txn::messages::{Write, schema_version_key, user_table_of};
+use kernel_replication::txn_manager::{Bounds, Copied, Explicit, SlotCopy, may_pass};
 use kernel_sql::catalog::{Catalog, Growth, Layout};
 
 use super::Repartitioning;
@@ -70,7 +70,7 @@ impl Mover<'_> {
     async fn run(&self) {
         let job = self.job;
         let (mut attempts, mut next_attempt, mut reported) = (0, Instant::now(), None);
-        while job.cluster.core.leads(SYSTEM) && job.layout() == self.layout {
+        while job.cluster.event_loop.leads(SYSTEM) && job.layout() == self.layout {
             let obstacle = match self.round().await {
                 Ok(Copied::Nearly | Copied::All) if Instant::now() >= next_attempt => {
                     let Err(error) = self.switch(attempts).await else {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::EXCLUSIVE;
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::{Bounds, Explicit};
+use kernel_replication::txn_manager::{Bounds, Explicit};
 use kernel_sql::catalog::Growth;
 use kernel_sql::schema::{COPY_IDS, Copies, decode, encode};
 

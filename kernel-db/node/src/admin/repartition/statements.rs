@@ -17,7 +17,7 @@ use crate::gateway::statement_timeout;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
-use kernel_replication::gateway::{Bounds, Explicit};
+use kernel_replication::txn_manager::{Bounds, Explicit};
 use kernel_sql::catalog::{Catalog, Growth};
 use kernel_sql::schema::{COPY_IDS, Uncommitted};
 use kernel_sql::{DataType, Value};

@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
+use super::MAINTENANCE_TIMEOUT;
 use super::Schema;
-use super::UPKEEP_TIMEOUT;
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::Result;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode};
@@ -27,11 +27,11 @@ impl Schema {
     ) {
         let mut unfinished: HashMap<(u32, u16), u32> = HashMap::new();
         loop {
-            if let Err(error) = self.refresh(Instant::now() + UPKEEP_TIMEOUT).await {
+            if let Err(error) = self.refresh(Instant::now() + MAINTENANCE_TIMEOUT).await {
                 tracing::debug!("could not read the catalogue: {error}");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            if !self.cluster.core.leads(SYSTEM) {
+            if !self.cluster.event_loop.leads(SYSTEM) {
                 unfinished.clear();
                 continue;
             }
@@ -44,7 +44,7 @@ impl Schema {
             for (&(table, index), polls) in &mut unfinished {
                 if *polls >= ABANDONED_POLLS {
                     *polls = 0;
-                    let deadline = Instant::now() + UPKEEP_TIMEOUT;
+                    let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
                     if let Err(error) = build_index(table, index, deadline).await {
                         // The message may quote a row, which no purge could remove from the output.
                         tracing::warn!(table, index, code = error.sqlstate(), "unfinished index");
@@ -91,7 +91,7 @@ impl Schema {
 
     pub async fn collect_garbage(&self) -> Result<()> {
         loop {
-            let deadline = Instant::now() + UPKEEP_TIMEOUT;
+            let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
             let after_restore = self.catalog().restore().is_some();
             let due = self.work(SYSTEM, SchemaWork::DueGarbage, deadline);
             let due: Vec<Garbage> = decode(&due.await?)?;
@@ -115,7 +115,7 @@ impl Schema {
             true => work,
             false => SchemaWork::UnlessRestored(Box::new(work)),
         };
-        let deadline = Instant::now() + UPKEEP_TIMEOUT;
+        let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
         // The copies of a cancelled repartitioning are in groups that hold no slots.
         let groups = self.cluster.placement.groups().skip(1);
         try_join_all(groups.map(|group| self.work(group, work.clone(), deadline))).await?;

@@ -21,15 +21,15 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Cluster;
-use super::Upkeep;
+use super::MaintenanceWork;
 use crate::monitor::EventKind;
 use crate::peers::OnLoss;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::{Publish, call, maintain};
 use kernel_base::error::Result;
 use kernel_base::schema_version::version_of;
-use kernel_replication::gateway::TxnManager;
 use kernel_replication::txn::messages::Guard;
+use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{CommitRows, Refresh, SchemaWork, encode};
 use kernel_sql::transaction::schema_version_key;
@@ -38,7 +38,7 @@ use kernel_storage::StateSnapshot;
 /// For notifying the other nodes of a new version. A node that is down finds out by itself.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// For one step of maintenance that no client waits for.
-pub const UPKEEP_TIMEOUT: Duration = Duration::from_secs(10);
+pub const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One event loop's copy of the catalogue.
 pub struct Schema {
@@ -78,11 +78,11 @@ impl Schema {
     }
 
     pub async fn work(&self, group: u32, work: SchemaWork, deadline: Instant) -> Result<Bytes> {
-        let work = Upkeep {
+        let work = MaintenanceWork {
             wire: maintain::Work::Schema(encode(&work)?),
             txn: Arc::new(work),
         };
-        self.cluster.upkeep(group, &work, deadline).await
+        self.cluster.maintain(group, &work, deadline).await
     }
 
     /// Fetches all changes that were committed before this call.
@@ -116,7 +116,7 @@ impl Schema {
 
     /// As `catch_up`, on every loop of this node.
     pub async fn catch_up_node(&self, version: u64, deadline: Instant) -> Result<()> {
-        let others = self.cluster.core.ask_others(move |other| {
+        let others = self.cluster.event_loop.ask_others(move |other| {
             let schema = Rc::clone(&other.parts.schema);
             async move { schema.catch_up(version, deadline).await }
         });
@@ -130,7 +130,7 @@ impl Schema {
         let mut version = self.cluster.version_heard.get();
         for store in groups
             .iter()
-            .filter_map(|&group| self.cluster.core.store(group))
+            .filter_map(|&group| self.cluster.event_loop.store(group))
         {
             version = version.max(stored_version(&store)?);
         }
@@ -157,7 +157,7 @@ impl Schema {
             };
             let others = join_all(schema.cluster.peers.nodes().into_iter().map(notify));
             let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
-            let own = schema.catch_up_node(version, Instant::now() + UPKEEP_TIMEOUT);
+            let own = schema.catch_up_node(version, Instant::now() + MAINTENANCE_TIMEOUT);
             // A node that misses this meets the version in a partition, or in its next poll.
             let _ = tokio::join!(others, own);
             tokio::task::spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));

@@ -1,9 +1,10 @@
 //! The rows of all partitions at one timestamp, as the row executor reads them from a blocking thread.
 //!
-//! A partition whose leader is here is read from its store; another one is read by pages, fetched by the core. A range
-//! without a known slot is merged from all partitions in key order; what was read ahead is kept for the next piece of the
-//! same range. Rows are bounded, what is read ahead in bytes too, and a cancel is seen at every read. It cannot write.
-//! Scans by primary key usually bypass all this, and run inside the partitions (`pushdown.rs`).
+//! A partition whose leader is here is read from its store; another one is read by pages, fetched
+//! by the event loop. A range without a known slot is merged from all partitions in key order; what
+//! was read ahead is kept for the next piece of the same range. Rows are bounded, what is read
+//! ahead in bytes too, and a cancel is seen at every read. It cannot write. Scans by primary key
+//! usually bypass all this, and run inside the partitions (`pushdown.rs`).
 
 mod present;
 mod pushdown;
@@ -25,9 +26,9 @@ use crate::protocol::{Page, SnapshotScan, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::Pushdown;
 use kernel_base::scratch::{Scratch, ScratchFile};
-use kernel_replication::gateway::gone;
-use kernel_replication::gateway::{Far, Source, rest};
 use kernel_replication::partition::{Scan, Slot, Store};
+use kernel_replication::txn_manager::gone;
+use kernel_replication::txn_manager::{Far, Source, rest};
 use kernel_sql::exec::rows_within;
 use kernel_sql::schema::stored_version;
 pub(super) use pushdown::spawn_slice;

@@ -13,8 +13,8 @@ use tokio::sync::oneshot;
 use super::{ClusterStore, Merge};
 use crate::cluster::Snapshots;
 use kernel_base::error::Result;
-use kernel_replication::gateway::Source;
-use kernel_replication::gateway::gone;
+use kernel_replication::txn_manager::Source;
+use kernel_replication::txn_manager::gone;
 
 type Promised = Result<(u64, BTreeMap<u32, Source>)>;
 

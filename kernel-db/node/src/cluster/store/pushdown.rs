@@ -17,8 +17,8 @@ use super::{ClusterStore, Fetch, Quota};
 use crate::protocol::{Page, RunSlice, SnapshotScan, call};
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pace, Pushdown, Request, RowBatch, Slice, Slices};
-use kernel_replication::gateway::Source;
-use kernel_replication::gateway::gone;
+use kernel_replication::txn_manager::Source;
+use kernel_replication::txn_manager::gone;
 use kernel_sql::exec::pushdown::{Input, Limits, run_slice};
 use kernel_storage::StateSnapshot;
 

@@ -1,12 +1,13 @@
 //! The threads beside the event loops: one log writer for the node, and an apply thread for each loop.
 //!
-//! Each takes everything that waits, does it as one piece of work, and reports back. The core never waits for them: the
-//! job queues are bounded well above what replicas may have in flight, and reports go through a channel that cannot be
-//! full, since each report answers a job.
+//! Each takes everything that waits, does it as one piece of work, and reports back. The event loop
+//! never waits for them: the job queues are bounded well above what replicas may have in flight,
+//! and reports go through a channel that cannot be full, since each report answers a job.
 //!
-//! What need not be synced is appended in place, on the core, while nobody else is at the log: two wake-ups cost more than
-//! the write. The log writer then syncs it in the background. An error here must stop the process: a failed fsync may have lost what it was
-//! asked to keep, and a replica that skips an entry is no replica (I7).
+//! What need not be synced is appended in place, on the event loop, while nobody else is at the
+//! log: two wake-ups cost more than the write. The log writer then syncs it in the background. An
+//! error here must stop the process: a failed fsync may have lost what it was asked to keep, and a
+//! replica that skips an entry is no replica (I7).
 
 use std::any::Any;
 use std::cell::Cell;
@@ -37,9 +38,9 @@ const BACKGROUND_SYNC: Duration = Duration::from_millis(200);
 /// processor's caches.
 const APPLY_PAUSE: Duration = Duration::from_millis(20);
 
-/// What the threads tell the core.
+/// What the threads tell the event loop.
 pub enum Report {
-    /// Group and token of each job of one append. Together, so that the core is woken once.
+    /// Group and token of each job of one append. Together, so that the event loop is woken once.
     Persisted(Vec<(u32, u64)>),
     Applied {
         group: u32,
@@ -57,7 +58,7 @@ pub struct WriteJob {
     pub sync: bool,
 }
 
-/// What the core and the log writer tell each other beside the queue.
+/// What the event loop and the log writer tell each other beside the queue.
 #[derive(Default)]
 struct LogState {
     /// Something is appended and not synced.
@@ -114,7 +115,7 @@ pub struct Threads {
     index: usize,
     log: Arc<dyn LogStore>,
     state: Arc<LogState>,
-    /// Jobs of the log writer whose reports the core has not taken.
+    /// Jobs of the log writer whose reports the event loop has not taken.
     queued: Cell<usize>,
     /// Apply is not to wait for more entries. A flag: a wake-up alone may be taken for that of its queue.
     hurried: Arc<AtomicBool>,

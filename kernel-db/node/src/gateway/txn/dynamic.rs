@@ -11,7 +11,7 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::super::Gateway;
-use super::super::plans::Plan;
+use super::super::plans::CachedPlan;
 use super::super::submit::Txn;
 use super::open::{OpenTxn, Request};
 use super::session_locks::SessionCalls;
@@ -20,9 +20,9 @@ use kernel_base::error::{Class, Error, Result};
 use kernel_base::fingerprint::Fingerprint;
 use kernel_base::transaction::Transaction;
 use kernel_pg_server::Outcome;
-use kernel_replication::gateway::{Bounds, Isolation, Recorded, gone, may_pass};
 use kernel_replication::partition::encode_outcome_for;
 use kernel_replication::txn::two_phase::Ended;
+use kernel_replication::txn_manager::{Bounds, Isolation, Recorded, gone, may_pass};
 use kernel_sql::Value;
 use kernel_sql::catalog::IndexState;
 use kernel_sql::exec;
@@ -33,7 +33,7 @@ use kernel_sql::transaction::Outcomes;
 const PAUSE_US_MAX: u64 = 16_000;
 
 struct Dynamic {
-    statements: Vec<(Arc<Plan>, Arc<[Value]>)>,
+    statements: Vec<(Arc<CachedPlan>, Arc<[Value]>)>,
     /// For each statement. A later attempt does not take its session locks again.
     calls: Vec<Rc<RefCell<SessionCalls>>>,
     context: Option<Arc<Context>>,
@@ -92,7 +92,7 @@ impl Gateway {
         deadline: Instant,
     ) -> LocalBoxFuture<'static, Result<()>> {
         let dynamic = Dynamic {
-            statements: vec![(Arc::new(Plan::new("", &[], prepared)), [].into())],
+            statements: vec![(Arc::new(CachedPlan::new("", &[], prepared)), [].into())],
             calls: vec![Rc::default()],
             context,
             request: None,

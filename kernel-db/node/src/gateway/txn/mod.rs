@@ -1,16 +1,16 @@
 //! SQL in explicit and multi-partition transactions.
 //!
-//! `kernel_replication::gateway` runs them. This module turns statements into its jobs (`body`,
-//! `open`, `block`, `dynamic`, `oneshot`).
+//! `kernel_replication::txn_manager` runs them. This module turns statements into its jobs (`body`,
+//! `open`, `explicit`, `dynamic`, `implicit`).
 
-mod block;
 mod body;
 mod dynamic;
-mod oneshot;
+mod explicit;
+mod implicit;
 mod open;
 mod session_locks;
 
-pub(super) use kernel_replication::gateway::cancelled;
+pub(super) use kernel_replication::txn_manager::cancelled;
 pub(super) use open::OpenTxn;
 pub(super) use session_locks::SessionLocks;
 
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use kernel_base::error::Error;
 
-/// It used up its steps on the core.
+/// It used up its steps on the event loop.
 pub(super) fn is_too_long(error: &Error) -> bool {
     error.is_retry(kernel_replication::partition::TOO_LONG)
 }

@@ -12,15 +12,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 
 use super::super::Gateway;
-use super::super::plans::Plan;
+use super::super::plans::CachedPlan;
 use super::session_locks::SessionCalls;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
 use kernel_base::transaction::{Budget, RowLock, Store, TxnEnv};
-use kernel_replication::gateway::{Body, Bounds, Explicit, Isolation, Job, Recorded};
 use kernel_replication::txn::two_phase::Ended;
+use kernel_replication::txn_manager::{Body, Bounds, Explicit, Isolation, Job, Recorded};
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::exec::advisory::{Answers, SessionCall};
@@ -47,7 +47,7 @@ pub(in crate::gateway) struct OpenTxn {
 
 /// One statement to run.
 pub(super) struct Request {
-    pub plan: Arc<Plan>,
+    pub plan: Arc<CachedPlan>,
     pub params: Arc<[Value]>,
     pub system: Arc<ClusterView>,
     pub isolation: Isolation,
@@ -60,7 +60,7 @@ pub(super) struct Request {
 type Report = Arc<Mutex<(SchemaAccess, Dependencies)>>;
 
 struct Statement {
-    plan: Arc<Plan>,
+    plan: Arc<CachedPlan>,
     params: Arc<[Value]>,
     system: Arc<ClusterView>,
     env: TxnEnv,
@@ -161,7 +161,7 @@ impl OpenTxn {
     }
 
     /// 40001 if the snapshot is older than the rows or an index that the plan would read.
-    fn check_snapshot(&self, plan: &Plan) -> Result<()> {
+    fn check_snapshot(&self, plan: &CachedPlan) -> Result<()> {
         let Some(version) = self.snapshot_version.filter(|v| *v < plan.catalog.version) else {
             return Ok(());
         };
@@ -324,10 +324,8 @@ impl Gateway {
             }
         }
         if !result.as_ref().is_err_and(is_final) {
-            let met = open
-                .txn
-                .schema_version()
-                .max(self.schema.version_read(&scope)?);
+            let read = self.schema.version_read(&scope)?;
+            let met = open.txn.schema_version().max(read);
             self.schema.catch_up(met, deadline).await?;
             let (now, mut keys) = (self.schema.catalog(), plan.prepared.dependencies.keys());
             is_stale |= !Arc::ptr_eq(&committed, &now) && keys.any(|k| committed.differs(&now, k));

@@ -13,7 +13,7 @@ use super::super::{Connection, Gateway};
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::WaitPolicy;
 use kernel_base::transaction::RowLock;
-use kernel_replication::gateway::{Bounds, Explicit, is_routing};
+use kernel_replication::txn_manager::{Bounds, Explicit, is_routing};
 use kernel_sql::exec::advisory::{
     AdvisoryKey, Answers, LOCKS_MAX, SessionCall, mode, too_many_locks,
 };

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ClusterStatus;
 use super::{HEALTH_PARTS, Rows};
-use crate::event_loop::tasks::EventLoop;
+use crate::event_loop::tasks::RunningLoop;
 use crate::peers::disks::Disks;
 use kernel_base::topology::{SYSTEM, Topology};
 use kernel_sql::Value;
@@ -93,8 +93,8 @@ impl ClusterStatus {
     /// This node's report, as one row.
     pub(super) async fn health_parts(&self) -> Rows {
         let mut report = self.loop_health();
-        let of_other = |other: &EventLoop| ready(other.parts.status.loop_health());
-        for other in self.cluster.core.ask_others(of_other).await {
+        let of_other = |other: &RunningLoop| ready(other.parts.status.loop_health());
+        for other in self.cluster.event_loop.ask_others(of_other).await {
             report.recovering |= other.recovering;
             report.unreachable.extend(other.unreachable);
             report.replicas.extend(other.replicas);
@@ -109,7 +109,7 @@ impl ClusterStatus {
 
     fn loop_health(&self) -> Report {
         let replica = |group: &u32| {
-            let status = self.cluster.core.status(*group)?;
+            let status = self.cluster.event_loop.status(*group)?;
             Some(ReplicaReport {
                 group: *group,
                 commit: status.commit,
@@ -118,16 +118,16 @@ impl ClusterStatus {
         };
         let mut unreachable = self.cluster.peers.nodes();
         unreachable.retain(|node| !self.cluster.peers.connected(*node));
-        let restart = &self.cluster.core.loops().restart;
+        let restart = &self.cluster.event_loop.loops().restart;
         Report {
             node: self.cluster.config.node_id,
             started_us: restart.started_us,
             restarting: restart.is_under_way(),
-            recovering: !self.cluster.core.is_complete(),
+            recovering: !self.cluster.event_loop.is_complete(),
             unreachable,
             replicas: self
                 .cluster
-                .core
+                .event_loop
                 .groups()
                 .keys()
                 .filter_map(replica)

@@ -42,7 +42,7 @@ impl ClusterStatus {
 
     /// This node's row of `dbos.versions`.
     fn version_row(&self) -> Vec<Value> {
-        let versions = self.cluster.core.loops().versions.get();
+        let versions = self.cluster.event_loop.loops().versions.get();
         let numbers = [versions.newest, versions.floor, versions.active].map(u64::from);
         let numbers = [self.cluster.config.node_id].into_iter().chain(numbers);
         numbers

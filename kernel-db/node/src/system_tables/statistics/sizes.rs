@@ -38,8 +38,8 @@ impl ClusterStatus {
         let replica = |group| {
             Some((
                 group,
-                self.cluster.core.store(group)?,
-                self.cluster.core.role(group)?,
+                self.cluster.event_loop.store(group)?,
+                self.cluster.event_loop.role(group)?,
             ))
         };
         let replicas: Vec<_> = (self

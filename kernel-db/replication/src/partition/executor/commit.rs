@@ -16,12 +16,12 @@ use crate::partition::records::{
 use crate::partition::replica::{Now, Output, ReplicaConfig};
 use crate::partition::sessions::{self, Seen};
 use crate::txn::messages::{
-    Answer, Commit, DEADLINE_AHEAD_US_MAX, Decision, LockMode, LookUp, Nothing, Outcome, Part,
-    Prepare, Requester, Resolve, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
+    Answer, Commit, DEADLINE_AHEAD_US_MAX, Decision, LockMode, LookUp, Nothing, Part, Prepare,
+    Requester, Resolve, ResponseRecord, STAGED_AHEAD_US_MAX, Settle, Span, Stamp, TxnId, Write,
 };
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::fingerprint::Fingerprint;
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::journal;
 use kernel_base::schema_version::version_of;
 use kernel_storage::StateStore;
@@ -67,7 +67,7 @@ impl<S: StateStore> Executor<S> {
             let mode = LockMode::Share as i32;
             locks.push(KeptLock { span, mode });
         }
-        if config.planted.is(Mutation::PrepareWithoutReadLocks) {
+        if config.injected.is(InjectedBug::PrepareWithoutReadLocks) {
             locks.retain(|lock| lock.mode >= LockMode::NoKeyUpdate as i32);
             self.release(part.txn);
         }
@@ -88,7 +88,7 @@ impl<S: StateStore> Executor<S> {
         record.writes = part.writes.iter().map(own).collect();
         self.batch.add_prepared(key, record.writes.clone());
         in_doubt::lock(&mut self.locks, part.txn, &record, now.mono_us);
-        if config.planted.is(Mutation::EarlyLockRelease) {
+        if config.injected.is(InjectedBug::EarlyLockRelease) {
             self.release(part.txn);
         }
         self.doubt.prepare(part.txn, record, now);
@@ -118,12 +118,12 @@ impl<S: StateStore> Executor<S> {
                 Seen::Done(recorded) => {
                     self.release(txn);
                     let recorded = Some(recorded.record());
-                    return Ok(Step::Settled(Answer::Repeated(Outcome { recorded })));
+                    return Ok(Step::Settled(Answer::Repeated(ResponseRecord { recorded })));
                 }
                 // It was executed, and nobody can read what it came to: only the others' parts of this attempt are to be given up.
                 Seen::Refused(error) if error.class() == Class::Unknown => {
                     self.release(txn);
-                    return Ok(Step::Settled(Answer::Repeated(Outcome::default())));
+                    return Ok(Step::Settled(Answer::Repeated(ResponseRecord::default())));
                 }
                 Seen::Refused(error) => return Err(error),
             }
@@ -203,8 +203,8 @@ impl<S: StateStore> Executor<S> {
         }
         if let Some(ts) = settle.commit_ts {
             self.resolved_ts = self.resolved_ts.max(ts);
-            self.tip.named.extend(named);
-            self.tip.stamp(keys.into_iter(), ts);
+            self.overlay.named.extend(named);
+            self.overlay.stamp(keys.into_iter(), ts);
         }
         self.doubt.settle(txn);
         self.release(txn);
@@ -254,10 +254,12 @@ impl<S: StateStore> Executor<S> {
         };
         let asker = Fingerprint::of_stored(&ask.fingerprint);
         match self.sessions.find(session, number, asker).1 {
-            Seen::New => Ok(Step::Answer(Answer::Known(Outcome { recorded: None }))),
+            Seen::New => Ok(Step::Answer(Answer::Known(ResponseRecord {
+                recorded: None,
+            }))),
             Seen::Done(recorded) => {
                 let recorded = Some(recorded.record());
-                Ok(Step::Settled(Answer::Known(Outcome { recorded })))
+                Ok(Step::Settled(Answer::Known(ResponseRecord { recorded })))
             }
             Seen::Refused(error) => Err(error),
         }
@@ -303,8 +305,8 @@ impl<S: StateStore> Executor<S> {
         prepare: bool,
     ) -> Result<Option<TxnId>> {
         let txn = part.txn;
-        let stay = self.locks.stay(txn);
-        let is_other = |term| term != self.term || stay == 0 || ![0, stay].contains(&part.stay);
+        let epoch = self.locks.epoch(txn);
+        let is_other = |term| term != self.term || epoch == 0 || ![0, epoch].contains(&part.epoch);
         if part.term.is_some_and(is_other) {
             return Err(Error::retry(
                 "40001",
@@ -315,17 +317,17 @@ impl<S: StateStore> Executor<S> {
         let size = |w: &Write| w.key.len() + w.value.as_ref().map_or(0, Bytes::len);
         if part.writes.iter().map(size).sum::<usize>() > config.write_set_bytes_max {
             let max = config.write_set_bytes_max;
-            return Err(crate::partition::tip::view::write_set_too_large(max));
+            return Err(crate::partition::overlay::view::write_set_too_large(max));
         }
         let needs_room = |write: &Write| journal::needs_room(&write.key);
-        if self.tip.journal.is_full() && part.writes.iter().any(needs_room) {
+        if self.overlay.journal.is_full() && part.writes.iter().any(needs_room) {
             return Err(journal::full());
         }
         let new = |write: &&Write| self.locks.mode_of(txn, &write.key).is_none();
         let new = part.writes.iter().filter(new).count();
         self.check_room(config, txn, part.reads.len() + new)?;
         for guard in &part.guards {
-            let row = self.tip.begin().get(&guard.key, None)?;
+            let row = self.overlay.begin().get(&guard.key, None)?;
             if version_of(row.as_deref()) > version_of(guard.value.as_deref()) {
                 return Err(Error::retry(
                     "DB001",
@@ -401,10 +403,10 @@ impl<S: StateStore> Executor<S> {
         given_up.extend(self.waits.cancelled());
         self.refuse_all(given_up, cancelled, out);
         self.deferred = 0;
-        self.tip.journal.tick();
+        self.overlay.journal.tick();
         self.end_parks(now, out);
         self.end_leases(now)?;
-        let committed_ts = match config.planted.is(Mutation::ToldBeforeCommit) {
+        let committed_ts = match config.injected.is(InjectedBug::ToldBeforeCommit) {
             true => u64::MAX,
             false => self.committed_ts,
         };
@@ -481,8 +483,8 @@ fn session_of(session: &Bytes, number: u64) -> Result<Option<(u128, u64)>> {
     Ok(Some((u128::from_be_bytes(bytes), number)))
 }
 
-fn session_outcome(recorded: &Bytes) -> Result<sessions::Outcome> {
-    sessions::Outcome::from_record(&copy(recorded))
+fn session_outcome(recorded: &Bytes) -> Result<sessions::StoredResponse> {
+    sessions::StoredResponse::from_record(&copy(recorded))
 }
 
 fn owner_silent() -> Error {

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use super::Executor;
 use super::work::Step;
 use crate::partition::Store;
+use crate::partition::overlay::view::lock_not_available;
 use crate::partition::replica::Now;
-use crate::partition::tip::view::lock_not_available;
 use crate::txn::messages::{Answer, Counted, Counter, CounterOp, LockMode, Span, TxnId};
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Run, SequenceRow, count_of};
@@ -23,7 +23,7 @@ impl<S: StateStore> Executor<S> {
                 return Err(lock_not_available());
             }
         }
-        let row = self.tip.begin().get(&key, None)?;
+        let row = self.overlay.begin().get(&key, None)?;
         let before = || SequenceRow::from_bytes(row.as_ref());
         let mut counted = Counted::default();
         let position = match counter.op {
@@ -67,7 +67,7 @@ impl<S: StateStore> Executor<S> {
             return Ok(retry);
         }
         if alone {
-            self.deferred = self.tip.records.len();
+            self.deferred = self.overlay.records.len();
         }
         self.locks.enter(txn, now.mono_us);
         Ok(Step::Leased(Answer::Counted(Counted {
@@ -77,7 +77,7 @@ impl<S: StateStore> Executor<S> {
                 count,
             },
             term: self.term,
-            stay: self.locks.stay(txn),
+            epoch: self.locks.epoch(txn),
             ..Counted::default()
         })))
     }

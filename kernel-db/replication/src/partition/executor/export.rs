@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::Executor;
 use super::work::Step;
-use crate::partition::capture::{ChangedKeys, decode, log_range};
+use crate::partition::change_log::{ChangedKeys, decode, log_range};
 use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::ReplicaConfig;
 use crate::txn::messages::{Answer, CopyCursor, Export, Exported, Write};
@@ -32,7 +32,7 @@ struct Reader<'a, S> {
 
 impl<S: StateStore> Executor<S> {
     pub(super) fn export(&self, config: &ReplicaConfig, export: &Export) -> Result<Step> {
-        let store = &*self.tip.store;
+        let store = &*self.overlay.store;
         let applied = store.meta().applied_index;
         let mut reader = Reader {
             store,
@@ -49,8 +49,12 @@ impl<S: StateStore> Executor<S> {
         if caught_up {
             reader.scan(keys_max / 2)?;
         }
-        let is_applied = applied >= self.capture.last_index()
-            && !self.tip.records.iter().any(|r| self.capture.covers(&r.key));
+        let is_applied = applied >= self.change_log.last_index()
+            && !self
+                .overlay
+                .records
+                .iter()
+                .any(|r| self.change_log.covers(&r.key));
         Ok(Step::Answer(Answer::Exported(Exported {
             complete: caught_up && is_applied && reader.cursor.scan_from.is_none(),
             writes: reader.writes,

@@ -2,18 +2,18 @@
 
 use super::Executor;
 use crate::partition::batch::Held;
-use crate::partition::replica::Output;
 #[cfg(feature = "injected-bugs")]
-use crate::partition::tip::Tip;
+use crate::partition::overlay::Overlay;
+use crate::partition::replica::Output;
 use kernel_storage::StateStore;
 
 impl<S: StateStore> Executor<S> {
-    /// The batch of `index` counts as applied (`Mutation::RowsLeftEarly`).
+    /// The batch of `index` counts as applied (`InjectedBug::RowsLeftEarly`).
     pub fn forget_early(&mut self, index: u64) {
-        self.tip.applied(index);
+        self.overlay.applied(index);
     }
 
-    /// What the newest batch holds leaves now (`Mutation::ReplyBeforeCommit`).
+    /// What the newest batch holds leaves now (`InjectedBug::ReplyBeforeCommit`).
     pub fn reply_early(&mut self, out: &mut Vec<Output>) {
         let Some(batch) = self.in_flight.back_mut() else {
             return;
@@ -25,15 +25,15 @@ impl<S: StateStore> Executor<S> {
         }
     }
 
-    /// For `Mutation::OverlayKept`.
+    /// For `InjectedBug::OverlayKept`.
     #[cfg(feature = "injected-bugs")]
-    pub fn take_tip(&mut self) -> Tip<S> {
-        let empty = Tip::new(self.tip.store.clone(), self.tip.limits.clone());
-        std::mem::replace(&mut self.tip, empty)
+    pub fn take_overlay(&mut self) -> Overlay<S> {
+        let empty = Overlay::new(self.overlay.store.clone(), self.overlay.limits.clone());
+        std::mem::replace(&mut self.overlay, empty)
     }
 
     #[cfg(feature = "injected-bugs")]
-    pub fn put_tip(&mut self, tip: Tip<S>) {
-        self.tip = tip;
+    pub fn put_overlay(&mut self, overlay: Overlay<S>) {
+        self.overlay = overlay;
     }
 }

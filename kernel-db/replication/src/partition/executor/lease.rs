@@ -10,14 +10,14 @@ use crate::partition::records::{beside_records, lease_key};
 use crate::partition::replica::{Now, ReplicaConfig};
 use crate::txn::messages::Span;
 use kernel_base::error::Result;
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::{Lease, LeaseAsk};
 use kernel_storage::StateStore;
 
 /// Keys that one transaction may lease.
 const KEYS_MAX: usize = 64;
 
-/// What a transaction that asks about leases is told when it runs again on the same tip.
+/// What a transaction that asks about leases is told when it runs again on the same overlay.
 #[derive(Default)]
 pub(super) struct Pass {
     /// What it replied without a lease, when it was run before.
@@ -134,7 +134,7 @@ impl<S: StateStore> Executor<S> {
             self.leases.recorded(length_us);
         }
         let mut nobody = Locks::default();
-        let locks = match config.planted.is(Mutation::LeaseNotAwaited) {
+        let locks = match config.injected.is(InjectedBug::LeaseNotAwaited) {
             true => &mut nobody,
             false => &mut self.locks,
         };

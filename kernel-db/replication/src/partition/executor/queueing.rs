@@ -2,13 +2,13 @@
 //!
 //! A request waits for the holders of conflicting locks, and for conflicting requests that came
 //! earlier. It goes ahead of a waiter that its own locks block. The leader never refuses a request
-//! to avoid a deadlock: the gateways detect cycles (`gateway/deadlock.rs`).
+//! to avoid a deadlock: the gateways detect cycles (`txn_manager/deadlock/`).
 
 use super::{Executor, refusal};
 use crate::partition::locks::Conflict;
+use crate::partition::overlay::view::lock_not_available;
 use crate::partition::queues::{Behind, Parked, Turn, Wait, Want};
 use crate::partition::replica::{Now, Output, Request};
-use crate::partition::tip::view::lock_not_available;
 use crate::txn::messages::{
     Blocker, Interrupt, LockMode, LockTable, Requester, Span, TxnId, WaitPolicy, Waiter, YIELDED,
 };
@@ -123,7 +123,7 @@ impl<S: StateStore> Executor<S> {
     pub(super) fn recall_leases(&mut self, holder: TxnId, spans: &[Span]) {
         // Holders of leases are told as those who waited for a change are.
         let told = self.leases.want(&self.locks, holder, spans);
-        self.tip.written.extend(told);
+        self.overlay.written.extend(told);
     }
 
     /// Puts woken requests in front of those that came later.
@@ -192,7 +192,7 @@ impl<S: StateStore> Executor<S> {
             if !listed && blockers.len() < BLOCKERS_MAX {
                 blockers.push(Blocker {
                     txn,
-                    epoch: self.locks.stay(txn),
+                    epoch: self.locks.epoch(txn),
                     queued: false,
                     pid: self.locks.pid(txn),
                 });

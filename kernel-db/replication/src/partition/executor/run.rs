@@ -6,14 +6,14 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Executor;
 use super::lease::{Asked, Leased, Pass};
 use super::queueing::Patience;
+use crate::partition::overlay::view::{Blocked, TxnView};
 use crate::partition::queues::{self, Behind, Want};
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
-use crate::partition::tip::view::{Blocked, TxnView};
 #[cfg(feature = "injected-bugs")]
 use crate::partition::waits::Parked;
 use crate::txn::messages::{Requester, Span};
 use kernel_base::error::{Error, Result, caught};
-use kernel_base::injected_bugs::{Mutation, Planted};
+use kernel_base::injected_bugs::{InjectedBug, Injection};
 use kernel_base::transaction::{Budget, Line, Store, Transaction, TxnEnv, WAITS, Wait};
 use kernel_storage::StateStore;
 
@@ -33,7 +33,8 @@ pub(super) enum Stopped {
 }
 
 impl<S: StateStore> Executor<S> {
-    /// Runs the transaction on the tip; on error every write is undone. `Err`: it met what it must wait for.
+    /// Runs the transaction on the overlay; on error every write is undone. `Err`: it met what it
+    /// must wait for.
     pub(super) fn run(
         &mut self,
         config: &ReplicaConfig,
@@ -44,11 +45,11 @@ impl<S: StateStore> Executor<S> {
         let seed = self.next_seed(config);
         let (waited_us, mut noted) = (request.waited.us, txn.may_wait());
         let mut pass = Pass::default();
-        self.tip.journal.now_ts = self.clock.last().max(now.wall_us.unsigned_abs());
+        self.overlay.journal.now_ts = self.clock.last().max(now.wall_us.unsigned_abs());
         loop {
             let mut env = environment(config, now, seed, waited_us, &pass);
             let locks = (!self.locks.is_empty()).then_some(&self.locks);
-            let mut view = self.tip.begin_under(locks);
+            let mut view = self.overlay.begin_under(locks);
             view.can_move = txn.is_for_client();
             view.set_patient(Patience::of(self.queues.turn(request.id), now).0.is_some());
             if noted || pass.plain.is_some() {
@@ -70,7 +71,7 @@ impl<S: StateStore> Executor<S> {
                 let spans = view.take_reads();
                 view.rollback();
                 if !noted {
-                    // Nothing is noted for those who never waited. Once more, which on the same tip does the same.
+                    // The first run did not note its reads. An identical second run notes them.
                     noted = true;
                     continue;
                 }
@@ -101,7 +102,7 @@ impl<S: StateStore> Executor<S> {
                 }
                 continue;
             }
-            return Ok(finish(view, txn, result, config.planted));
+            return Ok(finish(view, txn, result, config.injected));
         }
     }
 
@@ -166,25 +167,25 @@ impl<S: StateStore> Executor<S> {
         xxh3_64_with_seed(&run, config.seed)
     }
 
-    /// Those who waited for what was just written run next. They run on the tip, often in the batch of what woke them; what
-    /// they are told leaves when that is committed (I4).
+    /// Those who waited for what was just written run next. They run on the overlay, often in the
+    /// batch of what woke them; what they are told leaves when that is committed (I4).
     pub(super) fn wake(&mut self, config: &ReplicaConfig, now: Now) {
-        if !self.tip.written.is_empty() {
-            let mut written = std::mem::take(&mut self.tip.written);
-            if config.planted.is(Mutation::LostWakeUp) {
+        if !self.overlay.written.is_empty() {
+            let mut written = std::mem::take(&mut self.overlay.written);
+            if config.injected.is(InjectedBug::LostWakeUp) {
                 written.truncate(1);
             }
             self.queue.extend(self.waits.changed(&written, now.mono_us));
         }
         self.queue.extend(self.waits.promoted(now.mono_us));
-        self.tip.watched = self.waits.watching();
+        self.overlay.watched = self.waits.watching();
     }
 
     /// All requests that are parked for a change.
     #[cfg(feature = "injected-bugs")]
     pub fn parked(&mut self) -> Vec<Parked> {
         let parked = self.waits.for_change();
-        let mut view = self.tip.begin();
+        let mut view = self.overlay.begin();
         let mut row = |span: Span| {
             let value = view.get(&span.from, None).unwrap_or_default();
             (span.from, value)
@@ -225,10 +226,10 @@ fn finish<S: StateStore>(
     view: TxnView<'_, S>,
     txn: &dyn Transaction,
     result: Result<Bytes>,
-    planted: Planted,
+    injected: Injection,
 ) -> (Result<Bytes>, bool) {
     match result {
-        Err(error) if planted.is(Mutation::FailureKept) => (Err(error), view.commit()),
+        Err(error) if injected.is(InjectedBug::FailureKept) => (Err(error), view.commit()),
         Ok(_) if txn.read_only() && view.wrote() => {
             view.rollback();
             let error = Error::internal("a read-only transaction has written rows");

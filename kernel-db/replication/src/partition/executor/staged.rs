@@ -25,11 +25,12 @@ use crate::txn::messages::{
     Staged, TxnId, Write,
 };
 use kernel_base::error::{Error, Result};
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::journal;
 use kernel_storage::{StateStore, Versioned};
 
-/// Rows looked at, and bytes read or written, in one step: the core is held for milliseconds. One row may be larger.
+/// Rows looked at, and bytes read or written, in one step: the event loop is held for milliseconds.
+/// One row may be larger.
 const STEP_ROWS: usize = 1024;
 const STEP_BYTES: usize = 1 << 20;
 /// Rows read together, if they are small, and the first ones of a step, which may be large.
@@ -132,7 +133,7 @@ impl<S: StateStore> Executor<S> {
             .hint("run the rollback again"));
         };
         // The store knows everything before the prepare; behind that nothing of the range changes.
-        let applied = self.tip.store.meta().last_ts;
+        let applied = self.overlay.store.meta().last_ts;
         let Some(prepared_ts) = prepared.ts.filter(|ts| *ts <= applied) else {
             return Ok(Step::Settled(Answer::Staged(Staged {
                 next: Some(stage.after.clone()),
@@ -160,7 +161,7 @@ impl<S: StateStore> Executor<S> {
             next: found.next.clone(),
             counts: found.counts(),
         });
-        let early = config.planted.is(Mutation::RollbackBeforeDecided);
+        let early = config.injected.is(InjectedBug::RollbackBeforeDecided);
         let rows = found.writes.iter().map(|(key, value)| match early {
             true => (key.clone(), value.clone()),
             false => (staged_key(txn, key), Some(staged_row(value.as_ref()))),
@@ -176,10 +177,12 @@ impl<S: StateStore> Executor<S> {
         self.keep(txn, now)?;
         let prepared = self.doubt.prepared(txn);
         if !prepared.is_some_and(|p| p.record.staged && p.settled_to.is_none()) {
-            return Err(crate::txn::stays::lost());
+            return Err(crate::txn::lock_epochs::lost());
         }
         let has_events = |chunk: Chunk| chunk.writes.iter().any(|w| journal::needs_room(&w.key));
-        if self.tip.journal.is_full() && Chunk::decode(append.chunk.clone()).is_ok_and(has_events) {
+        if self.overlay.journal.is_full()
+            && Chunk::decode(append.chunk.clone()).is_ok_and(has_events)
+        {
             return Err(journal::full());
         }
         let row = (chunk_key(txn, append.number), Some(append.chunk.clone()));
@@ -198,7 +201,7 @@ impl<S: StateStore> Executor<S> {
             let read_rows = next_rows(found.looked_at, found.bytes);
             let mut ended = Vec::new();
             let after = place.as_ref().map(|(end, key)| (*end, &key[..]));
-            let store = &self.tip.store;
+            let store = &self.overlay.store;
             store.ended_after(stage.to_ts, after, read_rows, &mut ended)?;
             let over = ended.len() < read_rows;
             for version in ended {
@@ -232,7 +235,7 @@ impl<S: StateStore> Executor<S> {
         while let Some(part) = next_part(&stage.tables, &from, range) {
             let read_rows = next_rows(found.looked_at, found.bytes);
             let mut rows = Vec::new();
-            let store = &self.tip.store;
+            let store = &self.overlay.store;
             store.scan(&part.from, &part.to, false, read_rows, &mut rows)?;
             let over = rows.len() < read_rows;
             for (key, row) in rows {
@@ -240,7 +243,7 @@ impl<S: StateStore> Executor<S> {
                 let is_new = row.ts > stage.to_ts && row.ts <= prepared_ts;
                 let staged = staged_key(stage.txn, &key);
                 found.look_at(&key, &row);
-                if is_new && self.tip.begin().get(&staged, None)?.is_none() {
+                if is_new && self.overlay.begin().get(&staged, None)?.is_none() {
                     found.writes.push((key, None));
                 }
                 if found.is_full() {
@@ -286,7 +289,7 @@ impl<S: StateStore> Executor<S> {
                 slot: None,
             };
             let mut staged = Vec::new();
-            self.tip.begin().scan(scan, &mut staged)?;
+            self.overlay.begin().scan(scan, &mut staged)?;
             last = staged.len() < limit;
             for (at, row) in staged {
                 read += 1;
@@ -309,7 +312,7 @@ impl<S: StateStore> Executor<S> {
             let writes = prepared.iter().flat_map(|p| &p.record.writes).map(own);
             rows.extend(writes.map(|write| (write.key, write.value, false)));
             gone.push(prepared_key(txn));
-            if self.tip.begin().get(&heard_key(txn), None)?.is_some() {
+            if self.overlay.begin().get(&heard_key(txn), None)?.is_some() {
                 gone.push(heard_key(txn));
             }
         }
@@ -319,7 +322,7 @@ impl<S: StateStore> Executor<S> {
             return Ok(step);
         }
         if let Some(ts) = settle.commit_ts {
-            self.tip.stamp(keys.into_iter(), ts);
+            self.overlay.stamp(keys.into_iter(), ts);
         }
         if last {
             self.doubt.settle(txn);
@@ -334,8 +337,8 @@ impl<S: StateStore> Executor<S> {
 
     /// If this is true, an entry will be applied without any further request.
     pub(super) fn is_ahead_of_apply(&self) -> bool {
-        (self.tip.records.len() >= OPEN_ROWS_MAX && self.has_batch())
-            || self.tip.unapplied_rows >= UNAPPLIED_ROWS_MAX
+        (self.overlay.records.len() >= OPEN_ROWS_MAX && self.has_batch())
+            || self.overlay.unapplied_rows >= UNAPPLIED_ROWS_MAX
     }
 
     /// Moves the clock past a commit timestamp, so that every later commit here is above it.

@@ -5,24 +5,25 @@ use bytes::Bytes;
 use super::Executor;
 use super::queueing::{Asker, Patience, wait_aside};
 use crate::partition::batch::{Held, Rests};
-use crate::partition::capture;
+use crate::partition::change_log;
 use crate::partition::changes::{Changed, Open};
 use crate::partition::locks::{Conflict, too_many_locks};
+use crate::partition::overlay::view::{Blocked, span_read};
 use crate::partition::queues::{Parked, Wait};
 use crate::partition::reads::Answer as ReadAnswer;
 use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
-use crate::partition::tip::view::{Blocked, span_read};
 use crate::partition::{Scan, Store};
 use crate::txn::messages::{
     Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, Span, TxnId,
     WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
 };
 use kernel_base::error::{Error, Result};
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::StateStore;
 
-/// Rows and bytes of one answer: the core is not held longer, and a frame between nodes is not filled.
+/// Rows and bytes of one answer: the event loop is not held longer, and a frame between nodes is
+/// not filled.
 const PAGE_ROWS_MAX: usize = 4096;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
@@ -31,7 +32,7 @@ type Page = (Vec<(Bytes, Bytes)>, Span, bool);
 
 /// What a piece of work came to.
 pub(super) enum Step {
-    /// Rests on the tip as it is.
+    /// Rests on the overlay as it is.
     Answer(Answer),
     /// Rests on no uncommitted entry, and needs only the leader lease.
     Leased(Answer),
@@ -126,14 +127,14 @@ impl<S: StateStore> Executor<S> {
                 });
             }
             Ok(Step::Answer(answer) | Step::Leased(answer)) => {
-                self.hold(id, Ok(answer.into_bytes()), Rests::Tip);
+                self.hold(id, Ok(answer.into_bytes()), Rests::Overlay);
             }
             Ok(Step::Settled(answer)) => self.hold(id, Ok(answer.into_bytes()), Rests::Effect),
             Ok(Step::Stamped(answer)) => self.hold_stamped(id, answer),
             Ok(Step::Wait(wait)) => self.queues.park(request, wait, now.mono_us),
             Ok(Step::BatchFirst) => self.batch_first(request),
             Ok(Step::ApplyFirst) => self.paced.push_back(request),
-            Err(error) => self.hold(id, Err(error), Rests::Tip),
+            Err(error) => self.hold(id, Err(error), Rests::Overlay),
         }
     }
 
@@ -272,7 +273,7 @@ impl<S: StateStore> Executor<S> {
             }
         }
         let mut rows = Vec::with_capacity(lock.keys.len());
-        let mut view = self.tip.begin();
+        let mut view = self.overlay.begin();
         for (key, skipped) in lock.keys.iter().zip(skipped) {
             let value = if skipped { None } else { view.get(key, None)? };
             rows.push(LockedRow { value, skipped });
@@ -286,7 +287,7 @@ impl<S: StateStore> Executor<S> {
         Ok(respond(Answer::Locked(Locked {
             term: self.term,
             rows,
-            stay: self.locks.stay(txn),
+            epoch: self.locks.epoch(txn),
             changed,
             schema_version: self.schema_version()?,
         })))
@@ -330,7 +331,7 @@ impl<S: StateStore> Executor<S> {
         if let Some(mode) = mode
             && (span.is_key() || read.from < read.to)
         {
-            let span = match config.planted.is(Mutation::RangeNotLocked) {
+            let span = match config.injected.is(InjectedBug::RangeNotLocked) {
                 true => Span::range(span.from.clone(), [&span.from[..], &[0]].concat().into()),
                 false => span,
             };
@@ -342,7 +343,7 @@ impl<S: StateStore> Executor<S> {
             keys,
             values,
             more,
-            stay: self.locks.stay(txn),
+            epoch: self.locks.epoch(txn),
             schema_version: self.schema_version()?,
         })))
     }
@@ -350,7 +351,7 @@ impl<S: StateStore> Executor<S> {
     fn page(&mut self, read: &Read) -> Result<Page> {
         if read.to.is_empty() {
             let key = Bytes::copy_from_slice(&read.from);
-            let row = self.tip.begin().get(&key, None)?;
+            let row = self.overlay.begin().get(&key, None)?;
             let found = row.map(|value| (key.clone(), value));
             return Ok((found.into_iter().collect(), Span::key(key), false));
         }
@@ -363,7 +364,7 @@ impl<S: StateStore> Executor<S> {
             slot: None,
         };
         let mut found = Vec::new();
-        self.tip.begin().scan(scan, &mut found)?;
+        self.overlay.begin().scan(scan, &mut found)?;
         let mut bytes = 0;
         let mut fits = |(key, value): &(Bytes, Bytes)| {
             bytes += key.len() + value.len();
@@ -380,7 +381,7 @@ impl<S: StateStore> Executor<S> {
     }
 
     fn schema_version(&mut self) -> Result<u64> {
-        let row = self.tip.begin().get(&schema_version_key(), None)?;
+        let row = self.overlay.begin().get(&schema_version_key(), None)?;
         let version = row.and_then(|row| row.first_chunk().copied());
         Ok(version.map_or(0, u64::from_be_bytes))
     }
@@ -388,9 +389,9 @@ impl<S: StateStore> Executor<S> {
     /// I4: a response waits for the entries in flight only if they change what it shows.
     fn response_about(&mut self, spans: &[Span]) -> fn(Answer) -> Step {
         let open = Open {
-            records: &self.tip.records,
-            ranges: &self.tip.ranges,
-            stamped: &self.tip.stamped,
+            records: &self.overlay.records,
+            ranges: &self.overlay.ranges,
+            stamped: &self.overlay.stamped,
         };
         let schema = Span::key(schema_version_key());
         let mut shown = spans.iter().chain([&schema]);
@@ -402,9 +403,9 @@ impl<S: StateStore> Executor<S> {
 
     fn changed(&mut self, span: &Span, since: u64) -> Changed {
         let open = Open {
-            records: &self.tip.records,
-            ranges: &self.tip.ranges,
-            stamped: &self.tip.stamped,
+            records: &self.overlay.records,
+            ranges: &self.overlay.ranges,
+            stamped: &self.overlay.stamped,
         };
         self.changes.after(span, since, &open)
     }
@@ -464,11 +465,11 @@ impl<S: StateStore> Executor<S> {
         &mut self,
         rows: impl Iterator<Item = (Bytes, Option<Bytes>, bool)>,
     ) -> Result<Option<Step>> {
-        let mut view = self.tip.begin().unbounded();
+        let mut view = self.overlay.begin().unbounded();
         let (cursor_key, mut cursor) = (copy_cursor_key(), None);
         for (key, value, absent) in rows {
             if key == cursor_key {
-                cursor = Some(value.clone().map(capture::decode).transpose()?);
+                cursor = Some(value.clone().map(change_log::decode).transpose()?);
             }
             let written = match value {
                 Some(value) if absent => view.put_new(key, value),
@@ -484,7 +485,7 @@ impl<S: StateStore> Executor<S> {
         }
         view.commit();
         if let Some(cursor) = cursor {
-            self.capture.follow(cursor);
+            self.change_log.follow(cursor);
         }
         Ok(None)
     }

@@ -1,7 +1,8 @@
-//! What goes into a replica and what comes out: the whole interface between the state machine and its shell.
+//! What goes into a replica and what comes out: the whole interface between the state machine and
+//! its I/O layer.
 //!
 //! Times, messages, finished writes and requests are inputs; messages, writes, apply jobs and replies are outputs. The
-//! shell carries outputs out in the order in which they appear.
+//! I/O layer carries outputs out in the order in which they appear.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +15,7 @@ use super::super::apply::{AppliedReport, ApplyJob};
 use super::super::pipelines::Place;
 use crate::txn::messages::{TxnId, Work};
 use kernel_base::error::Result;
-use kernel_base::injected_bugs::Planted;
+use kernel_base::injected_bugs::Injection;
 use kernel_base::unsent::Unsent;
 use kernel_storage::{Checkpoint, LogWrite};
 
@@ -39,12 +40,13 @@ pub struct ReplicaConfig {
     /// This partition's number and how many there are, for `TxnEnv`.
     pub partition: u32,
     pub partitions: u32,
-    /// Length of a tick in milliseconds. The shell sends `Input::Tick` at that rate; what comes faster is ignored.
+    /// Length of a tick in milliseconds. The I/O layer sends `Input::Tick` at that rate; what comes
+    /// faster is ignored.
     pub tick_ms: u64,
     /// A follower that hears nothing for this many ticks (to twice as many) campaigns.
     pub election_ticks: usize,
     pub heartbeat_ticks: usize,
-    /// Steps of one transaction on the core (57014 past it).
+    /// Steps of one transaction on the event loop (57014 past it).
     pub run_limit_steps: u64,
     /// Bytes that one statement's result may have.
     pub result_bytes_max: u64,
@@ -67,7 +69,7 @@ pub struct ReplicaConfig {
     /// Bytes of entries that wait for apply, and of their rows in the overlay. Nothing more is proposed past it.
     pub apply_backlog_bytes_max: u64,
     /// Bytes of current state held in memory.
-    pub tip_bytes_max: usize,
+    pub overlay_bytes_max: usize,
     /// Client sessions remembered; the longest unused is evicted past it (I11).
     pub sessions_max: usize,
     /// Bytes of their outcomes in memory; others are read from the state store.
@@ -93,8 +95,8 @@ pub struct ReplicaConfig {
     pub seed: u64,
     /// Becomes `TxnEnv::clock`. Only a transaction reads it.
     pub clock: kernel_base::clock::Clock,
-    /// A fault planted by a test.
-    pub planted: Planted,
+    /// A bug injected by a test.
+    pub injected: Injection,
 }
 
 impl ReplicaConfig {
@@ -119,7 +121,7 @@ impl ReplicaConfig {
             queue_max: 10_000,
             log_bytes_max: 256 << 20,
             apply_backlog_bytes_max: 64 << 20,
-            tip_bytes_max: 256 << 20,
+            overlay_bytes_max: 256 << 20,
             sessions_max: 4096,
             reply_bytes_max: 64 << 20,
             lock_lease_ms: 2_500,
@@ -132,7 +134,7 @@ impl ReplicaConfig {
             snapshot_patience_ticks: 200,
             seed: 0,
             clock: Default::default(),
-            planted: Planted::default(),
+            injected: Injection::default(),
         }
     }
 }
@@ -147,7 +149,7 @@ pub struct Now {
 /// What a request asks for.
 #[derive(Clone)]
 pub enum Task {
-    /// A transaction of this partition alone, run on the core.
+    /// A transaction of this partition alone, run on the event loop.
     Run(Arc<dyn Transaction>),
     /// Work of a transaction that runs elsewhere. The reply is an encoded `messages::Answer`.
     Txn(Arc<Work>),
@@ -189,13 +191,13 @@ impl Task {
 /// Something to do here.
 #[derive(Clone)]
 pub struct Request {
-    /// Chosen by the shell, unique while the request is open; comes back in `Output::Reply`.
+    /// Chosen by the I/O layer, unique while the request is open; comes back in `Output::Reply`.
     pub id: u64,
     pub task: Task,
     /// (session, number) of a numbered request (I11).
     pub session: Option<(u128, u64)>,
-    /// The highest timestamp that whoever asks has seen: what is done for him here is above it. The shell lets none in that is
-    /// too far ahead.
+    /// The highest timestamp that whoever asks has seen: what is done for him here is above it. The
+    /// I/O layer lets none in that is too far ahead.
     pub seen: u64,
     /// Set to true by a cancel request; checked before execution.
     pub cancel: Option<Arc<AtomicBool>>,
@@ -235,7 +237,7 @@ pub enum Input {
     /// An apply job is done, or the state was flushed (then `floor` may be 0).
     Applied(AppliedReport),
     Request(Request),
-    /// The shell's inbox is drained: close the batch if the pipeline has room.
+    /// The I/O layer's inbox is drained: close the batch if the pipeline has room.
     Flush,
     /// Campaign now (bootstrap, or to take over a preferred leadership).
     Campaign,
@@ -277,7 +279,7 @@ pub enum Input {
     },
 }
 
-/// What the shell has to do.
+/// What the I/O layer has to do.
 pub enum Output {
     /// To the nodes named in the messages; may be lost.
     Send(Vec<Message>),
@@ -308,8 +310,8 @@ pub enum Output {
         id: u64,
         result: Result<()>,
     },
-    /// A member needs a checkpoint: `StateStore::checkpoint` with these members, off the core; answered by
-    /// `Input::Checkpointed`.
+    /// A member needs a checkpoint: `StateStore::checkpoint` with these members, off the event
+    /// loop; answered by `Input::Checkpointed`.
     Checkpoint {
         members: Bytes,
     },
@@ -390,7 +392,7 @@ pub struct ReplicaStatus {
     /// On the leader: an entry that changes the members may be in the log and is not applied yet.
     pub changing: bool,
     /// Bytes of current rows and of recorded replies in memory, and proposed batches that are not committed; 0 unless open.
-    pub tip_bytes: usize,
+    pub overlay_bytes: usize,
     pub reply_bytes: usize,
     pub batches_in_flight: usize,
     pub sessions: usize,

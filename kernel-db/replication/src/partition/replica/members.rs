@@ -13,7 +13,7 @@ use crate::partition::fence::late;
 use crate::raft::Proposed;
 use crate::raft::member_id::{member_at, node_of};
 use kernel_base::error::{Error, Result};
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::StateStore;
 
 impl<S: StateStore> Replica<S> {
@@ -44,9 +44,10 @@ impl<S: StateStore> Replica<S> {
             return Err(self.not_leader());
         };
         let term = executor.term();
-        // On the tip: what comes behind a later fence in the log is refused, also before that is committed.
+        // On the overlay: what comes behind a later fence in the log is refused, also before that
+        // is committed.
         let known = executor.fence()?;
-        if known != version && !self.config.planted.is(Mutation::LateStepTaken) {
+        if known != version && !self.config.injected.is(InjectedBug::LateStepTaken) {
             return Err(late(version, known));
         }
         let under_way = || {

@@ -1,10 +1,12 @@
 //! A replica of one partition as a state machine: `step(now, input, outputs)`.
 //!
-//! It joins the Raft driver with, while this node leads, an [`Executor`]. No clock, thread, socket or file: the shell feeds
-//! inputs and carries outputs out in order; the simulator does the same by seed.
+//! It joins the Raft driver with, while this node leads, an [`Executor`]. No clock, thread, socket
+//! or file: the I/O layer feeds inputs and carries outputs out in order; the simulator does the
+//! same by seed.
 //!
-//! What the shell must keep to: outputs are carried out in order; `Input::Flush` follows every drained inbox (replies and
-//! proposals wait for it); `Output::Write` and `Output::Apply` are done in order, and a failure of either stops the node.
+//! What the I/O layer must keep to: outputs are carried out in order; `Input::Flush` follows every
+//! drained inbox (replies and proposals wait for it); `Output::Write` and `Output::Apply` are done
+//! in order, and a failure of either stops the node.
 //!
 //! * A voter that just booted takes no part in elections for one election timeout: before the crash it may have helped a
 //!   leader to a lease that still runs. So does one that may have lost acknowledged entries, until it has caught up.
@@ -13,6 +15,7 @@
 mod io;
 mod members;
 mod snapshot;
+mod status;
 #[cfg(test)]
 mod tests;
 
@@ -32,7 +35,7 @@ use super::executor::Executor;
 use crate::raft::member_id::node_of;
 use crate::raft::{Driver, DriverConfig, Effect, Proposed, StateEnd};
 use kernel_base::error::{Error, Result};
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::{LogStore, StateStore};
 
 /// A truncation that frees less is not worth it, unless the log's bound is small.
@@ -62,9 +65,9 @@ pub struct Replica<S: StateStore> {
     changing: Option<(u64, u64, u64)>,
     role: RoleChange,
     effects: Vec<Effect>,
-    /// The tip of an earlier leadership (`Mutation::OverlayKept`).
+    /// The overlay of an earlier leadership (`InjectedBug::OverlayKept`).
     #[cfg(feature = "injected-bugs")]
-    kept: Option<super::Tip<S>>,
+    kept: Option<super::Overlay<S>>,
 }
 
 impl<S: StateStore> Replica<S> {
@@ -85,7 +88,7 @@ impl<S: StateStore> Replica<S> {
                 sync: config.durability == Durability::Fsync,
                 tail_lost: config.log_tail_lost,
                 seed: config.seed,
-                planted: config.planted,
+                injected: config.injected,
             },
             log,
             &StateEnd::new(&meta, store.origin()),
@@ -302,7 +305,7 @@ impl<S: StateStore> Replica<S> {
             self.floor
         };
         let index = held_by_all.max(self.outgrown());
-        let durable = if self.config.planted.is(Mutation::TruncationBeforeFlush) {
+        let durable = if self.config.injected.is(InjectedBug::TruncationBeforeFlush) {
             self.applied
         } else {
             self.durable
@@ -375,11 +378,11 @@ impl<S: StateStore> Replica<S> {
         self.effects = effects;
     }
 
-    /// `Mutation::OverlayKept`: the tip stays for the next time.
+    /// `InjectedBug::OverlayKept`: the overlay stays for the next time.
     #[cfg(feature = "injected-bugs")]
-    fn keep_tip(&mut self, mut executor: Executor<S>) -> Executor<S> {
-        if self.config.planted.is(Mutation::OverlayKept) {
-            self.kept = Some(executor.take_tip());
+    fn keep_overlay(&mut self, mut executor: Executor<S>) -> Executor<S> {
+        if self.config.injected.is(InjectedBug::OverlayKept) {
+            self.kept = Some(executor.take_overlay());
         }
         executor
     }
@@ -393,13 +396,13 @@ impl<S: StateStore> Replica<S> {
             .as_ref()
             .is_some_and(|executor| !leads || executor.term() != view.term);
         if over && let Some(executor) = self.executor.take() {
-            // I6: the lease, the tip and every speculative write go with it.
+            // I6: the lease, the overlay and every speculative write go with it.
             #[cfg(feature = "injected-bugs")]
-            let executor = self.keep_tip(executor);
+            let executor = self.keep_overlay(executor);
             executor.close(&self.not_leader(), out);
         }
         // I2: the last entry of a new leader's log is the empty one of its own term; it and all before it are applied.
-        let begun = self.applied >= view.last || self.config.planted.is(Mutation::OpenedEarly);
+        let begun = self.applied >= view.last || self.config.injected.is(InjectedBug::OpenedEarly);
         if leads && self.executor.is_none() && begun {
             self.executor = Some(Executor::open(
                 &self.config,
@@ -408,8 +411,8 @@ impl<S: StateStore> Replica<S> {
                 self.now,
             )?);
             #[cfg(feature = "injected-bugs")]
-            if let (Some(executor), Some(tip)) = (&mut self.executor, self.kept.take()) {
-                executor.put_tip(tip);
+            if let (Some(executor), Some(overlay)) = (&mut self.executor, self.kept.take()) {
+                executor.put_overlay(overlay);
             }
         }
         if let Some(executor) = &mut self.executor
@@ -470,10 +473,10 @@ impl<S: StateStore> Replica<S> {
         // I3: the batch ran on the entries in flight, which are all up to here; this is its place.
         let index = self.driver.view().last + 1;
         let data = executor.seal(self.now, index, self.driver.held_by_all());
-        if self.config.planted.is(Mutation::ReplyBeforeCommit) {
+        if self.config.injected.is(InjectedBug::ReplyBeforeCommit) {
             executor.reply_early(out);
         }
-        if self.config.planted.is(Mutation::RowsLeftEarly) {
+        if self.config.injected.is(InjectedBug::RowsLeftEarly) {
             executor.forget_early(index);
         }
         // I1: the entry must be the one this executor computed, at the index it computed it for.
@@ -527,53 +530,6 @@ impl<S: StateStore> Replica<S> {
     /// For whom this node voted in its term, by its number; 0 for nobody.
     pub fn vote(&self) -> u64 {
         self.driver.vote()
-    }
-
-    pub fn status(&self) -> ReplicaStatus {
-        let view = self.driver.view();
-        let followers = match view.role {
-            StateRole::Leader => self.driver.members(),
-            _ => Vec::new(),
-        };
-        ReplicaStatus {
-            group: self.config.group,
-            node: self.config.node,
-            role: match view.role {
-                StateRole::Leader => Role::Leader,
-                StateRole::Follower => Role::Follower,
-                StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
-            },
-            open: self.executor.is_some(),
-            term: view.term,
-            leader: view.leader,
-            commit: view.commit,
-            applied: self.applied,
-            durable: self.durable,
-            first_index: view.first,
-            last_index: view.last,
-            log_bytes: view.log_bytes,
-            last_ts: self.executor.as_ref().map_or(0, Executor::committed_ts),
-            followers: followers
-                .into_iter()
-                .map(|member| FollowerStatus {
-                    node: member.node,
-                    match_index: member.matched,
-                    lag: view.last.saturating_sub(member.matched),
-                    active: member.active,
-                    snapshot: member.snapshot,
-                })
-                .collect(),
-            voters: nodes_of(&self.driver.conf().voters),
-            learners: nodes_of(&self.driver.conf().learners),
-            joint: !self.driver.conf().voters_outgoing.is_empty(),
-            changing: self.driver.is_changing(),
-            tip_bytes: self.executor.as_ref().map_or(0, |e| e.tip_stats().bytes),
-            reply_bytes: self.executor.as_ref().map_or(0, |e| e.sessions().bytes()),
-            batches_in_flight: self.executor.as_ref().map_or(0, Executor::in_flight),
-            sessions: self.executor.as_ref().map_or(0, |e| e.sessions().len()),
-            rolls_back: self.executor.as_ref().is_some_and(Executor::rolls_back),
-            requests: self.executor.as_ref().map_or(0, Executor::requests),
-        }
     }
 
     /// See `Executor::parked`.

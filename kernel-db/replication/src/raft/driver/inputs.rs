@@ -5,7 +5,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::super::member_id::node_of;
 use super::Driver;
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 
 impl Driver {
     /// Sets the monotonic time of the inputs that follow.
@@ -53,7 +53,7 @@ impl Driver {
             }
             MessageType::MsgHeartbeat if self.commits_nothing() => message.commit = 0,
             MessageType::MsgHeartbeat => self.check_log_is_current(&message)?,
-            // I1: proposals come from this node's executor only; transfers from its shell only.
+            // I1: proposals come from this node's executor only; transfers from its I/O layer only.
             MessageType::MsgPropose
             | MessageType::MsgTransferLeader
             | MessageType::MsgReadIndex => return Ok(()),
@@ -66,7 +66,7 @@ impl Driver {
                 return Ok(());
             }
             MessageType::MsgAppendResponse if !message.reject => {
-                if self.config.planted.is(Mutation::LateAckCounts) {
+                if self.config.injected.is(InjectedBug::LateAckCounts) {
                     let next = self.member_at(node_of(message.from));
                     message.from = next.unwrap_or(message.from);
                 }
@@ -90,7 +90,7 @@ impl Driver {
             message.get_msg_type(),
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
         );
-        let earlier_too = self.config.planted.is(Mutation::LateHeartbeat);
+        let earlier_too = self.config.injected.is(InjectedBug::LateHeartbeat);
         let is_here = node_of(message.to) == self.config.node;
         let newer = is_here && (message.to > own || earlier_too);
         // A leader is not renamed; one that is deposed by the message may be.
@@ -132,7 +132,7 @@ impl Driver {
     }
 
     fn promise_admits(&mut self, message: &Message) -> bool {
-        self.config.planted.is(Mutation::VoteInsideLease)
+        self.config.injected.is(InjectedBug::VoteInsideLease)
             || self
                 .promise
                 .admits(message, self.node.raft.term, self.now_us)

@@ -7,7 +7,7 @@ use super::super::io::{Member, View};
 use super::super::member_id::node_of;
 use super::{Driver, UNCOMMITTED_BYTES_MAX};
 use kernel_base::error::Result;
-use kernel_base::injected_bugs::Mutation;
+use kernel_base::injected_bugs::InjectedBug;
 
 impl Driver {
     /// A member of nothing yet: it learns who the members are from a checkpoint. Until then it must not vote: what it may have
@@ -19,8 +19,9 @@ impl Driver {
 
     /// Nothing can be committed here: a leader that says so means another replica.
     pub(super) fn commits_nothing(&self) -> bool {
-        let planted = self.config.planted;
-        let trusts = planted.is(Mutation::LateHeartbeat) || planted.is(Mutation::LateAckCounts);
+        let injected = self.config.injected;
+        let trusts =
+            injected.is(InjectedBug::LateHeartbeat) || injected.is(InjectedBug::LateAckCounts);
         self.is_blank() && !trusts
     }
 
@@ -43,8 +44,8 @@ impl Driver {
     /// From a checkpoint's arrival until the log goes on behind it, this node must not campaign: raft-rs would look for changes of members in
     /// entries that are gone.
     pub(super) fn takes_a_checkpoint(&self) -> bool {
-        let planted = self.config.planted.is(Mutation::CampaignAmidCheckpoint);
-        !planted && (self.installing.is_some() || self.installed.is_some())
+        let injected = self.config.injected.is(InjectedBug::CampaignAmidCheckpoint);
+        !injected && (self.installing.is_some() || self.installed.is_some())
     }
 
     /// The only voter leads as soon as it campaigns, and raft-rs wants the log of a new leader to be written. Who takes over from a leader

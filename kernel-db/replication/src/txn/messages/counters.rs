@@ -66,5 +66,5 @@ pub struct Counted {
     #[prost(uint64, tag = "4")]
     pub term: u64,
     #[prost(uint64, tag = "5")]
-    pub stay: u64,
+    pub epoch: u64,
 }

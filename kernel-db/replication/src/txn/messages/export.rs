@@ -1,4 +1,4 @@
-//! Reading a partition for a copy that keeps up with its writers (`gateway/slot_copy.rs`).
+//! Reading a partition for a copy that keeps up with its writers (`txn_manager/slot_copy.rs`).
 
 use bytes::Bytes;
 

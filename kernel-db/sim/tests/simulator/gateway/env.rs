@@ -18,8 +18,8 @@ use crate::clients::{Ask, Heard, What};
 use crate::plan::Plan;
 use crate::rng::Rng;
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::{Env, Far, Page, PageRequest, Source, Task, is_routing};
 use kernel_replication::txn::messages::{Answer, LockMode, Work};
+use kernel_replication::txn_manager::{Env, Far, Page, PageRequest, Source, Task, is_routing};
 
 /// Between two attempts to reach a leader, in microseconds.
 const RETRY_PAUSE_US: u64 = 30_000;

@@ -20,10 +20,10 @@ use super::network::Owner;
 use super::world::{Event, World};
 use env::{Effect, SimEnv};
 use kernel_base::error::{Error, Result};
-use kernel_base::injected_bugs::Planted;
-use kernel_replication::gateway::{Chore, Config, Env, Limits, TxnManager};
+use kernel_base::injected_bugs::Injection;
 use kernel_replication::partition::Output;
 use kernel_replication::txn::messages::Work;
+use kernel_replication::txn_manager::{Config, Env, Limits, RecoveryTask, TxnManager};
 pub use operations::{Mode, Operation};
 
 pub struct Gateway {
@@ -61,7 +61,7 @@ impl World {
                     bytes: u64::MAX,
                     locks: self.plan.gateway_locks_max(),
                 },
-                planted: Planted::new(self.plan.mutation),
+                injected: Injection::new(self.plan.bug),
             };
             Gateway {
                 pool,
@@ -143,16 +143,16 @@ impl World {
 
     /// A leader wants a transaction finished.
     pub fn delegate(&mut self, node: u64, group: u32, output: Output) -> Result<()> {
-        let Some(chore) = Chore::of(group, output) else {
+        let Some(recovery) = RecoveryTask::of(group, output) else {
             return Ok(());
         };
-        let name = match chore {
-            Chore::Resolve { .. } => "orphaned prepares asked for",
-            Chore::Finish { .. } => "decisions told again",
+        let name = match recovery {
+            RecoveryTask::Resolve { .. } => "orphaned prepares asked for",
+            RecoveryTask::Finish { .. } => "decisions told again",
         };
         self.totals.add(name, 1);
         let id = self.loop_of(node, group);
-        self.gateway(id).manager.recover(chore);
+        self.gateway(id).manager.recover(recovery);
         self.run_gateway(id)
     }
 }

@@ -10,11 +10,11 @@ use super::env::{Effect, SimEnv};
 use crate::load::{BACK, Job, Serial, encode};
 use crate::{notify, schema};
 use kernel_base::error::{Error, Result};
-use kernel_replication::gateway::{
-    self, Body, Bounds, Env, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
-};
 use kernel_replication::partition::{Budget, Store, Transaction, TxnEnv, decode_outcome};
 use kernel_replication::txn::messages::Span;
+use kernel_replication::txn_manager::{
+    self, Body, Bounds, Env, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
+};
 
 /// Longer than any run, so that a wait without end is noticed.
 const FOR_EVER: Duration = Duration::from_secs(1_000);
@@ -112,7 +112,7 @@ impl Operation {
     }
 
     /// One statement in sixteen has a timeout.
-    fn statement(&self, env: &SimEnv, job: Job, counts: bool) -> gateway::Job<Statement> {
+    fn statement(&self, env: &SimEnv, job: Job, counts: bool) -> txn_manager::Job<Statement> {
         let timeout = match env.random() % 16 {
             0 => Duration::from_micros(env.random() % 100_000),
             _ => FOR_EVER,
@@ -121,7 +121,7 @@ impl Operation {
             job,
             ..self.task.clone()
         };
-        gateway::Job {
+        txn_manager::Job {
             body: Statement { task, counts },
             scope: (1..=self.groups).collect(),
             read_only: false,

@@ -30,7 +30,7 @@ fn config(node: u64, voters: &[u64]) -> DriverConfig {
         sync: true,
         tail_lost: false,
         seed: 1,
-        planted: kernel_base::injected_bugs::Planted::default(),
+        injected: kernel_base::injected_bugs::Injection::default(),
     }
 }
 

@@ -1,0 +1,356 @@
+//! Explicit transactions: the state between BEGIN and its end.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use tokio::time::Instant;
+
+use super::cancelled_by;
+use super::open::{OpenTxn, Request};
+use crate::gateway::counting::elapsed_us;
+use crate::gateway::plans::{CachedPlan, work_of};
+use crate::gateway::reshape::{Described, described, show_columns};
+use crate::gateway::submit::{Txn, plan_of};
+use crate::gateway::{Connection, Gateway, lock_wait, statement_timeout};
+use kernel_base::context::Context;
+use kernel_base::error::{Error, Result};
+use kernel_pg_server::{Access, Block, BlockMode, Bound, ConnInfo, Isolation, Outcome};
+use kernel_replication::partition::{TxnEnv, encode_outcome_for};
+use kernel_replication::txn::two_phase::Ended;
+use kernel_replication::txn_manager::{self, Bounds, Recorded, cancelled, may_pass};
+use kernel_sql::Value;
+use kernel_sql::fingerprint::RequestHash;
+use kernel_sql::prepare::{Kind, Prepared, Route};
+use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED};
+
+/// An explicit transaction of one connection.
+pub(super) struct GatewayTxn {
+    gateway: Rc<Gateway>,
+    connection: Rc<Connection>,
+    mode: Cell<BlockMode>,
+    /// Taken while a statement runs: if that is given up, the transaction is over.
+    state: Rc<RefCell<Option<OpenTxn>>>,
+    /// The session and the request id to store with the commit (I11).
+    request: Cell<Option<(u128, u64)>>,
+    /// Of the statements so far, if the connection has a session.
+    hash: Cell<RequestHash>,
+    has_rows: Cell<bool>,
+}
+
+impl Gateway {
+    pub fn begin_explicit(&self, info: &Rc<ConnInfo>, mode: BlockMode) -> Rc<dyn Block> {
+        let home = self.cluster.any_group(info.session.map(|s| (s, 0)));
+        let state = Rc::new(RefCell::new(Some(
+            self.open_txn(Some(info.context()), home),
+        )));
+        let connection = self.connection(info);
+        connection.explicit.replace(Rc::downgrade(&state));
+        Rc::new(GatewayTxn {
+            gateway: self.own(),
+            connection,
+            mode: Cell::new(mode),
+            state,
+            request: Cell::default(),
+            hash: Cell::default(),
+            has_rows: Cell::default(),
+        })
+    }
+
+    /// `home` is the partition for work that may run in any.
+    pub(super) fn open_txn(&self, context: Option<Arc<Context>>, home: u32) -> OpenTxn {
+        let txn = self.txns.begin(context.as_ref().map_or(0, |c| c.pid));
+        let mut env = self.cluster.txn_env(context);
+        env.partition = home.saturating_sub(1);
+        OpenTxn::new(txn, env, self.config.history_window_s)
+    }
+
+    /// One statement of an explicit transaction. On an error it has no effect.
+    async fn explicit_statement(
+        &self,
+        (open, info): (&mut OpenTxn, &Rc<ConnInfo>),
+        mode: BlockMode,
+        (plan, described): (Arc<CachedPlan>, Described),
+        params: Vec<Value>,
+        bounds: Bounds,
+    ) -> Result<Outcome> {
+        let reads_past = matches!(info.access.get(), Access::Past(_));
+        if reads_past || plan.prepared.is_timed() && mode.read_only {
+            let past = self.past_statement((&open.env, info), plan, params, &bounds);
+            return within(&bounds, past).await;
+        }
+        if mode.read_only {
+            refuse_write(&plan.prepared.kind)?;
+        }
+        let system = match plan.reads_system() {
+            true => within(&bounds, self.status.view_with(&plan.system_tables).map(Ok)).await?,
+            false => Arc::clone(&self.status.view),
+        };
+        open.env.seed = rand::random();
+        open.env.clock = crate::timer::statement_clock().for_retries();
+        open.env.clock.statement_us = Some(crate::clock::wall_us().max(open.env.wall_us));
+        open.env.context = Some(info.context());
+        let mut request = Request {
+            plan,
+            params: params.into(),
+            system,
+            isolation: match mode.isolation {
+                Isolation::ReadUncommitted | Isolation::ReadCommitted => {
+                    txn_manager::Isolation::ReadCommitted
+                }
+                Isolation::RepeatableRead => txn_manager::Isolation::RepeatableRead,
+                Isolation::Serializable => txn_manager::Isolation::Serializable,
+            },
+            read_only: mode.read_only,
+            bounds,
+            calls: Rc::default(),
+        };
+        let mut outcome = loop {
+            match self.run_in(open, &request).await {
+                Err(error) if error.sqlstate() == "0A000" && described.is_some() => {
+                    let catalog = open.catalog(&self.schema.catalog());
+                    let next = self.current_shape(&request.plan, &catalog, &described)?;
+                    if next.prepared.columns == request.plan.prepared.columns {
+                        return Err(error);
+                    }
+                    request.plan = next;
+                }
+                result => break Outcome::from(result?),
+            }
+        };
+        show_columns(&mut outcome, &request.plan, &described)?;
+        Ok(outcome)
+    }
+
+    /// The bounds of a statement that begins now.
+    fn bounds(&self, connection: &Connection) -> Bounds {
+        Bounds {
+            cancel: connection.flag(),
+            deadline: (Instant::now() + statement_timeout(&self.config, &connection.info))
+                .into_std(),
+            overtime: crate::gateway::overtime(&connection.info),
+            lock_wait: lock_wait(&connection.info),
+        }
+    }
+
+    /// AS OF SYSTEM TIME and `dbos.as_of` name their own snapshot. It has none of the transaction's
+    /// writes.
+    async fn past_statement(
+        &self,
+        (env, info): (&TxnEnv, &Rc<ConnInfo>),
+        plan: Arc<CachedPlan>,
+        params: Vec<Value>,
+        bounds: &Bounds,
+    ) -> Result<Outcome> {
+        if plan.prepared.is_timed() && plan.reads_system() {
+            return Err(Error::unsupported(
+                "AS OF SYSTEM TIME over tables of schema dbos",
+            ));
+        }
+        let plan = self.current(&plan, &self.schema.catalog())?;
+        let scope = self.scope([(&*plan.prepared, &params[..])], env)?;
+        let plans = vec![plan];
+        let past = Txn {
+            work: work_of(&plans, [params].into_iter(), info.context()),
+            plans,
+            session: None,
+            may_repeat: false,
+            cancel: Arc::clone(&bounds.cancel),
+            began: Instant::now(),
+            deadline: bounds.deadline.into(),
+            overtime: bounds.overtime.clone(),
+            info: Rc::clone(info),
+            ordered: false,
+            access: info.access.get(),
+            lock_wait: bounds.lock_wait,
+            harmless: Rc::default(),
+            described: None,
+        };
+        let read = match past.access {
+            Access::Past(ts) => self.read_as_of(ts, &past),
+            Access::ReadOnly | Access::ReadWrite => self.read(scope.to_vec(), &past),
+        };
+        let mut done = read
+            .await
+            .map_err(|error| match error.is_retry(SCHEMA_CHANGED) {
+                true => schema_changed(),
+                false => error,
+            })?;
+        done.pop()
+            .ok_or_else(|| Error::internal("a statement without an outcome"))
+    }
+
+    /// Partitions that statements may touch.
+    pub(in crate::gateway) fn scope<'s>(
+        &self,
+        statements: impl IntoIterator<Item = (&'s Prepared, &'s [Value])>,
+        env: &TxnEnv,
+    ) -> Result<Arc<[u32]>> {
+        let mut groups = std::collections::BTreeSet::new();
+        for (prepared, params) in statements {
+            if prepared.kind == Kind::Explain {
+                continue;
+            }
+            match prepared.route(params)? {
+                _ if prepared.may_leave_route() => groups.extend(self.placement.partition_groups()),
+                Route::Slot(slot) => drop(groups.insert(self.placement.group_of(slot))),
+                Route::Slots(slots) => {
+                    groups.extend(slots.into_iter().map(|s| self.placement.group_of(s)));
+                }
+                Route::Anywhere => drop(groups.insert(env.partition + 1)),
+                _ => groups.extend(self.placement.partition_groups()),
+            }
+        }
+        Ok(groups.into_iter().collect())
+    }
+}
+
+impl Block for GatewayTxn {
+    fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>> {
+        let gateway = Rc::clone(&self.gateway);
+        let connection = Rc::clone(&self.connection);
+        let (cell, mode) = (Rc::clone(&self.state), self.mode.get());
+        (self.has_rows).set(self.has_rows.get() || statement.statement.columns.is_some());
+        if connection.info.session.is_some()
+            && let Ok(plan) = plan_of(&statement)
+        {
+            let mut hash = self.hash.get();
+            hash.add_text(plan.text_hash);
+            hash.add_params(&statement.params);
+            self.hash.set(hash);
+        }
+        async move {
+            let plan = (plan_of(&statement)?, described(&statement));
+            let mut state = cell.borrow_mut().take().ok_or_else(over)?;
+            let bounds = gateway.bounds(&connection);
+            let cancel = Arc::clone(&bounds.cancel);
+            let (counted, params) = (Arc::clone(&plan.0), statement.params.clone());
+            let began = Instant::now();
+            let run = gateway.explicit_statement(
+                (&mut state, &connection.info),
+                mode,
+                plan,
+                statement.params,
+                bounds,
+            );
+            let result = run.await;
+            let (latency_us, failed) = (Some(elapsed_us(began)), result.is_err());
+            gateway.counter.count_statement(
+                &connection.info,
+                (&counted, &params),
+                latency_us,
+                failed,
+            );
+            // It is over, although its flag lives on in the transaction: a cancel is for the next one.
+            cancel.store(true, Ordering::Relaxed);
+            *cell.borrow_mut() = (!state.is_broken()).then_some(state);
+            result
+        }
+        .boxed_local()
+    }
+
+    fn savepoint(&self) -> usize {
+        let mut state = self.state.borrow_mut();
+        state.as_mut().map_or(0, OpenTxn::savepoint)
+    }
+
+    fn rollback_to(&self, mark: usize) {
+        if let Some(state) = &mut *self.state.borrow_mut() {
+            state.rollback_to(mark);
+        }
+    }
+
+    fn release(&self, mark: usize, _older: usize) {
+        if let Some(state) = &mut *self.state.borrow_mut() {
+            state.release(mark);
+        }
+    }
+
+    fn memory(&self) -> usize {
+        let state = self.state.borrow();
+        state.as_ref().map_or(0, OpenTxn::memory)
+    }
+
+    fn give_up(&self) {
+        self.state.borrow_mut().take();
+    }
+
+    fn set_mode(&self, mode: BlockMode) {
+        self.mode.set(mode);
+    }
+
+    fn set_request(&self, request: (u128, u64)) {
+        self.request.set(Some(request));
+    }
+
+    fn commit(&self) -> LocalBoxFuture<'static, Result<()>> {
+        let gateway = Rc::clone(&self.gateway);
+        let (cell, connection) = (Rc::clone(&self.state), Rc::clone(&self.connection));
+        let asker = || Some(self.hash.get().finish(&connection.info.context()));
+        let record = self.request.get().map(|request| Recorded {
+            request,
+            home: gateway.lasting_home(None, Some(request)),
+            outcome: encode_outcome_for(&Ok(Outcomes::encode(&[])), asker()).unwrap_or_default(),
+        });
+        let has_rows = self.has_rows.get();
+        async move {
+            let state = cell.borrow_mut().take().ok_or_else(over)?;
+            let bounds = gateway.bounds(&connection);
+            let ended = gateway.commit_open(state, record, &bounds).await;
+            match ended.inspect_err(|_| gateway.counter.count_failure(&connection.info)) {
+                // The first execution's rows were not stored, and those of this one are undone.
+                Ok(Ended::Repeated(_)) if has_rows => Err(Error::unknown(
+                    "the request was already executed, but its result was not stored",
+                )),
+                Ok(_) => Ok(()),
+                Err(error) if may_pass(&error) => Err(error.hint("run the transaction again")),
+                Err(error) => Err(error),
+            }
+        }
+        .boxed_local()
+    }
+}
+
+/// The result of `work`, or 57014 if the statement is cancelled or times out first.
+async fn within<T>(bounds: &Bounds, work: impl Future<Output = Result<T>>) -> Result<T> {
+    let over = async {
+        while !bounds.cancel.load(Ordering::Relaxed) && Instant::now().into_std() < bounds.end() {
+            cancelled_by(&bounds.cancel, bounds.end().into()).await;
+        }
+    };
+    tokio::select! {
+        result = work => result,
+        () = over => Err(cancelled()),
+    }
+}
+
+/// In a transaction that is READ ONLY.
+fn refuse_write(kind: &Kind) -> Result<()> {
+    let verb = match kind {
+        Kind::Insert => "INSERT",
+        Kind::Update => "UPDATE",
+        Kind::Delete => "DELETE",
+        _ => return Ok(()),
+    };
+    let message = format!("cannot execute {verb} in a read-only transaction");
+    Err(Error::new("25006", message))
+}
+
+fn schema_changed() -> Error {
+    Error::retry(
+        "40001",
+        "could not serialize access: the schema changed during the transaction",
+    )
+    .hint("run the transaction again")
+}
+
+/// The state went with a statement that was given up.
+fn over() -> Error {
+    Error::retry(
+        "40001",
+        "could not serialize access: the transaction was aborted when its statement was canceled",
+    )
+}

@@ -1,0 +1,114 @@
+//! Closing the open batch: its net effect as the changes of one log entry.
+
+use std::collections::{BTreeMap, HashMap};
+
+use bytes::Bytes;
+
+use super::table::Base;
+use super::{InFlight, Overlay, Record};
+use kernel_storage::{Op, Section, StateStore};
+
+/// A batch reuses the memory of the last one's records, up to this number of them.
+const RECORDS_RESERVED_MAX: usize = 1024;
+
+impl<S: StateStore> Overlay<S> {
+    /// Takes the changes that have timestamps of their own out of a closed batch's.
+    pub(crate) fn take_sections(&mut self, ops: &mut Vec<Op>) -> Vec<Section> {
+        if self.stamped.is_empty() {
+            return Vec::new();
+        }
+        let stamped = std::mem::take(&mut self.stamped);
+        let mut sections: BTreeMap<u64, Vec<Op>> = BTreeMap::new();
+        let own = |op: &Op| match op {
+            Op::Put { key, .. } | Op::Delete { key } => stamped.get(key).copied(),
+            Op::DeleteRange { .. } => None,
+        };
+        for op in std::mem::take(ops) {
+            match own(&op) {
+                Some(ts) => sections.entry(ts).or_default().push(op),
+                None => ops.push(op),
+            }
+        }
+        let section = |(ts, ops)| Section { ts, ops };
+        sections.into_iter().map(section).collect()
+    }
+
+    /// Closes the open batch, which becomes entry `index`: its net effect against the state before it. A key whose value
+    /// is as before yields nothing. Empty if the batch changed nothing.
+    pub fn close_batch(&mut self, index: u64) -> Vec<Op> {
+        let mut records = std::mem::take(&mut self.records);
+        if std::mem::take(&mut self.removed) {
+            records = one_per_key(records);
+        }
+        let ranges = std::mem::take(&mut self.ranges);
+        let mut ops = Vec::with_capacity(records.len() + ranges.len());
+        for (from, to) in &ranges {
+            ops.push(Op::DeleteRange {
+                from: from.clone(),
+                to: to.clone(),
+            });
+        }
+        let mut deleted = Vec::new();
+        self.rewritten.clear();
+        for Record { key, base, value } in records.drain(..) {
+            let in_range = |(from, to): &(Bytes, Bytes)| *from <= key && *to > key;
+            if value.is_none() {
+                deleted.push(key.clone());
+            }
+            let dropped = ranges.iter().any(in_range);
+            let same = matches!(&base, Base::Known(before) if *before == value);
+            if same && !dropped && value.is_some() {
+                let ts = self.stamped.get(&key).copied();
+                self.rewritten.push((key, ts));
+                continue;
+            }
+            ops.extend(net_effect(key, value, &base, dropped));
+        }
+        records.shrink_to(RECORDS_RESERVED_MAX);
+        self.records = records;
+        self.unapplied_rows += ops.len();
+        self.inflight.push_back(InFlight {
+            batch: self.batch,
+            index,
+            rows: ops.len(),
+            deleted,
+        });
+        self.batch += 1;
+        self.batch_bytes = 0;
+        ops
+    }
+}
+
+/// Joins the records of each key: what it held before the first, what it holds after the last.
+fn one_per_key(records: Vec<Record>) -> Vec<Record> {
+    let mut places: foldhash::HashMap<Bytes, usize> =
+        HashMap::with_capacity_and_hasher(records.len(), Default::default());
+    let mut joined: Vec<Record> = Vec::with_capacity(records.len());
+    for record in records {
+        let place = *places.entry(record.key.clone()).or_insert(joined.len());
+        match joined.get_mut(place) {
+            Some(first) => first.value = record.value,
+            None => joined.push(record),
+        }
+    }
+    joined
+}
+
+/// What one key of the batch adds to its entry.
+fn net_effect(key: Bytes, value: Option<Bytes>, base: &Base, dropped: bool) -> Option<Op> {
+    match (value, base) {
+        (Some(value), _) if dropped => Some(Op::Put {
+            key,
+            value,
+            fresh: true,
+        }),
+        (None, _) if dropped => None,
+        (Some(value), base) => Some(Op::Put {
+            key,
+            value,
+            fresh: *base == Base::Known(None),
+        }),
+        (None, Base::Known(None)) => None,
+        (None, _) => Some(Op::Delete { key }),
+    }
+}

@@ -1,0 +1,585 @@
+//! One transaction's view of the overlay: its reads and writes, savepoints, and its bound on bytes
+//! written.
+
+mod events;
+
+use std::cmp::Ordering;
+
+use bytes::Bytes;
+
+use super::keys::KeyBuffer;
+use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Written};
+use super::{Overlay, Record, Undo, table_of};
+use crate::partition::locks::{Conflict, Locks};
+use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
+use kernel_base::error::{Error, Result};
+use kernel_base::journal::{self, Entry};
+use kernel_base::shared;
+use kernel_base::transaction::TOO_LONG;
+use kernel_base::transaction::{Scan, Slot as PartitionSlot, Store};
+use kernel_storage::{StateStore, Versioned};
+
+/// Rows asked of the state store at a time while merging.
+const CHUNK_ROWS: usize = 1024;
+
+/// See the module's description. Dropping it undoes the transaction.
+#[derive(Debug)]
+pub struct TxnView<'a, S: StateStore> {
+    overlay: &'a mut Overlay<S>,
+    /// Of transactions that run elsewhere, if there are any.
+    locks: Option<&'a Locks>,
+    blocked: Option<Blocked>,
+    unbounded: bool,
+    /// What was read, if that is to be known.
+    reads: Option<Vec<Span>>,
+    /// SKIP LOCKED and NOWAIT wait for the read locks of implicit transactions.
+    patient: bool,
+    /// A write set that is too large moves to the gateway, instead of failing.
+    pub(crate) can_move: bool,
+    /// The row of the last scan that found one, until something is written. Its update needs no lookup.
+    recent: Option<(Bytes, Bytes)>,
+}
+
+/// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
+/// what it must not see, and nothing of it may stay.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Blocked {
+    /// By a lock of `txn`, on its way to `span`.
+    By {
+        txn: TxnId,
+        span: Span,
+        /// The lock that the access amounts to.
+        mode: LockMode,
+        /// It waits despite SKIP LOCKED or NOWAIT, and so only for a moment.
+        brief: bool,
+    },
+    /// The open batch has changed a key at another timestamp: it must be closed first.
+    Batch,
+}
+
+impl<'a, S: StateStore> TxnView<'a, S> {
+    pub(crate) fn new(overlay: &'a mut Overlay<S>, locks: Option<&'a Locks>) -> Self {
+        Self {
+            overlay,
+            locks,
+            blocked: None,
+            unbounded: false,
+            reads: None,
+            patient: false,
+            can_move: false,
+            recent: None,
+        }
+    }
+
+    /// Without the bound on bytes written: they were counted when they were accepted.
+    pub(crate) fn unbounded(mut self) -> Self {
+        self.unbounded = true;
+        self
+    }
+
+    pub(crate) fn set_patient(&mut self, patient: bool) {
+        self.patient = patient;
+    }
+
+    /// From now on what is read is noted.
+    pub(crate) fn note_reads(&mut self) {
+        self.reads = Some(Vec::new());
+    }
+
+    /// The keys and ranges read since `note_reads`.
+    pub(crate) fn take_reads(&mut self) -> Vec<Span> {
+        self.reads.take().unwrap_or_default()
+    }
+
+    /// Set once the transaction met what it must wait for.
+    pub(crate) fn blocked(&self) -> Option<Blocked> {
+        self.blocked.clone()
+    }
+
+    fn block<T>(&mut self, by: Blocked) -> Result<T> {
+        self.blocked.get_or_insert(by);
+        Err(Error::retry(
+            "40001",
+            "the transaction waits for another one and is run again",
+        ))
+    }
+
+    fn block_by<T>(&mut self, txn: TxnId, span: Span, mode: LockMode) -> Result<T> {
+        self.block(Blocked::By {
+            txn,
+            span,
+            mode,
+            brief: false,
+        })
+    }
+
+    /// Nothing is read or written any more once the run is to be undone.
+    fn check_blocked(&mut self) -> Result<()> {
+        match self.blocked.clone() {
+            Some(by) => self.block(by),
+            None => Ok(()),
+        }
+    }
+
+    /// A key with a prepared write that is not decided is read by nobody (I4).
+    fn check_read(&mut self, key: &[u8]) -> Result<()> {
+        let Some(locks) = self.locks else {
+            return Ok(());
+        };
+        self.check_blocked()?;
+        match locks.read_conflict(None, key) {
+            Some(txn) => self.block_by(txn, span_of(key), LockMode::KeyShare),
+            None => Ok(()),
+        }
+    }
+
+    fn check_span(&mut self, span: Span, write: bool) -> Result<()> {
+        let Some(locks) = self.locks else {
+            return Ok(());
+        };
+        self.check_blocked()?;
+        let (met, mode) = match write {
+            true => (
+                locks.conflicts(None, &span, LockMode::Update),
+                LockMode::Update,
+            ),
+            false => (locks.undecided(None, &span), LockMode::KeyShare),
+        };
+        match met.first() {
+            Some(conflict) => self.block_by(conflict.txn, span, mode),
+            None => Ok(()),
+        }
+    }
+
+    /// I12: a write waits for locks on its key, and on ranges around it.
+    fn check_write(&mut self, key: &[u8], delete: bool) -> Result<()> {
+        if !self.overlay.stamped.is_empty() && self.overlay.stamped.contains_key(key) {
+            return self.block(Blocked::Batch);
+        }
+        let Some(locks) = self.locks else {
+            return Ok(());
+        };
+        self.check_blocked()?;
+        let mode = if delete {
+            LockMode::Update
+        } else {
+            LockMode::NoKeyUpdate
+        };
+        match locks.write_conflict(key, mode) {
+            Some(txn) => self.block_by(txn, span_of(key), mode),
+            None => Ok(()),
+        }
+    }
+
+    /// True if the transaction has written anything so far.
+    pub fn wrote(&self) -> bool {
+        !self.overlay.undo.is_empty()
+    }
+
+    /// Keeps the writes in the open batch. True if there were any.
+    pub fn commit(self) -> bool {
+        let wrote = self.wrote();
+        self.overlay.end();
+        wrote
+    }
+
+    /// Takes every write back; the same as dropping the view.
+    pub fn rollback(self) {}
+
+    #[inline]
+    fn check_room(&self, bytes: usize) -> Result<()> {
+        let max = self.overlay.limits.write_set_bytes_max;
+        if self.unbounded || self.overlay.txn_bytes + bytes <= max {
+            return Ok(());
+        }
+        Err(match self.can_move {
+            true => Error::retry(TOO_LONG, "the writes do not fit into one log entry"),
+            false => write_set_too_large(max),
+        })
+    }
+
+    /// False if `presence` cancels the write.
+    fn write(&mut self, key: &[u8], value: Option<Bytes>, presence: Presence) -> Result<bool> {
+        if journal::is_journal_key(key) {
+            return self.write_journal(key, value.unwrap_or_default());
+        }
+        self.check_write(key, value.is_none())?;
+        self.recent = None;
+        let new = value.as_ref().map_or(0, Bytes::len);
+        self.check_room(key.len() + new)?;
+        let (writer, deletes) = (self.overlay.writer(), value.is_none());
+        match self
+            .overlay
+            .table(table_of(key)?)?
+            .write(key, value.clone(), writer, presence)
+        {
+            Written::Nothing => return Ok(true),
+            Written::Taken => return Ok(false),
+            Written::InPlace(old, record) => {
+                self.overlay.txn_bytes = (self.overlay.txn_bytes + new).saturating_sub(old);
+                if let Some(record) = self.overlay.records.get_mut(record) {
+                    record.value = value;
+                }
+            }
+            Written::Logged {
+                before,
+                record,
+                base,
+            } => {
+                self.overlay.undo.push(Undo::Row {
+                    record,
+                    before,
+                    recorded: base.is_some(),
+                    txn_bytes_before: self.overlay.txn_bytes,
+                });
+                self.overlay.txn_bytes += key.len() + new;
+                if let Some(base) = base {
+                    let key = self.overlay.keys.copy(key);
+                    self.overlay.records.push(Record { key, base, value });
+                } else if let Some(record) = self.overlay.records.get_mut(record) {
+                    record.value = value;
+                }
+            }
+        }
+        self.overlay.removed |= deletes;
+        self.overlay.note_growth(SLOT_OVERHEAD + key.len() + new);
+        Ok(true)
+    }
+
+    /// Merges the overlay's slots with the state store, chunk by chunk.
+    fn scan_partial(
+        &mut self,
+        id: u32,
+        scan: Scan<'_>,
+        out: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        let end = out.len().saturating_add(scan.limit);
+        let (mut from, mut to) = (scan.from.to_vec(), scan.to.to_vec());
+        let chunk_rows = scan.limit.saturating_add(8).min(CHUNK_ROWS);
+        let mut chunk = Vec::new();
+        while out.len() < end && from < to {
+            chunk.clear();
+            self.overlay
+                .store
+                .scan(&from, &to, scan.reverse, chunk_rows, &mut chunk)?;
+            self.overlay.note_store_reads(id, chunk.len());
+            let Some(table) = self.overlay.tables.get(&id) else {
+                return Err(Error::internal("a table vanished during a scan"));
+            };
+            // The part of the range that this chunk says everything about.
+            let (mut part_from, mut part_to) = (from.clone(), to.clone());
+            if chunk.len() == chunk_rows
+                && let Some((last, _)) = chunk.last()
+            {
+                if scan.reverse {
+                    part_from = last.to_vec();
+                } else {
+                    part_to = [&last[..], &[0]].concat();
+                }
+            }
+            let rows = table.range(&part_from, &part_to);
+            if scan.reverse {
+                merge(
+                    table,
+                    rows.rev(),
+                    chunk.drain(..),
+                    |a, b| b.cmp(a),
+                    end,
+                    out,
+                );
+                to = part_from;
+            } else {
+                merge(table, rows, chunk.drain(..), |a, b| a.cmp(b), end, out);
+                from = part_to;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<S: StateStore> Drop for TxnView<'_, S> {
+    fn drop(&mut self) {
+        // After `commit` there is nothing left to undo.
+        self.overlay.undo_to(0);
+    }
+}
+
+impl<S: StateStore> Store for TxnView<'_, S> {
+    fn is_overlay(&self) -> bool {
+        true
+    }
+
+    fn may_be_locked(&self) -> bool {
+        self.locks.is_some()
+    }
+
+    fn get(&mut self, key: &[u8], _slot: Option<PartitionSlot>) -> Result<Option<Bytes>> {
+        self.check_read(key)?;
+        if let Some(reads) = &mut self.reads {
+            reads.push(span_of(key));
+        }
+        if let Some((_, row)) = self.recent.as_ref().filter(|(own, _)| own == key) {
+            return Ok(Some(row.clone()));
+        }
+        let id = table_of(key)?;
+        let table = self.overlay.table(id)?;
+        if let Some(slot) = table.slot(key) {
+            return Ok(slot.value.clone());
+        }
+        if table.is_absent(key) {
+            return Ok(None);
+        }
+        let found = self.overlay.store.get(key)?.map(|row| row.value);
+        self.overlay.note_store_reads(id, 1);
+        if let Some(value) = &found {
+            self.overlay.cache(key, value)?;
+        }
+        Ok(found)
+    }
+
+    fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
+        if scan.from >= scan.to || scan.limit == 0 {
+            return Ok(());
+        }
+        let id = one_table(scan.from, scan.to)?;
+        let before = out.len();
+        let overlay = &mut *self.overlay;
+        match overlay.tables.get(&id) {
+            Some(table) if table.residency == Residency::Whole => {
+                let rows = table.range(scan.from, scan.to);
+                match scan.reverse {
+                    true => copy_rows(rows.rev(), scan.limit, &mut overlay.keys, out),
+                    false => copy_rows(rows, scan.limit, &mut overlay.keys, out),
+                }
+            }
+            Some(table) if table.residency == Residency::Partial => {
+                self.scan_partial(id, scan, out)?;
+            }
+            _ => return overlay.load(id).and_then(|()| self.scan(scan, out)),
+        }
+        if let [row] = &out[before..] {
+            self.recent = Some(row.clone());
+        }
+        if self.locks.is_none() && self.reads.is_none() {
+            return Ok(());
+        }
+        let rows = out.get(before..).unwrap_or(&[]);
+        let span = span_read(&scan, rows);
+        if let Some(reads) = &mut self.reads {
+            reads.push(span.clone());
+        }
+        self.check_span(span, false)
+    }
+
+    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
+        self.put_row(&key, value, None, false)
+    }
+
+    fn put_new(&mut self, key: Bytes, value: Bytes) -> Result<()> {
+        self.put_row(&key, value, None, true)
+    }
+
+    fn put_row(
+        &mut self,
+        key: &[u8],
+        row: Bytes,
+        _: Option<PartitionSlot>,
+        is_new: bool,
+    ) -> Result<()> {
+        let presence = if is_new {
+            Presence::Absent
+        } else {
+            Presence::Unknown
+        };
+        self.write(key, Some(row), presence).map(drop)
+    }
+
+    fn insert(&mut self, key: &[u8], row: Bytes, _: Option<PartitionSlot>) -> Result<bool> {
+        // Without locks to check or reads to note, the write's own lookup finds a resident row.
+        let is_plain = self.locks.is_none() && self.reads.is_none();
+        if is_plain && self.overlay.table(table_of(key)?)?.is_absent(key) {
+            return self.write(key, Some(row), Presence::AbsentUnlessResident);
+        }
+        match self.get(key, None)? {
+            Some(_) => Ok(false),
+            None => self.write(key, Some(row), Presence::Absent),
+        }
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<()> {
+        self.write(key, None, Presence::Unknown).map(drop)
+    }
+
+    fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
+        let id = one_table(from, to)?;
+        let span = Span::range(Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
+        self.check_span(span, true)?;
+        if let Some(table) = self.overlay.tables.get_mut(&id) {
+            table.evicted_upto = LEFT;
+        }
+        Ok(())
+    }
+
+    fn delete_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
+        if from >= to {
+            return Ok(());
+        }
+        let id = one_table(from, to)?;
+        let span = Span::range(Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
+        if self.overlay.stamped.keys().any(|key| span.contains(key)) {
+            return self.block(Blocked::Batch);
+        }
+        self.check_span(span, true)?;
+        self.recent = None;
+        self.overlay.drop_range(id, from, to)
+    }
+
+    fn lock(
+        &mut self,
+        key: &[u8],
+        _slot: Option<PartitionSlot>,
+        mode: LockMode,
+        wait: WaitPolicy,
+    ) -> Result<bool> {
+        let Some(locks) = self.locks else {
+            return Ok(true);
+        };
+        self.check_blocked()?;
+        let Some(txn) = locks.write_conflict(key, mode) else {
+            return Ok(true);
+        };
+        let span = span_of(key);
+        let passing = |c: &Conflict| c.prepared || c.is_read_lock();
+        let brief = self.patient && locks.conflicts(None, &span, mode).iter().all(passing);
+        match wait {
+            WaitPolicy::Wait | WaitPolicy::Yield => self.block_by(txn, span, mode),
+            _ if brief => self.block(Blocked::By {
+                txn,
+                span,
+                mode,
+                brief,
+            }),
+            WaitPolicy::SkipLocked => Ok(false),
+            WaitPolicy::NoWait => Err(lock_not_available()),
+        }
+    }
+
+    fn journal_writes(
+        &mut self,
+        entry: Entry<'_>,
+        _: (u64, u64),
+        _: PartitionSlot,
+        is_essential: bool,
+    ) -> Result<()> {
+        if self.overlay.journal.is_full() && !is_essential {
+            return Err(journal::full());
+        }
+        self.check_room(entry.body.len())?;
+        self.mark_journal(entry.body.len());
+        self.overlay.journal.writes.push(entry);
+        Ok(())
+    }
+
+    fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
+        if self.blocked.is_none() {
+            self.overlay.journal_reads(entry);
+        }
+        true
+    }
+
+    fn savepoint(&mut self) -> usize {
+        self.overlay.mark += 1;
+        self.overlay.undo.len()
+    }
+
+    fn rollback_to(&mut self, savepoint: usize) {
+        self.recent = None;
+        self.overlay.undo_to(savepoint);
+    }
+}
+
+fn span_of(key: &[u8]) -> Span {
+    Span::key(shared::copy(key))
+}
+
+/// What a scan that gave `rows` says something about: up to its last row, if the limit stopped it.
+pub(crate) fn span_read(scan: &Scan<'_>, rows: &[(Bytes, Bytes)]) -> Span {
+    let (mut from, mut to) = (shared::copy(scan.from), shared::copy(scan.to));
+    if rows.len() >= scan.limit
+        && let Some((last, _)) = rows.last()
+    {
+        if scan.reverse {
+            // It may be kept for long, and shares memory with the others.
+            from = Bytes::copy_from_slice(last);
+        } else {
+            to = [&last[..], &[0]].concat().into();
+        }
+    }
+    Span::range(from, to)
+}
+
+/// 55P03, as PostgreSQL words it; the same statement may succeed later.
+pub(crate) fn lock_not_available() -> Error {
+    Error::retry("55P03", "could not obtain lock on row")
+        .hint("another transaction holds it; try again later, or leave NOWAIT out")
+}
+
+/// The one table a range lies in.
+fn one_table(from: &[u8], to: &[u8]) -> Result<u32> {
+    let id = table_of(from)?;
+    let end = id.checked_add(1).map(u32::to_be_bytes);
+    if end.is_some_and(|end| to > &end[..]) {
+        return Err(Error::internal("a range reaches over more than one table"));
+    }
+    Ok(id)
+}
+
+/// Appends up to `limit` rows.
+#[inline]
+fn copy_rows<'t>(
+    rows: impl Iterator<Item = (&'t RowKey, &'t Slot)>,
+    limit: usize,
+    keys: &mut KeyBuffer,
+    out: &mut Vec<(Bytes, Bytes)>,
+) {
+    let present = rows.filter_map(|(row, slot)| Some((row, slot.value.clone()?)));
+    for (row, value) in present.take(limit) {
+        out.push((keys.of_row(row), value));
+    }
+}
+
+/// Rows of the slots and of the state store in one order, up to `end` rows in `out`; a slot hides the stored row.
+fn merge<'t>(
+    table: &'t Table,
+    slots: impl Iterator<Item = (&'t RowKey, &'t Slot)>,
+    stored: impl Iterator<Item = (Bytes, Versioned)>,
+    order: impl Fn(&[u8], &[u8]) -> Ordering,
+    end: usize,
+    out: &mut Vec<(Bytes, Bytes)>,
+) {
+    let mut slots = slots.map(|(row, slot)| (row.to_bytes(), slot)).peekable();
+    let mut stored = stored.filter(|(key, _)| !table.is_dropped(key)).peekable();
+    while out.len() < end {
+        let next = match (slots.peek(), stored.peek()) {
+            (None, None) => return,
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+            (Some((left, _)), Some((right, _))) => order(left, right),
+        };
+        if next == Ordering::Greater {
+            out.extend(stored.next().map(|(key, row)| (key, row.value)));
+            continue;
+        }
+        if next == Ordering::Equal {
+            stored.next();
+        }
+        if let Some((key, slot)) = slots.next() {
+            out.extend(slot.value.clone().map(|value| (key, value)));
+        }
+    }
+}
+
+pub(crate) fn write_set_too_large(max: usize) -> Error {
+    Error::new("54000", format!("the transaction writes more than write_set_bytes_max = {max} bytes"))
+        .hint("split the work into smaller transactions, or raise write_set_bytes_max in the node's configuration")
+}

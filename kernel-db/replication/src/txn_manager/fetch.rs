@@ -1,0 +1,416 @@
+//! Fetches what a transaction needs: locks and newest rows from the leaders, and rows of a snapshot
+//! from the replica that promised it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+
+use super::env::before;
+use super::holds::Holds;
+use super::known::{Got, How, Need, Range, View};
+use super::store::Row;
+use super::{
+    Bounds, PageRequest, TxnManager, cancelled, is_routing, lock_timeout, rest, unexpected,
+};
+use crate::txn::messages::{
+    Answer, Lock, LockMode, LockedRow, Read, Requester, Rows, WaitPolicy, Withdraw, Work,
+    user_table_of,
+};
+use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::InjectedBug;
+use kernel_base::transaction::RowLock;
+
+/// Keys of one lock request. The leader reads their rows on its event loop thread, so an unbounded
+/// request could delay heartbeats past the election timeout.
+const LOCK_KEYS_MAX: usize = 2048;
+
+/// For a leader to confirm that a request has left its queue.
+const WITHDRAW_WITHIN: Duration = Duration::from_secs(2);
+
+/// READ COMMITTED looks again, now that it has the lock.
+fn changed_since() -> Error {
+    Error::retry("40001", "a row changed after the statement's snapshot")
+}
+
+/// A request that may be in a leader's queue. Dropping it withdraws the request, because a wait
+/// that nobody wants would block others and could close a phantom cycle.
+struct Queued<'a> {
+    manager: &'a TxnManager,
+    group: u32,
+    withdraw: Option<Withdraw>,
+}
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        if let Some(withdraw) = self.withdraw.take() {
+            let registry = &self.manager.registry;
+            registry.clean_up(self.group, Work::Withdraw(withdraw));
+        }
+    }
+}
+
+impl TxnManager {
+    /// Fetches all of `needs`. The first error is kept in `holds`.
+    pub(super) async fn fetch(
+        self: &Rc<Self>,
+        holds: &mut Holds,
+        view: &View,
+        scope: &[u32],
+        needs: &[Need],
+        bounds: &Bounds,
+    ) -> Result<Vec<Got>> {
+        // After a failure the statement is over. No exception handler catches this error.
+        if holds.failure.is_some() {
+            return Err(cancelled());
+        }
+        let fetched = self.fetch_all(holds, view, scope, needs, bounds);
+        let result = self.within(bounds, fetched).await;
+        let changed = |got: &Got| matches!(got, Got::Locked(_, true));
+        holds.failure = match &result {
+            Err(error) => Some(error.clone()),
+            Ok(all) => all.iter().any(changed).then(changed_since),
+        };
+        result
+    }
+
+    async fn fetch_all(
+        self: &Rc<Self>,
+        holds: &Holds,
+        view: &View,
+        scope: &[u32],
+        needs: &[Need],
+        bounds: &Bounds,
+    ) -> Result<Vec<Got>> {
+        // A lock that is not waited for any longer is a result: the body may catch the error.
+        let or_refused = |got: Result<Got>| match got {
+            Err(error) if error.sqlstate() == "55P03" => Ok(Got::Refused(error)),
+            got => got,
+        };
+        if let [_, _, ..] = needs
+            && let Some(group) = needs.iter().find_map(Need::locking_group)
+        {
+            let tables = needs.iter().flat_map(Need::locked_keys);
+            let tables = tables.filter_map(|key| user_table_of(key));
+            if let Err(error) = self.lock_tables(holds, group, tables, bounds).await {
+                return needs
+                    .iter()
+                    .map(|_| or_refused(Err(error.clone())))
+                    .collect();
+            }
+        }
+        let one = |need| async move {
+            or_refused(self.fetch_one(holds, view, scope, need, bounds).await)
+        };
+        if holds.requester.restartable || !needs.iter().any(Need::waits_for_keys) {
+            return try_join_all(needs.iter().map(one)).await;
+        }
+        // In the order of the partitions, so that two such statements do not deadlock.
+        let mut all = Vec::with_capacity(needs.len());
+        for need in needs {
+            all.push(one(need).await?);
+        }
+        Ok(all)
+    }
+
+    async fn fetch_one(
+        self: &Rc<Self>,
+        holds: &Holds,
+        view: &View,
+        scope: &[u32],
+        need: &Need,
+        bounds: &Bounds,
+    ) -> Result<Got> {
+        Ok(match need {
+            Need::Lock {
+                group,
+                keys,
+                lock,
+                checked,
+            } => {
+                let mut request = lock_request(holds, *lock);
+                if let (View::Snapshot(at), true) = (view, checked) {
+                    (request.since, request.changed_too) = (Some(at.ts), !at.first_updater_wins);
+                }
+                request.overtakes = !holds.requester.implicit && !lock.mode.is_exclusive();
+                self.lock_keys(holds, *group, keys, request, bounds).await?
+            }
+            Need::Range { range, limit } => Got::Rows(match range.how {
+                How::Snapshot => self.snapshot_range(view, range, *limit).await?,
+                How::Newest(lock) => {
+                    (self.newest_range(holds, range, *limit, lock, bounds)).await?
+                }
+            }),
+            Need::Point { group, key } if matches!(view, View::Latest) => {
+                let read = Read {
+                    from: key.clone(),
+                    limit: 1,
+                    ..Read::default()
+                };
+                let page = self.read(holds, *group, read, bounds).await?;
+                Got::Point(page.values.into_iter().next())
+            }
+            Need::Point { group, key } => {
+                let request = PageRequest {
+                    group: *group,
+                    from: key.clone(),
+                    ..PageRequest::default()
+                };
+                let page = self.snapshot_page(view, request).await?;
+                Got::Point(page.rows.into_iter().next().map(|(_, value)| value))
+            }
+            Need::Table { table, mode } => {
+                (self.lock_whole_table(holds, (*table, *mode), view, bounds)).await?
+            }
+            Need::Snapshot => {
+                self.await_last_holders(holds).await?;
+                Got::Snapshot(self.snapshot(scope, bounds.end()).await?)
+            }
+            Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
+        })
+    }
+
+    /// A leader grants a lock as soon as the last holder's commit is proposed. A snapshot that is
+    /// taken under the lock must include that commit. The leader confirms locks only after it.
+    async fn await_last_holders(&self, holds: &Holds) -> Result<()> {
+        let injected = self
+            .config
+            .injected
+            .is(InjectedBug::SnapshotBeforeLastHolder);
+        if !holds.is_early.take() || holds.requester.implicit || injected {
+            return Ok(());
+        }
+        self.still_locked(holds).await.map_err(|_| holds.lose())
+    }
+
+    /// Takes the shared table locks that the transaction lacks, in `group`.
+    async fn lock_tables(
+        self: &Rc<Self>,
+        holds: &Holds,
+        group: u32,
+        tables: impl Iterator<Item = u32>,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        let tables = holds.unlocked_tables(tables);
+        if tables.is_empty() {
+            return Ok(());
+        }
+        let request = Lock {
+            txn: holds.id,
+            tables,
+            ..Lock::default()
+        };
+        self.lock(holds, group, request, bounds).await.map(drop)
+    }
+
+    /// Locks the tables that were written without any lock on their rows.
+    pub(super) async fn lock_written_tables(
+        self: &Rc<Self>,
+        holds: &Holds,
+        work: &super::drive::Work,
+        bounds: &Bounds,
+    ) -> Result<()> {
+        for (table, writes) in work.buffer.tables() {
+            if work.owned.has_table(table) {
+                continue;
+            }
+            let locked = self.lock_tables(holds, writes.group, std::iter::once(table), bounds);
+            self.within(bounds, locked).await?;
+        }
+        Ok(())
+    }
+
+    /// Locks `keys` page by page, each as `request` says.
+    async fn lock_keys(
+        self: &Rc<Self>,
+        holds: &Holds,
+        group: u32,
+        keys: &[Bytes],
+        request: Lock,
+        bounds: &Bounds,
+    ) -> Result<Got> {
+        let (mut rows, mut changed) = (Vec::with_capacity(keys.len()), false);
+        for page in keys.chunks(LOCK_KEYS_MAX) {
+            if !rows.is_empty() {
+                // A leader on this node answers at once, and sockets and ticks need their turn.
+                self.sleep(Duration::from_millis(1)).await;
+            }
+            let request = Lock {
+                keys: page.to_vec(),
+                tables: holds.unlocked_tables(page.iter().filter_map(|key| user_table_of(key))),
+                ..request.clone()
+            };
+            let (locked, some_changed) = self.lock(holds, group, request, bounds).await?;
+            let one = |row: LockedRow| (!row.skipped).then_some(row.value);
+            rows.extend(locked.into_iter().map(one));
+            changed |= some_changed;
+        }
+        Ok(Got::Locked(rows, changed))
+    }
+
+    /// Sends one lock request. Returns the rows of its keys, and `Locked::changed`.
+    pub(super) async fn lock(
+        self: &Rc<Self>,
+        holds: &Holds,
+        group: u32,
+        mut request: Lock,
+        bounds: &Bounds,
+    ) -> Result<(Vec<LockedRow>, bool)> {
+        let requester = self.requester(holds);
+        request.requester = requester;
+        let (keys, tables) = (request.keys.len(), request.tables.clone());
+        let work = Work::Lock(request);
+        let locked = match self.request(holds, group, work, requester, bounds).await? {
+            Answer::Locked(locked) if locked.rows.len() == keys => locked,
+            _ => return Err(unexpected(group)),
+        };
+        // Where everything was skipped there is no lock to lose.
+        if locked.epoch > 0 {
+            holds.given(group, (locked.term, locked.epoch))?;
+        }
+        holds.note(&tables, locked.schema_version);
+        Ok((locked.rows, locked.changed))
+    }
+
+    async fn read(
+        self: &Rc<Self>,
+        holds: &Holds,
+        group: u32,
+        mut read: Read,
+        bounds: &Bounds,
+    ) -> Result<Rows> {
+        let (requester, locks) = (self.requester(holds), read.mode.is_some());
+        (read.txn, read.requester) = (holds.id, requester);
+        read.tables =
+            holds.unlocked_tables(user_table_of(&read.from).filter(|_| locks).into_iter());
+        let (limit, tables) = (read.limit as usize, read.tables.clone());
+        let work = Work::Read(read);
+        let page = match self.request(holds, group, work, requester, bounds).await? {
+            Answer::Rows(page) if page.keys.len() == page.values.len() => page,
+            _ => return Err(unexpected(group)),
+        };
+        if page.keys.len() > limit {
+            return Err(unexpected(group));
+        }
+        if locks && page.epoch > 0 {
+            holds.given(group, (page.term, page.epoch))?;
+        }
+        holds.note(&tables, page.schema_version);
+        Ok(page)
+    }
+
+    fn requester(&self, holds: &Holds) -> Requester {
+        Requester {
+            request: self.registry.number(),
+            since_us: self.env.wall_us(),
+            ..holds.requester
+        }
+    }
+
+    /// Sends a request that may wait in a lock queue, under `lock_timeout` and deadlock detection.
+    async fn request(
+        self: &Rc<Self>,
+        holds: &Holds,
+        group: u32,
+        work: Work,
+        requester: Requester,
+        bounds: &Bounds,
+    ) -> Result<Answer> {
+        let mut queued = Queued {
+            manager: self,
+            group,
+            withdraw: Some(Withdraw {
+                txn: holds.id,
+                request: requester.request,
+            }),
+        };
+        let until = bounds.lock_wait.map(|wait| self.now() + wait);
+        let watch = self.watch_for_deadlock(holds.has_any(), until);
+        if let Some(result) = before(self.ask_leader(holds, group, work, bounds), watch).await {
+            if !result.as_ref().is_err_and(is_routing) {
+                queued.withdraw = None;
+            }
+            return result;
+        }
+        let injected = self.config.injected.is(InjectedBug::AbandonedWaitKept);
+        if let Some(withdraw) = queued.withdraw.clone().filter(|_| !injected) {
+            // The transaction may go on and take other locks, so the wait must be gone first.
+            let deadline = self.now() + WITHDRAW_WITHIN;
+            let withdrawn = self.call_until(group, Work::Withdraw(withdraw), deadline);
+            withdrawn.await.map_err(|_| holds.lose())?;
+        }
+        queued.withdraw = None;
+        Err(lock_timeout())
+    }
+
+    /// Asks until a leader responds. A new leader does not know the locks that the old one granted.
+    async fn ask_leader(
+        &self,
+        holds: &Holds,
+        group: u32,
+        work: Work,
+        bounds: &Bounds,
+    ) -> Result<Answer> {
+        let takes_locks = !matches!(&work, Work::Read(read) if read.mode.is_none());
+        let had = holds.epochs(|epochs| epochs.has(group));
+        loop {
+            if takes_locks {
+                holds.ask(group);
+            }
+            match self.env.call(group, work.clone()).await {
+                Err(error) if is_routing(&error) && self.now() < bounds.end() => {
+                    if had {
+                        return Err(holds.lose());
+                    }
+                    self.env.pause(group, &error).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn newest_range(
+        self: &Rc<Self>,
+        holds: &Holds,
+        range: &Range,
+        limit: usize,
+        lock: Option<(LockMode, bool)>,
+        bounds: &Bounds,
+    ) -> Result<Vec<Row>> {
+        let wait = match lock {
+            Some((_, true)) => WaitPolicy::Yield,
+            _ => WaitPolicy::Wait,
+        };
+        let (mut from, mut to) = (range.from.clone(), range.to.clone());
+        let mut rows: Vec<Row> = Vec::new();
+        while from < to {
+            let read = Read {
+                from: from.clone(),
+                to: to.clone(),
+                reverse: range.reverse,
+                limit: u32::try_from(limit - rows.len()).unwrap_or(u32::MAX),
+                mode: lock.map(|(mode, _)| mode.into()),
+                wait: wait.into(),
+                ..Read::default()
+            };
+            let page = self.read(holds, range.group, read, bounds).await?;
+            rows.extend(page.keys.into_iter().zip(page.values));
+            match rows.last().filter(|_| page.more && rows.len() < limit) {
+                Some((last, _)) => (from, to) = rest(&from, &to, last, range.reverse),
+                None => break,
+            }
+        }
+        Ok(rows)
+    }
+}
+
+/// A request without keys or ranges.
+pub(super) fn lock_request(holds: &Holds, lock: RowLock) -> Lock {
+    Lock {
+        txn: holds.id,
+        mode: lock.mode.into(),
+        wait: lock.wait.into(),
+        ..Lock::default()
+    }
+}

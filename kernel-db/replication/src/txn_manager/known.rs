@@ -1,0 +1,571 @@
+//! The rows that a transaction knows, and what it has to ask for.
+//!
+//! A statement runs on the event loop without waiting: where it meets a row that is not known it
+//! ends, the row is fetched, and it runs anew (its environment is the same, so it comes to the same
+//! place). A statement that needs many rounds or many steps moves to a thread of its own and waits
+//! there for each row instead. What is read at a snapshot is forgotten after the statement; what is
+//! read under a lock stays true until the transaction ends, and is kept.
+
+mod escalation;
+mod needs;
+mod numbers;
+mod quota;
+mod read_set;
+mod rows;
+mod sequences;
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use foldhash::HashMap;
+
+use super::store::Row;
+use super::{Far, Limits, SnapshotScans, Source, cancelled};
+use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy, user_table_of};
+use escalation::{Escalation, RANGE_WEIGHT};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{RowLock, Scan};
+pub(super) use needs::{Got, How, Need, Range};
+use numbers::Drawn;
+use quota::Quota;
+use read_set::covered;
+use sequences::Sequences;
+
+/// Of a key, a row or a span that is kept, beside its bytes.
+const KEPT_OVERHEAD: usize = 64;
+
+/// Age of a snapshot up to which the event loop reads at it.
+const FRESH_US: u64 = 1_000_000;
+
+/// Fetches for a thread, which blocks meanwhile.
+type Fetcher = Box<dyn Fn(Vec<Need>) -> Result<Vec<Got>> + Send>;
+
+/// What the transaction reads.
+#[derive(Clone)]
+pub(super) enum View {
+    /// The newest rows, each under a lock of this mode. `yields`: with `WaitPolicy::Yield`.
+    Newest {
+        mode: LockMode,
+        yields: bool,
+    },
+    /// READ COMMITTED before it needs a snapshot. Rows that the transaction has locked, and one
+    /// further row, are consistent without one.
+    Latest,
+    Snapshot(Snapshot),
+}
+
+/// What was committed at a timestamp.
+#[derive(Clone)]
+pub(super) struct Snapshot {
+    pub ts: u64,
+    pub sources: Arc<BTreeMap<u32, Source>>,
+    /// Rows to be changed may not have changed after `ts`.
+    pub first_updater_wins: bool,
+    /// What is looked at must be the same at commit.
+    pub validated: bool,
+}
+
+impl Snapshot {
+    /// A read at an old snapshot walks what was changed since: from then on a thread of its own
+    /// does it, not the event loop of `node`.
+    pub fn leave_event_loop(&mut self, node: u64, wall_us: u64) {
+        let Self { ts, sources, .. } = self;
+        let is_here = |source: &Source| matches!(source, Source::Here(_));
+        if wall_us > *ts + FRESH_US && sources.values().any(is_here) {
+            let there = |(group, source): (&u32, &Source)| {
+                let source = match source {
+                    Source::Here(_) => Source::Node(Far { node, applied: 0 }),
+                    far => far.clone(),
+                };
+                (*group, source)
+            };
+            *sources = Arc::new(sources.iter().map(there).collect());
+        }
+    }
+}
+
+/// A locked key.
+struct Held {
+    mode: LockMode,
+    checked: bool,
+    value: Option<Bytes>,
+}
+
+impl Held {
+    fn bytes(&self, key: &Bytes) -> usize {
+        KEPT_OVERHEAD + key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+fn rows_bytes(rows: &[Row]) -> usize {
+    let one = |(key, value): &Row| KEPT_OVERHEAD + key.len() + value.len();
+    KEPT_OVERHEAD + rows.iter().map(one).sum::<usize>()
+}
+
+/// See the module's documentation.
+pub(super) struct Known {
+    pub view: View,
+    held: HashMap<(u32, Bytes), Held>,
+    /// Calls of `Rows` in this run. The next run comes to the same ones, as far as it knows the same.
+    calls: usize,
+    /// Left out by SKIP LOCKED, by the call that asked: a later one looks again.
+    skipped: HashSet<(usize, (u32, Bytes))>,
+    /// Locks refused, by the call that asked.
+    refused: Vec<(usize, Need, Error)>,
+    /// Row ids, by counter.
+    drawn: HashMap<(u32, Bytes), Drawn>,
+    pub sequences: Sequences,
+    /// A run has used SKIP LOCKED or NOWAIT.
+    pub avoids_waits: bool,
+    points: HashMap<(u32, Bytes), Option<Bytes>>,
+    /// Rows, and the limit they were asked with.
+    ranges: HashMap<Range, (Vec<Row>, usize)>,
+    /// Ranges among them whose rows are locked one by one when they are found.
+    unlocked: usize,
+    /// Some of those have changed: they are read anew by the next scan.
+    outdated: bool,
+    needs: Vec<Need>,
+    ask: Option<Fetcher>,
+    /// Present while a thread runs a statement that only reads a snapshot.
+    pub scans: Option<Box<dyn SnapshotScans>>,
+    /// What a SERIALIZABLE block has looked at, by group.
+    spans: BTreeMap<u32, BTreeSet<Span>>,
+    /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
+    kept: usize,
+    escalation: Escalation,
+    cancel: Arc<AtomicBool>,
+    quota: Quota,
+    limits: Limits,
+}
+
+impl Known {
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            view: View::Latest,
+            held: HashMap::default(),
+            calls: 0,
+            skipped: HashSet::new(),
+            refused: Vec::new(),
+            drawn: HashMap::default(),
+            sequences: Sequences::default(),
+            avoids_waits: false,
+            points: HashMap::default(),
+            ranges: HashMap::default(),
+            unlocked: 0,
+            outdated: false,
+            needs: Vec::new(),
+            ask: None,
+            scans: None,
+            spans: BTreeMap::new(),
+            kept: 0,
+            escalation: Escalation::default(),
+            cancel: Arc::default(),
+            quota: Quota::new(limits, false),
+            limits,
+        }
+    }
+
+    /// A new attempt at a statement: its bounds, its way of being cancelled, and its snapshot.
+    pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>, writes: bool) {
+        self.view = view;
+        self.cancel = cancel;
+        self.quota = Quota::new(self.limits, writes);
+        self.forget_unlocked();
+        self.skipped.clear();
+        self.refused.clear();
+        self.needs.clear();
+    }
+
+    /// The row ids and sequence values that the last run has used are not used again.
+    pub fn end_statement(&mut self) {
+        self.drawn.values_mut().for_each(Drawn::begin_statement);
+        self.sequences.end_statement();
+        self.limit_cache_between_statements();
+        self.forget_unlocked();
+    }
+
+    /// A statement runs, perhaps not for the first time.
+    pub fn begin_run(&mut self) {
+        self.calls = 0;
+        self.quota.begin_run();
+        self.drawn.values_mut().for_each(Drawn::begin_run);
+        self.sequences.begin_run();
+    }
+
+    pub fn spans(&self) -> &BTreeMap<u32, BTreeSet<Span>> {
+        &self.spans
+    }
+
+    /// What was read at an earlier snapshot needs no validation.
+    pub fn forget_reads(&mut self) {
+        self.spans.clear();
+    }
+
+    pub fn holds_exclusively(&self, group: u32, key: &Bytes) -> bool {
+        let held = self.held.get(&(group, key.clone()));
+        held.is_some_and(|held| held.mode.is_exclusive())
+            || user_table_of(key).is_some_and(|table| self.owns(table))
+    }
+
+    /// True if a SERIALIZABLE block may have met newer rows than its snapshot's: it has looked at keys that it was about to write.
+    pub fn may_have_met_newer(&self) -> bool {
+        let serializable = matches!(&self.view, View::Snapshot(at) if at.validated);
+        let keys = || self.held.values().any(|held| !held.checked);
+        let ranges = || {
+            self.ranges
+                .keys()
+                .any(|range| matches!(range.how, How::Newest(Some(_))))
+        };
+        serializable && (keys() || ranges() || self.escalation.has_evicted)
+    }
+
+    /// Memory of what lasts until the transaction's end, roughly.
+    pub fn memory(&self) -> usize {
+        self.kept
+    }
+
+    pub fn take_needs(&mut self) -> Vec<Need> {
+        std::mem::take(&mut self.needs)
+    }
+
+    /// True if the last run met something that has to be fetched.
+    pub fn misses(&self) -> bool {
+        !self.needs.is_empty()
+    }
+
+    /// From now on misses are asked for, and waited for: for a thread of its own.
+    pub fn wait_with(&mut self, ask: Option<Fetcher>) {
+        self.ask = ask;
+    }
+
+    /// Its locks were given back: nothing that was read under them is known any more.
+    pub fn forget_locked(&mut self) {
+        self.held.clear();
+        self.escalation = Escalation::default();
+        // Row ids belong to a lock epoch.
+        self.drawn.clear();
+        self.skipped.clear();
+        self.refused.clear();
+        self.ranges.clear();
+        self.unlocked = 0;
+        let spans = self.spans.values().flatten();
+        self.kept = spans
+            .map(|span| KEPT_OVERHEAD + span.from.len() + span.to.len())
+            .sum();
+    }
+
+    /// What was read without a lock is good for one statement.
+    fn forget_unlocked(&mut self) {
+        self.points.clear();
+        self.ranges
+            .retain(|range, _| matches!(range.how, How::Newest(Some(_))));
+        self.unlocked = 0;
+    }
+
+    fn forget_outdated(&mut self) {
+        self.ranges
+            .retain(|range, _| range.how != How::Newest(None));
+        (self.unlocked, self.outdated) = (0, false);
+    }
+
+    pub fn learn(&mut self, needs: Vec<Need>, answers: Vec<Got>) -> Result<()> {
+        for (need, got) in needs.into_iter().zip(answers) {
+            match (need, got) {
+                (
+                    Need::Lock {
+                        group,
+                        keys,
+                        lock,
+                        checked,
+                    },
+                    Got::Locked(rows, _),
+                ) => {
+                    for (key, row) in keys.into_iter().zip(rows) {
+                        self.learn_lock(group, key, lock, checked, row)?;
+                    }
+                }
+                (Need::Counter(request), Got::Counted(counted)) => match request.op {
+                    Some(CounterOp::RowIds(count)) => {
+                        let first = counted.run.first.unsigned_abs();
+                        let drawn = self.drawn.entry((request.group, request.key));
+                        drawn.or_default().learn(first..first + count);
+                    }
+                    _ => self.sequences.learn(request, counted),
+                },
+                (Need::Snapshot, Got::Snapshot(snapshot)) => {
+                    self.view = View::Snapshot(snapshot);
+                    self.points.clear();
+                }
+                (Need::Table { table, mode }, Got::Owned { changed }) => {
+                    self.learn_owned(table, mode, changed);
+                }
+                (need, Got::Refused(error)) => self.refused.push((self.calls, need, error)),
+                (Need::Range { range, limit }, Got::Rows(rows)) => {
+                    self.quota.read(rows.len())?;
+                    let how = range.how;
+                    let bytes = rows_bytes(&rows);
+                    if how == How::Newest(None) {
+                        self.quota.retain(bytes)?;
+                    }
+                    self.escalation.fetched_bytes += bytes + range.from.len() + range.to.len();
+                    if let How::Newest(Some((mode, _))) = how {
+                        self.escalation.count(&range.from, mode, RANGE_WEIGHT);
+                    }
+                    let before = self.ranges.insert(range, (rows, limit));
+                    if matches!(how, How::Newest(Some(_))) {
+                        self.kept += bytes;
+                        self.kept -= before.as_ref().map_or(0, |(rows, _)| rows_bytes(rows));
+                    }
+                    if before.is_none() {
+                        self.unlocked += usize::from(how == How::Newest(None));
+                    }
+                }
+                (Need::Point { group, key }, Got::Point(value)) => {
+                    self.quota.read(1)?;
+                    let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+                    self.escalation.fetched_bytes += KEPT_OVERHEAD + bytes;
+                    self.points.insert((group, key), value);
+                }
+                _ => return Err(Error::internal("an answer to another question")),
+            }
+        }
+        Ok(())
+    }
+
+    fn learn_lock(
+        &mut self,
+        group: u32,
+        key: Bytes,
+        lock: RowLock,
+        checked: bool,
+        row: Option<Option<Bytes>>,
+    ) -> Result<()> {
+        let Some(value) = row else {
+            self.skipped.insert((self.calls, (group, key)));
+            return Ok(());
+        };
+        self.quota.read(1)?;
+        (self.quota).retain(key.len() + value.as_ref().map_or(0, Bytes::len))?;
+        if matches!(self.view, View::Latest) {
+            // The row that was read without a lock must not be older than any locked one.
+            self.points.clear();
+        }
+        // Found without a lock and changed before it was locked: the statement looks again.
+        let differs = |(k, v): &Row| *k == key && Some(v) != value.as_ref();
+        let stale = self.unlocked > 0
+            && self.ranges.iter().any(|(range, (rows, _))| {
+                (range.group, range.how) == (group, How::Newest(None)) && rows.iter().any(differs)
+            });
+        if stale && self.ask.is_none() {
+            self.forget_outdated();
+        } else if stale {
+            // This run goes on with the rows that it was given, so the next ones are still compared with them.
+            self.outdated = true;
+            if lock.wait == WaitPolicy::SkipLocked {
+                // Whoever changed it had it locked a moment ago.
+                self.skipped.insert((self.calls, (group, key.clone())));
+            }
+        }
+        let before = self.held.get(&(group, key.clone()));
+        let mode = before.map_or(lock.mode, |held| held.mode.max(lock.mode));
+        let held = Held {
+            mode,
+            checked: checked || before.is_some_and(|held| held.checked),
+            value,
+        };
+        self.kept += held.bytes(&key);
+        self.escalation.fetched_bytes += held.bytes(&key);
+        self.escalation
+            .count(&key, mode, usize::from(before.is_none()));
+        if let Some(before) = self.held.insert((group, key.clone()), held) {
+            self.kept -= before.bytes(&key);
+        }
+        Ok(())
+    }
+
+    /// Asks for what is missing: waits for it, or ends the run.
+    fn miss(&mut self, needs: Vec<Need>) -> Result<()> {
+        self.check_refused(&needs)?;
+        let Some(ask) = &self.ask else {
+            self.needs.extend(needs);
+            return Err(Error::internal("a row that is not here yet was read"));
+        };
+        if self.cancel.load(Ordering::Relaxed) {
+            return Err(cancelled());
+        }
+        // A thread does not come to earlier calls again.
+        let now = self.calls;
+        self.refused.retain(|(call, ..)| *call == now);
+        let got = ask(needs.clone())?;
+        self.learn(needs.clone(), got)?;
+        self.check_refused(&needs)
+    }
+
+    fn check_refused(&self, needs: &[Need]) -> Result<()> {
+        let mut refused = self.refused.iter();
+        let found = refused.find(|(call, need, _)| *call == self.calls && needs.contains(need));
+        found.map_or(Ok(()), |(.., error)| Err(error.clone()))
+    }
+
+    /// After a miss nothing more is answered in this run, whatever the body makes of the error.
+    fn check(&mut self) -> Result<()> {
+        if !self.needs.is_empty() {
+            return Err(Error::internal("a row that is not here yet was read"));
+        }
+        self.calls += 1;
+        if self.cancel.load(Ordering::Relaxed) {
+            return Err(cancelled());
+        }
+        self.limit_cache();
+        self.limit_locks()
+    }
+
+    /// What is read at its newest is read under a lock that keeps it so: FOR KEY SHARE alone would not.
+    fn reading(&self, lock: RowLock) -> RowLock {
+        let mode = match self.view {
+            View::Newest { .. } => lock.mode.max(LockMode::Share),
+            View::Latest | View::Snapshot(_) => lock.mode,
+        };
+        RowLock { mode, ..lock }
+    }
+
+    /// This call leaves the row out. What was locked meanwhile, by a later call of an earlier run, changes nothing about that.
+    fn skips(&self, place: &(u32, Bytes), lock: RowLock) -> bool {
+        lock.wait == WaitPolicy::SkipLocked && self.skipped.contains(&(self.calls, place.clone()))
+    }
+
+    /// The row of a key that must be locked first.
+    fn locked(&mut self, group: u32, key: &[u8], lock: RowLock) -> Result<Option<Bytes>> {
+        let place = (group, Bytes::copy_from_slice(key));
+        loop {
+            if self.skips(&place, lock) {
+                return Ok(None);
+            }
+            if let Some(held) = self.held.get(&place).filter(|h| h.mode >= lock.mode) {
+                return Ok(held.value.clone());
+            }
+            self.miss(vec![Need::Lock {
+                group,
+                keys: vec![place.1.clone()],
+                lock,
+                checked: false,
+            }])?;
+        }
+    }
+
+    fn latest_row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>> {
+        let place = (group, Bytes::copy_from_slice(key));
+        // FOR KEY SHARE does not keep the row from changing.
+        if let Some(held) = self.held.get(&place).filter(|h| h.mode >= LockMode::Share) {
+            return Ok(held.value.clone());
+        }
+        if let Some(found) = self.points.get(&place) {
+            return Ok(found.clone());
+        }
+        let key = place.1;
+        self.start_over(match self.points.is_empty() {
+            true => Need::Point { group, key },
+            false => Need::Snapshot,
+        })
+    }
+
+    /// Ends a run of `View::Latest`, which never happens on a thread.
+    fn start_over<T>(&mut self, need: Need) -> Result<T> {
+        self.miss(vec![need])?;
+        Err(Error::internal("a thread reads without a snapshot"))
+    }
+
+    fn snapshot_row(&mut self, group: u32, key: &[u8], at: &Snapshot) -> Result<Option<Bytes>> {
+        let key = Bytes::copy_from_slice(key);
+        if at.validated {
+            self.look_at(group, Span::key(key.clone()));
+        }
+        match at.sources.get(&group) {
+            Some(Source::Here(state)) => {
+                let found = state.get_at(&key, at.ts)?.map(|row| row.value);
+                self.quota.read(1)?;
+                Ok(found)
+            }
+            Some(Source::Node(_)) => {
+                let place = (group, key);
+                loop {
+                    if let Some(found) = self.points.get(&place) {
+                        return Ok(found.clone());
+                    }
+                    let key = place.1.clone();
+                    self.miss(vec![Need::Point { group, key }])?;
+                }
+            }
+            None => Err(not_part(group)),
+        }
+    }
+
+    /// The known rows of ranges, after asking for those that are not known.
+    fn ranges(&mut self, ranges: Vec<Range>, limit: usize) -> Result<Vec<Vec<Row>>> {
+        loop {
+            let known = |r: &&Range| {
+                let found = self.ranges.get(*r);
+                found.is_none_or(|(rows, asked)| *asked < limit && rows.len() == *asked)
+            };
+            let missing: Vec<Range> = ranges.iter().filter(known).cloned().collect();
+            if missing.is_empty() {
+                break;
+            }
+            let need = |range| Need::Range { range, limit };
+            self.miss(missing.into_iter().map(need).collect())?;
+        }
+        let rows = |r| {
+            let found = self.ranges.get(r).map(|(rows, _)| rows.as_slice());
+            let found = found.unwrap_or_default();
+            found[..found.len().min(limit)].to_vec()
+        };
+        Ok(ranges.iter().map(rows).collect())
+    }
+
+    fn snapshot_rows(
+        &mut self,
+        groups: &[u32],
+        scan: Scan<'_>,
+        at: &Snapshot,
+    ) -> Result<Vec<Vec<Row>>> {
+        let mut parts = Vec::with_capacity(groups.len());
+        let far = |g: &&u32| matches!(at.sources.get(*g), Some(Source::Node(_)));
+        let remote: Vec<u32> = groups.iter().filter(far).copied().collect();
+        let asked = remote.iter().map(|g| range(*g, scan, How::Snapshot));
+        let mut fetched = self.ranges(asked.collect(), scan.limit)?.into_iter();
+        for group in groups {
+            let rows: Vec<Row> = match at.sources.get(group) {
+                None => return Err(not_part(*group)),
+                Some(Source::Node(_)) => fetched.next().unwrap_or_default(),
+                Some(Source::Here(state)) => {
+                    let (ts, mut rows) = (at.ts, Vec::new());
+                    state.scan_at(scan.from, scan.to, scan.reverse, scan.limit, ts, &mut rows)?;
+                    self.quota.read(rows.len())?;
+                    let rows = rows.into_iter().map(|(key, row)| (key, row.value));
+                    rows.collect()
+                }
+            };
+            if at.validated {
+                self.look_at(*group, covered(scan, &rows));
+            }
+            parts.push(rows);
+        }
+        Ok(parts)
+    }
+}
+
+fn range(group: u32, scan: Scan<'_>, how: How) -> Range {
+    Range {
+        group,
+        from: Bytes::copy_from_slice(scan.from),
+        to: Bytes::copy_from_slice(scan.to),
+        reverse: scan.reverse,
+        how,
+    }
+}
+
+fn not_part(group: u32) -> Error {
+    Error::internal(format!("group {group} is not part of this read"))
+}

@@ -1,0 +1,109 @@
+//! What a run lacks, and what a fetch returns for it.
+
+use bytes::Bytes;
+
+use super::Snapshot;
+use crate::txn::messages::{Counted, LockMode, WaitPolicy};
+use crate::txn_manager::counters::CounterRequest;
+use crate::txn_manager::store::Row;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::RowLock;
+
+/// Something to fetch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::txn_manager) enum Need {
+    /// Keys to lock; their newest rows come with the locks. `checked`: not if they changed after the snapshot.
+    Lock {
+        group: u32,
+        keys: Vec<Bytes>,
+        lock: RowLock,
+        checked: bool,
+    },
+    /// A range of the newest rows, locked if so said.
+    Range {
+        range: Range,
+        limit: usize,
+    },
+    /// A row without a lock: of a snapshot on another node, or the newest for `View::Latest`.
+    Point {
+        group: u32,
+        key: Bytes,
+    },
+    /// A lock on a whole table, in place of those on its rows.
+    Table {
+        table: u32,
+        mode: LockMode,
+    },
+    /// A snapshot to replace `View::Latest`.
+    Snapshot,
+    Counter(CounterRequest),
+}
+
+/// What was asked for.
+pub(in crate::txn_manager) enum Got {
+    /// As the keys; None: left out because it is locked. True: some changed after the snapshot.
+    Locked(Vec<Option<Option<Bytes>>>, bool),
+    /// `changed`: the table has changed since the snapshot.
+    Owned {
+        changed: bool,
+    },
+    Rows(Vec<Row>),
+    Point(Option<Bytes>),
+    Snapshot(Snapshot),
+    Counted(Counted),
+    /// A lock that somebody else has, and that is not waited for any longer: the body may catch the error.
+    Refused(Error),
+}
+
+/// A range of one partition and how it is read.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::txn_manager) struct Range {
+    pub group: u32,
+    pub from: Bytes,
+    pub to: Bytes,
+    pub reverse: bool,
+    pub how: How,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(in crate::txn_manager) enum How {
+    Snapshot,
+    /// Under a lock of this mode, if any. True: with `WaitPolicy::Yield`.
+    Newest(Option<(LockMode, bool)>),
+}
+
+impl Need {
+    /// The keys that it locks; of a range, the first.
+    pub fn locked_keys(&self) -> &[Bytes] {
+        match self {
+            Self::Lock { keys, .. } => keys,
+            Self::Range { range, .. } if matches!(range.how, How::Newest(Some(_))) => {
+                std::slice::from_ref(&range.from)
+            }
+            _ => &[],
+        }
+    }
+
+    /// The group in which it takes locks.
+    pub fn locking_group(&self) -> Option<u32> {
+        match self {
+            _ if self.locked_keys().is_empty() => None,
+            Self::Lock { group, .. } => Some(*group),
+            Self::Range { range, .. } => Some(range.group),
+            _ => None,
+        }
+    }
+
+    pub fn waits_for_keys(&self) -> bool {
+        matches!(self, Self::Lock { lock, .. } if lock.wait == WaitPolicy::Wait)
+    }
+}
+
+impl Got {
+    pub fn granted(&self) -> Result<()> {
+        match self {
+            Self::Refused(error) => Err(error.clone()),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! What a transaction's store asks for, as the kind of transaction reads it: under locks, or at a snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::sequences::{Replayed, Sequences};
+use super::{Held, How, Known, Need, Snapshot, View, range};
+use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy};
+use crate::txn_manager::Source;
+use crate::txn_manager::counters::CounterRequest;
+use crate::txn_manager::store::{Intent, Row, Rows};
+use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::{Request, Slices};
+use kernel_base::sequence::{Position, Series};
+use kernel_base::transaction::{RowLock, Scan};
+
+/// The lock on a key that is about to be written. It leaves FOR KEY SHARE alone: a statement that
+/// goes on to delete the row or change its key asks for more.
+const WRITE: LockMode = LockMode::NoKeyUpdate;
+
+impl Known {
+    fn yields(&self) -> bool {
+        matches!(self.view, View::Newest { yields: true, .. })
+    }
+
+    /// A lock that is taken before the statement knows whether it wants the row.
+    fn read_lock(&self, mode: LockMode) -> RowLock {
+        let wait = match self.yields() {
+            true => WaitPolicy::Yield,
+            false => WaitPolicy::Wait,
+        };
+        self.reading(RowLock { mode, wait })
+    }
+
+    fn range_lock(&self, mode: LockMode) -> How {
+        How::Newest(Some((self.read_lock(mode).mode, self.yields())))
+    }
+
+    /// Runs one step on a sequence, or replays it.
+    fn on_sequence<T>(&mut self, step: impl Fn(&mut Sequences) -> Replayed<T>) -> Result<T> {
+        self.check()?;
+        loop {
+            match step(&mut self.sequences) {
+                Ok(result) => return Ok(result),
+                Err(request) => self.miss(vec![Need::Counter(request)])?,
+            }
+        }
+    }
+
+    /// Locks those of `keys` for which `lacks` holds.
+    fn lock_missing(
+        &mut self,
+        keys: &[(u32, Bytes)],
+        lock: RowLock,
+        checked: bool,
+        lacks: impl Fn(Option<&Held>) -> bool,
+    ) -> Result<()> {
+        loop {
+            let mut missing: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
+            for place in keys {
+                if !self.needs_no_lock(&place.1, lock.mode)
+                    && lacks(self.held.get(place))
+                    && !self.skips(place, lock)
+                {
+                    missing.entry(place.0).or_default().push(place.1.clone());
+                }
+            }
+            if missing.is_empty() {
+                return Ok(());
+            }
+            let need = |(group, keys)| Need::Lock {
+                group,
+                keys,
+                lock,
+                checked,
+            };
+            self.miss(missing.into_iter().map(need).collect())?;
+        }
+    }
+}
+
+fn skips_locked(intent: Intent) -> bool {
+    matches!(intent, Intent::Lock(lock) if lock.wait == WaitPolicy::SkipLocked)
+}
+
+/// An implicit transaction does not validate the search of SKIP LOCKED, which is inconsistent on
+/// purpose. Otherwise all workers of a queue would conflict.
+fn snapshot_for(at: &Snapshot, intent: Intent) -> Snapshot {
+    Snapshot {
+        validated: at.validated && (at.first_updater_wins || !skips_locked(intent)),
+        ..at.clone()
+    }
+}
+
+impl Rows for Known {
+    fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>> {
+        self.check()?;
+        let lock = match (&self.view, intent) {
+            (_, Intent::Write) => self.read_lock(WRITE),
+            (_, Intent::Reference) => self.read_lock(LockMode::KeyShare),
+            (View::Newest { .. }, Intent::Lock(lock)) if skips_locked(intent) => self.reading(lock),
+            (View::Newest { .. }, Intent::Lock(lock)) => self.read_lock(lock.mode),
+            (View::Newest { mode, .. }, Intent::Look) => self.read_lock(*mode),
+            (View::Latest, _) => return self.latest_row(group, key),
+            (View::Snapshot(at), _) => {
+                let at = snapshot_for(at, intent);
+                return self.snapshot_row(group, key, &at);
+            }
+        };
+        self.locked(group, key, lock)
+    }
+
+    fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>> {
+        self.check()?;
+        let how = match (&self.view, intent) {
+            (_, Intent::Write | Intent::Reference) => self.range_lock(LockMode::Update),
+            (View::Newest { mode, .. }, Intent::Look) => self.range_lock(*mode),
+            // Each row is locked when it is found.
+            (View::Newest { .. }, _) if skips_locked(intent) => How::Newest(None),
+            (View::Newest { .. }, Intent::Lock(lock)) => self.range_lock(lock.mode),
+            (View::Latest, _) => return self.start_over(Need::Snapshot),
+            (View::Snapshot(at), _) => {
+                let at = snapshot_for(at, intent);
+                return self.snapshot_rows(groups, scan, &at);
+            }
+        };
+        if how == How::Newest(None) && self.outdated {
+            self.forget_outdated();
+        }
+        let asked = groups.iter().map(|g| range(*g, scan, how));
+        self.ranges(asked.collect(), scan.limit)
+    }
+
+    fn prefetch(
+        &mut self,
+        keys: &[(u32, Bytes)],
+        ranges: &[(u32, Scan<'_>)],
+        intent: Intent,
+    ) -> Result<()> {
+        self.check()?;
+        let limit = ranges.first().map_or(0, |(_, scan)| scan.limit);
+        let mode = match (&self.view, intent) {
+            (_, Intent::Reference) => LockMode::KeyShare,
+            (View::Newest { .. }, Intent::Lock(lock)) => lock.mode,
+            (View::Newest { mode, .. }, _) => *mode,
+            // The second row that is read brings a snapshot, and the statement starts over.
+            (View::Latest, _) => return Ok(()),
+            (View::Snapshot(at), _) => {
+                let is_far = |group: &u32| matches!(at.sources.get(group), Some(Source::Node(_)));
+                let far = ranges.iter().filter(|(group, _)| is_far(group));
+                let far = far
+                    .map(|(group, scan)| range(*group, *scan, How::Snapshot))
+                    .collect();
+                let missing = keys
+                    .iter()
+                    .filter(|key| is_far(&key.0) && !self.points.contains_key(key));
+                let needs: Vec<_> = missing
+                    .cloned()
+                    .map(|(group, key)| Need::Point { group, key })
+                    .collect();
+                if !needs.is_empty() {
+                    self.miss(needs)?;
+                }
+                return self.ranges(far, limit).map(drop);
+            }
+        };
+        self.before_batch(keys, mode)?;
+        let (lock, how) = (self.read_lock(mode), self.range_lock(mode));
+        self.lock_missing(keys, lock, false, |held| {
+            held.is_none_or(|held| held.mode < lock.mode)
+        })?;
+        let asked = ranges.iter().map(|(group, scan)| range(*group, *scan, how));
+        self.ranges(asked.collect(), limit).map(drop)
+    }
+
+    fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()> {
+        self.check()?;
+        self.before_batch(keys, WRITE)?;
+        let enough = |h: &&Held| h.mode >= WRITE;
+        let mut missing: BTreeMap<u32, BTreeSet<Bytes>> = BTreeMap::new();
+        for place in keys {
+            if self.held.get(place).filter(enough).is_none() {
+                let keys = missing.entry(place.0).or_default();
+                keys.insert(place.1.clone());
+            }
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let lock = self.read_lock(WRITE);
+        let need = |(group, keys): (u32, BTreeSet<Bytes>)| Need::Lock {
+            group,
+            keys: keys.into_iter().collect(),
+            lock,
+            checked: false,
+        };
+        self.miss(missing.into_iter().map(need).collect())
+    }
+
+    fn expect_ranges(&mut self, ranges: &[(u32, Scan<'_>)]) -> Result<()> {
+        self.check()?;
+        let limit = ranges.first().map_or(0, |(_, scan)| scan.limit);
+        let how = self.range_lock(LockMode::Update);
+        let asked = ranges.iter().map(|(g, scan)| range(*g, *scan, how));
+        self.ranges(asked.collect(), limit).map(drop)
+    }
+
+    fn may_block(&self) -> bool {
+        self.ask.is_some()
+    }
+
+    fn reads_snapshot_of(&self, _table: u32) -> bool {
+        self.quota.only_reads() && !matches!(self.view, View::Newest { .. })
+    }
+
+    fn has_pushdown(&self) -> bool {
+        self.scans.is_some()
+    }
+
+    fn push_down(&mut self, groups: &[u32], request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        self.check()?;
+        if matches!(&self.view, View::Snapshot(at) if at.validated) {
+            // The partitions do not report how far they have read, so the whole range counts.
+            let span = Span::range(request.from.clone(), request.to.clone());
+            for group in groups {
+                self.look_at(*group, span.clone());
+            }
+        }
+        let missing = || Error::internal("a scan was pushed down without a snapshot");
+        self.scans.as_mut().ok_or_else(missing)?.start(request)
+    }
+
+    fn are_of_one_moment(&self) -> bool {
+        matches!(&self.view, View::Snapshot(at) if at.first_updater_wins)
+    }
+
+    fn has_read(&self, group: u32, key: &[u8]) -> bool {
+        let mut spans = self.spans.get(&group).into_iter().flatten();
+        spans.any(|span| span.contains(key))
+    }
+
+    fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
+        self.check()?;
+        self.avoids_waits |= lock.wait != WaitPolicy::Wait;
+        let lock = match lock.wait {
+            WaitPolicy::Wait if self.yields() => self.read_lock(lock.mode),
+            _ => self.reading(lock),
+        };
+        self.before_batch(keys, lock.mode)?;
+        let checked = matches!(self.view, View::Snapshot(_));
+        let strict = self.are_of_one_moment();
+        let enough = |held: &Held| held.mode >= lock.mode && (held.checked || !strict);
+        self.lock_missing(keys, lock, checked, |held| !held.is_some_and(enough))?;
+        Ok(keys.iter().map(|key| !self.skips(key, lock)).collect())
+    }
+
+    fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
+        self.check()?;
+        // Nobody else can have locked a row that this transaction has inserted.
+        let weak = |held: &Held| held.mode < lock.mode && held.value.is_some();
+        self.lock_missing(keys, lock, false, |held| held.is_some_and(weak))?;
+        Ok(keys.iter().map(|key| !self.skips(key, lock)).collect())
+    }
+
+    fn next_value(&mut self, group: u32, key: &[u8], series: Series) -> Result<Option<i64>> {
+        let place = (group, Bytes::copy_from_slice(key));
+        self.on_sequence(|log| log.next(&place, series))
+    }
+
+    fn set_position(&mut self, group: u32, key: &[u8], position: Position) -> Result<()> {
+        let place = (group, Bytes::copy_from_slice(key));
+        self.on_sequence(|log| log.set(&place, position))
+    }
+
+    fn counter_row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>> {
+        let place = (group, Bytes::copy_from_slice(key));
+        self.on_sequence(|log| log.read(&place))
+    }
+
+    fn draw(&mut self, group: u32, key: &[u8]) -> Result<u64> {
+        self.check()?;
+        let place = (group, Bytes::copy_from_slice(key));
+        loop {
+            let drawn = self.drawn.entry(place.clone()).or_default();
+            if let Some(number) = drawn.take() {
+                return Ok(number);
+            }
+            let request = CounterRequest {
+                group,
+                key: place.1.clone(),
+                unused: None,
+                op: Some(CounterOp::RowIds(drawn.more())),
+            };
+            self.miss(vec![Need::Counter(request)])?;
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The gateway's half of explicit and multi-partition transactions. `txn::messages` describes what
+//! it asks of the partitions.
+//!
+//! A transaction runs a [`Body`] over a write buffer and a read cache (`store`, `known`). When the
+//! body needs a row that is not cached, `drive` fetches it and runs the body again.
+//!
+//! * An implicit transaction reads under locks, and is repeated after a conflict (`implicit`).
+//! * An [`Explicit`] transaction reads snapshots, and locks what it writes.
+//! * Both commit in one step in one partition, or by two-phase commit in several (`commit`).
+//! * A large transaction spills its `buffer`, locks whole tables, and commits in chunks (`large`).
+//! * Lock requests wait in the leaders' queues, and `deadlock` breaks the cycles among them.
+//!
+//! Locks are released however a transaction ends, also when it is dropped. All time, randomness,
+//! threads and messages come from an [`Env`], so a node and the simulator run the same code.
+
+mod buffer;
+mod commit;
+mod counters;
+mod deadlock;
+mod drive;
+mod env;
+mod explicit;
+mod fetch;
+mod holds;
+mod implicit;
+mod known;
+mod large;
+mod overtime;
+mod owned;
+mod recovery;
+mod rollback;
+mod schema;
+mod slot_copy;
+mod snapshot;
+mod store;
+#[cfg(test)]
+mod store_tests;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::time::Instant;
+
+pub use commit::Recorded;
+pub use deadlock::LockInfo;
+pub use drive::{Body, Bounds, Job};
+pub use env::{Env, Task};
+pub use explicit::{Explicit, Isolation};
+pub use implicit::{Finished, Implicit, Respond, SchemaCheck};
+pub use overtime::Overtime;
+pub use owned::Owned;
+pub use recovery::RecoveryTask;
+pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
+pub use slot_copy::{Copied, SlotCopy};
+pub use snapshot::{Far, Page, PageRequest, SnapshotScans, Source, rest};
+
+use crate::txn::messages::{Answer, TxnId, Work};
+use kernel_base::error::{Class, Error, Result};
+use kernel_base::injected_bugs::Injection;
+
+/// The settings of a gateway's transactions.
+#[derive(Clone, Debug)]
+pub struct Config {
+    pub node: u64,
+    /// Distinguishes the gateways of one node.
+    pub event_loop: u8,
+    /// Partition p is group p + 1.
+    pub partitions: u32,
+    /// All groups in which a transaction may take locks.
+    pub groups: RangeInclusive<u32>,
+    /// Steps of one run on the event loop. A longer run moves to a thread.
+    pub run_limit_steps: u64,
+    pub write_set_bytes_max: usize,
+    pub transaction_bytes_max: u64,
+    pub limits: Limits,
+    pub injected: Injection,
+}
+
+/// Bounds of one statement's reads.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub rows: u64,
+    pub bytes: u64,
+    /// Rows that may be locked in one partition.
+    pub locks: usize,
+}
+
+/// Runs the transactions of one gateway.
+pub struct TxnManager {
+    env: Rc<dyn Env>,
+    config: Config,
+    /// `config.partitions`, until the cluster is repartitioned.
+    partitions: Cell<u32>,
+    registry: Rc<holds::Registry>,
+    detector: deadlock::Detector,
+    /// Transactions that all participants have resolved, by coordinator.
+    resolved: RefCell<BTreeMap<u32, Vec<TxnId>>>,
+}
+
+impl TxnManager {
+    /// Spawns the tasks that renew and release locks.
+    pub fn start(env: Rc<dyn Env>, config: Config) -> Rc<Self> {
+        let sender = Rc::clone(&env);
+        let at_once = move |group, work| sender.send_at_once(group, work);
+        let (registry, cleanups) = holds::Registry::new(
+            (config.node, config.event_loop),
+            env.wall_us(),
+            config.injected,
+            Box::new(at_once),
+        );
+        let manager = Rc::new(Self {
+            env,
+            partitions: Cell::new(config.partitions),
+            config,
+            registry,
+            detector: deadlock::Detector::default(),
+            resolved: RefCell::default(),
+        });
+        manager.spawn(Rc::clone(&manager).serve_cleanups(cleanups));
+        manager.spawn(Rc::clone(&manager).keep_locks());
+        manager
+    }
+
+    /// Routes by this number from now on. The caller must repeat or abort what began before.
+    pub fn set_partitions(&self, partitions: u32) {
+        self.partitions.set(partitions);
+    }
+
+    fn partitions(&self) -> u32 {
+        self.partitions.get()
+    }
+
+    /// All groups in which a transaction may wait for a lock.
+    fn groups(&self) -> RangeInclusive<u32> {
+        *self.config.groups.start()..=self.partitions().max(*self.config.groups.end())
+    }
+
+    /// Repeats `work` until the group's leader has done it, an error rules that out, or time is up.
+    pub async fn call_until(&self, group: u32, work: Work, deadline: Instant) -> Result<Answer> {
+        loop {
+            match self.env.call(group, work.clone()).await {
+                Err(error) if may_ask_again(&error, &work) && self.now() < deadline => {
+                    self.env.pause(group, &error).await;
+                }
+                result => return result,
+            }
+        }
+    }
+}
+
+/// True if nothing happened, and another node or the same one a little later may do the work.
+pub fn is_routing(error: &Error) -> bool {
+    error.class() == Class::Retry
+        && matches!(error.sqlstate(), "DB002" | "57P03" | "08006" | "08P01")
+}
+
+/// True if a later attempt may succeed, and an earlier one that arrived does no harm.
+fn may_ask_again(error: &Error, work: &Work) -> bool {
+    is_routing(error) || (error.class() == Class::Unknown && work.may_repeat())
+}
+
+/// True for a conflict that another attempt of the transaction may not meet.
+pub fn may_pass(error: &Error) -> bool {
+    error.class() == Class::Retry && matches!(error.sqlstate(), "40001" | "40P01")
+}
+
+pub fn cancelled() -> Error {
+    Error::new(
+        "57014",
+        "canceling statement due to user request or timeout",
+    )
+}
+
+pub fn lock_timeout() -> Error {
+    Error::retry("55P03", "canceling statement due to lock timeout")
+}
+
+/// The event loop has dropped a request.
+pub fn gone() -> Error {
+    Error::unknown("the node is stopping")
+}
+
+fn unexpected(group: u32) -> Error {
+    Error::internal(format!("group {group} sent an unexpected response"))
+}

@@ -1,0 +1,517 @@
+//! What a transaction at the gateway sees: rows that `Rows` brings, under what it has written
+//! itself.
+//!
+//! Writes stay in a buffer until commit; every read merges them, so a transaction reads its own writes, through indexes
+//! too. Savepoints are marks in the buffer.
+
+use std::cmp::Ordering;
+
+use bytes::Bytes;
+
+use super::buffer::{Buffer, Written};
+use crate::txn::messages::{LockMode, WaitPolicy};
+use kernel_base::error::{Error, Result};
+use kernel_base::pushdown::{Pushdown, Request, Slices};
+use kernel_base::scratch::ScratchFile;
+use kernel_base::sequence::{Position, Series};
+use kernel_base::transaction::{NewKey, RowLock, Scan, Slot, Store, TOO_LONG};
+
+pub type Row = (Bytes, Bytes);
+
+/// Each is a question of its own to a partition.
+const RANGES_AT_ONCE: usize = 200;
+
+/// Why a row is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Intent {
+    /// It is only looked at.
+    Look,
+    /// The statement is going to lock what it finds.
+    Lock(RowLock),
+    /// The key is about to be written: what counts is the newest row.
+    Write,
+    /// A foreign key is about to refer to the row: what counts is the newest row, FOR KEY SHARE.
+    Reference,
+}
+
+/// Where rows come from.
+pub(super) trait Rows {
+    fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>>;
+    /// Of each group up to `scan.limit` rows of the range in its order; fewer only where the range ends.
+    fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>>;
+    /// These are going to be read with `Intent::Write`.
+    fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()>;
+    /// As `expect`, of ranges, all of one limit.
+    fn expect_ranges(&mut self, ranges: &[(u32, Scan<'_>)]) -> Result<()>;
+    /// These keys and ranges are going to be read with `intent`. The ranges have one limit.
+    fn prefetch(
+        &mut self,
+        _keys: &[(u32, Bytes)],
+        _ranges: &[(u32, Scan<'_>)],
+        _intent: Intent,
+    ) -> Result<()> {
+        Ok(())
+    }
+    /// As `Store::sees_one_moment`.
+    fn are_of_one_moment(&self) -> bool {
+        false
+    }
+    /// As `Store::has_read`.
+    fn has_read(&self, _group: u32, _key: &[u8]) -> bool {
+        false
+    }
+    /// True if the statement only reads, and reads this table at a snapshot.
+    fn reads_snapshot_of(&self, _table: u32) -> bool {
+        false
+    }
+    /// True if `push_down` can be called.
+    fn has_pushdown(&self) -> bool {
+        false
+    }
+    /// Starts a scan of the snapshot inside `groups`.
+    fn push_down(&mut self, _groups: &[u32], _request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        Err(Error::internal("these rows have no pushdown"))
+    }
+    /// One answer for each key: false, leave the row out.
+    fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
+    /// As `lock`, for keys that the transaction has written, perhaps under a weaker lock.
+    fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>>;
+    /// True on a thread that may wait for files.
+    fn may_block(&self) -> bool {
+        true
+    }
+    /// The next row id of a counter.
+    fn draw(&mut self, group: u32, key: &[u8]) -> Result<u64>;
+    /// These three are the methods of `Store` for sequences.
+    fn next_value(&mut self, group: u32, key: &[u8], series: Series) -> Result<Option<i64>>;
+    fn set_position(&mut self, group: u32, key: &[u8], position: Position) -> Result<()>;
+    fn counter_row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>>;
+}
+
+/// See the module's documentation.
+pub(super) struct TxnStore<'a> {
+    pub buffer: &'a mut Buffer,
+    pub rows: &'a mut dyn Rows,
+    pub partitions: u32,
+    /// Partitions that the statements may touch: where a key of unknown slot is looked for.
+    pub scope: &'a [u32],
+    pub read_only: bool,
+    intent: Intent,
+}
+
+impl<'a> TxnStore<'a> {
+    pub fn new(
+        buffer: &'a mut Buffer,
+        rows: &'a mut dyn Rows,
+        partitions: u32,
+        scope: &'a [u32],
+        read_only: bool,
+    ) -> Self {
+        Self {
+            buffer,
+            rows,
+            partitions,
+            scope,
+            read_only,
+            intent: Intent::Look,
+        }
+    }
+
+    fn group_of(&self, slot: Slot) -> u32 {
+        u32::from(slot) % self.partitions + 1
+    }
+
+    fn groups(&self, slot: Option<Slot>) -> Vec<u32> {
+        match slot {
+            Some(slot) => vec![self.group_of(slot)],
+            None => self.scope.to_vec(),
+        }
+    }
+
+    fn get_as(&mut self, key: &[u8], slot: Option<Slot>, intent: Intent) -> Result<Option<Bytes>> {
+        if let Some(written) = self.buffer.get(key)? {
+            return Ok(written.value);
+        }
+        for group in self.groups(slot) {
+            if let Some(found) = self.rows.get(group, key, intent)? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Asks for pieces of the range until enough rows are left over after the merge.
+    fn scan_as(&mut self, scan: Scan<'_>, intent: Intent, out: &mut Vec<Row>) -> Result<()> {
+        let end = out.len().saturating_add(scan.limit);
+        let groups = self.groups(scan.slot);
+        let (mut from, mut to) = (scan.from.to_vec(), scan.to.to_vec());
+        while out.len() < end && from < to {
+            let piece = Scan {
+                from: &from,
+                to: &to,
+                ..scan
+            };
+            let parts = self.rows.scan(&groups, piece, intent)?;
+            // A full part says nothing about what comes after its last row.
+            let full = parts.iter().filter(|p| p.len() >= scan.limit);
+            let ends = full.filter_map(|p| p.last().map(|(key, _)| key.clone()));
+            let edge = if scan.reverse { ends.max() } else { ends.min() };
+            let (part_from, part_to) = match (&edge, scan.reverse) {
+                (None, _) => (from.clone(), to.clone()),
+                (Some(edge), true) => (edge.to_vec(), to.clone()),
+                (Some(edge), false) => (from.clone(), after(edge)),
+            };
+            let in_part = |(key, _): &Row| part_from[..] <= key[..] && key[..] < part_to[..];
+            let mut stored: Vec<Row> = parts.into_iter().flatten().filter(in_part).collect();
+            stored.sort_by(|a, b| in_order(&a.0, &b.0, scan.reverse));
+            let own = self.buffer.range(&part_from, &part_to, scan.reverse);
+            // A row without a primary key is written in the transaction's home partition, which
+            // need not be in the statement's scope.
+            let is_wanted = |w: &Written| scan.slot.is_none() || groups.contains(&w.group);
+            let own = own.filter(|own| own.as_ref().map_or(true, |(_, w)| is_wanted(w)));
+            merge(stored, own, scan.reverse, end, out)?;
+            match scan.reverse {
+                true => to = part_from,
+                false => from = part_to,
+            }
+            if edge.is_none() {
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    fn check_writes(&self) -> Result<()> {
+        let message = "cannot write in a read-only transaction";
+        match self.read_only {
+            true => Err(Error::new("25006", message)),
+            false => Ok(()),
+        }
+    }
+
+    fn write(
+        &mut self,
+        key: Bytes,
+        slot: Option<Slot>,
+        value: Option<Bytes>,
+        absent: bool,
+    ) -> Result<()> {
+        self.check_writes()?;
+        let Some(slot) = slot else {
+            return Err(Error::internal("a row was written without its slot"));
+        };
+        let group = self.group_of(slot);
+        if self.buffer.is_full() {
+            self.check_may_block()?;
+            self.buffer.spill()?;
+        }
+        self.buffer.write(key, group, value, absent);
+        Ok(())
+    }
+
+    /// The event loop does no file work. The error moves the statement to a thread.
+    fn check_may_block(&self) -> Result<()> {
+        match self.rows.may_block() {
+            true => Ok(()),
+            false => Err(Error::retry(
+                TOO_LONG,
+                "the statement needs temporary files",
+            )),
+        }
+    }
+}
+
+fn in_order(a: &[u8], b: &[u8], reverse: bool) -> Ordering {
+    if reverse { b.cmp(a) } else { a.cmp(b) }
+}
+
+/// Appends the stored rows as changed by the transaction's own writes, until `out` has `end` rows.
+fn merge(
+    stored: Vec<Row>,
+    own: impl Iterator<Item = Result<(Bytes, Written)>>,
+    reverse: bool,
+    end: usize,
+    out: &mut Vec<Row>,
+) -> Result<()> {
+    let mut stored = stored.into_iter().peekable();
+    for own in own {
+        let (key, written) = own?;
+        while let Some(row) = stored.next_if(|row| in_order(&row.0, &key, reverse).is_le()) {
+            out.extend((row.0 != key).then_some(row));
+        }
+        out.extend(written.value.map(|value| (key, value)));
+        if out.len() >= end {
+            break;
+        }
+    }
+    out.extend(stored);
+    out.truncate(end);
+    Ok(())
+}
+
+/// The first key above `key`.
+fn after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+impl Pushdown for TxnStore<'_> {
+    fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
+        let groups = self.groups(request.slot);
+        self.rows.push_down(&groups, request)
+    }
+}
+
+impl Store for TxnStore<'_> {
+    fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
+        (self.intent == Intent::Look && self.rows.has_pushdown()).then_some(self)
+    }
+
+    fn may_push_down(&self, table: u32) -> bool {
+        self.rows.reads_snapshot_of(table) && !self.buffer.has_written(table)
+    }
+
+    fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.get_as(key, slot, self.intent)
+    }
+
+    fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
+        self.scan_as(scan, self.intent, out)
+    }
+
+    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
+        self.write(key, None, Some(value), false)
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<()> {
+        self.write(Bytes::copy_from_slice(key), None, None, false)
+    }
+
+    fn put_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
+        self.write(key, slot, Some(value), false)
+    }
+
+    fn put_new_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
+        self.write(key, slot, Some(value), true)
+    }
+
+    fn delete_at(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
+        self.write(Bytes::copy_from_slice(key), slot, None, false)
+    }
+
+    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        let outer = std::mem::replace(&mut self.intent, Intent::Reference);
+        let fetched = self.prefetch(rows, &[]);
+        self.intent = outer;
+        fetched?;
+        let get = |(key, slot): &(Bytes, Option<Slot>)| self.get_as(key, *slot, Intent::Reference);
+        rows.iter().map(get).collect()
+    }
+
+    fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.get_as(key, slot, Intent::Write)
+    }
+
+    fn expect(&mut self, keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
+        let mut unwritten = Vec::with_capacity(keys.len());
+        for (key, slot) in keys {
+            if let (Some(slot), None) = (slot, self.buffer.get(key)?) {
+                unwritten.push((self.group_of(*slot), key.clone()));
+            }
+        }
+        self.rows.expect(&unwritten)
+    }
+
+    fn expect_ranges(&mut self, ranges: &[Scan<'_>]) -> Result<()> {
+        let slots = ranges.iter().filter_map(|scan| Some((scan.slot?, *scan)));
+        let ranges: Vec<_> = slots
+            .map(|(slot, scan)| (self.group_of(slot), scan))
+            .collect();
+        let mut pieces = ranges.chunks(RANGES_AT_ONCE);
+        pieces.try_for_each(|some| self.rows.expect_ranges(some))
+    }
+
+    fn may_check_late(&mut self, new: &NewKey) -> Result<bool> {
+        let is_written = match &new.end {
+            Some(end) => self.buffer.range(&new.key, end, false).next().is_some(),
+            None => self.buffer.get(&new.key)?.is_some(),
+        };
+        Ok(new.slot.is_some() && !is_written)
+    }
+
+    fn first_taken(&mut self, new_keys: &[NewKey]) -> Result<Option<usize>> {
+        let group_of = |new: &NewKey| self.group_of(new.slot.unwrap_or_default());
+        let groups: Vec<u32> = new_keys.iter().map(group_of).collect();
+        let (mut keys, mut ranges) = (Vec::new(), Vec::new());
+        for (new, group) in new_keys.iter().zip(&groups) {
+            match new.range() {
+                Some(range) => ranges.push((*group, range)),
+                None => keys.push((*group, new.key.clone())),
+            }
+        }
+        self.rows.expect(&keys)?;
+        for some in ranges.chunks(RANGES_AT_ONCE) {
+            self.rows.expect_ranges(some)?;
+        }
+        for (position, (new, group)) in new_keys.iter().zip(groups).enumerate() {
+            let is_taken = match new.range() {
+                Some(range) => !self
+                    .rows
+                    .scan(&[group], range, Intent::Write)?
+                    .concat()
+                    .is_empty(),
+                None => self.rows.get(group, &new.key, Intent::Write)?.is_some(),
+            };
+            if is_taken {
+                return Ok(Some(position));
+            }
+        }
+        Ok(None)
+    }
+
+    fn prefetches(&self) -> bool {
+        // SKIP LOCKED and NOWAIT lock each row when they come to it.
+        !matches!(self.intent, Intent::Lock(lock) if lock.wait != WaitPolicy::Wait)
+    }
+
+    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+        let placed =
+            |(key, slot): &(Bytes, Option<Slot>)| Some((self.group_of((*slot)?), key.clone()));
+        let keys: Vec<_> = keys.iter().filter_map(placed).collect();
+        let mut parts = Vec::new();
+        for scan in ranges {
+            parts.extend(
+                self.groups(scan.slot)
+                    .into_iter()
+                    .map(|group| (group, *scan)),
+            );
+        }
+        for some in keys.chunks(RANGES_AT_ONCE) {
+            self.rows.prefetch(some, &[], self.intent)?;
+        }
+        let mut pieces = parts.chunks(RANGES_AT_ONCE);
+        pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
+    }
+
+    fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
+        self.scan_as(scan, Intent::Write, out)
+    }
+
+    fn sees_one_moment(&self) -> bool {
+        self.rows.are_of_one_moment()
+    }
+
+    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
+        let mut groups = self.groups(slot).into_iter();
+        groups.any(|group| self.rows.has_read(group, key))
+    }
+
+    fn takes_locks(&self) -> bool {
+        true
+    }
+
+    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
+        // FOR UPDATE and the like are writes as far as READ ONLY is concerned.
+        if self.read_only && !rows.is_empty() {
+            return Err(Error::new(
+                "25006",
+                "cannot lock rows in a read-only transaction",
+            ));
+        }
+        let mut taken = vec![true; rows.len()];
+        for written in [false, true] {
+            // A row that this transaction has written is locked, but perhaps not against FOR KEY SHARE.
+            if written && lock.mode != LockMode::Update {
+                break;
+            }
+            let (mut asked, mut places) = (Vec::new(), Vec::new());
+            for (place, (key, slot)) in rows.iter().enumerate() {
+                if self.buffer.get(key)?.is_some() == written {
+                    let slot =
+                        slot.ok_or_else(|| Error::internal("a row was locked without its slot"))?;
+                    asked.push((self.group_of(slot), key.clone()));
+                    places.push(place);
+                }
+            }
+            let answers = match written {
+                _ if asked.is_empty() => continue,
+                true => self.rows.strengthen(&asked, lock)?,
+                false => self.rows.lock(&asked, lock)?,
+            };
+            for (place, answer) in places.into_iter().zip(answers) {
+                taken[place] = answer;
+            }
+        }
+        Ok(taken)
+    }
+
+    fn lock(
+        &mut self,
+        key: &[u8],
+        slot: Option<Slot>,
+        mode: LockMode,
+        wait: WaitPolicy,
+    ) -> Result<bool> {
+        let row = (Bytes::copy_from_slice(key), slot);
+        let taken = self.lock_rows(&[row], RowLock { mode, wait })?;
+        Ok(taken.first() == Some(&true))
+    }
+
+    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
+        let asked = (self.group_of(slot), Bytes::copy_from_slice(key));
+        Ok(self.rows.lock(&[asked], lock)?.first() == Some(&true))
+    }
+
+    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
+        let intent = lock.map_or(Intent::Look, Intent::Lock);
+        match std::mem::replace(&mut self.intent, intent) {
+            Intent::Lock(before) => Some(before),
+            _ => None,
+        }
+    }
+
+    fn reads_apart(&self) -> bool {
+        matches!(self.intent, Intent::Lock(lock) if lock.wait == WaitPolicy::SkipLocked)
+    }
+
+    fn counts_apart(&self) -> bool {
+        true
+    }
+
+    fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
+        self.check_writes()?;
+        self.rows.draw(self.group_of(slot), key)
+    }
+
+    fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
+        self.check_writes()?;
+        self.rows.next_value(self.group_of(slot), key, series)
+    }
+
+    fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
+        self.check_writes()?;
+        self.rows.set_position(self.group_of(slot), key, position)
+    }
+
+    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
+        self.rows.counter_row(self.group_of(slot), key)
+    }
+
+    fn delete_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {
+        Err(Error::unsupported(
+            "dropping rows of a table inside a transaction",
+        ))
+    }
+
+    fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
+        self.check_may_block()?;
+        self.buffer.scratch_file().map(Some)
+    }
+
+    fn savepoint(&mut self) -> usize {
+        self.buffer.mark()
+    }
+
+    fn rollback_to(&mut self, savepoint: usize) {
+        self.buffer.rollback_to(savepoint);
+    }
+}
