@@ -87,13 +87,25 @@ async fn numbers_move_with_the_work() {
     let memory = query(&client, "SELECT memory_bytes FROM dbos.nodes").await;
     let ratio = after["dbos_process_resident_memory_bytes"] / memory.parse::<f64>().unwrap();
     assert!((0.5..2.0).contains(&ratio), "{memory}: {ratio}");
+    check_other_requests(port);
+}
 
-    // Whoever asks badly is told, or hung up on, and the next one is answered.
+/// A bad request gets an error or a closed connection, and the next request is served.
+fn check_other_requests(port: u16) {
     let (status, body) = ask(port, "GET /other HTTP/1.1\r\n\r\n");
     assert_eq!(status, "HTTP/1.1 404 Not Found");
     assert!(body.contains("/metrics"));
     let long = "GET /metrics HTTP/1.1\r\nX: ".to_string() + &"x".repeat(1 << 20);
     let hung_up = std::panic::catch_unwind(|| ask(port, &long));
-    assert!(hung_up.is_err() || hung_up.is_ok_and(|(status, _)| status.is_empty()));
+    if let Ok((status, _)) = hung_up {
+        assert!(
+            status.is_empty() || status.starts_with("HTTP/1.1 431"),
+            "{status}"
+        );
+    }
+    let (status, body) = ask(port, "GET /metrics?a=1 HTTP/1.1\r\n\r\n");
+    assert!(status == "HTTP/1.1 200 OK" && body.contains("dbos_requests_open"));
+    let head = ask(port, "HEAD /metrics HTTP/1.1\r\n\r\n");
+    assert_eq!(head, ("HTTP/1.1 200 OK".into(), String::new()));
     assert!(scrape(port).contains_key("dbos_requests_open"));
 }

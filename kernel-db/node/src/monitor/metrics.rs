@@ -9,9 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::body::Incoming;
+use hyper::header::CONTENT_TYPE;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
 use prometheus::core::Collector;
 use prometheus::{Encoder, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::event_loop::loops::Loops;
@@ -214,30 +218,33 @@ impl Metrics {
         }
     }
 
-    async fn answer(&self, mut stream: TcpStream) -> std::io::Result<()> {
-        let mut head = Vec::new();
-        while !head.windows(4).any(|end| end == b"\r\n\r\n") {
-            let mut chunk = [0; 1024];
-            let n = stream.read(&mut chunk).await?;
-            if n == 0 || head.len() + n > HEAD_BYTES_MAX {
-                return Ok(());
+    /// Serves one request.
+    async fn answer(&self, stream: TcpStream) -> hyper::Result<()> {
+        let mut http = hyper::server::conn::http1::Builder::new();
+        http.keep_alive(false)
+            .half_close(true)
+            .max_buf_size(HEAD_BYTES_MAX);
+        let service = service_fn(|request| self.respond(request));
+        http.serve_connection(TokioIo::new(stream), service).await
+    }
+
+    async fn respond(&self, request: Request<Incoming>) -> hyper::http::Result<Response<String>> {
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+        let (status, body) = if is_read && request.uri().path() == "/metrics" {
+            match self.text().await {
+                Ok(text) => (StatusCode::OK, text),
+                Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
             }
-            head.extend_from_slice(&chunk[..n]);
-        }
-        let (status, body) = match head.starts_with(b"GET /metrics ") {
-            true => match self.text().await {
-                Ok(text) => ("200 OK", text),
-                Err(error) => ("500 Internal Server Error", error.to_string()),
-            },
-            false => ("404 Not Found", "metrics are at GET /metrics\n".into()),
+        } else {
+            (
+                StatusCode::NOT_FOUND,
+                "metrics are at GET /metrics\n".into(),
+            )
         };
-        let head = format!(
-            "HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
-            body.len()
-        );
-        stream.write_all(head.as_bytes()).await?;
-        stream.write_all(body.as_bytes()).await?;
-        stream.shutdown().await
+        let response = Response::builder().status(status);
+        response
+            .header(CONTENT_TYPE, prometheus::TEXT_FORMAT)
+            .body(body)
     }
 
     /// All numbers in the text format.
