@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use dbos_client::{Client, Error, FromSql, Params, Result, Row, ToSql, field, first_field};
+use dbos_operation::{Failure, service};
 use serde_json::Value;
 
-/// The procedures of one pool. A job's specification is JSON, as docs/reference/jobs-sql.md describes.
+/// The procedures of one pool. A job's specification is JSON, as docs/reference/jobs-sql.md
+/// describes; [`super::spec`] builds it.
 #[derive(Clone, Debug)]
 pub struct Jobs {
     client: Client,
@@ -32,6 +34,17 @@ pub fn has_ended(state: &str) -> bool {
 /// True if the error says that a schema, table or procedure is missing.
 pub fn is_not_installed(error: &Error) -> bool {
     matches!(error.sqlstate(), Some("3F000" | "42P01" | "42883"))
+}
+
+/// An error of the procedures as a failure. They refuse invalid arguments with SQLSTATE class 22.
+pub fn failure(error: Error) -> Failure {
+    if is_not_installed(&error) {
+        service::failure(error).hint(service::NOT_INSTALLED)
+    } else if error.sqlstate().is_some_and(|code| code.starts_with("22")) {
+        Failure::usage(error.message())
+    } else {
+        service::failure(error)
+    }
 }
 
 impl Jobs {

@@ -1,6 +1,12 @@
 //! Alerts: stored rules over new events, which publish to the topics `alerts.NAME`.
 
-use dbos_client::Service;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use dbos_client::{Client, Service, field, first_row};
+use dbos_operation::service::failure;
+use dbos_operation::{Failure, Result, Servers, db, notify};
+use tokio::time::{sleep, timeout};
 
 /// The tables and procedures of alerts.
 pub const SERVICE: Service = Service {
@@ -23,6 +29,93 @@ pub const SERVICE: Service = Service {
 /// Each rule as the text of a JSON object.
 pub const LIST: &str = include_str!("../sql/alerts/list.sql");
 /// The numbers of waiting and of missed events.
-pub const PROGRESS: &str = include_str!("../sql/alerts/progress.sql");
+const PROGRESS: &str = include_str!("../sql/alerts/progress.sql");
 /// Whether a worker may evaluate the rules.
-pub const TRUSTED: &str = include_str!("../sql/alerts/trusted.sql");
+const TRUSTED: &str = include_str!("../sql/alerts/trusted.sql");
+
+/// How often a worker looks for new events.
+const POLL: Duration = Duration::from_secs(1);
+/// Bounds the wait for a node that has stopped responding, beyond the statement's own timeout.
+const RUN_TIMEOUT: Duration = Duration::from_secs(40);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The numbers of waiting and of missed events.
+pub async fn progress(client: &Client) -> dbos_client::Result<(i64, i64)> {
+    let rows = client.read_all(PROGRESS, &[]).await?;
+    let row = first_row(&rows)?;
+    Ok((field(row, 0)?, field(row, 1)?))
+}
+
+/// Evaluates as many events as are waiting now. Returns their number and that of the alerts.
+pub async fn catch_up(client: &Client, target: &dyn Servers) -> Result<(i64, i32)> {
+    let (waiting, _) = progress(client).await.map_err(failure)?;
+    let connection = db::connect_to(target).await?;
+    let (mut events, mut fired) = (0, 0);
+    loop {
+        let step = evaluate(&connection, false).await?;
+        (events, fired) = (events + step.0, fired + step.1);
+        if step.0 == 0 || events >= waiting {
+            return Ok((events, fired));
+        }
+    }
+}
+
+/// An implicit transaction would lock what the rules read. After an error, drop the connection.
+async fn evaluate(connection: &tokio_postgres::Client, is_paced: bool) -> Result<(i64, i32)> {
+    let transaction = async {
+        connection
+            .batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+            .await?;
+        let sql = "SELECT events, fired FROM provenance.run_alerts($1)";
+        let row = connection.query_one(sql, &[&is_paced]).await?;
+        connection.batch_execute("COMMIT").await?;
+        Ok((row.get(0), row.get(1)))
+    };
+    transaction.await.map_err(|error| db::failure(&error))
+}
+
+/// A worker's background task. Every worker runs it, so no particular process has to survive.
+pub async fn watch(target: &dyn Servers) -> Infallible {
+    let mut last_error = String::new();
+    loop {
+        sleep(POLL).await;
+        // The worker's agent reports an unreachable database.
+        let Ok(connection) = db::connect_to(target).await else {
+            continue;
+        };
+        let Err(Failure { message, .. }) = watch_on(&connection).await;
+        if message != last_error {
+            notify(format!(
+                "cannot evaluate the alerts, and will try again: {message}"
+            ));
+            last_error = message;
+        }
+    }
+}
+
+async fn watch_on(connection: &tokio_postgres::Client) -> Result<Infallible> {
+    let silent = |_| Failure::new("the database does not respond");
+    let failed = |error| db::failure(&error);
+    loop {
+        let trusted = timeout(CHECK_TIMEOUT, connection.query_one(TRUSTED, &[])).await;
+        if trusted.map_err(silent)?.map_err(failed)?.get(0) {
+            break;
+        }
+        sleep(POLL).await;
+    }
+    let is_due = timeout(
+        CHECK_TIMEOUT,
+        connection.prepare("SELECT provenance.alerts_due()"),
+    )
+    .await;
+    let is_due = is_due.map_err(silent)?.map_err(failed)?;
+    loop {
+        let due = timeout(CHECK_TIMEOUT, connection.query_one(&is_due, &[])).await;
+        if due.map_err(silent)?.map_err(failed)?.get(0) {
+            timeout(RUN_TIMEOUT, evaluate(connection, true))
+                .await
+                .map_err(silent)??;
+        }
+        sleep(POLL).await;
+    }
+}

@@ -11,12 +11,13 @@ macro_rules! sql_file {
     ($name:literal) => {
         (
             concat!("services/provenance/sql/", $name),
-            include_str!(concat!("../sql/", $name)),
+            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/", $name)),
         )
     };
 }
 
 pub mod alerts;
+pub mod forget;
 pub mod governance;
 pub mod undo;
 

@@ -1,6 +1,9 @@
-//! How `dbos` and `dbos-history` write users' text for terminals, spreadsheets and JSON readers.
+//! How `dbos` and `dbos-history` read what users type, and how they write users' text for
+//! terminals, spreadsheets and JSON readers.
 
 pub mod escape;
+pub mod times;
+pub mod units;
 
 use std::collections::HashSet;
 

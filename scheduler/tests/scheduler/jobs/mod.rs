@@ -7,6 +7,7 @@ mod machines;
 mod policies;
 mod scale;
 mod services;
+mod spec;
 mod transactions;
 
 use dbos_client::{Client, Params};

@@ -13,16 +13,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dbos_cluster::{NEW_NODE, node_failure};
+use dbos_operation::{Failure, Result, program};
 use kernel_db::node::{NodeConfig, Stopped, run_restartable, terminated};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::cluster::NEW_NODE;
-use crate::exit::{Failure, Result};
-use crate::program;
 pub use preflight::check;
 
 pub fn run(path: &Path) -> Result<()> {
-    let config = NodeConfig::load(path)?;
+    let config = NodeConfig::load(path).map_err(node_failure)?;
     let new = path.with_file_name(NEW_NODE);
     let signals: Rc<RefCell<Vec<Signal>>> = Rc::default();
     let listening = Rc::clone(&signals);
@@ -33,12 +32,13 @@ pub fn run(path: &Path) -> Result<()> {
         listening.replace(kinds.into_iter().flat_map(signal).collect());
         terminated().await;
     };
-    let (file, identity) = (path.to_owned(), preflight::identity(&config)?);
+    let identity = preflight::identity(&config).map_err(node_failure)?;
+    let file = path.to_owned();
     let preflight = Arc::new(move || preflight::run(&file, &identity));
     let stopped = run_restartable(config, running, preflight).map_err(|error| {
         // The log file gets it too: whoever started this node may not be there to read it.
         tracing::error!("{error}");
-        Failure::from(error)
+        node_failure(error)
     })?;
     if stopped == Stopped::Shutdown || has_arrived(&mut signals.take())? {
         return Ok(());

@@ -8,21 +8,23 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use dbos_cluster::node_failure;
+use dbos_operation::program;
 use kernel_db::node::NodeConfig;
 use kernel_db::{Error, Result};
 use serde_json::{Value, json};
-
-use crate::program;
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(10);
 const OUTPUT_BYTES_MAX: u64 = 16 << 10;
 
 /// `dbos node --check`.
-pub fn check(path: &Path) -> crate::exit::Result<()> {
-    let config = NodeConfig::load(path)?;
-    kernel_db::node::check(&config)?;
-    println!("{}", identity(&config)?);
+pub fn check(path: &Path) -> dbos_operation::Result<()> {
+    let checked = NodeConfig::load(path).and_then(|config| {
+        kernel_db::node::check(&config)?;
+        identity(&config)
+    });
+    println!("{}", checked.map_err(node_failure)?);
     Ok(())
 }
 

@@ -241,7 +241,7 @@ fn backslash_commands_list_each_kind_of_object(database: &Database) {
             "{command}: {ended:#?}"
         );
     }
-    let names = include_str!("../../src/sql/catalog/names.sql");
+    let names = include_str!("../../../cli/shell/src/sql/catalog/names.sql");
     let ended = database.run(&["--csv", "-c", names], "");
     for name in ["\napp.v\n", "\nnote\n", "\ntwice\n", "\nt\n"] {
         assert!(ended.expect(0, &[]).stdout.contains(name), "{ended:#?}");

@@ -1,0 +1,112 @@
+//! The SQL connection of a backup, a restore or a check. It outlasts the failure of a node.
+
+use std::time::{Duration, Instant};
+
+use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, UNKNOWN, db};
+use kernel_api::records::{SNAPSHOT_LOST, Step};
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Row};
+
+use crate::directory::{Directory, at};
+
+/// How long one attempt may take, and for how long a step is repeated after its first failure.
+const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Why a step has failed for good.
+pub enum Stop {
+    /// The rows of the snapshot are gone. A new snapshot may succeed.
+    SnapshotLost(String),
+    Failed(Failure),
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<kernel_api::Error> for Stop {
+    fn from(error: kernel_api::Error) -> Self {
+        Self::Failed(Failure::new(error))
+    }
+}
+
+impl From<Stop> for Failure {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Failed(failure) => failure,
+            Stop::SnapshotLost(cause) => Self::with_code(TRY_AGAIN, cause).hint(
+                "no backup was added; try again with a higher --pace, or at a time without schema \
+                 changes and node failures",
+            ),
+        }
+    }
+}
+
+pub struct Session<'a> {
+    target: &'a dyn Servers,
+    client: Client,
+}
+
+impl<'a> Session<'a> {
+    pub async fn open(target: &'a dyn Servers) -> Result<Self> {
+        let client = db::connect_to(target).await?;
+        Ok(Self { target, client })
+    }
+
+    /// Tells the cluster where the backup with this stamp is, so that `dbos forget` finds it.
+    pub(crate) async fn register(&mut self, stamp: i64, directory: &Directory) -> Result<(), Stop> {
+        let path = at(directory.path(), directory.path().canonicalize())?;
+        let path = path.to_string_lossy();
+        self.run(Step::Register, &[&stamp, &path]).await.map(drop)
+    }
+
+    /// Runs a step. Every step may be repeated, even if its outcome is unknown.
+    pub async fn run(&mut self, step: Step, params: &[&(dyn ToSql + Sync)]) -> Result<Row, Stop> {
+        let mut first_failure = None;
+        loop {
+            let attempt = self.client.query_one(step.text(), params);
+            let (failure, is_node_lost) = match tokio::time::timeout(PATIENCE, attempt).await {
+                Ok(Ok(row)) => return Ok(row),
+                Ok(Err(error)) => (transient(step, &error)?, error.code().is_none()),
+                Err(_) => (Failure::new("the node does not respond"), true),
+            };
+            let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
+            if waited >= PATIENCE {
+                let hint = "run the same command again when the cluster is available";
+                return Err(Failure::with_code(TRY_AGAIN, failure.message)
+                    .hint(hint)
+                    .into());
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+            if is_node_lost && let Ok(client) = db::connect_to(self.target).await {
+                self.client = client;
+            }
+        }
+    }
+}
+
+/// The error as a failure if another attempt may succeed.
+fn transient(step: Step, error: &tokio_postgres::Error) -> Result<Failure, Stop> {
+    let failure = db::failure(error);
+    let Some(error) = error.as_db_error() else {
+        return Ok(failure);
+    };
+    match error.code().code() {
+        SNAPSHOT_LOST => Err(Stop::SnapshotLost(error.message().to_string())),
+        "42601" if step == Step::ListTables || step == Step::VerifyTable => {
+            let failure = Failure::new("the server does not support `dbos cluster check`");
+            Err(failure.hint("upgrade its nodes").into())
+        }
+        "42601" | "0A000" if step != Step::VerifyTable => {
+            let failure = Failure::new("the server does not support `dbos backup`");
+            Err(failure
+                .hint("upgrade its nodes; for PostgreSQL, use pg_dump")
+                .into())
+        }
+        "57014" | "57P01" | "08P01" => Ok(failure),
+        _ if matches!(failure.code, TRY_AGAIN | UNKNOWN) => Ok(failure),
+        _ => Err(failure.into()),
+    }
+}

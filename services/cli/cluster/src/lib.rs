@@ -1,0 +1,48 @@
+//! `dbos up`, `down`, `cluster`, `install`, `backup`, `dashboard` and `history`.
+
+mod backup;
+mod cluster;
+mod dashboard;
+mod history;
+mod install;
+
+use cli_console::block_on;
+use dbos_backup::Catalogues;
+use dbos_cluster::ClusterSpec;
+use dbos_operation::Result;
+use futures::future::LocalBoxFuture;
+
+pub use self::dashboard::DashboardArgs;
+pub use backup::BackupCommand;
+pub use cluster::args::{ClusterCommand, DownArgs, UpArgs};
+pub use history::{HistoryArgs, run as history};
+pub use install::InstallArgs;
+
+pub fn up(args: &UpArgs, with_dashboard: bool) -> Result<()> {
+    block_on(cluster::up::everything(args, with_dashboard))
+}
+
+pub fn down(args: &DownArgs) -> Result<()> {
+    block_on(cluster::up::down(args))
+}
+
+pub fn cluster(command: ClusterCommand) -> Result<()> {
+    block_on(cluster::run(command))
+}
+
+pub fn install(args: InstallArgs) -> Result<()> {
+    block_on(install::run(args))
+}
+
+pub fn backup(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<()> {
+    block_on(backup::run(command, catalogues))
+}
+
+pub fn dashboard(args: DashboardArgs) -> Result<()> {
+    block_on(dashboard::run(args))
+}
+
+/// `dbos cluster rollback --yes --to TO`, as a part of another command.
+pub fn roll_back<'a>(spec: &'a ClusterSpec, to: &'a str) -> LocalBoxFuture<'a, Result<()>> {
+    Box::pin(cluster::rollback::run(spec, to, &[], true, false))
+}

@@ -1,0 +1,29 @@
+//! What all commands share: the flags that choose a database, tables, spinners and exit codes.
+
+pub mod exit;
+pub mod output;
+pub mod query;
+pub mod table;
+mod target;
+
+use dbos_operation::{Failure, Result};
+use futures::future::LocalBoxFuture;
+
+pub use target::TargetArgs;
+
+/// Runs a command on one thread, which is enough because commands mostly wait.
+pub fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
+    block_on_boxed(Box::pin(command))
+}
+
+/// Not generic, so the runtime's code is compiled once for all commands.
+fn block_on_boxed(command: LocalBoxFuture<'_, Result<()>>) -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|e| Failure::new(format!("cannot start the runtime: {e}")))?;
+    let ended = runtime.block_on(tokio::task::LocalSet::new().run_until(command));
+    // A task that reads standard input may never end.
+    runtime.shutdown_background();
+    ended
+}

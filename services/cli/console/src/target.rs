@@ -1,0 +1,62 @@
+//! The flags `--name` and `--target`.
+
+use std::ops::Deref;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use dbos_cluster::Target;
+use dbos_operation::{Failure, Result, Servers};
+
+/// A [`Target`] that a command can flatten into its arguments.
+#[derive(Clone, Debug, Default)]
+pub struct TargetArgs(pub Target);
+
+/// Which database a command talks to.
+#[derive(Args)]
+struct Flags {
+    /// Name of the local cluster [default: default]
+    #[arg(long, global = true)]
+    name: Option<String>,
+    /// Connect to this postgres:// URL instead of a local cluster
+    #[arg(long, global = true, value_name = "URL")]
+    target: Option<String>,
+}
+
+impl Args for TargetArgs {
+    fn augment_args(command: Command) -> Command {
+        Flags::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Flags::augment_args_for_update(command)
+    }
+}
+
+impl FromArgMatches for TargetArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let Flags { name, target } = Flags::from_arg_matches(matches)?;
+        Ok(Self(Target { name, url: target }))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Deref for TargetArgs {
+    type Target = Target;
+
+    fn deref(&self) -> &Target {
+        &self.0
+    }
+}
+
+impl Servers for TargetArgs {
+    fn urls(&self) -> Result<Vec<String>> {
+        self.0.urls()
+    }
+
+    fn unanswered(&self, failure: Failure) -> Failure {
+        self.0.unanswered(failure)
+    }
+}

@@ -1,0 +1,39 @@
+//! Deletes all sales by mistake, and rolls the cluster back.
+
+use dbos_cluster::ClusterSpec;
+use dbos_operation::{Result, db};
+use tokio_postgres::Client;
+
+use super::questions::show;
+
+/// Returns the number of restored rows, or none if they differ from those that were deleted.
+pub async fn make_and_undo(spec: &ClusterSpec, sql: &Client) -> Result<Option<i64>> {
+    let before = checksum(sql).await?;
+    let clock = sql.query_one("SELECT stamp FROM dbos.clock", &[]).await;
+    let stamp: i64 = clock.map_err(|error| db::failure(&error))?.get(0);
+    println!("Someone forgets a WHERE clause. The old rows stay readable for five minutes.");
+    show(sql, "DELETE FROM shop.sale;").await?;
+    show(sql, "SELECT count(*) AS sales_now FROM shop.sale;").await?;
+    let past = format!("SELECT count(*) AS sales_before FROM shop.sale AS OF SYSTEM TIME {stamp};");
+    show(sql, &past).await?;
+    let (deleted, _) = checksum(sql).await?;
+
+    let flag = spec.name_flag();
+    println!("\nOne command restores every table to that moment.");
+    println!("    dbos cluster rollback{flag} --yes --to {stamp}");
+    cli_cluster::roll_back(spec, &stamp.to_string()).await?;
+    let after = checksum(sql).await?;
+    let is_restored = deleted == 0 && after == before;
+    match is_restored {
+        true => println!("all {} sales are back, with the same checksum", after.0),
+        false => println!("the sales differ: {before:?} before, {after:?} after"),
+    }
+    Ok(is_restored.then_some(after.0))
+}
+
+/// The number of sales, and a hash of all their columns.
+async fn checksum(sql: &Client) -> Result<(i64, String)> {
+    let row = sql.query_one(include_str!("sql/checksum.sql"), &[]).await;
+    let row = row.map_err(|error| db::failure(&error))?;
+    Ok((row.get(0), row.get(1)))
+}

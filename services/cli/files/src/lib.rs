@@ -1,0 +1,219 @@
+//! `dbos fs`: files and directories by hand.
+
+mod access;
+mod args;
+mod get;
+mod mount;
+mod names;
+mod progress;
+mod put;
+mod put_tree;
+mod show;
+mod space;
+
+use std::time::{Duration, SystemTime};
+
+use cli_console::output::late_spinner;
+use cli_console::{TargetArgs, block_on};
+use dbfs::Right;
+use dbfs::posix::{Changes, Volume};
+use dbos_client::{Client, Options, first_field};
+use dbos_operation::service::{client_with, failure};
+use dbos_operation::{Failure, Result};
+use dbos_text::escape;
+
+pub use access::Actor;
+pub use args::FsCommand;
+
+/// Of the body of `dbfs_delete` at commit 46ffae7.
+const RELEASED_DELETE_MD5: &str = "2b4d4dd6ad447c55b88d34876dbebbab";
+/// Longer than a node's default `statement_timeout`.
+const LONG_STATEMENT: Duration = Duration::from_secs(60);
+
+pub fn fs(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Result<()> {
+    block_on(run(command, target, user))
+}
+
+async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Result<()> {
+    match &command {
+        FsCommand::Mount(args) => return mount::mount(args, target, user).await,
+        FsCommand::Unmount { directory } => return mount::unmount(directory),
+        _ => {}
+    }
+    let mut options = Options {
+        application_name: "dbos".into(),
+        ..Options::default()
+    };
+    // These have a statement whose time grows with the tree. A write is resent with its request id.
+    if let FsCommand::Mv { .. } | FsCommand::Restore { .. } | FsCommand::Quota { .. } = command {
+        options.deadline = LONG_STATEMENT;
+    } else if let FsCommand::Check { .. } | FsCommand::Du { .. } | FsCommand::Df { .. } = command {
+        (options.deadline, options.attempt_timeout) = (LONG_STATEMENT, LONG_STATEMENT);
+    }
+    let client = client_with(target, options).await?;
+    let actor = Actor::new(&client, user).await?;
+    if let FsCommand::Share { .. } | FsCommand::Unshare { .. } | FsCommand::Shares { .. } = command
+    {
+        actor.require_access_control()?;
+    }
+    match command {
+        FsCommand::Install => install(&client, &actor).await,
+        FsCommand::Check { json } => {
+            upgrade(&client).await?;
+            space::check(&client, json).await
+        }
+        command => {
+            let volume = volume(&client, &actor, access::needed_by(&command)).await?;
+            run_in_tree(command, &volume).await
+        }
+    }
+}
+
+async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
+    let tree = volume.tree();
+    match command {
+        // `run` handles these.
+        FsCommand::Install
+        | FsCommand::Check { .. }
+        | FsCommand::Mount(_)
+        | FsCommand::Unmount { .. } => Ok(()),
+        FsCommand::Mkdir { path, parents } => names::mkdir(volume, &path, parents).await,
+        FsCommand::Put(args) => put_tree::put(volume, &args).await,
+        FsCommand::Get(args) => get::get(volume, &args).await,
+        FsCommand::Append { local, path } => put::append(tree, &local, &path).await,
+        FsCommand::Cat {
+            path,
+            offset,
+            length,
+        } => show::cat(tree, &path, offset, length).await,
+        FsCommand::Ls { path, all, json } => show::list(volume, &path, all, json).await,
+        FsCommand::Stat { path, json } => show::stat(volume, &path, json).await,
+        FsCommand::Mv {
+            from,
+            to,
+            to_user,
+            force,
+        } => names::rename(volume, (&from, &to), to_user, force).await,
+        FsCommand::Reblock { path, block_size } => {
+            let _progress = late_spinner("changing blocks");
+            tree.set_block_size(&path, block_size)
+                .await
+                .map_err(failure)
+        }
+        FsCommand::Truncate { path, size } => {
+            let _progress = late_spinner("changing blocks");
+            truncate(volume, &path, signed(size)?)
+                .await
+                .map_err(failure)
+        }
+        FsCommand::Rm { path, recursive } => names::remove(volume, &path, recursive).await,
+        FsCommand::Du { path, json } => space::du(volume, &path, json).await,
+        FsCommand::Df { json } => space::df(volume, json).await,
+        FsCommand::Quota { size, json } => {
+            if let Some(limit) = size {
+                volume.set_quota(limit.0).await.map_err(failure)?;
+            }
+            space::df(volume, json).await
+        }
+        FsCommand::Restore { path, to, json } => names::restore(volume, &path, &to, json).await,
+        FsCommand::Share {
+            role,
+            write,
+            owner,
+            json,
+        } => {
+            let right = match (owner, write) {
+                (true, _) => Right::Own,
+                (_, true) => Right::Write,
+                _ => Right::Read,
+            };
+            access::share(tree, &role, Some(right), json).await
+        }
+        FsCommand::Unshare { role, json } => access::share(tree, &role, None, json).await,
+        FsCommand::Shares { json } => access::list(tree, json).await,
+    }
+}
+
+async fn truncate(volume: &Volume, path: &str, size: i64) -> dbos_client::Result<()> {
+    match volume.find(path).await? {
+        // The procedure by path would count the holes as stored.
+        Some(file) if file.stored_bytes < file.size => {
+            let changes = Changes {
+                size: Some(size),
+                modified: Some(SystemTime::now()),
+                ..Changes::default()
+            };
+            volume.set_attributes(file.number, changes, None).await
+        }
+        _ => volume.tree().truncate(path, size).await,
+    }
+}
+
+async fn install(client: &Client, actor: &Actor) -> Result<()> {
+    let progress = late_spinner("installing");
+    // Such a role finds the service installed, and may not change it.
+    if !actor.is_restricted() {
+        dbfs::install(client).await.map_err(failure)?;
+    }
+    let fresh = actor.create_user(client).await?;
+    progress.finish_and_clear();
+    println!(
+        "file system installed; user {} {}",
+        escape::line(&actor.user),
+        if fresh { "created" } else { "already exists" }
+    );
+    Ok(())
+}
+
+async fn volume(client: &Client, actor: &Actor, needed: Right) -> Result<Volume> {
+    upgrade(client).await?;
+    actor.open(client, needed).await
+}
+
+/// Migrates a file system that an earlier release has installed. Also restores the procedures if that
+/// release's `dbos fs install` has put its own back: they would delete the blocks of a hard link.
+async fn upgrade(client: &Client) -> Result<()> {
+    let probe = "SELECT count(*) FILTER (WHERE proname = 'dbfs_delete' AND md5(prosrc) = $1) > 0 \
+                 OR count(*) FILTER (WHERE proname = 'write_buffered') = 0 \
+                 FROM pg_proc WHERE proname IN ('dbfs_delete', 'write_buffered') \
+                 AND NOT EXISTS (SELECT revision FROM directory WHERE home = 0 LIMIT 0)";
+    let is_outdated = match client.read_all(probe, &[&RELEASED_DELETE_MD5]).await {
+        Err(error) if error.sqlstate() == Some("42703") => true,
+        rows => rows.and_then(|rows| first_field(&rows)).map_err(failure)?,
+    };
+    if is_outdated {
+        let _progress = late_spinner("migrating the file system");
+        dbfs::install(client).await.map_err(failure)?;
+    }
+    Ok(())
+}
+
+/// A stored name or path as one line for a terminal.
+fn shown(path: &str) -> String {
+    escape::bytes(&dbfs::posix::name::decode(path)).replace('\n', r"\n")
+}
+
+fn child_path(directory: &str, name: &str) -> String {
+    format!("{}/{name}", directory.trim_end_matches('/'))
+}
+
+/// Where `cp` and `mv` would put `name`: inside `path` if that is a directory, and else at `path`.
+async fn destination(volume: &Volume, path: &str, name: Option<&str>) -> Result<String> {
+    let trimmed = Some(path.trim_end_matches('/'))
+        .filter(|rest| !rest.is_empty())
+        .unwrap_or(path);
+    let is_directory = volume
+        .find(trimmed)
+        .await
+        .map_err(failure)?
+        .is_some_and(|found| found.is_directory());
+    Ok(match name {
+        Some(name) if is_directory => child_path(path, name),
+        None if is_directory => trimmed.to_owned(),
+        _ => path.to_owned(),
+    })
+}
+
+fn signed(bytes: u64) -> Result<i64> {
+    i64::try_from(bytes).map_err(|_| Failure::usage(format!("{bytes} is larger than any file")))
+}

@@ -1,0 +1,91 @@
+//! `dbos fs du`, `df`, `quota` and `check`.
+
+use cli_console::output::late_spinner;
+use dbfs::posix::Volume;
+use dbos_client::Client;
+use dbos_operation::service::failure;
+use dbos_operation::{Failure, Result};
+use dbos_text::escape;
+use indicatif::HumanBytes;
+use serde_json::json;
+
+use crate::shown;
+
+pub async fn du(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
+    let spinner = late_spinner("adding up");
+    let top = volume.resolve(path).await.map_err(failure)?;
+    let (entries, bytes) = match top.is_directory() {
+        true => volume.usage(&top).await.map_err(failure)?,
+        false => (1, top.stored_bytes),
+    };
+    spinner.finish_and_clear();
+    match as_json {
+        true => println!(
+            "{}",
+            json!({"path": path, "entries": entries, "bytes": bytes})
+        ),
+        false => println!(
+            "{}: {bytes} bytes ({}) in {entries} entries",
+            shown(path),
+            HumanBytes(bytes as u64)
+        ),
+    }
+    Ok(())
+}
+
+pub async fn df(volume: &Volume, as_json: bool) -> Result<()> {
+    let spinner = late_spinner("adding up");
+    volume.collect().await.map_err(failure)?;
+    let space = volume.space().await.map_err(failure)?;
+    spinner.finish_and_clear();
+    let user = volume.tree().user();
+    if as_json {
+        let line = json!({
+            "user": user,
+            "used_bytes": space.used,
+            "quota_bytes": space.quota,
+            "available_bytes": space.available,
+        });
+        println!("{line}");
+        return Ok(());
+    }
+    let size = |bytes: i64| HumanBytes(bytes as u64).to_string();
+    println!(
+        "user {}: used {}, quota {}, available {}",
+        escape::line(user),
+        size(space.used),
+        space.quota.map_or("none".into(), size),
+        space.available.map_or("unknown".into(), size)
+    );
+    Ok(())
+}
+
+pub async fn check(client: &Client, as_json: bool) -> Result<()> {
+    let spinner = late_spinner("checking");
+    let problems = dbfs::posix::check(client).await.map_err(failure)?;
+    spinner.finish_and_clear();
+    for problem in &problems {
+        match as_json {
+            true => println!(
+                "{}",
+                json!({"user": problem.user, "path": problem.path, "problem": problem.text})
+            ),
+            false => println!(
+                "user {}, {}: {}",
+                escape::line(&problem.user),
+                shown(&problem.path),
+                problem.text
+            ),
+        }
+    }
+    if !problems.is_empty() {
+        return Err(Failure::new(format!(
+            "the check found {} problems",
+            problems.len()
+        )));
+    }
+    if !as_json {
+        println!("no problems found");
+    }
+    Ok(())
+}

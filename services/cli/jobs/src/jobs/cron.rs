@@ -1,0 +1,77 @@
+//! `dbos cron`.
+
+use cli_console::table;
+use dbos_client::Params;
+use dbos_operation::Result;
+use scheduler::jobs::Jobs;
+use serde_json::json;
+
+use super::args::{CronCommand, PoolArgs};
+use super::{connect, failure, report};
+
+/// It leaves out the specification, which holds the environment.
+const SCHEDULES: &str = "SELECT name, schedule, time_zone, next_at IS NULL AS paused, next_at, \
+    last_job_id, error, spec -> 'command' AS command FROM sched.cron \
+    WHERE pool = $1 AND ($2::text IS NULL OR name = $2) ORDER BY name";
+
+pub async fn run(command: CronCommand, args: &PoolArgs) -> Result<()> {
+    let jobs = &connect(args).await?;
+    let name = match command {
+        CronCommand::Add {
+            name,
+            spec,
+            time_zone,
+            job,
+        } => {
+            let mut job = job.submission()?.read_for_schedule()?;
+            job.fit(jobs).await?;
+            let sql = "SELECT sched.add_schedule($1, $2, $3, $4, $5::text::jsonb)";
+            let job = job.to_json().to_string();
+            let params: Params<'_> = &[&name.schedule, &spec, &time_zone, &job];
+            jobs.execute(sql, params).await.map_err(failure)?;
+            name.schedule
+        }
+        CronCommand::Pause(name) => pause(jobs, name.schedule, true).await?,
+        CronCommand::Resume(name) => pause(jobs, name.schedule, false).await?,
+        CronCommand::Rm(name) => {
+            let (sql, name) = ("SELECT sched.remove_schedule($1, $2)", name.schedule);
+            jobs.execute(sql, &[&name]).await.map_err(failure)?;
+            report(
+                args.json,
+                json!({"name": name}),
+                format!("schedule {name} removed"),
+            );
+            return Ok(());
+        }
+        CronCommand::List => {
+            let rows = jobs.query(SCHEDULES, &[&None::<&str>]).await;
+            let columns = [
+                "name",
+                "schedule",
+                "time_zone",
+                "paused",
+                "next_at",
+                "last_job_id",
+                "command",
+                "error",
+            ];
+            return table::print(&rows.map_err(failure)?, &columns, args.json);
+        }
+    };
+    for row in jobs.query(SCHEDULES, &[&name]).await.map_err(failure)? {
+        let text = match row["next_at"].as_str() {
+            Some(next) => format!("schedule {name} is next due at {next}"),
+            None => format!("schedule {name} is paused"),
+        };
+        report(args.json, row, text);
+    }
+    Ok(())
+}
+
+async fn pause(jobs: &Jobs, name: String, paused: bool) -> Result<String> {
+    let sql = "SELECT sched.pause_schedule($1, $2, $3)";
+    jobs.execute(sql, &[&name, &paused])
+        .await
+        .map_err(failure)?;
+    Ok(name)
+}

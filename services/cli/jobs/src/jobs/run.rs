@@ -1,0 +1,118 @@
+//! `dbos run`: submits a job, prints its output, and exits with its code.
+
+use std::os::fd::AsFd;
+use std::time::Duration;
+
+use cli_console::exit::tell;
+use dbos_operation::{Failure, Interrupts, Result};
+use rustix::fs::FileType;
+use scheduler::jobs::Jobs;
+use serde_json::json;
+
+use super::args::RunArgs;
+use super::integrity::Integrity;
+use super::job::{outcome, patiently, submit};
+use super::logs::{Printer, Reader};
+use super::{connect, failure};
+
+/// A job that has not started by then is explained.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
+
+pub async fn run(args: RunArgs) -> Result<()> {
+    let spec = args.job.spec()?;
+    let has_warned = warn_of_input();
+    let jobs = connect(&args.pool).await?;
+    let mut interrupts = Interrupts::listen()?;
+    let job_id = submit(&jobs, spec).await?;
+    let mut printer = Printer::new(args.style, args.pool.json);
+    let mut reader = Reader::new(job_id);
+    let followed = tokio::select! {
+        state = reader.follow(&jobs, &mut printer) => state,
+        () = interrupts.recv() => Err(Failure::interrupted()),
+        never = explain_wait(&jobs, job_id) => never,
+    };
+    // A job must not outlive an interrupt or the reader of its output.
+    if let Err(cause) = followed {
+        let cancel = async {
+            patiently(|| jobs.cancel(job_id)).await?;
+            super::job::wait_for_end(&jobs, job_id).await?;
+            reader.drain(&jobs, &mut printer).await
+        };
+        let hint = tokio::select! {
+            cancelled = cancel => match cancelled {
+                Ok(()) => format!("job {job_id} was cancelled"),
+                Err(_) => format!("`dbos job show {job_id}` shows the job"),
+            },
+            () = interrupts.recv() => format!("job {job_id} may still be running"),
+        };
+        return Err(cause.hint(hint));
+    }
+    printer.finish()?;
+    // A slow writer may have sent its input only now.
+    if !has_warned {
+        warn_of_input();
+    }
+    let outcome = outcome(&jobs, job_id).await?;
+    if args.pool.json {
+        let (state, code) = (&outcome.state, outcome.exit_code);
+        println!(
+            "{}",
+            json!({"job_id": job_id, "state": state, "exit_code": code})
+        );
+    }
+    match outcome.exit_code {
+        0 if args.allow_inexact_output || is_device(std::io::stdout()) => Ok(()),
+        0 => check_output(&reader.integrity, job_id, args.pool.json),
+        code => Err(Failure::with_code(code, outcome.message)),
+    }
+}
+
+/// True for a terminal and for /dev/null, whose data no program takes for a result.
+fn is_device(stream: impl AsFd) -> bool {
+    let status = rustix::fs::fstat(stream);
+    status.is_ok_and(|status| FileType::from_raw_mode(status.st_mode) == FileType::CharacterDevice)
+}
+
+/// Returns true if it has warned. It reads nothing, because the input may belong to a loop around
+/// this command.
+fn warn_of_input() -> bool {
+    let stdin = std::io::stdin();
+    let has_data = !is_device(&stdin) && rustix::io::ioctl_fionread(&stdin).is_ok_and(|n| n > 0);
+    if has_data {
+        tell(
+            "warning: the job does not get this standard input; give it a file with --input FILE, or add </dev/null",
+        );
+    }
+    has_data
+}
+
+/// Fails if the reader of standard output has not received what one run of the command has written.
+/// Lines of JSON name their attempt, so they may repeat.
+fn check_output(integrity: &Integrity, job_id: i64, as_json: bool) -> Result<()> {
+    let problem = if integrity.is_cut {
+        "its output was truncated"
+    } else if integrity.is_repeated && !as_json {
+        "standard output also has the output of an earlier attempt"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(format!("job {job_id} succeeded, but {problem}")).hint(
+        "--output FILE writes the whole output of the last attempt; --allow-inexact-output accepts it as it is",
+    ))
+}
+
+/// Never returns.
+async fn explain_wait(jobs: &Jobs, job_id: i64) -> Result<String> {
+    tokio::time::sleep(EXPLAIN_AFTER).await;
+    let sql = "SELECT w.explanation FROM sched.job j, sched.why($1, $2) w \
+               WHERE j.pool = $1 AND j.job_id = $2 AND j.started_at IS NULL LIMIT 1";
+    let rows = jobs.query(sql, &[&job_id]).await.map_err(failure);
+    if let Some(reason) = rows
+        .iter()
+        .flatten()
+        .find_map(|row| row["explanation"].as_str())
+    {
+        tell(format!("dbos: job {job_id} is pending: {reason}"));
+    }
+    std::future::pending().await
+}

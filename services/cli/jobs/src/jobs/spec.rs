@@ -1,0 +1,90 @@
+//! Turns a command's options into the scheduler's specifications.
+
+use dbos_operation::Result;
+use scheduler::jobs::spec::{
+    Environment, Health, JobSpec, ServiceSpec, Submission, TaskSpec, directory,
+};
+
+use super::args::{BatchArgs, ServiceArgs, SubmitArgs, TaskArgs};
+
+impl TaskArgs {
+    fn options(&self) -> Result<JobSpec> {
+        let cwd = self.cwd.as_deref().map(|path| directory(Some(path)));
+        let task = TaskSpec {
+            command: self.command.clone(),
+            cwd: cwd.transpose()?,
+            env: self.env.iter().cloned().collect(),
+            cpus: self.cpus.map(Into::into),
+            memory: self.memory,
+            resources: self.resource.iter().cloned().collect(),
+            constraints: Some(self.constraint.clone()).filter(|all| !all.is_empty()),
+            ..TaskSpec::default()
+        };
+        Ok(JobSpec {
+            priority: self.priority.map(Into::into),
+            environment: if self.no_env {
+                Environment::Worker
+            } else {
+                Environment::Unspecified
+            },
+            task,
+            ..JobSpec::default()
+        })
+    }
+}
+
+impl BatchArgs {
+    pub(super) fn submission(&self) -> Result<Submission> {
+        let mut options = JobSpec {
+            name: self.job_name.clone(),
+            shard: self.shard,
+            array: self.array.clone(),
+            gang: self.gang,
+            ..self.task.options()?
+        };
+        options.task.time_limit = self.time_limit;
+        options.task.retries = self.retries;
+        options.task.requeue = self.no_requeue.then_some(false);
+        Ok(Submission {
+            options,
+            graph: self.file.clone(),
+            input: self.input.clone(),
+            output: self.output.clone(),
+        })
+    }
+}
+
+impl SubmitArgs {
+    pub(super) fn spec(&self) -> Result<JobSpec> {
+        let mut submission = self.batch.submission()?;
+        submission.options.at.clone_from(&self.at);
+        submission.options.after.clone_from(&self.after);
+        submission.read()
+    }
+}
+
+impl ServiceArgs {
+    /// Only a new service takes the current directory and environment.
+    pub(super) fn spec(&self, is_new: bool) -> Result<ServiceSpec> {
+        let mut job = self.task.options()?;
+        if is_new {
+            job.inherit()?;
+        }
+        let health = match (&self.health_http, &self.health_cmd) {
+            (Some(path), _) => Some(Health::Http(path.clone())),
+            (None, Some(line)) => Some(Health::Command(vec![
+                "sh".into(),
+                "-c".into(),
+                line.clone(),
+            ])),
+            (None, None) if self.health_tcp => Some(Health::Tcp),
+            (None, None) => self.no_health.then_some(Health::Running),
+        };
+        Ok(ServiceSpec {
+            job,
+            health,
+            health_grace: self.health_grace,
+            max_unavailable: self.max_unavailable,
+        })
+    }
+}

@@ -1,0 +1,256 @@
+//! Runs a command for each message, and keeps the lease alive meanwhile.
+
+use std::cell::Cell;
+use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use cli_console::exit::tell;
+use dbos_operation::service::failure;
+use dbos_operation::{Failure, Interrupts, Result};
+use futures::future::join_all;
+use ipc::mq::{Delivery, NO_LEASE, PAYLOAD_BYTES_MAX, Queue, Rejection, Reply};
+use rustix::process::Signal;
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::args::ConsumerArgs;
+use super::handler::Handler;
+use super::receive::{Until, next};
+
+/// How much later than its command a consumer may notice a signal that was sent to both.
+const SIGNAL_LAG: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Running,
+    /// No further message is received.
+    Finishing,
+    Killing,
+}
+
+struct Consumer<'a> {
+    queue: &'a Queue,
+    command: &'a [OsString],
+    until: Until,
+    lease: Duration,
+    as_json: bool,
+    /// Deliveries that may still start.
+    left: Cell<u64>,
+    phase: watch::Sender<Phase>,
+}
+
+pub async fn run(
+    queue: &Queue,
+    args: &ConsumerArgs,
+    command: &[OsString],
+    as_json: bool,
+    interrupts: &mut Interrupts,
+) -> Result<()> {
+    let consumer = Consumer {
+        queue,
+        command,
+        until: if args.drain {
+            Until::Drained
+        } else {
+            Until::Interrupted
+        },
+        lease: args.lease.unwrap_or(queue.lease()),
+        as_json,
+        left: Cell::new(args.limit.unwrap_or(u64::MAX)),
+        phase: watch::Sender::new(Phase::Running),
+    };
+    let work = join_all((0..args.jobs).map(|_| async {
+        let result = consumer.work().await;
+        if result.is_err() {
+            consumer.enter(Phase::Finishing);
+        }
+        result
+    }));
+    let signals = async {
+        interrupts.recv().await;
+        consumer.enter(Phase::Finishing);
+        tokio::select! {
+            () = interrupts.recv() => {}
+            () = sleep(Duration::from_millis(500)) => {
+                tell("waiting for the running commands; Ctrl-C again kills them");
+                interrupts.recv().await;
+            }
+        }
+        consumer.enter(Phase::Killing);
+        interrupts.recv().await;
+    };
+    tokio::select! {
+        results = work => results.into_iter().collect::<Result<()>>()?,
+        () = signals => {}
+    }
+    match *consumer.phase.borrow() {
+        Phase::Running => Ok(()),
+        _ => Err(Failure::interrupted()),
+    }
+}
+
+impl Consumer<'_> {
+    fn enter(&self, phase: Phase) {
+        self.phase
+            .send_modify(|current| *current = phase.max(*current));
+    }
+
+    async fn reached(&self, phase: Phase) {
+        let _ = self
+            .phase
+            .subscribe()
+            .wait_for(|current| *current >= phase)
+            .await;
+    }
+
+    async fn work(&self) -> Result<()> {
+        while let Some(left) = self.left.get().checked_sub(1) {
+            self.left.set(left);
+            let received = tokio::select! {
+                biased;
+                () = self.reached(Phase::Finishing) => break,
+                received = next(self.queue, 1, self.until, Some(self.lease)) => received?,
+            };
+            let Some(delivery) = received.first() else {
+                break;
+            };
+            self.handle(delivery).await?;
+        }
+        Ok(())
+    }
+
+    async fn handle(&self, delivery: &Delivery) -> Result<()> {
+        let mut handler = match Handler::start(self.command, self.queue.name(), delivery) {
+            Ok(handler) => handler,
+            Err(error) => {
+                // The message is not at fault. If this fails, the lease expires.
+                let _ = self.queue.release(&delivery.receipt).await;
+                let program = self.command[0].to_string_lossy();
+                return Err(Failure::new(format!("cannot run {program}: {error}")));
+            }
+        };
+        let (status, output) = tokio::select! {
+            finished = handler.finish() => finished?,
+            () = self.keep_lease(&delivery.receipt) => {
+                self.report(delivery, "lost", "the lease has ended, so the command was killed");
+                return Ok(());
+            }
+            () = self.reached(Phase::Killing) => {
+                drop(handler);
+                return self.queue.release(&delivery.receipt).await.map_err(failure);
+            }
+        };
+        if self.was_stopped_too(status).await {
+            return self.queue.release(&delivery.receipt).await.map_err(failure);
+        }
+        match self.settle(delivery, status, output).await {
+            Ok(()) => {}
+            Err(error) if error.sqlstate() == Some(NO_LEASE) => self.report_late(delivery),
+            Err(error) => self.report(delivery, "lost", &format!("{error}; it may come again")),
+        }
+        Ok(())
+    }
+
+    /// True if the signal that stops this consumer has also ended its command, as when systemd or a
+    /// cancel signals a whole process tree. The message is then not at fault.
+    async fn was_stopped_too(&self, status: ExitStatus) -> bool {
+        // A shell reports its child's signal as 128 plus the number.
+        let signal = status.signal().or(status.code().map(|code| code - 128));
+        let stops = [Signal::TERM, Signal::INT, Signal::HUP].map(|stop| Some(stop.as_raw()));
+        stops.contains(&signal)
+            && timeout(SIGNAL_LAG, self.reached(Phase::Finishing))
+                .await
+                .is_ok()
+    }
+
+    /// Extends the lease until that fails or comes too late.
+    async fn keep_lease(&self, receipt: &str) {
+        let mut extended = Instant::now();
+        loop {
+            sleep(self.lease / 3).await;
+            let asked = Instant::now();
+            match timeout_at(
+                extended + self.lease,
+                self.queue.extend(receipt, self.lease),
+            )
+            .await
+            {
+                Ok(Ok(())) => extended = asked,
+                Ok(Err(error)) if error.sqlstate() != Some(NO_LEASE) => {}
+                _ => return,
+            }
+        }
+    }
+
+    async fn settle(
+        &self,
+        delivery: &Delivery,
+        status: ExitStatus,
+        output: Vec<u8>,
+    ) -> dbos_client::Result<()> {
+        let problem = (!status.success()).then(|| format!("the command ended with {status}"));
+        let mut outcome = "acknowledged";
+        if let Some(token) = delivery.reply_to() {
+            let reply = match output.len() > PAYLOAD_BYTES_MAX {
+                true => Reply {
+                    payload: Vec::new(),
+                    error: Some(format!("the reply has more than {PAYLOAD_BYTES_MAX} bytes")),
+                },
+                false => Reply {
+                    payload: output,
+                    error: problem.clone(),
+                },
+            };
+            if self.queue.broker().reply(token, &reply).await? {
+                outcome = "replied";
+            }
+        }
+        // A requester that has got the failure as its reply decides whether to ask again.
+        if let Some(problem) = problem.as_ref().filter(|_| outcome != "replied") {
+            let how = Rejection {
+                reason: Some(problem),
+                ..Rejection::default()
+            };
+            match self.queue.reject(&delivery.receipt, how).await? {
+                true => self.report(delivery, "dead", &format!("{problem}; it is a dead letter")),
+                false => self.report(
+                    delivery,
+                    "retried",
+                    &format!("{problem}; it will be retried"),
+                ),
+            }
+            return Ok(());
+        }
+        match self.queue.ack(&[&delivery.receipt]).await?.is_empty() {
+            true => self.report(delivery, outcome, problem.as_deref().unwrap_or_default()),
+            false => self.report_late(delivery),
+        }
+        Ok(())
+    }
+
+    fn report_late(&self, delivery: &Delivery) {
+        self.report(
+            delivery,
+            "lost",
+            "the lease ended before the command; it may come again",
+        );
+    }
+
+    fn report(&self, delivery: &Delivery, outcome: &str, problem: &str) {
+        let Delivery { id, deliveries, .. } = delivery;
+        if self.as_json {
+            println!(
+                "{}",
+                json!({"id": id, "deliveries": deliveries, "outcome": outcome})
+            );
+        }
+        if !problem.is_empty() {
+            tell(format!(
+                "dbos: message {id}, delivery {deliveries}: {problem}"
+            ));
+        }
+    }
+}

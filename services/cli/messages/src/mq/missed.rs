@@ -1,0 +1,62 @@
+//! Shows how many messages a subscription's topics have removed before it read them.
+
+use std::time::Duration;
+
+use cli_console::exit::tell;
+use dbos_client::first_field;
+use dbos_operation::Result;
+use ipc::mq::{Broker, Queue};
+
+const COUNT: &str = include_str!("sql/missed.sql");
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// A query for the rows of `mq.subscriptions`, with the column `missed` if the service counts it.
+pub async fn subscriptions(broker: &Broker) -> &'static str {
+    match count(broker, "sub:").await {
+        Err(error) if error.sqlstate() == Some("42703") => "SELECT * FROM mq.subscriptions",
+        _ => include_str!("sql/subscriptions.sql"),
+    }
+}
+
+async fn count(broker: &Broker, queue: &str) -> dbos_client::Result<i64> {
+    first_field(
+        &broker
+            .client()
+            .read("sub", COUNT, &[&"sub", &queue])
+            .await?,
+    )
+}
+
+/// Runs a consumer of `queue`. If that is a subscription, it warns of missed messages before the
+/// consumer starts, and whenever their number has grown.
+pub async fn warning_during(queue: &Queue, work: impl Future<Output = Result<()>>) -> Result<()> {
+    if !queue.name().starts_with("sub:") {
+        return work.await;
+    }
+    let mut reported = warn(queue, 0).await;
+    let watch = async {
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            reported = warn(queue, reported).await;
+        }
+    };
+    tokio::select! {
+        result = work => result,
+        never = watch => never,
+    }
+}
+
+/// Returns the present count. The consumer itself reports an unavailable cluster.
+async fn warn(queue: &Queue, reported: i64) -> i64 {
+    let missed = count(queue.broker(), queue.name())
+        .await
+        .unwrap_or(reported);
+    if missed > reported {
+        tell(format!(
+            "dbos: {} has missed {missed} messages so far: their topic removed them before they \
+             were read; `dbos topic create` raises a topic's limits",
+            queue.name()
+        ));
+    }
+    missed
+}

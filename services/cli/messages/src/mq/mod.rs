@@ -1,0 +1,51 @@
+//! `dbos queue` and `dbos topic`.
+
+mod access;
+pub mod args;
+mod consume;
+mod handler;
+mod missed;
+pub mod payload;
+mod peek;
+pub mod print;
+pub mod queue;
+mod receive;
+mod send;
+pub mod topic;
+
+use std::time::Duration;
+
+use cli_console::TargetArgs;
+use cli_console::output::late_spinner;
+use dbos_client::{Options, Params, field};
+use dbos_operation::service::{client_with, failure};
+use dbos_operation::{Failure, Result};
+use ipc::mq::Broker;
+use serde_json::Value;
+
+async fn broker(target: &TargetArgs) -> Result<Broker> {
+    let options = Options {
+        application_name: "dbos".into(),
+        // A failover must not end a pipeline or a consumer.
+        deadline: Duration::from_secs(60),
+        ..Options::default()
+    };
+    client_with(target, options).await.map(Broker::new)
+}
+
+/// The rows of a query as JSON objects.
+async fn rows(broker: &Broker, query: &str, params: Params<'_>) -> Result<Vec<Value>> {
+    let _progress = late_spinner("counting messages");
+    let sql = format!("SELECT row_to_json(r)::text FROM ({query}) r");
+    let found = broker.client().read_all(&sql, params).await;
+    let parse = |row| serde_json::from_str(field(row, 0).map_err(failure)?).map_err(Failure::new);
+    found.map_err(failure)?.iter().map(parse).collect()
+}
+
+/// Prints the result of a change.
+fn report(as_json: bool, json: Value, text: String) {
+    match as_json {
+        true => println!("{json}"),
+        false => println!("{}", dbos_text::escape::line(&text)),
+    }
+}

@@ -1,0 +1,125 @@
+//! Prints messages without leasing them.
+
+use std::io::Write;
+
+use cli_console::exit::{tell, written};
+use dbos_client::{Params, field};
+use dbos_operation::service::failure;
+use dbos_operation::{Failure, Result};
+use ipc::mq::Queue;
+use serde_json::Value;
+
+use super::print;
+use super::receive::{Format, POLL};
+
+const PEEK_PAGE: u32 = 16;
+
+/// Prints the oldest messages or dead letters of a queue. Without a limit, it goes on until Ctrl-C.
+pub async fn peek(queue: &Queue, dead: bool, limit: Option<u32>, format: Format) -> Result<()> {
+    if queue.name().starts_with("sub:") && !dead {
+        tell(
+            "this shows only what the subscription has fetched; `dbos topic subscribe` reads its topics",
+        );
+    }
+    queue.sweep().await.map_err(failure)?;
+    let mut pages: Vec<Page<'_>> = queue
+        .shards()
+        .map(|(home, shard)| Page::new(home, shard))
+        .collect();
+    let mut left = limit.map_or(u64::MAX, u64::from);
+    while left > 0 {
+        for page in pages
+            .iter_mut()
+            .filter(|page| page.rows.is_empty() && !page.is_last)
+        {
+            page.fetch(queue, dead).await?;
+        }
+        let filled = pages.iter_mut().filter(|page| !page.rows.is_empty());
+        let oldest = filled.min_by_key(|page| page.rows.last().map(|(sent_at, ..)| *sent_at));
+        let Some((_, fields, payload)) = oldest.and_then(|page| page.rows.pop()) else {
+            if limit.is_some() {
+                break;
+            }
+            tokio::time::sleep(POLL).await;
+            pages.iter_mut().for_each(|page| page.is_last = false);
+            continue;
+        };
+        let out = &mut std::io::stdout().lock();
+        written(match format {
+            Format::Json => writeln!(out, "{}", print::with_payload(fields, &payload)),
+            Format::Raw => print::raw(out, &payload, limit != Some(1)),
+            Format::Line => {
+                let state = fields[if dead { "reason" } else { "state" }].as_str();
+                let state = dbos_text::escape::line(state.unwrap_or_default());
+                writeln!(
+                    out,
+                    "{}\t{state}\t{}",
+                    fields["id"],
+                    print::one_line(&payload)
+                )
+            }
+        })?;
+        left -= 1;
+    }
+    Ok(())
+}
+
+/// The next messages of one shard.
+struct Page<'a> {
+    home: &'a str,
+    shard: &'a str,
+    after: i64,
+    is_last: bool,
+    /// The oldest is last.
+    rows: Vec<(std::time::SystemTime, Value, Vec<u8>)>,
+}
+
+impl<'a> Page<'a> {
+    fn new(home: &'a str, shard: &'a str) -> Self {
+        Self {
+            home,
+            shard,
+            after: 0,
+            is_last: false,
+            rows: Vec::new(),
+        }
+    }
+
+    async fn fetch(&mut self, queue: &Queue, dead: bool) -> Result<()> {
+        let (view, fields) = match dead {
+            true => ("dead_letters", "'dead_at', dead_at, 'reason', reason"),
+            false => ("messages", "'state', state, 'due_at', due_at"),
+        };
+        let sql = format!(
+            "SELECT id, sent_at, payload, headers::text, json_build_object('id', id, 'deliveries', deliveries, \
+             'topic', topic, 'key', key, 'sent_at', sent_at, {fields})::text \
+             FROM mq.{view} WHERE home = $1 AND shard = $2 AND id > $3 ORDER BY id LIMIT {PEEK_PAGE}"
+        );
+        let params: Params<'_> = &[&self.home, &self.shard, &self.after];
+        let found = queue
+            .broker()
+            .client()
+            .read(self.home, &sql, params)
+            .await
+            .map_err(failure)?;
+        self.is_last = found.len() < PEEK_PAGE as usize;
+        for row in found.iter().rev() {
+            let columns = (|| {
+                Ok((
+                    field(row, 0)?,
+                    field(row, 1)?,
+                    field(row, 2)?,
+                    field(row, 3)?,
+                    field(row, 4)?,
+                ))
+            })();
+            let (id, sent_at, payload, headers, json): (i64, _, _, Option<&str>, &str) =
+                columns.map_err(failure)?;
+            let mut fields: Value = serde_json::from_str(json).map_err(Failure::new)?;
+            fields["headers"] = ipc::mq::parse_headers(headers.unwrap_or("{}")).into();
+            self.after = self.after.max(id);
+            self.rows.push((sent_at, fields, payload));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,188 @@
+//! `dbos topic`.
+
+use std::time::Duration;
+
+use cli_console::exit::tell;
+use cli_console::output::late_spinner;
+use cli_console::table;
+use dbos_operation::service::failure;
+use dbos_operation::{Interrupts, Result};
+use ipc::mq::{Broker, Retention, Start};
+use serde_json::json;
+
+use super::args::{Common, SubscribeArgs, TopicCommand};
+use super::receive::{Format, Printer, Until};
+use super::send::Destination;
+use super::{access, broker, consume, missed, report, rows};
+
+/// The temporary subscription of a killed command is removed after this long.
+const IDLE: Duration = Duration::from_secs(120);
+const TOPIC_COLUMNS: [&str; 7] = [
+    "topic",
+    "messages",
+    "bytes",
+    "first_offset",
+    "last_offset",
+    "subscriptions",
+    "retention_s",
+];
+const SUBSCRIPTION_COLUMNS: [&str; 9] = [
+    "subscription",
+    "pattern",
+    "durable",
+    "lag",
+    "leased",
+    "dead",
+    "missed",
+    "redeliveries",
+    "oldest_age_s",
+];
+
+pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
+    use TopicCommand as C;
+    let (broker, as_json) = (broker(&common.target).await?, common.json);
+    match command {
+        C::Publish { topic, batch } => {
+            let destination = Destination::Topic(&broker, &topic);
+            destination
+                .send(&batch, batch.message.options(), as_json)
+                .await?;
+        }
+        C::Subscribe(args) => subscribe(&broker, &args, as_json).await?,
+        C::List { subscriptions } => list(&broker, subscriptions, as_json).await?,
+        C::Create {
+            topic,
+            retention,
+            max_messages,
+            max_bytes,
+        } => {
+            let keep = Retention {
+                time: retention,
+                messages: max_messages,
+                bytes: max_bytes,
+            };
+            let created = broker.create_topic(&topic, keep).await.map_err(failure)?;
+            maintain(&broker).await?;
+            let text = match created {
+                true => format!("created topic {topic}"),
+                false => format!("topic {topic} exists, and has the given settings"),
+            };
+            report(as_json, json!({"topic": topic, "created": created}), text);
+        }
+        C::Rm { topic, force } => {
+            let progress = late_spinner("deleting");
+            broker.remove_topic(&topic, force).await.map_err(failure)?;
+            progress.finish_and_clear();
+            report(
+                as_json,
+                json!({"topic": topic, "removed": true}),
+                format!("removed topic {topic}"),
+            );
+        }
+        C::Replay { group, start } => {
+            broker
+                .replay(&group, start.start())
+                .await
+                .map_err(failure)?;
+            report(
+                as_json,
+                json!({"subscription": group, "moved": true}),
+                format!("moved subscription {group}{}", start.shown_time()),
+            );
+        }
+        C::Unsubscribe { group } => {
+            broker.unsubscribe(&group).await.map_err(failure)?;
+            report(
+                as_json,
+                json!({"subscription": group, "removed": true}),
+                format!("removed subscription {group}"),
+            );
+        }
+        C::Access(command) => access::run(&broker, access::Kind::Topic, command, as_json).await?,
+        C::Request { topic, request } => {
+            Destination::Topic(&broker, &topic)
+                .request(&request, as_json)
+                .await?
+        }
+    }
+    Ok(())
+}
+
+async fn maintain(broker: &Broker) -> Result<()> {
+    let _progress = late_spinner("removing old messages");
+    broker.maintain().await.map_err(failure)
+}
+
+async fn list(broker: &Broker, subscriptions: bool, as_json: bool) -> Result<()> {
+    maintain(broker).await?;
+    let (sql, columns): (String, &[&str]) = if subscriptions {
+        let all = missed::subscriptions(broker).await;
+        (
+            format!("{all} ORDER BY subscription"),
+            &SUBSCRIPTION_COLUMNS,
+        )
+    } else {
+        (
+            "SELECT * FROM mq.topics ORDER BY topic".into(),
+            &TOPIC_COLUMNS,
+        )
+    };
+    table::print(&rows(broker, &sql, &[]).await?, columns, as_json)
+}
+
+async fn subscribe(broker: &Broker, args: &SubscribeArgs, as_json: bool) -> Result<()> {
+    maintain(broker).await?;
+    let mut interrupts = Interrupts::listen()?;
+    let temporary = || format!("temporary-{}", uuid::Uuid::new_v4().simple());
+    let name = args.group.clone().unwrap_or_else(temporary);
+    let (start, idle) = (args.start.start(), args.group.is_none().then_some(IDLE));
+    let created = broker
+        .subscribe(&name, &args.pattern, start, idle)
+        .await
+        .map_err(failure)?;
+    if !created && start != Start::New {
+        tell(format!(
+            "group {name} exists and continues where it was; `dbos topic replay` moves it"
+        ));
+    }
+    let time = if created {
+        args.start.shown_time()
+    } else {
+        String::new()
+    };
+    tell(format!("subscribed to {}{time}", args.pattern));
+    let result = follow(broker, &name, args, as_json, &mut interrupts).await;
+    if idle.is_some() {
+        // If this fails, the subscription expires.
+        let _ = tokio::time::timeout(Duration::from_secs(5), broker.unsubscribe(&name)).await;
+    }
+    result
+}
+
+async fn follow(
+    broker: &Broker,
+    name: &str,
+    args: &SubscribeArgs,
+    as_json: bool,
+    interrupts: &mut Interrupts,
+) -> Result<()> {
+    let queue = &broker.open(&format!("sub:{name}")).await.map_err(failure)?;
+    let consumer = &args.consumer;
+    if !args.command.is_empty() {
+        let consuming = consume::run(queue, consumer, &args.command, as_json, interrupts);
+        return missed::warning_during(queue, consuming).await;
+    }
+    let printer = Printer {
+        queue,
+        format: Format::of(as_json, args.raw),
+        until: if consumer.drain {
+            Until::Drained
+        } else {
+            Until::Interrupted
+        },
+        limit: consumer.limit,
+        lease: consumer.lease,
+        acknowledges: true,
+    };
+    missed::warning_during(queue, printer.run(interrupts)).await
+}

@@ -1,0 +1,126 @@
+//! `dbos forget`.
+
+use std::io::IsTerminal;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use clap::Args;
+use cli_console::TargetArgs;
+use cli_console::exit::tell;
+use cli_console::output::confirmed;
+use dbos_backup::erasures;
+use dbos_cluster::{Target, history};
+use dbos_operation::{Failure, Result};
+use dbos_text::escape;
+use provenance::forget::{Copies, Report, Request, forget, preview};
+use provenance::governance::{Session, subject};
+
+#[derive(Args)]
+pub struct ForgetArgs {
+    /// The people, as the subject columns spell them
+    #[arg(required = true, value_name = "SUBJECT", value_parser = subject)]
+    subjects: Vec<String>,
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+    /// Confirm that the rows which the command calls uncertain are other people's
+    #[arg(long)]
+    keep_uncertain: bool,
+    /// How long to wait for the nodes to rewrite their files
+    #[arg(long, default_value = "30m", value_parser = dbos_text::times::span)]
+    timeout: Duration,
+    /// Print one line of JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+pub async fn run(args: ForgetArgs) -> Result<()> {
+    if !args.yes && (args.json || !std::io::stdin().is_terminal()) {
+        return Err(Failure::usage(
+            "an erasure cannot be undone: pass --yes to confirm",
+        ));
+    }
+    let request = Request {
+        subjects: &args.subjects,
+        keep_uncertain: args.keep_uncertain,
+        timeout: args.timeout,
+        spelling: crate::spelling,
+        copies: &LocalCopies(&args.target),
+    };
+    let mut session = Session::open(&args.target).await?;
+    let found = preview(&mut session, &request).await?;
+    if !args.yes {
+        found.iter().for_each(tell);
+        if found.is_empty() {
+            tell("no live row has personal values of these subjects");
+        }
+        tell("AS OF, rollback and replay will not reach any time before the erasure");
+        if !confirmed("erase for good?")? {
+            return Err(Failure::new("nothing was erased"));
+        }
+    }
+    let report = forget(&mut session, &request).await?;
+    print(&report, args.json);
+    report.outcome()
+}
+
+/// The archives and backups that this machine can reach.
+struct LocalCopies<'a>(&'a Target);
+
+impl Copies for LocalCopies<'_> {
+    fn history(&self) -> Result<Command> {
+        history::command(self.0)
+    }
+
+    fn has_local_archive(&self) -> Result<bool> {
+        let archives = self.0.cluster()?.map(|spec| spec.archives()).transpose()?;
+        Ok(archives.is_some_and(|all| !all.is_empty()))
+    }
+
+    fn update_backup(&self, directory: &Path, stamps: &[i64], all: &[String]) -> Result<bool> {
+        let is_here = erasures::holds_backup(directory, stamps)?;
+        if is_here {
+            erasures::store(directory, all)?;
+        }
+        Ok(is_here)
+    }
+}
+
+fn print(report: &Report, as_json: bool) {
+    for backup in report.backups.iter().filter(|own| !own.updated) {
+        tell(format!(
+            "warning: the backups in {} were not reached; if they still exist, run \
+                 `dbos governance update-backup` on them",
+            backup.directory
+        ));
+    }
+    for row in &report.uncertain {
+        tell(format!(
+            "warning: the events of {} stay: the transaction that deleted this row inserted one \
+                 of the subject, with other values",
+            escape::line(row)
+        ));
+    }
+    if as_json {
+        return println!("{}", serde_json::json!(report));
+    }
+    let purged = report.nodes.iter().filter(|node| node.complete).count();
+    println!("live rows        {}", report.rows);
+    println!("events           {}", report.events);
+    println!("recorded calls   {}", report.recorded_calls);
+    println!("archived events  {}", report.archived_events);
+    println!("nodes purged     {purged} of {}", report.nodes.len());
+    for backup in report.backups.iter().filter(|own| own.updated) {
+        let directory = escape::line(&backup.directory);
+        println!("the backups in {directory} keep their files; a restore repeats the erasure");
+    }
+    if report.complete {
+        println!(
+            "the erasure of {} is complete",
+            escape::line(&report.subjects.join(", "))
+        );
+    }
+}

@@ -1,0 +1,211 @@
+//! `dbos provenance who`, `upstream`, `downstream` and `leak`.
+
+use std::time::Duration;
+
+use clap::Args;
+use cli_console::TargetArgs;
+use cli_console::exit::tell;
+use cli_console::output::ColumnType::{self, Number, Text};
+use cli_console::output::{Rows, late_spinner};
+use dbos_client::{Client, Options, Params, first_field};
+use dbos_operation::Result;
+use dbos_operation::service::{self, failure};
+use dbos_text::times::{self, sql_interval as interval};
+use provenance::statements;
+
+use super::capture::query;
+
+/// A question reads all retained events, which takes longer than a client usually waits.
+const TIME_LIMIT: Duration = Duration::from_secs(3600);
+
+const EDGE: [(&str, ColumnType); 5] = [
+    ("depth", Number),
+    ("source", Text),
+    ("kind", Text),
+    ("target", Text),
+    ("at", Text),
+];
+
+#[derive(Args)]
+pub struct Question {
+    /// /PATH, job:ID, message:QUEUE/ID or row:TABLE:KEY; --help lists more
+    ///
+    /// A file is /PATH in your tree, or file:USER:/PATH. A job is job:ID or job:POOL/ID. A message is
+    /// message:QUEUE/ID or message:topic:TOPIC/OFFSET. A row is row:TABLE:KEY, where KEY is the
+    /// primary key's values separated by commas, or a JSON object.
+    ///
+    /// Also table:NAME, queue:NAME, workflow:ID, mount:ID, user:NAME and transaction:ID.
+    subject: String,
+    /// Use only the events from this time on: a timestamp, UTC unless it has an offset, or a
+    /// duration such as 10m for so long ago
+    #[arg(
+        long,
+        value_name = "TIME",
+        default_value = "-infinity",
+        hide_default_value = true,
+        allow_hyphen_values = true
+    )]
+    since: String,
+}
+
+#[derive(Args)]
+pub struct Search {
+    #[command(flatten)]
+    question: Question,
+    /// A write depends on its actor's reads of at most this long before [default: a job's whole
+    /// run; for other actors 5s, or with `leak` 1m]
+    #[arg(long, value_name = "DURATION", value_parser = times::span)]
+    within: Option<Duration>,
+    /// Follow at most this many reads and writes in a row
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(i32).range(1..=1000))]
+    depth: i32,
+}
+
+#[derive(Args)]
+pub struct Leak {
+    #[command(flatten)]
+    search: Search,
+    /// Where the data may have gone, named as the subject is
+    destination: String,
+}
+
+/// A question with its connection.
+struct Asked {
+    client: Client,
+    subject: String,
+    since: String,
+}
+
+impl Asked {
+    async fn new(target: &TargetArgs, question: &Question) -> Result<Self> {
+        let options = Options {
+            application_name: "dbos".into(),
+            deadline: TIME_LIMIT,
+            attempt_timeout: TIME_LIMIT,
+            ..Options::default()
+        };
+        let client = service::client_with(target, options).await?;
+        let ago = times::age(&question.since);
+        let since = times::past_utc(&question.since);
+        let params: Params = &[&ago.map(interval), &ago.is_none().then_some(since)];
+        let rows = client.read_all(statements::SINCE, params).await;
+        let since = rows.and_then(|rows| first_field(&rows)).map_err(|error| {
+            failure(error).hint(
+                "--since takes a duration such as 10m, or a time such as '2030-01-31 12:00+00'",
+            )
+        })?;
+        let subject = node(&client, &question.subject).await?;
+        Ok(Self {
+            client,
+            subject,
+            since,
+        })
+    }
+
+    /// Runs a question whose parameters are the subject, the start of the period, and `more`.
+    async fn answer(
+        &self,
+        sql: &str,
+        more: Params<'_>,
+        columns: &[(&str, ColumnType)],
+    ) -> Result<Rows> {
+        let progress = late_spinner("reading the events");
+        let first: Params = &[&self.subject, &self.since];
+        let rows = query(&self.client, sql, &[first, more].concat(), columns).await;
+        progress.finish_and_clear();
+        let rows = rows?;
+        let lost = self.client.read_all(statements::LOST, &[&self.since]).await;
+        let lost: i64 = lost.and_then(|rows| first_field(&rows)).map_err(failure)?;
+        if lost > 0 {
+            tell(format!(
+                "dbos: the answer may be incomplete: {lost} events of the period were not recorded"
+            ));
+        }
+        if rows.rows.is_empty() {
+            self.require_known(&self.subject).await?;
+        }
+        Ok(rows)
+    }
+
+    /// An empty answer about a misspelt name must not look like an all-clear.
+    async fn require_known(&self, subject: &str) -> Result<()> {
+        let params: Params = &[&subject, &self.since];
+        let known = self
+            .client
+            .read_all(statements::REQUIRE_KNOWN, params)
+            .await;
+        known.map(drop).map_err(failure)
+    }
+}
+
+/// A bare path is in the tree that `dbos fs` uses without `--user`.
+async fn node(client: &Client, subject: &str) -> Result<String> {
+    if !subject.starts_with('/') {
+        return Ok(subject.to_owned());
+    }
+    let user = cli_files::Actor::new(client, None).await?.user;
+    Ok(format!("file:{user}:{subject}"))
+}
+
+fn print(rows: &Rows, json: bool, if_empty: &str) -> Result<()> {
+    if rows.rows.is_empty() && !json {
+        println!("{if_empty}");
+        return Ok(());
+    }
+    rows.print(json)
+}
+
+pub async fn who(target: &TargetArgs, question: Question, json: bool) -> Result<()> {
+    let columns = [
+        ("actor", Text),
+        ("user_name", Text),
+        ("action", Text),
+        ("object", Text),
+        ("transactions", Number),
+        ("first_at", Text),
+        ("last_at", Text),
+    ];
+    let asked = Asked::new(target, &question).await?;
+    asked
+        .answer(statements::WHO, &[], &columns)
+        .await?
+        .print(json)
+}
+
+pub async fn upstream(target: &TargetArgs, search: Search, json: bool) -> Result<()> {
+    let edges = closure(target, statements::UPSTREAM, search).await?;
+    print(&edges, json, "the recorded events show nothing upstream")
+}
+
+pub async fn downstream(target: &TargetArgs, search: Search, json: bool) -> Result<()> {
+    let edges = closure(target, statements::DOWNSTREAM, search).await?;
+    print(&edges, json, "the recorded events show nothing downstream")
+}
+
+async fn closure(target: &TargetArgs, sql: &str, search: Search) -> Result<Rows> {
+    let asked = Asked::new(target, &search.question).await?;
+    let (within, depth) = (search.within.map(interval), search.depth);
+    let edges = asked.answer(sql, &[&within, &depth], &EDGE).await?;
+    if edges
+        .rows
+        .last()
+        .is_some_and(|edge| edge[0] == Some(depth.to_string()))
+    {
+        tell(format!(
+            "dbos: the search stopped at depth {depth}; --depth raises the limit"
+        ));
+    }
+    Ok(edges)
+}
+
+pub async fn leak(target: &TargetArgs, leak: Leak, json: bool) -> Result<()> {
+    let asked = Asked::new(target, &leak.search.question).await?;
+    let destination = node(&asked.client, &leak.destination).await?;
+    let within = leak.search.within.map(interval);
+    let more: Params = &[&within, &leak.search.depth, &destination];
+    let path = asked.answer(statements::LEAK, more, &EDGE).await?;
+    if path.rows.is_empty() {
+        asked.require_known(&destination).await?;
+    }
+    print(&path, json, "the recorded events show no path")
+}

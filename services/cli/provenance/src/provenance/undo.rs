@@ -1,0 +1,206 @@
+//! `dbos provenance undo`.
+
+use std::io::IsTerminal;
+use std::time::SystemTime;
+
+use clap::{Args, ValueEnum};
+use cli_console::exit::tell;
+use cli_console::output::{confirmed, late_spinner};
+use cli_console::{TargetArgs, table};
+use dbos_operation::{Failure, Result, UNKNOWN, db};
+use dbos_text::{escape, times};
+use provenance::undo::{Error, OnConflict, Report, Request, Undo};
+use serde_json::Value;
+use tokio_postgres::Client;
+
+const SUBMITTED: &str = "SELECT submitted_at FROM sched.job WHERE pool = $1 AND job_id = $2";
+/// The parts of a report that are printed as tables: field, heading and columns.
+const SECTIONS: [(&str, &str, &str); 4] = [
+    (
+        "tables",
+        "Changed rows:",
+        "table inserted updated deleted conflicts already_reverted",
+    ),
+    (
+        "rows",
+        "The first of them, with conflicts first:",
+        "table key before after conflict",
+    ),
+    (
+        "dependents",
+        "What depended on them, and is not reverted:",
+        "actor did table events transactions",
+    ),
+    (
+        "not_reverted",
+        "Changes of jobs, files and queues, which are not reverted:",
+        "table changes",
+    ),
+];
+
+#[derive(Args)]
+pub struct UndoArgs {
+    /// Revert the writes of this user
+    #[arg(long, required_unless_present = "job", requires = "since")]
+    user: Option<String>,
+    /// Revert the writes of this job
+    #[arg(long, value_name = "[POOL/]ID", value_parser = job)]
+    job: Option<(i32, i64)>,
+    /// From this time, such as '2026-01-31 14:00' (local unless it has an offset), or this long
+    /// ago, such as 10m [default: the job's submission]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
+    since: Option<SystemTime>,
+    /// Before this time, which is local unless it has an offset [default: now]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
+    until: Option<SystemTime>,
+    /// Only in this table. May be repeated
+    #[arg(long)]
+    table: Vec<String>,
+    /// A captured column has been renamed, or without NEW dropped. May be repeated
+    #[arg(long, value_name = "OLD=[NEW]", value_parser = column)]
+    column: Vec<(String, Option<String>)>,
+    /// What to do with a row that has changed again since
+    #[arg(long, value_enum, default_value = "stop")]
+    on_conflict: Conflicts,
+    /// Revert the rest if a table cannot be restored, or if events are missing
+    #[arg(long)]
+    partial: bool,
+    /// Only show the changes and what depended on them
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Conflicts {
+    /// Revert nothing
+    Stop,
+    /// Leave that row as it is
+    Skip,
+    /// Revert that row too
+    Overwrite,
+}
+
+fn job(text: &str) -> Result<(i32, i64), String> {
+    let (pool, id) = text.split_once('/').unwrap_or(("0", text));
+    let job = pool.parse().ok().zip(id.parse().ok());
+    job.ok_or_else(|| "expected a job's id, such as 17, or 2/17 in pool 2".into())
+}
+
+fn column(text: &str) -> Result<(String, Option<String>), String> {
+    let (old, new) = text.split_once('=').ok_or("expected OLD=NEW or OLD=")?;
+    Ok((old.into(), (!new.is_empty()).then(|| new.into())))
+}
+
+pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<()> {
+    let (dry_run, asks) = (args.dry_run, !args.dry_run && !args.yes);
+    if asks && (as_json || !std::io::stdin().is_terminal()) {
+        let message = "undo changes rows: pass --yes to confirm, or --dry-run to see them";
+        return Err(Failure::usage(message));
+    }
+    let client = db::connect_to(target).await?;
+    let request = request(&client, args).await?;
+    let until = request.until.map_or_else(|| "now".into(), times::shown);
+    tell(format!(
+        "the period is from {} until {until}",
+        times::shown(request.since)
+    ));
+    let progress = late_spinner("reading the events");
+    let undo = Undo::load(&client, request).await.map_err(failure)?;
+    let mut report = undo.preview(&client).await.map_err(failure)?;
+    progress.finish_and_clear();
+    let shown = report.to_json();
+    if !as_json {
+        print(&shown)?;
+    }
+    let question = format!("revert {} rows?", report.reverts);
+    let can_revert = !dry_run && report.obstacle.is_none() && report.reverts > 0;
+    if can_revert && (!asks || confirmed(&question)?) {
+        let _progress = late_spinner("reverting");
+        let reverted = undo.revert(&client).await.map_err(failure)?;
+        report = reverted.with_dependents_of(report);
+    }
+    conclude(&report, &shown, as_json)
+}
+
+async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
+    let mut since = args.since;
+    if let (None, Some((pool, id))) = (since, args.job) {
+        let row = client.query_opt(SUBMITTED, &[&pool, &id]).await;
+        since = row
+            .map_err(|error| db::failure(&error))?
+            .map(|row| row.get(0));
+    }
+    let unknown = || Failure::not_found("no such job").hint("if it has expired, pass --since");
+    Ok(Request {
+        user: args.user,
+        job: args.job.map(|(pool, id)| format!("{pool}/{id}")),
+        since: since.ok_or_else(unknown)?,
+        until: args.until,
+        tables: args.table,
+        columns: args.column,
+        on_conflict: match args.on_conflict {
+            Conflicts::Stop => OnConflict::Stop,
+            Conflicts::Skip => OnConflict::Skip,
+            Conflicts::Overwrite => OnConflict::Overwrite,
+        },
+        partial: args.partial,
+    })
+}
+
+fn list<'a>(report: &'a Value, field: &str) -> &'a [Value] {
+    report[field].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn print(report: &Value) -> Result<()> {
+    for (field, heading, columns) in SECTIONS {
+        if !list(report, field).is_empty() {
+            println!("{heading}");
+            let columns: Vec<&str> = columns.split(' ').collect();
+            table::print(list(report, field), &columns, false)?;
+        }
+    }
+    list(report, "refusals")
+        .iter()
+        .chain(list(report, "notes"))
+        .for_each(print_note);
+    Ok(())
+}
+
+fn print_note(note: &Value) {
+    println!("note: {}", escape::line(note.as_str().unwrap_or_default()));
+}
+
+fn conclude(report: &Report, shown: &Value, as_json: bool) -> Result<()> {
+    let (json, reverts, conflicts) = (report.to_json(), report.reverts, report.conflicts);
+    if as_json {
+        println!("{json}");
+    }
+    if let Some(obstacle) = &report.obstacle {
+        return Err(Failure::new(format!("nothing was changed: {obstacle}")));
+    }
+    if !as_json {
+        let notes = list(&json, "notes").iter();
+        notes.skip(list(shown, "notes").len()).for_each(print_note);
+        match (report.committed, reverts) {
+            (true, _) => println!("reverted {reverts} rows; {conflicts} rows had conflicts"),
+            (false, 0) => println!("there is no captured change to revert"),
+            (false, _) => println!("nothing was changed; {reverts} rows would be reverted"),
+        }
+    }
+    Ok(())
+}
+
+fn failure(error: Error) -> Failure {
+    match error {
+        Error::Refused(why) => Failure::new(format!("nothing was changed: {why}")),
+        Error::Commit(error) if error.code().is_none() => Failure::with_code(
+            UNKNOWN,
+            format!("outcome unknown: {}", db::describe(&error)),
+        )
+        .hint("run the command again: it leaves reverted rows as they are"),
+        Error::Commit(error) | Error::Database(error) => db::failure(&error),
+    }
+}

@@ -1,0 +1,18 @@
+//! `dbos sql` and `dbos top`.
+
+mod sql;
+mod top;
+
+use cli_console::block_on;
+use dbos_operation::Result;
+
+pub use sql::{SqlArgs, SyntaxCheck};
+pub use top::TopArgs;
+
+pub fn sql(args: SqlArgs, syntax_error: SyntaxCheck) -> Result<()> {
+    block_on(sql::run(args, syntax_error))
+}
+
+pub fn top(args: TopArgs) -> Result<()> {
+    block_on(top::run(args))
+}

@@ -1,0 +1,105 @@
+//! The command line: arguments and printing over the libraries in `services`.
+//!
+//! This crate lists the commands (`args`) and dispatches them. Each crate in its folder is one
+//! group of commands, over the shared crate `console`. A group's functions are neither generic nor
+//! `async`, so an edit of a command compiles only its group again.
+//!
+//! None of these crates depends on a node or on the SQL engine. `services/dbos` passes in what they
+//! need of those as a [`Kernel`].
+
+mod args;
+mod help;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::Parser;
+use cli_console::exit::{self, BROKEN_PIPE};
+use cli_console::output::Terminal;
+use cli_shell::SyntaxCheck;
+use dbos_backup::Catalogues;
+use dbos_operation::{Result, inherited, program};
+use kernel_api::NodeConfig;
+
+use args::{Cli, Command};
+
+/// What the commands need of the node and the SQL engine.
+pub struct Kernel {
+    /// `dbos node`, with the path of the configuration.
+    pub run_node: fn(&Path) -> Result<()>,
+    /// `dbos node --check`.
+    pub check_node: fn(&Path) -> Result<()>,
+    pub syntax_error: SyntaxCheck,
+    pub catalogues: &'static dyn Catalogues,
+}
+
+/// Runs the command in this process's arguments.
+pub fn main(kernel: &Kernel) -> ExitCode {
+    dbos_operation::observe(&Terminal);
+    inherited::raise_open_files();
+    if dbos_boot::is_process_one() {
+        dbos_boot::run();
+    }
+    // An upgrade may replace the file later. Those who need the path report an error.
+    let _ = program::path();
+    let ended = match Cli::try_parse() {
+        Ok(cli) => exit::end_where_output_ends(|| run(cli.command, kernel)),
+        Err(error) if error.use_stderr() => return help::usage_error(&error),
+        // --help and --version.
+        Err(text) => exit::end_where_output_ends(|| exit::written(text.print())),
+    };
+    let Err(failure) = ended else {
+        return ExitCode::SUCCESS;
+    };
+    if failure.code != BROKEN_PIPE {
+        failure.report();
+    }
+    ExitCode::from(failure.code)
+}
+
+fn run(command: Command, kernel: &Kernel) -> Result<()> {
+    match command {
+        Command::Up { args, no_dashboard } => cli_cluster::up(&args, !no_dashboard),
+        Command::Down(args) => cli_cluster::down(&args),
+        Command::Install(args) => cli_cluster::install(args),
+        Command::Dashboard(args) => cli_cluster::dashboard(args),
+        Command::Cluster { command } => cli_cluster::cluster(command),
+        Command::Backup { command } => cli_cluster::backup(command, kernel.catalogues),
+        Command::History(args) => cli_cluster::history(args),
+        Command::Node { config, check } if check => (kernel.check_node)(&config),
+        Command::Node { config, .. } => (kernel.run_node)(&config),
+        Command::Config { .. } => {
+            print!("{}", NodeConfig::default_toml());
+            Ok(())
+        }
+        Command::Sql(args) => cli_shell::sql(args, kernel.syntax_error),
+        Command::Top(args) => cli_shell::top(args),
+        Command::Run(args) => cli_jobs::run(*args),
+        Command::Job { command, pool } => cli_jobs::job(command, &pool),
+        Command::Service { command, pool } => cli_jobs::service(command, &pool),
+        Command::Cron { command, pool } => cli_jobs::cron(command, &pool),
+        Command::Task { command, target } => cli_jobs::task(command, &target),
+        Command::Workflow(args) => cli_jobs::workflow(args),
+        Command::Worker(args) => cli_jobs::worker(args),
+        Command::Runner => {
+            inherited::restore_open_files();
+            Ok(scheduler::runner::serve()?)
+        }
+        Command::Fs {
+            command,
+            target,
+            user,
+        } => cli_files::fs(command, &target, user.as_deref()),
+        Command::Queue { command, common } => cli_messages::queue(*command, &common),
+        Command::Topic { command, common } => cli_messages::topic(*command, &common),
+        Command::Msg { command, target } => cli_messages::msg(command, &target),
+        Command::Provenance(args) => cli_provenance::provenance(args),
+        Command::Replay(args) => cli_provenance::replay(args),
+        Command::Governance(args) => cli_provenance::governance(args),
+        Command::Forget(args) => cli_provenance::forget(args),
+        Command::Bench(args) => cli_demo::bench(args),
+        Command::Demo { json, keep } => cli_demo::demo(json, keep),
+        Command::Completions { shell } => help::completions(shell),
+        Command::Man { directory } => help::man_pages(&directory),
+    }
+}

@@ -1,0 +1,42 @@
+//! Installs provenance on a cluster, and turns capture on for the services' tables.
+
+use dbos_client::{Client, Result, ServerKind, Service, first_field};
+use dbos_operation::notify;
+
+const DEFAULTS: Service = Service {
+    name: "provenance capture",
+    // A dump has the migration's record but no table's level. Without this table, it runs again.
+    tables: &["provenance.default_capture"],
+    migrations: &[(
+        "services/cluster/src/install/0001_capture.sql",
+        include_str!("0001_capture.sql"),
+    )],
+    procedures: &[],
+    replaceable: &[],
+};
+
+const CAPTURES: &str = "SELECT to_regclass('dbos.provenance_tables') IS NOT NULL";
+
+/// What an installation did about provenance.
+#[derive(Clone, Copy)]
+pub struct Provenance {
+    /// True if a migration ran, or a function had to be created.
+    pub installed: bool,
+    /// True if this installation has turned the default capture on.
+    pub capture_started: bool,
+}
+
+/// Returns `None` for PostgreSQL, and for a node of an earlier version.
+pub async fn install(client: &Client) -> Result<Option<Provenance>> {
+    if client.kind() != ServerKind::KernelDb {
+        return Ok(None);
+    }
+    if !first_field::<bool>(&client.read_all(CAPTURES, &[]).await?)? {
+        notify("warning: provenance is not captured, because the node runs an earlier version");
+        return Ok(None);
+    }
+    Ok(Some(Provenance {
+        installed: provenance::install(client).await?,
+        capture_started: DEFAULTS.migrate(client).await?,
+    }))
+}

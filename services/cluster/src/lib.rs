@@ -1,0 +1,60 @@
+//! The cluster manager: creates, starts, changes and stops the clusters of this machine.
+//!
+//! It holds no state of its own. A cluster is its description on disk ([`ClusterSpec`]), its pid
+//! files, and what its own tables say. Nodes, workers and the dashboard are background processes of
+//! the program `dbos`; another program names that with [`dbos_operation::program::choose`].
+//!
+//! | To | Call |
+//! |---|---|
+//! | start or stop everything | [`system::up`], [`system::down`] |
+//! | start only the nodes | [`up::up`] |
+//! | add, remove or restart nodes | [`members`], [`restart`]; on several machines, [`machines`] |
+//! | kill or pause a node | [`process`] |
+//! | change the data | [`install`], [`repartition`], [`rollback`] |
+//! | issue or rotate certificates | [`security`] |
+//! | remove a cluster | [`system::destroy`] |
+//!
+//! An operation that changes a cluster's files holds its [`Lock`], or says that the caller must.
+
+mod addresses;
+pub mod background;
+mod cores;
+pub mod daemon;
+pub mod dashboard;
+mod environment;
+pub mod foreground;
+pub mod history;
+mod home;
+pub mod install;
+mod local_users;
+mod lock;
+pub mod machines;
+pub mod members;
+mod mounts;
+mod ports;
+pub mod process;
+pub mod repartition;
+pub mod restart;
+mod restored_shares;
+pub mod rollback;
+pub mod security;
+mod settings;
+pub mod system;
+mod target;
+pub mod up;
+
+use dbos_operation::{Failure, code_of};
+
+pub use environment::TICK_VARIABLE;
+pub use home::{ClusterSpec, NEW_NODE, check_name, home};
+pub use lock::Lock;
+pub use target::Target;
+
+/// An error of a node or of its configuration, with its SQLSTATE and its hint.
+pub fn node_failure(error: kernel_api::Error) -> Failure {
+    let text = format!("{} ({})", error.message(), error.sqlstate());
+    Failure {
+        hint: error.get_hint().map(Into::into),
+        ..Failure::with_code(code_of(error.sqlstate()), text)
+    }
+}

@@ -1,0 +1,84 @@
+//! `--allow-local-users`: whether a cluster without logins admits the machine's other Unix users.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use dbos_operation::{Failure, Result, notify};
+use kernel_api::NodeConfig;
+
+use crate::home::{ClusterSpec, replace_file};
+use crate::settings::with_settings;
+use crate::up::UpOptions;
+use crate::{node_failure, process};
+
+impl ClusterSpec {
+    /// True if any node admits every Unix user.
+    pub fn admits_local_users(&self) -> bool {
+        let admits = |node| (self.load_config(node)).is_ok_and(|c| c.admits_local_users());
+        self.ids().into_iter().any(admits)
+    }
+}
+
+/// Gives the cluster's directory mode 0700.
+pub fn close_directory(spec: &ClusterSpec) {
+    // It fails for a directory of another user, and on some file systems.
+    if let Err(error) = fs::set_permissions(&spec.data, fs::Permissions::from_mode(0o700)) {
+        let data = spec.data.display();
+        notify(format!(
+            "warning: cannot close {data} to other users: {error}"
+        ));
+    }
+}
+
+/// Writes `allow_local_users` into the files of the nodes that differ, which must be stopped.
+pub fn set(spec: &ClusterSpec, allow: bool) -> Result<()> {
+    if spec.secure && allow {
+        return Err(
+            Failure::usage("a secure cluster requires a login of every user").hint(
+                "omit --allow-local-users, and run `dbos cluster cert issue ROLE` for each user",
+            ),
+        );
+    }
+    let mut files = Vec::new();
+    // A node that has lost its disk stays down, and has no file to change.
+    for node in (spec.ids().into_iter()).filter(|node| spec.config_path(*node).exists()) {
+        let loaded = spec.load_config(node)?;
+        // A disk that is not mounted now may hold data that would admit everyone.
+        let is_known = loaded.allow_local_users.is_some() || spec.check_data(node).is_ok();
+        if loaded.admits_local_users() == allow && is_known {
+            continue;
+        }
+        if process::running(spec, node).is_some() {
+            return Err(Failure::new(format!(
+                "cluster {:?} is running with other settings: --allow-local-users is {}, not {allow}",
+                spec.name, !allow
+            ))
+            .hint(format!(
+                "to change it, stop the cluster with `dbos down{}` and repeat this command",
+                spec.name_flag()
+            )));
+        }
+        let text = fs::read_to_string(spec.config_path(node))?;
+        let config = NodeConfig {
+            allow_local_users: Some(allow),
+            ..NodeConfig::from_toml(&text).map_err(node_failure)?
+        };
+        files.push((node, with_settings(&text, &config, &["allow_local_users"])));
+    }
+    if !allow {
+        close_directory(spec);
+    }
+    (files.iter()).try_for_each(|(node, text)| replace_file(&spec.config_path(*node), text))
+}
+
+/// Warns about an open cluster, unless this command has asked for one.
+pub fn warn_if_open(spec: &ClusterSpec, options: &UpOptions) {
+    if options.allow_local_users.is_none() && spec.admits_local_users() {
+        let flag = spec.name_flag();
+        notify(format!(
+            "warning: every Unix user of this machine can read and change this cluster's data, and \
+             run commands as you. To admit only yourself and root, run `dbos down{flag}` and \
+             `dbos up{flag} --allow-local-users=false`"
+        ));
+    }
+}

@@ -1,0 +1,107 @@
+//! Restarts one node, or all in turn.
+//!
+//! This module stops and starts the processes of a local cluster itself. The nodes of a cluster on
+//! several machines, or behind a URL, restart themselves when it asks them over SQL.
+
+mod over_sql;
+
+use std::time::{Duration, Instant};
+
+use dbos_operation::{Failure, Interrupts, Result, notify};
+
+use super::home::ClusterSpec;
+use super::{machines, members, ports, process, up};
+use crate::Target;
+
+/// A node that is running again.
+pub struct Restarted {
+    pub node: i32,
+    pub duration: Duration,
+    /// Its URL, if it was the only node to restart and this process has started it.
+    pub url: Option<String>,
+}
+
+impl Restarted {
+    pub(crate) fn since(node: i32, began: Instant) -> Self {
+        Self {
+            node,
+            duration: began.elapsed(),
+            url: None,
+        }
+    }
+}
+
+/// Gets each node as soon as it has restarted.
+pub type Report<'a> = &'a dyn Fn(Restarted);
+
+/// Restarts `node`, or without it all nodes. Each catches up before the next one stops.
+pub async fn restart(target: &Target, node: Option<u16>, report: Report<'_>) -> Result<()> {
+    let local = match target.local_name() {
+        Some(name) => Some(ClusterSpec::locked(name).await?),
+        None => None,
+    };
+    let restart = async {
+        match (&local, node) {
+            (None, node) => over_sql::restart(target, node, report).await,
+            (Some((spec, _)), node) if spec.machine.is_some() => {
+                on_machines(spec, node, report).await
+            }
+            (Some((spec, _)), Some(node)) => restart_process(spec, node, report).await,
+            (Some((spec, _)), None) => {
+                let restarted = members::restart_rolling(spec, report).await;
+                // Some nodes may have restarted.
+                restarted.map_err(Failure::behind_changes)
+            }
+        }
+    };
+    // Heard where the command waits, which is never between the end of a node and its next start.
+    let mut interrupts = Interrupts::listen()?;
+    tokio::select! {
+        restarted = restart => restarted,
+        () = interrupts.recv() => Err(Failure::interrupted()),
+    }
+}
+
+async fn on_machines(spec: &ClusterSpec, node: Option<u16>, report: Report<'_>) -> Result<()> {
+    let own = spec.first_node();
+    // A node that is stopped or paused cannot be asked.
+    if process::active_nodes(spec).is_empty() {
+        if node == Some(own) {
+            return restart_process(spec, own, report).await;
+        } else if node.is_none() {
+            start_process(spec, own)?;
+            up::wait_listening(spec, own).await?;
+        }
+    }
+    machines::refresh(spec).await;
+    over_sql::restart(&spec.target(), node, report).await
+}
+
+fn start_process(spec: &ClusterSpec, node: u16) -> Result<()> {
+    spec.check_node(node)?;
+    spec.check_startable(node)?;
+    process::stop(spec, [node].into_iter())?;
+    ports::check_ports(spec, &[node])?;
+    process::start(spec, node).map(drop)
+}
+
+async fn restart_process(spec: &ClusterSpec, node: u16, report: Report<'_>) -> Result<()> {
+    let began = Instant::now();
+    start_process(spec, node)?;
+    let led = match spec.machine {
+        Some(_) => up::wait_for_machines(spec).await.map(|()| true)?,
+        None => up::wait_restarted(spec, node).await?,
+    };
+    report(Restarted {
+        url: Some(spec.short_url(node)),
+        ..Restarted::since(node.into(), began)
+    });
+    if !led {
+        notify(format!(
+            "some partitions have no leader, because too few nodes are running: `dbos cluster up --name {0}` starts the others, \
+             `dbos cluster resume N --name {0}` resumes a paused one",
+            spec.name
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,92 @@
+//! Returns the tables of a whole cluster to an earlier moment.
+//!
+//! A node does the work, as one transaction. This module asks it to begin, and follows its
+//! progress.
+
+use std::time::Duration;
+
+use dbos_operation::{Failure, Progress, Result, UNKNOWN, code_of};
+use kernel_api::admin::{Administration, RollbackProgress, RollbackStage};
+
+use crate::home::ClusterSpec;
+use crate::members::{any_running, with};
+use crate::{process, restored_shares};
+
+const LOOK: Duration = Duration::from_millis(100);
+
+pub use super::restored_shares::Share;
+
+pub struct RolledBack {
+    /// The final state, with the tables and objects that have changed.
+    pub progress: RollbackProgress,
+    /// The revoked shares that have returned. The rollback stands even if they cannot be listed.
+    pub shares: Result<Vec<Share>>,
+}
+
+/// Rolls back `tables`, or all if there are none. `to` is a result of `dbos_text::times::past_utc`.
+pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<RolledBack> {
+    let node = any_running(spec)?;
+    // Another one by then, if that one has died.
+    let node = with(spec, node, async |a| {
+        let begun = a.roll_back_tables(to, tables).await.map(|()| a.node as u16);
+        begun.map_err(|error| match error.sqlstate() {
+            "22007" => error
+                .hint("--to is a time, an interval back from now such as -90s, or a commit stamp"),
+            _ => error,
+        })
+    })
+    .await?;
+    let progress = watch(spec, node).await?;
+    if let Some(failure) = progress.failure {
+        let code = match failure.unknown {
+            true => UNKNOWN,
+            false => code_of(&failure.sqlstate),
+        };
+        let failed =
+            Failure::with_code(code, format!("{} ({})", failure.message, failure.sqlstate));
+        return Err(match failure.hint {
+            Some(hint) => failed.hint(hint),
+            None => failed,
+        });
+    }
+    let shares = restored_shares::find(spec, progress.before.unwrap_or_default()).await;
+    Ok(RolledBack { progress, shares })
+}
+
+/// Until it has ended, in whichever way.
+async fn watch(spec: &ClusterSpec, node: u16) -> Result<RollbackProgress> {
+    let bar = Progress::start("rollback");
+    loop {
+        let progress = ask(spec, node).await?;
+        bar.update(match progress.stage {
+            RollbackStage::Waiting => "waiting for running transactions".to_owned(),
+            RollbackStage::Staging => format!("{} rows and index entries staged", progress.staged),
+            RollbackStage::Deciding => "committing".to_owned(),
+            _ => format!("writing {} rows and index entries", progress.staged),
+        });
+        if matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed) {
+            bar.finish();
+            return Ok(progress);
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// Only this node knows.
+async fn ask(spec: &ClusterSpec, node: u16) -> Result<RollbackProgress> {
+    let config = spec.node_config(node);
+    let administration = Administration {
+        config: &config,
+        node: node.into(),
+        address: spec.node_address(node).peer,
+    };
+    administration.rollback_progress().await.map_err(|error| {
+        let lost = match process::running(spec, node) {
+            Some(_) => format!("node {node} did not report the result of the rollback: {error}"),
+            None => format!("node {node}, which ran the rollback, has stopped"),
+        };
+        Failure::with_code(UNKNOWN, lost).hint(
+            "the rollback is atomic, and the other nodes commit or abort it: query the tables to see which",
+        )
+    })
+}

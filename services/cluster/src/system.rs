@@ -1,0 +1,114 @@
+//! The nodes, the services, the workers and the dashboard as one unit: `dbos up` and `dbos down`.
+//!
+//! Each step of `up` looks at what exists and does only what is missing. Running it again is
+//! therefore the recovery from any interruption.
+
+use dbos_operation::{Failure, Interrupts, Progress, Result, service};
+use futures::future::LocalBoxFuture;
+use scheduler::Scheduler;
+
+use crate::home::{ClusterSpec, check_name};
+use crate::install::{self, Installation};
+use crate::lock::Lock;
+use crate::up::{Started, UpOptions, data_directory, up_locked, wait_serving};
+use crate::{background, dashboard, process, security};
+
+/// What [`up`] has found or started.
+pub struct System {
+    pub nodes: Started,
+    pub services: Installation,
+    pub workers: Vec<background::Running>,
+    /// The dashboard's address, with its token.
+    pub dashboard: Option<String>,
+}
+
+/// What [`down`] has stopped.
+pub struct Stopped {
+    pub spec: ClusterSpec,
+    pub nodes: u16,
+    pub workers: usize,
+}
+
+/// Creates or starts the cluster, installs the services, and starts one worker per node.
+pub fn up(options: &UpOptions, with_dashboard: bool) -> LocalBoxFuture<'_, Result<System>> {
+    Box::pin(start(options, with_dashboard))
+}
+
+async fn start(options: &UpOptions, with_dashboard: bool) -> Result<System> {
+    check_name(&options.name)?;
+    let _lock = Lock::take(&options.name).await?;
+    let mut interrupts = Interrupts::listen()?;
+    ClusterSpec::remove_unfinished(&options.name, data_directory(options)?)?;
+    let nodes = up_locked(options).await?;
+    let flag = nodes.spec.name_flag();
+    let (services, workers) = tokio::select! {
+        started = start_services(&nodes.spec) => started.map_err(Failure::behind_changes)?,
+        () = interrupts.recv() => {
+            return Err(Failure::interrupted().hint(format!(
+                "the nodes are running: `dbos up{flag}` continues, `dbos down{flag}` stops them"
+            )));
+        }
+    };
+    // The cluster is usable without the dashboard, so its failure is only reported.
+    let dashboard = match with_dashboard {
+        true => dashboard::ensure_running(&nodes.spec)
+            .await
+            .inspect_err(Failure::report)
+            .ok(),
+        false => None,
+    };
+    Ok(System {
+        nodes,
+        services,
+        workers,
+        dashboard,
+    })
+}
+
+/// Installs the services, and starts the background processes that are not running.
+pub fn start_services(
+    spec: &ClusterSpec,
+) -> LocalBoxFuture<'_, Result<(Installation, Vec<background::Running>)>> {
+    Box::pin(async move {
+        wait_serving(spec).await?;
+        let progress = Progress::start("installing the services");
+        let client = service::client(&spec.target()).await?;
+        let services = install::migrate_services(&client, spec.secure).await?;
+        if spec.secure {
+            security::set_up(&client).await?;
+        }
+        progress.update("starting the workers");
+        let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;
+        progress.finish();
+        Ok((services, workers))
+    })
+}
+
+/// Stops the workers while they can still report to the nodes, then stops the nodes.
+pub async fn down(name: &str) -> Result<Stopped> {
+    let (spec, _lock) = ClusterSpec::locked(name).await?;
+    dashboard::stop(&spec)?;
+    let workers = background::stop(&spec)?;
+    super::mounts::warn(&spec).await;
+    let nodes = process::stop(&spec, spec.ids().into_iter())?;
+    Ok(Stopped {
+        spec,
+        nodes,
+        workers,
+    })
+}
+
+/// Kills what runs and removes everything. Does nothing if the data is not this cluster's.
+/// The caller holds the cluster's lock.
+pub fn destroy(spec: &ClusterSpec) -> Result<()> {
+    spec.owns_data()?;
+    let _progress = Progress::start(format!("removing cluster {}", spec.name));
+    dashboard::remove(spec)?;
+    for worker in background::all(spec) {
+        worker.kill_with_descendants()?;
+    }
+    for node in spec.ids() {
+        process::kill(spec, node)?;
+    }
+    spec.remove()
+}

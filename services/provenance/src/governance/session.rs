@@ -1,0 +1,170 @@
+//! The connection of `dbos governance` and `dbos forget`. All of their statements may be repeated.
+
+use std::time::{Duration, Instant};
+
+use dbos_client::Params;
+use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, UNKNOWN, db, service};
+use tokio_postgres::types::FromSqlOwned;
+use tokio_postgres::{Client, Row};
+
+use crate::governance as sql;
+
+const SUBJECT_BYTES_MAX: usize = 512;
+/// For how long a statement is repeated after conflicts and failovers.
+const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const HAS_RELATION: &str = "SELECT to_regclass($1::text) IS NOT NULL";
+const ERASURES: &str = "SELECT erasure::text FROM governance.forgotten WHERE erasure IS NOT NULL";
+
+/// Checks the length of a subject.
+pub fn subject(text: &str) -> Result<String, String> {
+    match (1..=SUBJECT_BYTES_MAX).contains(&text.len()) {
+        true => Ok(text.to_owned()),
+        false => Err(format!("expected 1 to {SUBJECT_BYTES_MAX} bytes")),
+    }
+}
+
+/// How a column spells a subject, given the oid of the column's type. `None` if it cannot hold it.
+pub type Spelling = fn(subject: &str, type_oid: u32) -> Option<String>;
+
+/// A connection that outlasts conflicts and the failure of a node.
+pub struct Session<'a> {
+    target: &'a dyn Servers,
+    pub client: Client,
+}
+
+/// A table with personal columns.
+pub struct Table {
+    pub name: String,
+    /// Counts the rows in which the subject `$1` has a personal value.
+    pub count_query: String,
+}
+
+/// A purpose from the URL or from the role's settings would hide values from the commands.
+async fn connect(target: &dyn Servers) -> Result<Client> {
+    let client = db::connect_to(target).await?;
+    let cleared = client.batch_execute("SET dbos.purpose = ''").await;
+    cleared.map_err(|error| db::failure(&error))?;
+    Ok(client)
+}
+
+impl<'a> Session<'a> {
+    pub async fn open(target: &'a dyn Servers) -> Result<Self> {
+        let client = connect(target).await?;
+        let mut session = Self { target, client };
+        match session.has_relation("dbos.personal_tables").await? {
+            true => Ok(session),
+            false => Err(Failure::new(
+                "governance needs a DBOS cluster, but this server is PostgreSQL",
+            )),
+        }
+    }
+
+    async fn repeat<T>(
+        &mut self,
+        attempt: impl AsyncFn(&Client) -> Result<T, tokio_postgres::Error>,
+    ) -> Result<T> {
+        let started = Instant::now();
+        loop {
+            let failure = match attempt(&self.client).await {
+                Ok(done) => return Ok(done),
+                Err(error) => db::failure(&error),
+            };
+            let is_transient =
+                self.reconnect().await || matches!(failure.code, TRY_AGAIN | UNKNOWN);
+            if !is_transient || started.elapsed() >= PATIENCE {
+                return Err(failure);
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Returns true if the connection was lost.
+    pub async fn reconnect(&mut self) -> bool {
+        let is_lost = self.client.is_closed();
+        if is_lost && let Ok(client) = connect(self.target).await {
+            self.client = client;
+        }
+        is_lost
+    }
+
+    pub async fn query(&mut self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
+        self.repeat(async |client| client.query(sql, params).await)
+            .await
+    }
+
+    pub async fn row(&mut self, sql: &str, params: Params<'_>) -> Result<Row> {
+        self.repeat(async |client| client.query_one(sql, params).await)
+            .await
+    }
+
+    pub async fn value<T: FromSqlOwned>(&mut self, sql: &str, params: Params<'_>) -> Result<T> {
+        let value = self.row(sql, params).await?.try_get(0);
+        value.map_err(|error| db::failure(&error))
+    }
+
+    /// Returns the number in the command's tag.
+    pub async fn execute(&mut self, sql: &str, params: Params<'_>) -> Result<u64> {
+        self.repeat(async |client| client.execute(sql, params).await)
+            .await
+    }
+
+    async fn has_relation(&mut self, name: &str) -> Result<bool> {
+        self.value(HAS_RELATION, &[&name]).await
+    }
+
+    pub async fn is_installed(&mut self) -> Result<bool> {
+        self.has_relation("governance.forgotten").await
+    }
+
+    pub async fn is_superuser(&mut self) -> Result<bool> {
+        self.value("SELECT current_setting('is_superuser')::bool", &[])
+            .await
+    }
+
+    /// Brings the schema up to date. Another role than a superuser uses it as it is.
+    pub async fn install(&mut self) -> Result<()> {
+        if self.is_superuser().await? {
+            let client = service::client(self.target).await?;
+            sql::SERVICE
+                .migrate(&client)
+                .await
+                .map_err(service::failure)?;
+        } else if !self.is_installed().await? {
+            return Err(Failure::new("only a superuser can add the first purpose"));
+        }
+        Ok(())
+    }
+
+    /// The tables whose subject column can hold `subject`. It refuses a spelling such as `007`, which
+    /// would silently match no row.
+    pub async fn tables_of(&mut self, subject: &str, spelling: Spelling) -> Result<Vec<Table>> {
+        let (rows, mut tables, mut other) = (self.query(sql::TABLES, &[]).await?, Vec::new(), None);
+        for row in &rows {
+            match spelling(subject, row.get(1)) {
+                Some(own) if own == subject => tables.push(Table {
+                    name: row.get(0),
+                    count_query: row.get(2),
+                }),
+                own => other = own.or(other),
+            }
+        }
+        if rows.is_empty() || !tables.is_empty() {
+            return Ok(tables);
+        }
+        let hint = match other {
+            Some(spelling) => format!("spell it {spelling}"),
+            None => "`dbos governance status` shows the subject columns".to_owned(),
+        };
+        Err(Failure::usage(format!("no subject column can hold {subject:?}")).hint(hint))
+    }
+
+    /// The record of each erasure, as JSON.
+    pub async fn erasures(&mut self) -> Result<Vec<String>> {
+        if !self.is_installed().await? {
+            return Ok(Vec::new());
+        }
+        let rows = self.query(ERASURES, &[]).await?;
+        Ok(rows.iter().map(|row| row.get(0)).collect())
+    }
+}
