@@ -73,6 +73,7 @@ where
     L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 {
     config.validate()?;
+    kernel_sql::install();
     logging::start(&config)?;
     do_without_huge_pages();
     let result = block_on(node(config, shutdown, log, preflight));

@@ -23,10 +23,12 @@ use futures::future::LocalBoxFuture;
 use kernel_base::context::Context;
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
-use kernel_sql::catalog::{Actor, NameScope};
-use kernel_sql::plan::Origin;
-use kernel_sql::settings::name_scope;
-use kernel_sql::{DataType, Value};
+use kernel_sql_syntax::admin::Admin;
+pub use kernel_sql_syntax::transaction::Isolation;
+use kernel_sql_types::reply::Origin;
+use kernel_sql_types::scope::{Actor, NameScope};
+use kernel_sql_types::settings::name_scope;
+use kernel_sql_types::{DataType, Value};
 
 /// A result column.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -245,40 +247,6 @@ pub struct Admission {
     pub warnings: Vec<Notice>,
 }
 
-/// Isolation of a transaction block, as PostgreSQL's levels promise at least.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Isolation {
-    /// Behaves as `ReadCommitted`.
-    ReadUncommitted,
-    /// Every statement sees what was committed before it began.
-    ReadCommitted,
-    /// Every statement sees what was committed before the first one.
-    RepeatableRead,
-    Serializable,
-}
-
-impl Isolation {
-    /// From its SQL name, in any case.
-    pub fn from_name(name: &str) -> Option<Self> {
-        Some(match name.to_ascii_lowercase().as_str() {
-            "serializable" => Self::Serializable,
-            "repeatable read" => Self::RepeatableRead,
-            "read committed" => Self::ReadCommitted,
-            "read uncommitted" => Self::ReadUncommitted,
-            _ => return None,
-        })
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::ReadUncommitted => "read uncommitted",
-            Self::ReadCommitted => "read committed",
-            Self::RepeatableRead => "repeatable read",
-            Self::Serializable => "serializable",
-        }
-    }
-}
-
 /// How a transaction block runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockMode {
@@ -356,6 +324,11 @@ pub trait Backend {
         sql: &str,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<Statement>>;
+
+    /// Describes an administrative statement.
+    fn prepare_admin(&self, _admin: Admin) -> Result<Statement> {
+        Err(Error::unsupported("an administrative statement"))
+    }
 
     /// Plans a statement again if the connection's search path has changed since it was planned.
     fn replan(

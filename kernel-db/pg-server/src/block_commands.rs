@@ -6,9 +6,10 @@ use std::time::Duration;
 use pgwire::messages::response::TransactionStatus;
 
 use super::backend::{BlockMode, Bound, Isolation, Outcome};
-use super::block::{BlockCommand, Modes, OpenBlock, aborted, done};
+use super::block::{OpenBlock, aborted, done};
 use super::reader::{Reader, wait};
 use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
 
 /// Replies kept while a client executes inside a block without Sync; past it they are sent.
 const REPLIES_KEPT: usize = 256;
@@ -55,33 +56,33 @@ impl Reader {
         }
     }
 
-    pub(super) async fn block_command(&mut self, command: &BlockCommand) -> Result<Outcome> {
+    pub(super) async fn block_command(&mut self, command: &TransactionCommand) -> Result<Outcome> {
         if self.block_failed() && !command.ends_failure() {
             return Err(aborted());
         }
         let tag = command.tag();
         match command {
-            BlockCommand::Begin { modes, .. } => {
+            TransactionCommand::Begin { modes, .. } => {
                 if self.in_progress() {
                     let warning = ("25001", "there is already a transaction in progress");
                     return Ok(done(tag, Some(warning)));
                 }
                 self.begin(*modes).await?;
             }
-            BlockCommand::SetTransaction(modes) => match &mut self.block {
+            TransactionCommand::SetTransaction(modes) => match &mut self.block {
                 Some(open) if !open.implicit => open.set(*modes)?,
                 _ => {
                     let message = "SET TRANSACTION can only be used in transaction blocks";
                     return Ok(done(tag, Some(("25P01", message))));
                 }
             },
-            BlockCommand::Commit { chain } => return self.commit(*chain).await,
-            BlockCommand::Rollback { chain } => return self.rollback(*chain).await,
-            BlockCommand::Savepoint(name) => {
+            TransactionCommand::Commit { chain } => return self.commit(*chain).await,
+            TransactionCommand::Rollback { chain } => return self.rollback(*chain).await,
+            TransactionCommand::Savepoint(name) => {
                 let settings = self.settings.clone();
                 self.in_block(tag)?.savepoint(name.clone(), settings)?;
             }
-            BlockCommand::Release(name) => {
+            TransactionCommand::Release(name) => {
                 let open = self.in_block("RELEASE SAVEPOINT")?;
                 open.release(name)?;
                 let left = open.savepoints();
@@ -90,7 +91,7 @@ impl Reader {
                     portal.savepoints = portal.savepoints.min(left);
                 }
             }
-            BlockCommand::RollbackTo(name) => {
+            TransactionCommand::RollbackTo(name) => {
                 let open = self.in_block("ROLLBACK TO SAVEPOINT")?;
                 let then = open.rollback_to(name)?;
                 let left = open.savepoints();

@@ -2,20 +2,22 @@
 
 use std::time::Duration;
 
-use super::backend::{Access, Isolation, Outcome};
-use super::block::{BlockCommand, Modes, aborted, done};
+use super::backend::{Access, Column, Isolation, Outcome};
+use super::block::{aborted, done};
 use super::keepalive;
 use super::queue::Reply;
 use super::reader::Reader;
-use super::session::{Command, NEW_REQUEST, REQUEST, SEEN, SESSION};
 use super::settings::{Changed, Settings, severity_rank};
+use crate::settings::{NEW_REQUEST, REQUEST, SEEN, SESSION};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_sql::Value;
-use kernel_sql::settings::{
+use kernel_sql_syntax::session::Command;
+use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
+use kernel_sql_types::settings::{
     AS_OF, SESSION_AUTHORIZATION, as_of_stamp, check, is_identity, shown, unrecognized,
 };
-use kernel_sql::time::style;
+use kernel_sql_types::time::style;
+use kernel_sql_types::{DataType, Value};
 
 /// SET LOCAL where there is nothing that could end.
 const NO_LOCAL: (&str, &str) = ("25P01", "SET LOCAL can only be used in transaction blocks");
@@ -31,7 +33,7 @@ impl Reader {
     /// Takes effect at once, before anything that comes later on the connection is submitted.
     pub(super) async fn command(&mut self, command: &Command) -> Result<Outcome> {
         self.catch_up().await?;
-        if let Command::Block(command) = command {
+        if let Command::Transaction(command) = command {
             return self.block_command(command).await;
         }
         if self.block_failed() {
@@ -60,7 +62,7 @@ impl Reader {
             Command::Set { name, value, .. } if TRANSACTION_MODES.contains(&name.as_str()) => {
                 let modes = transaction_modes(name, value.as_deref())?;
                 return self
-                    .block_command(&BlockCommand::SetTransaction(modes))
+                    .block_command(&TransactionCommand::SetTransaction(modes))
                     .await;
             }
             Command::Set { name, value, local } => {
@@ -88,7 +90,7 @@ impl Reader {
                 self.run_under_this_context().await?;
                 self.characteristics(*modes)?;
             }
-            Command::DiscardNothing { .. } | Command::Block(_) => {}
+            Command::DiscardNothing { .. } | Command::Transaction(_) => {}
         }
         Ok(Outcome {
             rows,
@@ -317,5 +319,19 @@ pub fn parse_request(value: &str) -> Result<u64> {
             format!("invalid value for parameter \"{REQUEST}\": \"{value}\""),
         )
         .hint("use a positive integer")),
+    }
+}
+
+/// A command's result columns, as Describe shows them.
+pub(super) fn columns_of(command: &Command) -> Option<Vec<Column>> {
+    let text = |name: &str| Column {
+        name: name.to_owned(),
+        data_type: DataType::Text,
+        origin: None,
+    };
+    match command {
+        Command::Show { name } => Some(vec![text(Settings::shown_name(name).unwrap_or(name))]),
+        Command::ShowAll => Some(vec![text("name"), text("setting"), text("description")]),
+        _ => None,
     }
 }

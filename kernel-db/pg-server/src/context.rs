@@ -13,7 +13,8 @@ use super::reader::{Reader, wait};
 use kernel_base::context::{Context, SettingChange};
 use kernel_base::error::Result;
 use kernel_base::sequence::Drawn;
-use kernel_sql::settings::{AS_OF, COMMIT_ACTIONS, DISCARD_TEMP, TEMPORARY, WITH_COMMIT_ACTIONS};
+use kernel_sql_syntax::ddl::namespace::{COMMIT_ACTIONS, DISCARD_TEMP};
+use kernel_sql_types::settings::{AS_OF, TEMPORARY, WITH_COMMIT_ACTIONS};
 
 impl Reader {
     pub(super) fn setting_is(&self, name: &str, value: &str) -> bool {

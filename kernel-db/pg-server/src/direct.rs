@@ -23,9 +23,9 @@ use super::reader::{Plan, Prepared, Reader};
 use super::reply;
 use kernel_base::context::Context;
 use kernel_base::error::Result;
-use kernel_sql::codec::value::{take, take_borrowed, take_count, take_len, take_text};
-use kernel_sql::time::style;
-use kernel_sql::{DataType, Value, binary};
+use kernel_sql_types::codec::value::{take, take_borrowed, take_count, take_len, take_text};
+use kernel_sql_types::time::style;
+use kernel_sql_types::{DataType, Value, binary};
 
 /// Describe of the unnamed portal.
 const DESCRIBE: &[u8] = b"D\0\0\0\x06P\0";
@@ -227,7 +227,7 @@ impl Call {
         is_written
     }
 
-    /// See `kernel_sql::exec::reply` for the format of `reply`.
+    /// See `kernel_sql_types::reply` for the format of `reply`.
     fn write(&self, reply: &Bytes, out: &mut BytesMut) -> Option<()> {
         let rest = &mut &reply[..];
         take_len(rest).filter(|outcomes| *outcomes == 1)?;

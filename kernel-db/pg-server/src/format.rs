@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::errors::protocol;
 use kernel_base::error::{Error, Result};
-use kernel_sql::{DataType, Value, array, binary, text};
+use kernel_sql_types::{DataType, Value, array, binary, text};
 
 /// Which values are binary.
 #[derive(Clone, Debug, PartialEq, Eq)]

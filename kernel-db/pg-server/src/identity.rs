@@ -6,8 +6,8 @@
 use super::reader::Reader;
 use kernel_base::context::Context;
 use kernel_base::error::Result;
-use kernel_sql::catalog::Actor;
-use kernel_sql::settings::{IS_SUPERUSER, ROLE, SESSION_AUTHORIZATION, check};
+use kernel_sql_types::scope::Actor;
+use kernel_sql_types::settings::{IS_SUPERUSER, ROLE, SESSION_AUTHORIZATION, check};
 
 impl Reader {
     /// `None` returns to the connection's initial value.

@@ -43,13 +43,10 @@ mod reshape;
 mod results;
 mod running;
 mod server;
-mod session;
 mod settings;
 mod simple;
-pub mod split;
 mod startup;
 mod utility;
-mod words;
 
 pub use activity::Activity;
 pub use backend::{

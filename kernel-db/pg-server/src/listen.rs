@@ -16,7 +16,7 @@ use super::reader::Reader;
 use super::reply;
 use kernel_base::error::{Error, Result};
 use kernel_base::notifications::{Notification, truncated_channel};
-use kernel_sql::settings::LISTENING;
+use kernel_sql_types::settings::LISTENING;
 
 /// A client that lets more wait is disconnected.
 const WAITING_BYTES_MAX: usize = 16 << 20;

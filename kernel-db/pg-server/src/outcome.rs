@@ -11,11 +11,10 @@ use super::backend::{Failed, Notice, Outcome};
 use super::queue::kept_bytes;
 use kernel_base::error::Result;
 use kernel_base::unsent::Unsent;
-use kernel_sql::exec;
-use kernel_sql::transaction::Outcomes;
+use kernel_sql_types::reply;
 
-impl From<exec::Outcome> for Outcome {
-    fn from(done: exec::Outcome) -> Self {
+impl From<reply::Outcome> for Outcome {
+    fn from(done: reply::Outcome) -> Self {
         Self {
             rows: done.rows,
             tag: done.tag,
@@ -63,7 +62,7 @@ fn notice_bytes(notice: &Notice) -> usize {
 }
 
 fn decode(reply: &Bytes) -> Result<Vec<Outcome>> {
-    let done = Outcomes::decode(reply)?;
+    let done = reply::decode(reply)?;
     Ok(done.into_iter().map(Outcome::from).collect())
 }
 

@@ -11,7 +11,7 @@ use super::format::Formats;
 use super::queue::{Cursor, Reply};
 use super::reader::{PREPARED_OVERHEAD, Plan, Prepared, Reader, no_statement};
 use kernel_base::error::{Error, Result};
-use kernel_sql::Value;
+use kernel_sql_types::Value;
 
 pub(super) struct Portal {
     pub prepared: Rc<Prepared>,

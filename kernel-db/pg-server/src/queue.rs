@@ -33,8 +33,9 @@ use super::settings::severity_rank;
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Drawn, SessionValues};
 use kernel_base::unsent::{Taken, Unsent};
-use kernel_sql::DataType;
-use kernel_sql::time::style;
+use kernel_sql_syntax::utility::copy::Options;
+use kernel_sql_types::DataType;
+use kernel_sql_types::time::style;
 
 type Observer = Box<dyn Fn(&Error)>;
 
@@ -77,14 +78,14 @@ pub enum Reply {
     },
     /// Asks for the data of COPY FROM.
     CopyIn {
-        options: Rc<copy::Options>,
+        options: Rc<Options>,
         columns: usize,
     },
     /// The data and completion of COPY TO.
     CopyOut {
         cursor: Rc<Cursor>,
         columns: Rc<[Column]>,
-        options: Rc<copy::Options>,
+        options: Rc<Options>,
         context: Arc<kernel_base::context::Context>,
     },
     ParameterStatus {

@@ -18,18 +18,20 @@ use pgwire::messages::extendedquery::Parse;
 use super::backend::{Backend, Bound, ConnInfo, Effect, Statement};
 use super::block::{OpenBlock, aborted};
 use super::budget::{Held, Share};
+use super::commands::columns_of;
 use super::copy::Load;
 use super::errors::{from_wire, protocol};
 use super::format::{self, Formats};
 use super::names::Unsettled;
 use super::portals::{Portal, Portals};
 use super::queue::{Cursor, Part, Queue, Reply, Shape, kept_bytes, shifted};
-use super::session::{self, Command};
 use super::settings::Settings;
-use super::split;
-use super::utility::{self, Cursors, Planned};
+use super::utility::{Cursors, Planned};
 use kernel_base::error::{Error, Result};
-use kernel_sql::Value;
+use kernel_sql_syntax::admin::Admin;
+use kernel_sql_syntax::session::Command;
+use kernel_sql_syntax::{Statement as Parsed, lexer};
+use kernel_sql_types::Value;
 
 /// Prepared statements of one connection.
 const PREPARED_MAX: usize = 10_000;
@@ -281,7 +283,7 @@ impl Reader {
             }
             false => Some(self.reserve_name(&name, &parse.query)?),
         };
-        let mut prepared = match split::statements(&parse.query).as_slice() {
+        let mut prepared = match lexer::statements(&parse.query).as_slice() {
             [] => Prepared::new(Plan::Empty, Shape::default(), ""),
             [_] => self.prepare(&parse.query, &parse.type_oids).await?,
             _ => {
@@ -313,28 +315,47 @@ impl Reader {
     /// Plans one statement of any kind.
     pub(super) async fn prepare(&mut self, sql: &str, oids: &[u32]) -> Result<Prepared> {
         let offset = self.offset;
-        let command = session::parse(sql).map_err(|error| shifted(error, offset))?;
-        let ends = matches!(&command, Some(Command::Block(c)) if c.ends_failure());
-        if self.block_failed() && !ends {
+        let parsed = kernel_sql_syntax::parse(sql);
+        // As in PostgreSQL, a syntax error is reported even in a failed transaction.
+        let passes_failure = match &parsed {
+            Ok(Parsed::Session(Command::Transaction(command))) => command.ends_failure(),
+            Ok(_) => false,
+            Err(error) => error.sqlstate() == "42601",
+        };
+        if self.block_failed() && !passes_failure {
             return Err(aborted());
         }
-        if let Some(command) = command {
-            let shape = Shape {
-                params: Rc::default(),
-                columns: command.columns().map(Rc::from),
-            };
-            return Ok(Prepared::new(Plan::Session(command), shape, sql));
-        }
-        let prepared = match utility::parse(sql)? {
-            None => (self.plan_query(sql, oids).await).map(|query| Prepared::query(query, sql)),
-            Some(utility) => Box::pin(self.plan_utility(utility, oids))
-                .await
-                .map(|planned| {
+        let query = |statement| Prepared::query(statement, sql);
+        let prepared = match parsed {
+            Ok(Parsed::Sql) => self.plan_query(sql, oids).await.map(query),
+            Ok(Parsed::Session(command)) => {
+                let shape = Shape {
+                    params: Rc::default(),
+                    columns: columns_of(&command).map(Rc::from),
+                };
+                Ok(Prepared::new(Plan::Session(command), shape, sql))
+            }
+            Ok(Parsed::Utility(utility)) => {
+                let planned = Box::pin(self.plan_utility(utility, oids)).await;
+                planned.map(|planned| {
                     let shape = planned.shape();
                     Prepared::new(Plan::Utility(Box::new(planned)), shape, sql)
-                }),
+                })
+            }
+            Ok(Parsed::Admin(admin)) => Box::pin(self.plan_admin(admin)).await.map(query),
+            Err(error) => Err(error),
         };
         prepared.map_err(|error| shifted(error, offset))
+    }
+
+    async fn plan_admin(&mut self, admin: Admin) -> Result<Statement> {
+        self.catch_up().await?;
+        let queue = self.queue.clone();
+        wait(|| queue.is_open()).await;
+        if self.changes_schema() {
+            self.run_schema_change().await?;
+        }
+        self.backend.prepare_admin(admin)
     }
 
     /// Plans a statement in the backend. It waits for what must run alone, because that may change
@@ -382,7 +403,7 @@ impl Reader {
         }
         let formats = Formats::from_codes(bind.parameter_formats, types.len(), "parameter")?;
         let mut params = Vec::with_capacity(types.len());
-        let _style = kernel_sql::time::style::enter(Some(&self.info.context()));
+        let _style = kernel_sql_types::time::style::enter(Some(&self.info.context()));
         for (n, data_type) in types.iter().enumerate() {
             params.push(match bind.next_parameter() {
                 Some(bytes) => {

@@ -14,7 +14,7 @@ use pgwire::messages::startup::ParameterStatus;
 use super::backend::{Column, Notice};
 use super::format::{self, Formats};
 use kernel_base::error::{Error, Result};
-use kernel_sql::{DataType, Value};
+use kernel_sql_types::{DataType, Value};
 
 /// Appends a message. It fails only for a message longer than its length field can say.
 pub fn put(out: &mut BytesMut, message: &impl Message) -> Result<()> {

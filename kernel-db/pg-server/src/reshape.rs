@@ -10,7 +10,7 @@ use super::format::Formats;
 use super::queue::{Cursor, Reply};
 use super::reader::{Plan, Prepared, Reader};
 use kernel_base::error::{Error, Result};
-use kernel_sql::Value;
+use kernel_sql_types::Value;
 
 impl Prepared {
     /// Applies to the next execution.

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use super::backend::{Column, Notice, Outcome};
 use super::budget::{Held, Share};
 use kernel_base::error::{Error, Result};
-use kernel_sql::Value;
-use kernel_sql::exec::row_bytes;
+use kernel_sql_types::Value;
+use kernel_sql_types::reply::row_bytes;
 
 /// Result of one Execute, kept while its portal may ask for more rows.
 #[derive(Default)]

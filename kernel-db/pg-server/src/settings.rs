@@ -1,16 +1,26 @@
 //! A connection's settings: what SET, SHOW and RESET work on.
 //!
-//! [`kernel_sql::settings`] defines them. A change belongs to its transaction: `restore` takes it
+//! [`kernel_sql_types::settings`] defines them. A change belongs to its transaction: `restore` takes it
 //! back, and `end_local` ends what SET LOCAL did.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel_base::error::Result;
-use kernel_sql::settings::{
+use kernel_sql_types::settings::{
     Definition, IS_SUPERUSER, LISTENING, ROLE, SESSION_AUTHORIZATION, SETTINGS_MAX, TEMPORARY,
     check, definition, definitions, is_custom, too_many, unrecognized,
 };
-pub use kernel_sql::settings::{SERVER_VERSION, severity_rank};
+pub use kernel_sql_types::settings::{SERVER_VERSION, severity_rank};
+
+/// Setting that is the highest timestamp seen by the node, in hybrid logical microseconds.
+pub const SEEN: &str = "dbos.seen";
+/// Setting that is the session's next request number (I11); the request may have been sent before.
+pub const REQUEST: &str = "dbos.request";
+/// The same for a request that is sent for the first time. The server can then skip the search for
+/// an earlier outcome, which asks every partition.
+pub const NEW_REQUEST: &str = "dbos.new_request";
+/// Setting that shows the client's session (I11); given by startup options only.
+pub const SESSION: &str = "dbos.session";
 
 /// By lower-case name.
 type Values = BTreeMap<String, String>;

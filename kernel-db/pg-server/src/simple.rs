@@ -7,7 +7,7 @@ use kernel_base::error::{Error, Result};
 use super::format::Formats;
 use super::queue::{Reply, shifted};
 use super::reader::{Plan, Reader};
-use super::{session, split, utility};
+use kernel_sql_syntax::{Statement, lexer};
 
 /// Bytes of a query that are parsed or planned before other connections get the event loop.
 const TURN_BYTES: usize = 4 << 10;
@@ -23,7 +23,7 @@ impl Reader {
     pub(super) async fn query(&mut self, text: &str) {
         self.set_name("", None);
         self.portals.remove("");
-        let statements = split::statements(text);
+        let statements = lexer::statements(text);
         if statements.is_empty() {
             self.part.replies.push(Reply::EmptyQuery);
         }
@@ -38,7 +38,7 @@ impl Reader {
     /// Continues a query after its COPY FROM has ended with `result`.
     pub(super) async fn resume(&mut self, query: Suspended, result: Result<()>) {
         self.offset = query.offset;
-        let statements = split::statements(&query.text);
+        let statements = lexer::statements(&query.text);
         let result = match result {
             Ok(()) if statements.is_empty() => {
                 self.commit_copy().await;
@@ -86,13 +86,11 @@ impl Reader {
     }
 
     fn check_syntax(&self, sql: &str) -> Result<()> {
-        let parse = || {
-            if utility::parse(sql)?.is_some() || session::parse(sql)?.is_some() {
-                return Ok(());
-            }
-            self.backend.check_syntax(sql)
+        let checked = match kernel_sql_syntax::parse(sql) {
+            Ok(Statement::Sql) => self.backend.check_syntax(sql),
+            parsed => parsed.map(drop),
         };
-        let error = parse().err().filter(|error| error.sqlstate() == "42601");
+        let error = checked.err().filter(|error| error.sqlstate() == "42601");
         error.map_or(Ok(()), Err)
     }
 

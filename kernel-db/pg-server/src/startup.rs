@@ -9,10 +9,10 @@ use super::backend::{Login, Method, Notice};
 use super::commands::parse_request;
 use super::dispatch::{PARTITION, invalid_partition};
 use super::errors::from_wire;
-use super::session::{REQUEST, SESSION};
 use super::settings::Settings;
+use crate::settings::{REQUEST, SESSION};
 use kernel_base::error::{Error, Result};
-use kernel_sql::settings::is_identity;
+use kernel_sql_types::settings::is_identity;
 
 pub type Opened = wire::Opened<Hello>;
 

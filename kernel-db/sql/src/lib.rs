@@ -1,37 +1,32 @@
-//! SQL: PostgreSQL's dialect, as far as it is built.
+//! SQL, in PostgreSQL's dialect. This crate joins the crates in its folder, and holds their tests.
 //!
-//! Text is parsed by `sqlparser`, bound and planned against a catalogue, and executed by the row executor against a
-//! [`kernel_base::transaction::Store`]. Stored procedures are compiled once.
+//! | Folder | Holds | Uses |
+//! |---|---|---|
+//! | `types` | values, types, settings and the format of replies | |
+//! | `syntax` | the parsers | `types` |
+//! | `functions` | built-in functions and operators | `types` |
+//! | `engine` | the catalogue, binder, planner, executor and PL/pgSQL | the three above |
+//! | `ddl` | schema changes and backups | `engine` |
+//! | `system` | system relations, provenance and replay | `engine` |
 //!
-//! Values and types are in `kernel-sql-types`, whose modules this crate re-exports.
+//! Start at [`kernel_sql_engine`], which follows one statement through all of them.
 
-pub mod aggregate;
-pub mod audit;
-pub mod backup;
-mod bind;
-pub mod catalog;
-mod ddl;
-pub mod exec;
-mod explain;
-pub mod fingerprint;
-pub mod functions;
-pub mod governance;
-pub mod introspect;
-pub mod plan;
-pub mod plpgsql;
-pub mod prepare;
-pub mod provenance;
-pub mod schema;
-pub mod settings;
-#[doc(hidden)]
-pub mod subject;
 pub mod testing;
-pub mod transaction;
-mod variants;
-mod walk;
 
-pub use kernel_sql_types::{Category, DataType, Value};
-pub use kernel_sql_types::{
-    array, binary, cast, codec, compare, interval, json, like, numeric, record, text, time, types,
-    value,
+pub use kernel_sql_ddl::{backup, schema};
+pub use kernel_sql_engine::{
+    audit, catalog, cluster, exec, fingerprint, functions, plan, prepare, subject, transaction,
 };
+pub use kernel_sql_syntax as syntax;
+pub use kernel_sql_system::provenance;
+pub use kernel_sql_types::*;
+
+/// Gives the engine DDL and the system relations. A process calls this before it prepares a
+/// statement. Further calls have no effect.
+pub fn install() {
+    let (ddl, system) = (
+        &kernel_sql_ddl::DdlExecutor,
+        &kernel_sql_system::SystemCatalog,
+    );
+    kernel_sql_engine::extensions::install(ddl, system);
+}

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use kernel_db::sql::prepare;
+use kernel_db::sql::syntax::parser::parse_many;
 
 type Row = Vec<Option<String>>;
 
@@ -77,7 +77,7 @@ impl fmt::Display for Outcome {
 
 /// True if the statement orders its result.
 pub fn is_ordered(sql: &str) -> bool {
-    match prepare::parse_many(sql).as_deref() {
+    match parse_many(sql).as_deref() {
         Ok([(statement, _)]) => {
             (statement.clone().into_query()).is_some_and(|q| q.order_by.is_some())
         }

@@ -16,7 +16,6 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli_console::exit::{self, BROKEN_PIPE};
 use cli_console::output::Terminal;
-use cli_shell::SyntaxCheck;
 use dbos_backup::Catalogues;
 use dbos_operation::{Result, inherited, program};
 use kernel_api::NodeConfig;
@@ -29,7 +28,6 @@ pub struct Kernel {
     pub run_node: fn(&Path) -> Result<()>,
     /// `dbos node --check`.
     pub check_node: fn(&Path) -> Result<()>,
-    pub syntax_error: SyntaxCheck,
     pub catalogues: &'static dyn Catalogues,
 }
 
@@ -72,7 +70,7 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
             print!("{}", NodeConfig::default_toml());
             Ok(())
         }
-        Command::Sql(args) => cli_shell::sql(args, kernel.syntax_error),
+        Command::Sql(args) => cli_shell::sql(args),
         Command::Top(args) => cli_shell::top(args),
         Command::Run(args) => cli_jobs::run(*args),
         Command::Job { command, pool } => cli_jobs::job(command, &pool),

@@ -1,13 +1,8 @@
-//! What `dbos sql` and `dbos backup` need of the SQL engine.
+//! What `dbos backup` needs of the SQL engine.
 
 use kernel_db::Result;
 use kernel_db::sql::backup::{Record, Selection};
 use kernel_db::sql::catalog::Catalog;
-use kernel_db::sql::prepare::check_syntax;
-
-pub fn syntax_error(statement: &str) -> Option<String> {
-    check_syntax(statement).err().map(|e| e.message().into())
-}
 
 pub struct Engine;
 

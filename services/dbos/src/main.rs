@@ -14,7 +14,6 @@ fn main() -> ExitCode {
     dbos_cli::main(&dbos_cli::Kernel {
         run_node: node::run,
         check_node: node::check,
-        syntax_error: kernel::syntax_error,
         catalogues: &kernel::Engine,
     })
 }

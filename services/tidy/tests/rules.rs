@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tidy::{HISTORY, functions, metadata, metadata_of, root, rust_sources};
 
 const FILE_LINES_MAX: usize = 600;
+const CRATE_LINES_MAX: usize = 50_000;
 const FUNCTION_LINES_MAX: usize = 70;
 const IMPL_FILES_MAX: usize = 15;
 
@@ -117,6 +118,22 @@ fn an_impl_block_is_counted_for_its_type() {
         assert_eq!(implemented_type(line), Some("Log"), "{line}");
     }
     assert_eq!(implemented_type("    impl Log {"), None);
+}
+
+#[test]
+fn no_crate_is_too_large_to_rebuild_quickly() {
+    let mut crates: BTreeMap<String, usize> = BTreeMap::new();
+    for source in rust_sources() {
+        if let Some((folder, _)) = source.path.split_once("/src/") {
+            *crates.entry(folder.to_string()).or_default() += source.text.lines().count();
+        }
+    }
+    assert!(crates.contains_key("kernel-db/sql/engine"));
+    crates.retain(|_, lines| *lines > CRATE_LINES_MAX);
+    assert!(
+        crates.is_empty(),
+        "split these crates, which have more than {CRATE_LINES_MAX} lines: {crates:?}"
+    );
 }
 
 #[test]
@@ -324,10 +341,13 @@ fn the_kernel_crates_keep_their_layers() {
         ("kernel-pg-server", ["rocksdb", "raft", "kernel-storage"]),
         (
             "kernel-storage",
-            ["kernel-replication", "kernel-sql", "tokio"],
+            ["kernel-replication", "kernel-sql-types", "tokio"],
         ),
-        ("kernel-replication", ["kernel-sql", "kernel-node", "tokio"]),
-        ("kernel-sim", ["kernel-sql", "kernel-node", "tokio"]),
+        (
+            "kernel-replication",
+            ["kernel-sql-types", "kernel-node", "tokio"],
+        ),
+        ("kernel-sim", ["kernel-sql-types", "kernel-node", "tokio"]),
     ] {
         let reach = reachable(&graph, layer);
         assert!(
@@ -353,6 +373,32 @@ fn the_api_crate_does_not_depend_on_the_node() {
         "kernel-node",
     ] {
         assert!(!reach.contains(name), "kernel-api depends on {name}");
+    }
+}
+
+#[test]
+fn the_sql_crates_keep_their_layers() {
+    let graph = dependency_graph(&metadata());
+    let below_engine = ["functions", "syntax", "types"];
+    let with_engine = ["engine", "functions", "syntax", "types"];
+    for (layer, allowed) in [
+        ("kernel-sql-types", &[][..]),
+        ("kernel-sql-syntax", &["types"]),
+        ("kernel-sql-functions", &["types"]),
+        ("kernel-sql-engine", &below_engine),
+        ("kernel-sql-ddl", &with_engine),
+        ("kernel-sql-system", &with_engine),
+        ("kernel-pg-server", &["syntax", "types"]),
+    ] {
+        let reach = reachable(&graph, layer);
+        let parts = reach
+            .iter()
+            .filter_map(|name| name.strip_prefix("kernel-sql-"));
+        assert_eq!(
+            parts.collect::<Vec<_>>(),
+            allowed,
+            "the SQL crates below {layer}"
+        );
     }
 }
 

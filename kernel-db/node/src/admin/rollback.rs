@@ -27,8 +27,8 @@ use kernel_replication::txn_manager::TxnManager;
 use kernel_replication::txn_manager::gone;
 use kernel_replication::txn_manager::{self, RollbackEvent, RollbackSchema, RollbackScope};
 use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID};
-use kernel_sql::prepare::moment;
 use kernel_sql::schema::{RollbackRows, WayBack, catalog_lock_range, stored_catalog};
+use kernel_sql::settings::moment;
 
 /// For a partition without a leader to get one.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);

@@ -16,15 +16,13 @@ use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outc
 use kernel_sql::settings::{SIDE_EFFECTS, require_side_effects};
 use kernel_sql::{DataType, Value};
 
-/// The statement of this text, if it is a step.
-pub fn statement(text: &str) -> Option<pg::Statement> {
-    let step = Step::of_text(text)?;
+pub fn describe(step: Step) -> pg::Statement {
     let column = |&(name, data_type): &(&str, DataType)| pg::Column {
         name: name.to_string(),
         data_type,
         origin: None,
     };
-    Some(pg::Statement {
+    pg::Statement {
         params: step.params().to_vec(),
         columns: Some(step.columns().iter().map(column).collect()),
         // Like a read of the past, a step takes no part in the connection's transactions.
@@ -33,7 +31,7 @@ pub fn statement(text: &str) -> Option<pg::Statement> {
         uses_session: false,
         may_reshape: Cell::default(),
         handle: Arc::new(step),
-    })
+    }
 }
 
 pub fn step_of(bound: &Bound) -> Option<Step> {

@@ -15,8 +15,8 @@ use crate::gateway::{Connections, InternalSql};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_base::transaction::DEFAULT_USER;
-use kernel_sql::functions::quoted_identifier;
 use kernel_sql::prepare::prepare;
+use kernel_sql::quote::quoted_identifier;
 use kernel_sql::settings::name_scope;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);

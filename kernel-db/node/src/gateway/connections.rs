@@ -20,7 +20,7 @@ use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::ConnInfo;
 use kernel_sql::catalog::{Catalog, Object};
-use kernel_sql::introspect::Signal;
+use kernel_sql::cluster::Signal;
 
 /// More than the largest `connections_max`.
 const PIDS_PER_NODE: i32 = 100_000;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Gateway;
 use kernel_base::context::Context;
 use kernel_base::error::Result;
-use kernel_sql::catalog::Actor;
+use kernel_sql::catalog::auditor;
 use kernel_sql::prepare::{Prepared, prepare};
 
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ impl InternalSql {
 
     /// Runs a statement that may change the audit table.
     pub async fn run_as_auditor(&self, sql: &str) -> Result<()> {
-        let catalog = self.gateway.schema.catalog().acting_as(Actor::auditor());
+        let catalog = self.gateway.schema.catalog().acting_as(auditor());
         let deadline = Instant::now() + AUDIT_TIMEOUT;
         self.run(prepare(&catalog, sql, &[])?, None, deadline).await
     }

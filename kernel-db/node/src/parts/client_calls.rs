@@ -13,6 +13,7 @@ use kernel_pg_server::{
     self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Failed, Lane, Outcome,
 };
 use kernel_sql::catalog::Actor;
+use kernel_sql::syntax::admin::Admin;
 
 /// 1 January 2020. Transaction ids count microseconds from here, and last for 71 years.
 const ID_EPOCH_US: i64 = 1_577_836_800_000_000;
@@ -66,10 +67,14 @@ impl Backend for Parts {
         sql: &str,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
-        if let Some(step) = steps::statement(sql).or_else(|| repartition::statement(sql)) {
-            return std::future::ready(Ok(step)).boxed_local();
-        }
         self.gateway.prepare(conn, sql, param_oids)
+    }
+
+    fn prepare_admin(&self, admin: Admin) -> Result<pg::Statement> {
+        Ok(match admin {
+            Admin::Step(step) => steps::describe(step),
+            Admin::Repartition(statement) => repartition::describe(statement),
+        })
     }
 
     fn rejected(&self, conn: &ConnInfo) {
@@ -101,7 +106,7 @@ impl Backend for Parts {
     }
 
     fn check_syntax(&self, sql: &str) -> Result<()> {
-        kernel_sql::prepare::check_syntax(sql)
+        kernel_sql::syntax::parser::parse_request(sql).map(drop)
     }
 
     fn lane(&self, conn: &Rc<ConnInfo>, txn: &[Bound]) -> Lane {

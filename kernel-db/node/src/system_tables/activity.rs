@@ -10,7 +10,7 @@ use kernel_sql::Value;
 use kernel_sql::audit::without_password;
 
 impl ClusterStatus {
-    /// This loop's rows of [`kernel_sql::introspect::ACTIVITY`].
+    /// This loop's rows of [`kernel_sql::cluster::ACTIVITY`].
     pub(super) fn activity_rows(&self) -> Vec<Vec<Value>> {
         let connections = self.connections.list();
         connections.iter().map(|info| activity(info)).collect()
@@ -49,7 +49,7 @@ impl ClusterStatus {
         (sessions, statements)
     }
 
-    /// The cluster's rows of [`kernel_sql::introspect::LOCKS`]. A lock that a transaction holds in
+    /// The cluster's rows of [`kernel_sql::cluster::LOCKS`]. A lock that a transaction holds in
     /// several partitions has one row.
     pub(super) async fn lock_rows(&self) -> Vec<Vec<Value>> {
         let (mut rows, mut listed) = (Vec::new(), HashSet::new());
@@ -74,7 +74,7 @@ impl ClusterStatus {
         rows
     }
 
-    /// The cluster's rows of [`kernel_sql::introspect::BLOCKERS`].
+    /// The cluster's rows of [`kernel_sql::cluster::BLOCKERS`].
     pub(super) async fn blocker_rows(&self) -> Vec<Vec<Value>> {
         let locks = self.txns.locks().await;
         let pairs = locks.iter().flat_map(|lock| {

@@ -26,7 +26,7 @@ use kernel_base::journal::{Action, Entry};
 use kernel_base::transaction::{Store, TOO_LONG};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
-use kernel_sql::introspect::{BLOCKERS, LOCKS, Signal, SystemTables};
+use kernel_sql::cluster::{BLOCKERS, LOCKS, Signal, SystemTables};
 
 pub type Job = Box<dyn FnOnce(Rc<Parts>) -> LocalBoxFuture<'static, ()> + Send>;
 

@@ -27,7 +27,7 @@ use cluster_view::ClusterView;
 use kernel_replication::partition::{ReplicaStatus, Role};
 use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::Value;
-use kernel_sql::introspect::ACTIVITY;
+use kernel_sql::cluster::ACTIVITY;
 pub use statistics::VERSIONS;
 
 /// A node that takes longer is shown as not alive.

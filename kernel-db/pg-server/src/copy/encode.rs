@@ -2,14 +2,14 @@
 
 use bytes::{BufMut, BytesMut};
 use kernel_base::error::Result;
-use kernel_sql::Value;
+use kernel_sql_types::Value;
 
 use super::SIGNATURE;
 use super::records::BYTE_ORDER_MARK;
-use super::statement::{Format, Header, Options};
 use crate::backend::Column;
 use crate::format;
 use crate::reply::patch;
+use kernel_sql_syntax::utility::copy::{Format, Header, Options};
 
 /// Appends CopyInResponse (`kind` G) or CopyOutResponse (`kind` H).
 pub fn response(out: &mut BytesMut, kind: u8, options: &Options, columns: usize) -> Result<()> {

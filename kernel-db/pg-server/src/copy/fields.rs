@@ -2,7 +2,7 @@
 
 use bytes::{Buf, Bytes};
 
-use super::statement::{Format, Options};
+use kernel_sql_syntax::utility::copy::{Format, Options};
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Field {

@@ -9,18 +9,18 @@ use std::rc::Rc;
 use pg_wire::frame::Frontend;
 
 use kernel_base::error::{Class, Error, Result};
-use kernel_sql::Value;
-use kernel_sql::cast::{self, CastContext};
-use kernel_sql::settings::write_in_the_past;
+use kernel_sql_types::Value;
+use kernel_sql_types::cast::{self, CastContext};
+use kernel_sql_types::settings::write_in_the_past;
 
 use super::load::Load;
-use super::statement::Options;
 use crate::backend::{Access, Bound, Column, Statement};
 use crate::block::done;
 use crate::errors::{from_wire, protocol};
 use crate::queue::Reply;
 use crate::reader::Reader;
-use crate::words::quote;
+use kernel_sql_syntax::quote;
+use kernel_sql_syntax::utility::copy::Options;
 
 impl Reader {
     /// Asks the client for the data. Its next messages go to `load_message`.
@@ -94,7 +94,7 @@ impl Reader {
 
     async fn insert_records(&mut self, load: &mut Load, is_last: bool) -> Result<()> {
         loop {
-            let style = kernel_sql::time::style::enter(Some(&self.info.context()));
+            let style = kernel_sql_types::time::style::enter(Some(&self.info.context()));
             let filled = load.fill(is_last);
             drop(style);
             // An error in an earlier row of the batch is reported before a bad record.

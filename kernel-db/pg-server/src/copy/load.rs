@@ -4,16 +4,16 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use kernel_base::error::{Error, Result};
-use kernel_sql::Value;
+use kernel_sql_types::Value;
 
 use super::bad_format;
 use super::fields::{self, Field};
 use super::records::Records;
-use super::statement::{Format, Header, Options};
 use crate::backend::{Column, Notice, Statement};
 use crate::budget::Held;
 use crate::format;
 use crate::simple::Suspended;
+use kernel_sql_syntax::utility::copy::{Format, Header, Options};
 
 /// Values in one batch. This bounds the time that a batch takes on the event loop.
 const BATCH_VALUES_MAX: usize = 8192;

@@ -1,6 +1,6 @@
 //! COPY between a client and a table, in the text, CSV and binary formats.
 //!
-//! `statement` parses the command. For COPY FROM, `records` cuts the client's data into records and
+//! For COPY FROM, `records` cuts the client's data into records and
 //! `load` inserts them in batches inside one transaction. For COPY TO, `encode` writes the result of
 //! a query. The backend sees only INSERT and SELECT.
 //!
@@ -11,13 +11,11 @@ mod fields;
 mod insert;
 mod load;
 mod records;
-mod statement;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use encode::{copy_out, response};
 pub(crate) use load::Load;
-pub(crate) use statement::{Copy, Options, parse, select};
 
 /// The first bytes of the binary format.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";

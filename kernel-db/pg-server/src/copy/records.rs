@@ -8,8 +8,8 @@ use std::rc::Rc;
 use bytes::{Buf, Bytes, BytesMut};
 use kernel_base::error::{Error, Result};
 
-use super::statement::{Format, Options};
 use super::{SIGNATURE, bad_format};
+use kernel_sql_syntax::utility::copy::{Format, Options};
 
 /// Bytes of one record. A row of the largest size fits, also with its `bytea` values in hex.
 pub const RECORD_BYTES_MAX: usize = 32 << 20;

@@ -2,14 +2,16 @@ use std::rc::Rc;
 
 use bytes::{Buf, BytesMut};
 use kernel_base::error::Result;
-use kernel_sql::{DataType, Value};
+use kernel_sql_types::{DataType, Value};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::backend::Column;
 use crate::budget::{Budget, Share};
-use crate::words::Words;
+use kernel_sql_syntax::Statement;
+use kernel_sql_syntax::utility::Utility;
+use kernel_sql_syntax::utility::copy::Options;
 
 const FORMATS: [&str; 5] = [
     "",
@@ -20,8 +22,10 @@ const FORMATS: [&str; 5] = [
 ];
 
 fn options(text: &str) -> Rc<Options> {
-    let statement = format!("t FROM STDIN {text}");
-    parse(&mut Words::new(&statement)).unwrap().options
+    match kernel_sql_syntax::parse(&format!("COPY t FROM STDIN {text}")) {
+        Ok(Statement::Utility(Utility::Copy(copy))) => copy.options,
+        other => panic!("{text}: {other:?}"),
+    }
 }
 
 fn columns() -> Rc<[Column]> {
@@ -146,7 +150,7 @@ proptest! {
 
     #[test]
     fn arbitrary_statements_do_not_panic(text in "(t|\\(|\\)|,|'|\"|\\*| from| to| stdin| csv| force| null| quote|é| ){0,12}") {
-        if let Err(error) = parse(&mut Words::new(&text)) {
+        if let Err(error) = kernel_sql_syntax::parse(&format!("COPY {text}")) {
             prop_assert_ne!(error.sqlstate(), "XX000");
         }
     }

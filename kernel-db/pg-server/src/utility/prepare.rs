@@ -4,60 +4,16 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use kernel_base::error::{Error, Result};
-use kernel_sql::cast::{self, CastContext};
-use kernel_sql::{DataType, Value};
+use kernel_sql_types::cast::{self, CastContext};
+use kernel_sql_types::{DataType, Value};
 
 use crate::backend::{Bound, Outcome};
 use crate::block::done;
 use crate::queue::{Cursor, shifted};
 use crate::reader::{Plan, Prepared, Reader, no_statement, wait};
-use crate::session::{end, syntax};
-use crate::words::{Words, string_value};
 use crate::{format, outcome};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Prepare {
-    name: String,
-    types: Vec<String>,
-    statement: String,
-    /// Characters of the command before the statement.
-    offset: u32,
-}
-
-impl Prepare {
-    pub(super) fn parse(words: &mut Words<'_>) -> Result<Self> {
-        let name = words.identifier()?;
-        let types = words.list()?;
-        words.expect("AS")?;
-        let first = words.peek().ok_or_else(end)?;
-        let starts = "SELECT VALUES TABLE WITH INSERT UPDATE DELETE MERGE (";
-        if !starts.split(' ').any(|w| first.eq_ignore_ascii_case(w)) {
-            return Err(syntax(first));
-        }
-        let (statement, offset) = words.rest()?;
-        Ok(Self {
-            name,
-            types,
-            statement,
-            offset,
-        })
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Execute {
-    pub(super) name: String,
-    arguments: Vec<String>,
-}
-
-impl Execute {
-    pub(super) fn parse(words: &mut Words<'_>) -> Result<Self> {
-        Ok(Self {
-            name: words.identifier()?,
-            arguments: words.list()?,
-        })
-    }
-}
+use kernel_sql_syntax::string_value;
+use kernel_sql_syntax::utility::{Execute, Prepare};
 
 impl Reader {
     pub(super) async fn prepare_named(&mut self, prepare: &Prepare) -> Result<Outcome> {
@@ -111,7 +67,7 @@ impl Reader {
         let mut values = vec![Value::Null; types.len()];
         let mut computed = Vec::new();
         for (n, text) in texts.iter().enumerate() {
-            let _style = kernel_sql::time::style::enter(Some(&self.info.context()));
+            let _style = kernel_sql_types::time::style::enter(Some(&self.info.context()));
             // A string constant and NULL have no type of their own.
             match string_value(text) {
                 Some(text) => values[n] = format::decode(&Bytes::from(text), types[n], false)?,

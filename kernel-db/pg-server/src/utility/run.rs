@@ -4,15 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use kernel_base::error::{Error, Result};
-use kernel_sql::Value;
+use kernel_sql_types::Value;
 
-use super::Utility;
 use crate::backend::{Bound, Column, Outcome, Statement};
 use crate::block::aborted;
-use crate::copy::{self, Copy};
 use crate::format::Formats;
 use crate::queue::{Columns, Cursor, Reply, Shape, shifted};
 use crate::reader::Reader;
+use kernel_sql_syntax::utility::Utility;
+use kernel_sql_syntax::utility::copy::{self, Copy};
 
 /// A utility statement with the plan of the query that it contains.
 pub(crate) struct Planned {
@@ -72,7 +72,8 @@ impl Reader {
         if !query.params.is_empty() {
             return Err(Error::new("42P02", "there is no parameter $1"));
         }
-        copy.options.check_columns(columns)?;
+        let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
+        copy.options.check_columns(&names)?;
         Ok(query)
     }
 

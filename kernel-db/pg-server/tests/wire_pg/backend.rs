@@ -12,7 +12,7 @@ use kernel_pg_server::{
     Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed, Lane, Limits, Notice,
     Outcome, Statement, serve,
 };
-use kernel_sql::{DataType, Value};
+use kernel_sql_types::{DataType, Value};
 use tokio_util::sync::CancellationToken;
 
 /// What the test sees and decides.

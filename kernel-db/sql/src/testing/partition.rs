@@ -5,15 +5,15 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kernel_base::context::Context;
-use kernel_base::transaction::{Budget, Scan, Slot, Store, Transaction, TxnEnv};
-use kernel_base::{Error, Result};
 
 use crate::Value;
 use crate::catalog::Catalog;
 use crate::exec::Outcome;
 use crate::prepare::Prepared;
 use crate::transaction::{Outcomes, SqlTransaction};
+use kernel_base::context::Context;
+use kernel_base::transaction::{Budget, Scan, Slot, Store, Transaction, TxnEnv};
+use kernel_base::{Error, Result};
 
 pub struct Database {
     pub system: Memory,
@@ -34,6 +34,7 @@ pub struct Database {
 impl Database {
     /// An empty one: the first of one partition.
     pub fn empty(steps_max: u64, wall_us: i64) -> Self {
+        crate::install();
         Self {
             system: Memory::default(),
             rows: Memory::default(),

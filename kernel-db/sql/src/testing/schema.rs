@@ -4,19 +4,19 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kernel_base::Result;
-use kernel_base::transaction::{Store, Transaction};
 
 use super::Database;
 use crate::Value;
 use crate::catalog::Catalog;
+use crate::cluster::SinglePartition;
 use crate::exec::{ExecCtx, Outcome, before_commit};
-use crate::introspect::SinglePartition;
 use crate::prepare::Prepared;
 use crate::schema::{
-    Garbage, Refresh, SchemaAccess, SchemaWork, Uncommitted, decode, end_backfill,
+    Garbage, Refresh, SchemaAccess, SchemaWork, Uncommitted, commit_rows, decode, end_backfill,
 };
 use crate::transaction::{Backfill, schema_version_key};
+use kernel_base::Result;
+use kernel_base::transaction::{Store, Transaction};
 
 impl Database {
     pub fn in_system_group(&mut self, work: &SchemaWork) -> Result<Bytes> {
@@ -66,8 +66,12 @@ impl Database {
     fn commit_schema(&mut self, schema: &Uncommitted) -> Result<()> {
         let (key, committed) = (schema_version_key(), Arc::clone(&self.catalog));
         let due_us = Garbage::due_after(self.wall_us, self.history_s);
-        let rows =
-            schema.commit_rows(&committed, self.system.get(&key, None)?.as_deref(), due_us)?;
+        let rows = commit_rows(
+            schema,
+            &committed,
+            self.system.get(&key, None)?.as_deref(),
+            due_us,
+        )?;
         for (key, value) in rows.writes {
             match value {
                 Some(value) => self.system.put(key, value)?,

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use kernel_base::Result;
-
 use super::Database;
 use crate::exec::Outcome;
-use crate::prepare::{Prepared, parse_many, prepare};
+use crate::prepare::{Prepared, prepare};
 use crate::{Value, text};
+use kernel_base::Result;
+use kernel_sql_syntax::parser::parse_many;
 
 /// Steps that one transaction may take.
 pub const STEPS: u64 = 1_000_000;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use kernel_sql::audit::{self, AuditEvent, AuditRecord};
-use kernel_sql::catalog::Actor;
+use kernel_sql::catalog::auditor;
 use kernel_sql::prepare::prepare;
 
 use crate::database::Database;
 
 fn run_as_auditor(db: &mut Database, sql: &str) {
-    let prepared = prepare(&db.catalog.acting_as(Actor::auditor()), sql, &[]).unwrap();
+    let prepared = prepare(&db.catalog.acting_as(auditor()), sql, &[]).unwrap();
     db.run_prepared(Arc::new(prepared), &[]).unwrap();
 }
 

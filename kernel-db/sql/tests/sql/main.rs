@@ -3,11 +3,14 @@
 mod audit;
 mod catalogue;
 mod compilation;
+mod executors;
 mod explain;
+mod functions;
 mod limits;
 mod lookups;
 mod origins;
 mod plans;
+mod procedures;
 mod routes;
 mod scripts;
 mod users;

@@ -5,6 +5,9 @@
 //!
 //! [`admin`] has the records that administrative statements take and return.
 //!
+//! It also holds what a connection and the engine share: the [`settings`], the [`scope`] that follows
+//! from them, and the format of a [`reply`].
+//!
 //! It knows no catalogue, plan or statement. A cast that needs a name, such as the label of an enum,
 //! asks its caller through [`cast::Names`].
 
@@ -18,7 +21,11 @@ pub mod interval;
 pub mod json;
 pub mod like;
 pub mod numeric;
+pub mod quote;
 pub mod record;
+pub mod reply;
+pub mod scope;
+pub mod settings;
 pub mod size;
 pub mod text;
 pub mod time;

@@ -6,11 +6,11 @@ mod top;
 use cli_console::block_on;
 use dbos_operation::Result;
 
-pub use sql::{SqlArgs, SyntaxCheck};
+pub use sql::SqlArgs;
 pub use top::TopArgs;
 
-pub fn sql(args: SqlArgs, syntax_error: SyntaxCheck) -> Result<()> {
-    block_on(sql::run(args, syntax_error))
+pub fn sql(args: SqlArgs) -> Result<()> {
+    block_on(sql::run(args))
 }
 
 pub fn top(args: TopArgs) -> Result<()> {

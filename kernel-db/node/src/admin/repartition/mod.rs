@@ -25,7 +25,7 @@ use kernel_base::transaction::RowLock;
 use kernel_replication::txn_manager::{Bounds, Explicit, SlotCopy, TxnManager};
 use kernel_sql::catalog::{DEFAULT_DATABASE, Growth, Key, Layout};
 use kernel_sql::schema::{CommitRows, catalog_lock_key};
-pub use statements::{check_not_growing, is_statement, statement};
+pub use statements::{check_not_growing, describe, is_statement};
 
 /// Changed keys of one step of the copy. Reading them holds an event loop for some milliseconds.
 const STEP_KEYS: u32 = 4096;

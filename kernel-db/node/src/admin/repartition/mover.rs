@@ -20,7 +20,9 @@ use kernel_replication::txn_manager::{Bounds, Copied, Explicit, SlotCopy, may_pa
 use kernel_sql::catalog::{Catalog, Growth, Layout};
 
 use super::Repartitioning;
-use kernel_sql::schema::{Copies, Uncommitted, copy_of, counter_key};
+use kernel_sql::schema::{
+    Copies, Uncommitted, commit_rows, copy_of, counter_key, switch_to_copies,
+};
 
 /// Between two looks at the catalogue, and after a step that has failed.
 const IDLE: Duration = Duration::from_millis(200);
@@ -215,8 +217,8 @@ impl Mover<'_> {
             ..self.layout
         };
         let mut change = Uncommitted::with_layout(&catalog, layout)?;
-        change.switch_to(&copies)?;
-        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
+        switch_to_copies(&mut change, &copies)?;
+        let mut rows = commit_rows(&change, &catalog, version_row.as_deref(), 0)?;
         // A version row that lists no changes makes every partition refuse all older plans.
         rows.version_row = Bytes::copy_from_slice(&rows.version.to_be_bytes());
         for group in self.layout.partitions + 1..=partitions {

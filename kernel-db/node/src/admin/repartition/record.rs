@@ -7,8 +7,9 @@ use super::EXCLUSIVE;
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
 use kernel_replication::txn_manager::{Bounds, Explicit};
+use kernel_sql::catalog::COPY_IDS;
 use kernel_sql::catalog::Growth;
-use kernel_sql::schema::{COPY_IDS, Copies, decode, encode};
+use kernel_sql::schema::{Copies, decode, encode};
 
 const KEY: Bytes = Bytes::from_static(b"\0\0\0\0\0\0repartition");
 

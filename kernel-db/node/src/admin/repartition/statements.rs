@@ -1,4 +1,4 @@
-//! The statements of `dbos cluster repartition`. A gateway recognises them by their exact text.
+//! The statements of `dbos cluster repartition`.
 //!
 //! Each is a transaction of its own, needs a superuser, may be repeated, and returns the status.
 
@@ -18,16 +18,10 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
 use kernel_replication::txn_manager::{Bounds, Explicit};
-use kernel_sql::catalog::{Catalog, Growth};
-use kernel_sql::schema::{COPY_IDS, Uncommitted};
+use kernel_sql::catalog::{COPY_IDS, Catalog, Growth};
+use kernel_sql::schema::{Uncommitted, commit_rows, discard_copies};
+use kernel_sql::syntax::admin::Repartition;
 use kernel_sql::{DataType, Value};
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Statement {
-    Begin,
-    Status,
-    Cancel,
-}
 
 /// The pace of a new repartitioning whose statement gives NULL.
 const DEFAULT_PACE: u32 = 20;
@@ -40,20 +34,17 @@ const COLUMNS: [(&str, DataType); 4] = [
     ("obstacle", DataType::Text),
 ];
 
-/// The statement of this text, if it is one of these.
-pub fn statement(text: &str) -> Option<pg::Statement> {
-    let (statement, params) = match text {
-        "REPARTITION TO $1 PACE $2" => (Statement::Begin, vec![DataType::Int8; 2]),
-        "REPARTITION STATUS" => (Statement::Status, Vec::new()),
-        "REPARTITION CANCEL" => (Statement::Cancel, Vec::new()),
-        _ => return None,
+pub fn describe(statement: Repartition) -> pg::Statement {
+    let params = match statement {
+        Repartition::Begin => vec![DataType::Int8; 2],
+        Repartition::Status | Repartition::Cancel => Vec::new(),
     };
     let column = |(name, data_type): (&str, DataType)| pg::Column {
         name: name.to_string(),
         data_type,
         origin: None,
     };
-    Some(pg::Statement {
+    pg::Statement {
         params,
         columns: Some(COLUMNS.into_iter().map(column).collect()),
         // Like a read of the past, it takes no part in the connection's transactions.
@@ -62,11 +53,11 @@ pub fn statement(text: &str) -> Option<pg::Statement> {
         uses_session: false,
         may_reshape: Cell::default(),
         handle: Arc::new(statement),
-    })
+    }
 }
 
 pub fn is_statement(bound: &Bound) -> bool {
-    bound.statement.handle.is::<Statement>()
+    bound.statement.handle.is::<Repartition>()
 }
 
 impl Repartitioning {
@@ -77,7 +68,7 @@ impl Repartitioning {
         txn: &[Bound],
     ) -> Option<LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>>> {
         let [bound] = txn else { return None };
-        let statement = *bound.statement.handle.downcast_ref::<Statement>()?;
+        let statement = *bound.statement.handle.downcast_ref::<Repartition>()?;
         let (job, info, params) = (Rc::clone(self), Rc::clone(info), bound.params.clone());
         let run = async move {
             let row = job.run_repartition(&info, statement, &params).await?;
@@ -95,19 +86,19 @@ impl Repartitioning {
     async fn run_repartition(
         &self,
         info: &ConnInfo,
-        statement: Statement,
+        statement: Repartition,
         params: &[Value],
     ) -> Result<Vec<Value>> {
         let bounds = bounds(statement_timeout(&self.cluster.config, info));
         self.schema.refresh(bounds.end().into()).await?;
         let catalog = self.schema.catalog().scoped(&info.scope());
         catalog.require_superuser("repartition the cluster")?;
-        if statement != Statement::Status && info.access.get() != Access::ReadWrite {
+        if statement != Repartition::Status && info.access.get() != Access::ReadWrite {
             let message = "cannot repartition the cluster in a read-only transaction";
             return Err(Error::new("25006", message));
         }
         match statement {
-            Statement::Begin => {
+            Repartition::Begin => {
                 let partitions = within(params.first(), "number of partitions", SLOTS.into())?;
                 let pace = params.get(1).filter(|pace| !pace.is_null());
                 let pace = pace
@@ -115,8 +106,8 @@ impl Repartitioning {
                     .transpose()?;
                 self.begin_growth(partitions, pace, &bounds).await?;
             }
-            Statement::Cancel => self.cancel_growth(&bounds).await?,
-            Statement::Status => {}
+            Repartition::Cancel => self.cancel_growth(&bounds).await?,
+            Repartition::Status => {}
         }
         self.repartition_status(&bounds).await
     }
@@ -190,7 +181,7 @@ impl Repartitioning {
         layout.growth = Some(growth);
         let catalog = self.schema.catalog();
         let change = Uncommitted::with_layout(&catalog, layout)?;
-        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
+        let mut rows = commit_rows(&change, &catalog, version_row.as_deref(), 0)?;
         rows.summary = Some(format!(
             "repartitioning to {partitions} partitions at pace {}",
             growth.pace
@@ -208,8 +199,8 @@ impl Repartitioning {
         let record = Record::lock(&txn, growth, bounds).await?;
         Record::delete(&mut txn);
         let mut change = Uncommitted::with_layout(&catalog, layout)?;
-        change.discard(&record.unwrap_or_default().copies());
-        let mut rows = change.commit_rows(&catalog, version_row.as_deref(), 0)?;
+        discard_copies(&mut change, &record.unwrap_or_default().copies());
+        let mut rows = commit_rows(&change, &catalog, version_row.as_deref(), 0)?;
         rows.summary = Some("cancelled the repartitioning".to_string());
         self.commit_layout(txn, rows).await
     }

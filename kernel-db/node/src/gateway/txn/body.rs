@@ -11,8 +11,8 @@ use kernel_base::transaction::{Transaction, WAITS};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn_manager::{Body, Respond};
 use kernel_sql::Value;
+use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::{self, ExecCtx, Outcome};
-use kernel_sql::introspect::SystemTables;
 use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction};
 
 /// What a transaction does.

@@ -23,11 +23,11 @@ use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{Body, Bounds, Explicit, Isolation, Job, Recorded};
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
+use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::{Answers, SessionCall};
 use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
 use kernel_sql::exec::{ExecCtx, Outcome, TxnState};
-use kernel_sql::introspect::SystemTables;
-use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key};
+use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key, commit_rows};
 
 /// Ids that a statement gets at first. One that needs more runs again with eight times as many.
 const STATEMENT_IDS: u32 = 32;
@@ -432,8 +432,12 @@ impl Gateway {
         self.schema.catch_up(version, bounds.end().into()).await?;
         open.follow_layout(self.placement.partitions())?;
         let due_us = self.schema.garbage_due_us();
-        let mut rows =
-            schema.commit_rows(&self.schema.catalog(), version_row.as_deref(), due_us)?;
+        let mut rows = commit_rows(
+            &schema,
+            &self.schema.catalog(),
+            version_row.as_deref(),
+            due_us,
+        )?;
         let writes = std::mem::take(&mut rows.writes);
         open.txn.write_schema(&rows.version_row, writes);
         let ended = open.txn.commit_locked(record).await?;

@@ -71,7 +71,7 @@ impl ClusterStatus {
         self.health().await.into_iter().map(row).collect()
     }
 
-    /// The row of [`kernel_sql::introspect::LAST_NODE`].
+    /// The row of [`kernel_sql::cluster::LAST_NODE`].
     pub(super) async fn last_node_row(&self) -> Vec<Value> {
         let reports = self.health_reports().await;
         let members = self

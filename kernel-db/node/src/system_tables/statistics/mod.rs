@@ -11,7 +11,7 @@ mod sizes;
 use super::ClusterStatus;
 use crate::protocol::{TableRows, encode_values};
 use kernel_sql::Value;
-use kernel_sql::introspect::LAST_NODE;
+use kernel_sql::cluster::LAST_NODE;
 
 type Rows = Vec<Vec<Value>>;
 

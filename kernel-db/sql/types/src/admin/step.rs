@@ -1,5 +1,4 @@
-//! The statements of `dbos backup`, of `dbos cluster check` and of a purge. A gateway recognises
-//! them by their exact text.
+//! The statements of `dbos backup`, of `dbos cluster check` and of a purge.
 
 use crate::DataType::{self, Bool, Bytea, Int8, Text};
 
@@ -43,7 +42,7 @@ pub enum Step {
 }
 
 impl Step {
-    const ALL: [Self; 14] = [
+    pub const ALL: [Self; 14] = [
         Self::Snapshot,
         Self::Hold,
         Self::Release,
@@ -59,10 +58,6 @@ impl Step {
         Self::ListTables,
         Self::VerifyTable,
     ];
-
-    pub fn of_text(text: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|step| step.text() == text)
-    }
 
     pub fn text(self) -> &'static str {
         match self {

@@ -13,8 +13,8 @@ use super::types::{json, temporal};
 use super::{Category, DataType, Value, array, text};
 use kernel_base::error::{Error, Result};
 
-/// The names that a catalogue gives to values.
-pub trait Names {
+/// The names that a catalogue gives to values. The engine downcasts it to its own catalogue.
+pub trait Names: std::any::Any {
     /// Makes a value of an enum from a text, or a value of a `reg` type from a text or an oid.
     fn resolve(&self, value: &Value, to: DataType) -> Result<Value>;
 }

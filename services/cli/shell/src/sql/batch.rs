@@ -6,15 +6,14 @@
 use std::ops::Range;
 
 use dbos_operation::{Failure, UNKNOWN, db};
+use kernel_sql_syntax::check_syntax;
 use tokio_postgres::Error;
 use tokio_postgres::error::{ErrorPosition, SqlState};
 
-use super::SyntaxCheck;
 use super::script::{Action, Script};
 use super::transaction::{Kind, State, Transaction};
 
 pub struct Batch<'a> {
-    syntax_error: SyntaxCheck,
     script: &'a Script<'a>,
     pub sql: String,
     /// For each statement in `sql`: its byte offset there, and the index of its step.
@@ -31,7 +30,7 @@ enum Place {
 }
 
 impl<'a> Batch<'a> {
-    pub fn new(script: &'a Script<'a>, steps: Range<usize>, syntax_error: SyntaxCheck) -> Self {
+    pub fn new(script: &'a Script<'a>, steps: Range<usize>) -> Self {
         let (mut sql, mut statements) = (String::new(), Vec::new());
         for index in steps {
             if let Some(text) = script.sql(&script.steps[index]) {
@@ -43,7 +42,6 @@ impl<'a> Batch<'a> {
             }
         }
         Self {
-            syntax_error,
             script,
             sql,
             statements,
@@ -103,7 +101,7 @@ impl<'a> Batch<'a> {
                     .script
                     .sql(&self.script.steps[*step])
                     .unwrap_or_default();
-                (self.syntax_error)(sql).as_deref() == Some(db.message())
+                check_syntax(sql).is_err_and(|own| own.message() == db.message())
             };
             let mut steps = self.statements.iter().map(|&(_, step)| step);
             return Place::Step(steps.find(same_error).unwrap_or(step));

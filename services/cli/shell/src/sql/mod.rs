@@ -27,10 +27,7 @@ use script::{End, Script};
 use session::Session;
 use transaction::State;
 
-/// The message of the syntax error that a node reports for a statement, if it has one.
-pub type SyntaxCheck = fn(&str) -> Option<String>;
-
-pub async fn run(args: SqlArgs, syntax_error: SyntaxCheck) -> Result<()> {
+pub async fn run(args: SqlArgs) -> Result<()> {
     let given = match (&args.command, &args.file) {
         (Some(command), _) => Some(decode(command.as_bytes(), None)?),
         (_, Some(path)) if path != Path::new("-") => {
@@ -39,7 +36,7 @@ pub async fn run(args: SqlArgs, syntax_error: SyntaxCheck) -> Result<()> {
         }
         _ => None,
     };
-    let mut session = Session::connect(&args, syntax_error).await?;
+    let mut session = Session::connect(&args).await?;
     let source = match given {
         Some(source) => source,
         None if args.file.is_none() && std::io::stdin().is_terminal() => {

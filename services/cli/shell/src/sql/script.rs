@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use dbos_operation::Result;
 use dbos_operation::source::{BYTE_ORDER_MARK, Source};
-use kernel_pg_server::split;
+use kernel_sql_syntax::lexer;
 
 use super::backslash::{self, CatalogQuery, Command, Watch};
 use super::transaction::Kind;
@@ -62,7 +62,7 @@ impl<'a> Script<'a> {
         let mut at = 0;
         while at < text.len() && script.end == End::Complete {
             let rest = &text[at..];
-            if let Some(end) = split::blank(text, at) {
+            if let Some(end) = lexer::blank(text, at) {
                 at = end;
             } else if rest.starts_with("/*") {
                 script.end = End::InComment(at);
@@ -83,7 +83,7 @@ impl<'a> Script<'a> {
                 at = end;
             } else {
                 let start = statement.map_or(at, |range| range.start);
-                at = split::token(text, at);
+                at = lexer::token(text, at);
                 statement = Some(start..at);
             }
         }
@@ -120,7 +120,7 @@ impl<'a> Script<'a> {
         };
         let sql = &self.source.text[range.clone()];
         // The driver cannot exchange the data of COPY in a simple query.
-        if sql[..split::token(sql, 0)].eq_ignore_ascii_case("COPY") {
+        if sql[..lexer::token(sql, 0)].eq_ignore_ascii_case("COPY") {
             let failure = self.source.error(range.start, "dbos sql does not run COPY");
             return Err(failure.hint(r"use psql, which also has \copy, or export with --csv"));
         }

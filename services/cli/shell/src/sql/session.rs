@@ -9,7 +9,7 @@ use cli_console::output::late_spinner;
 use cli_console::query::{self, query};
 use dbos_operation::{Failure, Result, db};
 use indicatif::ProgressBar;
-use kernel_pg_server::split;
+use kernel_sql_syntax::lexer;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -18,10 +18,9 @@ use super::batch::Batch;
 use super::print::Format;
 use super::script::{Action, Script};
 use super::transaction::{Kind, State, Transaction};
-use super::{SqlArgs, SyntaxCheck, backslash, complete};
+use super::{SqlArgs, backslash, complete};
 
 pub struct Session {
-    pub syntax_error: SyntaxCheck,
     client: Client,
     format: Format,
     autocommit: bool,
@@ -40,11 +39,10 @@ struct Run<'a> {
 }
 
 impl Session {
-    pub async fn connect(args: &SqlArgs, syntax_error: SyntaxCheck) -> Result<Self> {
+    pub async fn connect(args: &SqlArgs) -> Result<Self> {
         Ok(Self {
             client: db::connect_to_database(&args.target, args.database.as_deref()).await?,
             format: Format::of(args),
-            syntax_error,
             autocommit: args.autocommit,
             timing: false,
             transaction: Transaction::default(),
@@ -134,13 +132,13 @@ impl Session {
     async fn run_batch(&mut self, run: &mut Run<'_>, steps: Range<usize>) -> Result<()> {
         let (script, format) = (run.script, self.format);
         let (is_timed, started) = (self.apply_timing(script, steps.clone()), Instant::now());
-        let batch = Batch::new(script, steps.clone(), self.syntax_error);
+        let batch = Batch::new(script, steps.clone());
         if batch.sql.is_empty() && !steps.is_empty() {
             run.progress.suspend(|| print_help(script, steps, format));
             return Ok(());
         }
         let (mut results, mut next, mut cancelled) = (0, steps.start, false);
-        let is_typed = format == Format::Json && split::statements(&batch.sql).len() == 1;
+        let is_typed = format == Format::Json && lexer::statements(&batch.sql).len() == 1;
         let ended = {
             let mut query = pin!(query(&self.client, &batch.sql, is_typed, |answer| {
                 let step = batch.step(results);

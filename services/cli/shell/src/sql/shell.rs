@@ -116,7 +116,7 @@ impl History {
 /// Fails only if a lost connection cannot be replaced.
 async fn execute(session: &mut Session, script: &Script<'_>, args: &SqlArgs) -> Result<()> {
     if session.is_closed() {
-        *session = Session::connect(args, session.syntax_error).await?;
+        *session = Session::connect(args).await?;
         // A statement that follows a lost BEGIN must not commit on its own.
         tell(
             "the connection was lost, and any open transaction was rolled back. \

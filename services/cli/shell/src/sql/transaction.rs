@@ -4,7 +4,7 @@
 //! derived from the first words of the statements that succeeded. It only affects messages and
 //! never what is sent.
 
-use kernel_pg_server::split;
+use kernel_sql_syntax::lexer;
 
 /// What a statement does to the transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,8 +42,8 @@ impl Kind {
 fn first_words(sql: &str) -> Vec<String> {
     let (mut words, mut at) = (Vec::new(), 0);
     while at < sql.len() && words.len() < 5 {
-        at = split::blank(sql, at).unwrap_or_else(|| {
-            let end = split::token(sql, at);
+        at = lexer::blank(sql, at).unwrap_or_else(|| {
+            let end = lexer::token(sql, at);
             words.push(sql[at..end].to_ascii_lowercase());
             end
         });

@@ -1,0 +1,231 @@
+//! GRANT and REVOKE of privileges.
+
+use std::collections::HashMap;
+
+use crate::{Change, DdlStatement};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{
+    Acl, AclKind, Catalog, Grant, Object, PUBLIC_ROLE, Privileges, Secured, no_schema,
+};
+use kernel_sql_syntax::ddl::access::{GrantStatement, Objects, Terms};
+use kernel_sql_syntax::ddl::namespace::Kind;
+
+/// The privileges of the kind of objects that a statement names.
+pub(super) fn acl_kind(kind: Kind) -> AclKind {
+    match kind {
+        Kind::Database => AclKind::Database,
+        Kind::Schema => AclKind::Schema,
+        Kind::Sequence => AclKind::Sequence,
+        Kind::Function => AclKind::Function,
+        Kind::Type => AclKind::Type,
+        Kind::Table | Kind::View | Kind::Index | Kind::Column | Kind::Constraint => AclKind::Table,
+    }
+}
+
+/// The privileges that the statement names. Each must be among `valid`.
+pub(super) fn named_privileges(terms: &Terms, valid: Privileges) -> Result<Privileges> {
+    let Some(words) = &terms.words else {
+        return Ok(valid);
+    };
+    let add = |all: Privileges, word: &String| match Privileges::named(word) {
+        Some(one) if valid.contains(one) => Ok(all | one),
+        Some(_) => {
+            let word = word.to_uppercase();
+            let message = format!("invalid privilege type {word} for this kind of object");
+            Err(Error::new("0LP01", message))
+        }
+        None => {
+            let message = format!("unrecognized privilege type \"{word}\"");
+            Err(Error::new("42601", message))
+        }
+    };
+    words.iter().try_fold(Privileges::NONE, add)
+}
+
+/// Grants or revokes `privileges` in `acl`.
+pub(super) fn edit_acl(
+    terms: &Terms,
+    acl: &mut Acl,
+    grantor: u32,
+    grantees: &[u32],
+    privileges: Privileges,
+) -> Result<()> {
+    for &grantee in grantees {
+        let mut entry = Grant::new(grantee, grantor, privileges);
+        if terms.grant_option {
+            entry.options = privileges;
+        }
+        if !terms.is_grant {
+            entry.privileges = entry.privileges - entry.options;
+            acl.revoke(entry);
+        } else if terms.grant_option && grantee == PUBLIC_ROLE {
+            let message = "grant options can only be granted to roles";
+            return Err(Error::new("0LP01", message));
+        } else {
+            acl.grant(entry);
+        }
+    }
+    Ok(())
+}
+
+impl DdlStatement for GrantStatement {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        let terms = &self.terms;
+        if let Some(spec) = &terms.granted_by
+            && change.role_oid(spec)? != change.catalog.current_role()
+        {
+            return Err(Error::new("0A000", "grantor must be current user"));
+        }
+        let oids = change.granted_objects(self)?;
+        let grantees = change.grantees(&terms.grantees)?;
+        // GRANT ... ON TABLE also takes sequences.
+        let valid = match acl_kind(self.kind) {
+            AclKind::Table => AclKind::Table.all() | AclKind::Sequence.all(),
+            kind => kind.all(),
+        };
+        let wanted = named_privileges(terms, valid)?;
+        // The writers of a table meet the new version at their next statement.
+        change.spares_writers = true;
+        for oid in oids {
+            change.grant_on(oid, terms, &grantees, wanted)?;
+        }
+        Ok(if terms.is_grant { "GRANT" } else { "REVOKE" }.to_string())
+    }
+}
+
+impl Change<'_> {
+    fn granted_objects(&mut self, statement: &GrantStatement) -> Result<Vec<u32>> {
+        let mut oids = Vec::new();
+        match &statement.objects {
+            Objects::Named(targets) => {
+                for target in targets {
+                    oids.push(self.find_target(target)?.oid());
+                }
+            }
+            Objects::InSchemas(names) => {
+                for name in names {
+                    if !self.catalog.has_schema(name) {
+                        return Err(no_schema(name));
+                    }
+                    let schema = self.catalog.schema(name).into_iter();
+                    let children = schema.flat_map(|own| self.catalog.children(own.meta.oid));
+                    let children = children.filter_map(Object::secured);
+                    let wanted = children.filter(|child| child.kind == acl_kind(statement.kind));
+                    oids.extend(wanted.map(|child| child.meta.oid));
+                }
+            }
+        }
+        Ok(oids)
+    }
+
+    fn grant_on(
+        &mut self,
+        oid: u32,
+        terms: &Terms,
+        grantees: &[u32],
+        wanted: Privileges,
+    ) -> Result<()> {
+        let object = self.stored(oid)?;
+        let Some(secured) = object.secured() else {
+            return Ok(());
+        };
+        if terms.words.is_some() && secured.kind != AclKind::Sequence {
+            named_privileges(terms, secured.kind.all())?;
+        }
+        self.catalog
+            .require(secured, secured.kind.all())
+            .or_else(|error| {
+                // The owner may have revoked all of its own privileges.
+                self.catalog.require_owner(secured).map_err(|_| error)
+            })?;
+        let wanted = wanted & secured.kind.all();
+        let (grantor, allowed) = grantor(&self.catalog, secured, wanted);
+        if allowed.is_empty() || allowed != wanted && terms.words.is_some() {
+            let amount = if allowed.is_empty() { "no" } else { "not all" };
+            let (sqlstate, verb) = match terms.is_grant {
+                true => ("01007", "were granted"),
+                false => ("01006", "could be revoked"),
+            };
+            let message = format!("{amount} privileges {verb} for \"{}\"", secured.name);
+            self.warn(sqlstate, message);
+        }
+        let mut acl = secured.acl().into_owned();
+        edit_acl(terms, &mut acl, grantor, grantees, allowed)?;
+        if !terms.is_grant {
+            self.revoke_dependent(secured, &mut acl, terms.cascade)?;
+        }
+        if !allowed.is_empty() && !grantees.is_empty() {
+            self.put_acl(&object, acl);
+        }
+        Ok(())
+    }
+
+    pub(super) fn put_acl(&mut self, object: &Object, acl: Acl) {
+        let mut changed = object.clone();
+        let meta = changed.meta_mut();
+        meta.owner = object.secured().map_or(meta.owner, Secured::owner);
+        meta.acl = Some(acl);
+        self.catalog.put(changed);
+    }
+
+    /// Removes the grants whose grantors have lost their grant options; 2BP01 without `cascade`.
+    pub(super) fn revoke_dependent(
+        &self,
+        object: Secured<'_>,
+        acl: &mut Acl,
+        cascade: bool,
+    ) -> Result<()> {
+        let before = unsupported_grants(&self.catalog, object, &object.acl());
+        let mut lost = unsupported_grants(&self.catalog, object, acl);
+        lost.retain(|grant| !before.contains(grant));
+        if !lost.is_empty() && !cascade {
+            let error = Error::new("2BP01", "dependent privileges exist");
+            return Err(error.hint("Use CASCADE to revoke them too."));
+        }
+        lost.into_iter().for_each(|grant| acl.revoke(grant));
+        Ok(())
+    }
+}
+
+/// The role in whose name the current role grants, and which of the privileges that role may grant.
+fn grantor(catalog: &Catalog, object: Secured<'_>, wanted: Privileges) -> (u32, Privileges) {
+    let current = catalog.current_role();
+    if catalog.has_privileges_of(current, object.owner()) {
+        return (object.owner(), wanted);
+    }
+    let (acl, mut best) = (object.acl(), (current, Privileges::NONE));
+    for role in catalog.memberships(current, true) {
+        let own = acl.entries().iter().filter(|grant| grant.grantee == role);
+        let options = own.fold(Privileges::NONE, |all, grant| all | grant.options) & wanted;
+        if options.each().count() > best.1.each().count() {
+            best = (role, options);
+        }
+    }
+    best
+}
+
+/// The privileges in `acl` to which no chain of grant options leads from the owner.
+fn unsupported_grants(catalog: &Catalog, object: Secured<'_>, acl: &Acl) -> Vec<Grant> {
+    let mut options = HashMap::from([(object.owner(), object.kind.all())]);
+    let options_of = |options: &HashMap<u32, Privileges>, grantor: u32| {
+        let roles = catalog.memberships(grantor, true).into_iter();
+        let held = roles.filter_map(|role| options.get(&role));
+        held.fold(Privileges::NONE, |all, own| all | *own)
+    };
+    let mut has_grown = true;
+    while std::mem::take(&mut has_grown) {
+        for grant in acl.entries() {
+            let passed = grant.options & options_of(&options, grant.grantor);
+            let held = options.entry(grant.grantee).or_default();
+            has_grown |= !held.contains(passed);
+            *held = *held | passed;
+        }
+    }
+    let unsupported = acl.entries().iter().map(|grant| {
+        let privileges = grant.privileges - options_of(&options, grant.grantor);
+        Grant::new(grant.grantee, grant.grantor, privileges)
+    });
+    unsupported
+        .filter(|grant| !grant.privileges.is_empty())
+        .collect()
+}

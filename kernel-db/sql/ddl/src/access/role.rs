@@ -1,0 +1,294 @@
+//! CREATE, ALTER and DROP ROLE.
+
+use crate::namespace::describe;
+use crate::{Change, DdlStatement};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{BOOTSTRAP_ROLE, Catalog, Meta, Object, Role, denied};
+use kernel_sql_syntax::ddl::access::{Attribute, RoleOption, RoleSpec, RoleStatement};
+use kernel_sql_syntax::ddl::namespace::Action;
+use kernel_sql_types::{DataType, Value, text};
+
+/// PostgreSQL's limit for a name.
+const NAME_BYTES_MAX: usize = 63;
+const PASSWORD_BYTES_MAX: usize = 1024;
+/// Objects that the error of DROP ROLE lists.
+const LISTED_MAX: usize = 100;
+
+impl DdlStatement for RoleStatement {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        let (tag, done) = match self {
+            Self::Create {
+                name,
+                login,
+                options,
+            } => ("CREATE ROLE", change.create_role(name, *login, options)),
+            Self::Alter(role, options) => ("ALTER ROLE", change.alter_role(role, options)),
+            Self::Rename(role, name) => ("ALTER ROLE", change.rename_role(role, name)),
+            Self::Setting(role, action) => ("ALTER ROLE", change.configure_role(role, action)),
+            Self::Drop { if_exists, names } => {
+                let drop = |name: &String| change.drop_role(name, *if_exists);
+                ("DROP ROLE", names.iter().try_for_each(drop))
+            }
+        };
+        done.map(|()| tag.to_string())
+    }
+}
+
+impl Change<'_> {
+    /// True if the current role has an attribute. Attributes are not inherited.
+    pub(crate) fn has_attribute(&self, attribute: impl Fn(&Role) -> bool) -> bool {
+        let role = self.catalog.role_by_oid(self.catalog.current_role());
+        self.catalog.is_superuser() || role.is_some_and(|role| attribute(role))
+    }
+
+    /// 42501 unless the current role may `verb` the role. CREATEROLE does not reach a superuser.
+    fn require_role_manager(&self, role: &Role, verb: &str) -> Result<()> {
+        if role.superuser {
+            return (self.catalog).require_superuser(&format!("{verb} superuser roles"));
+        }
+        match self.has_attribute(|own| own.create_role) {
+            true => Ok(()),
+            false => Err(denied(format!("permission denied to {verb} role"))),
+        }
+    }
+
+    /// A copy of a role that statements may change.
+    pub(super) fn changeable_role(&self, oid: u32) -> Result<Role> {
+        let missing = || Error::new("42704", format!("role {oid} does not exist"));
+        let role = self.catalog.role_by_oid(oid).ok_or_else(missing)?;
+        match role.is_predefined() {
+            true => Err(reserved(&role.name)),
+            false => Ok(Role::clone(role)),
+        }
+    }
+
+    fn check_role_name(&self, name: &str) -> Result<()> {
+        if name.starts_with("pg_") || matches!(name, "public" | "none") {
+            return Err(reserved(name));
+        }
+        if name.len() > NAME_BYTES_MAX {
+            let message = format!("a role name is longer than {NAME_BYTES_MAX} bytes");
+            return Err(Error::new("42622", message));
+        }
+        match self.catalog.role(name) {
+            None => Ok(()),
+            Some(_) => Err(Error::new(
+                "42710",
+                format!("role \"{name}\" already exists"),
+            )),
+        }
+    }
+
+    fn create_role(&mut self, name: &str, login: bool, options: &[RoleOption]) -> Result<()> {
+        let mut role = Role {
+            meta: Meta::new(self.catalog.take_id(), 0),
+            name: name.to_string(),
+            inherit: true,
+            login,
+            ..Role::default()
+        };
+        self.require_role_manager(&role, "create")?;
+        if options.iter().any(|option| option.reserved() == Some(true)) {
+            (self.catalog).require_superuser("create a role with SUPERUSER or BYPASSRLS")?;
+        }
+        self.check_role_name(name)?;
+        self.set_attributes(&mut role, options)?;
+        let oid = role.meta.oid;
+        self.catalog.put(role);
+        options
+            .iter()
+            .try_for_each(|option| self.add_listed_members(oid, option))
+    }
+
+    fn add_listed_members(&mut self, role: u32, option: &RoleOption) -> Result<()> {
+        let (RoleOption::InRoles(list) | RoleOption::Members(list) | RoleOption::Admins(list)) =
+            option
+        else {
+            return Ok(());
+        };
+        for spec in list {
+            let other = self.role_oid(spec)?;
+            match option {
+                RoleOption::InRoles(_) => self.add_member(other, role, false)?,
+                _ => self.add_member(role, other, matches!(option, RoleOption::Admins(_)))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn alter_role(&mut self, spec: &RoleSpec, options: &[RoleOption]) -> Result<()> {
+        let mut role = self.changeable_role(self.role_oid(spec)?)?;
+        if options.iter().any(|option| option.reserved().is_some()) {
+            (self.catalog).require_superuser("change SUPERUSER or BYPASSRLS")?;
+        }
+        let is_own = role.meta.oid == self.catalog.current_role();
+        if !(is_own && matches!(options, [RoleOption::Password(_)])) {
+            self.require_role_manager(&role, "alter")?;
+        }
+        let is_membership = |option: &RoleOption| {
+            use RoleOption::{Admins, InRoles, Members};
+            matches!(option, InRoles(_) | Members(_) | Admins(_))
+        };
+        if options.iter().any(is_membership) {
+            let error = Error::new("42601", "ALTER ROLE cannot change memberships");
+            return Err(error.hint("use GRANT role TO member"));
+        }
+        self.set_attributes(&mut role, options)?;
+        if role.meta.oid == BOOTSTRAP_ROLE && !(role.superuser && role.login) {
+            let message = "the role \"dbos\" must keep SUPERUSER and LOGIN";
+            return Err(Error::new("0A000", message));
+        }
+        self.catalog.put(role);
+        Ok(())
+    }
+
+    fn set_attributes(&mut self, role: &mut Role, options: &[RoleOption]) -> Result<()> {
+        for (at, option) in options.iter().enumerate() {
+            if options[..at].iter().any(|earlier| earlier.repeats(option)) {
+                return Err(Error::new("42601", "conflicting or redundant options"));
+            }
+            match option {
+                RoleOption::Attribute(Attribute::Superuser, on) => role.superuser = *on,
+                RoleOption::Attribute(Attribute::CreateDb, on) => role.create_db = *on,
+                RoleOption::Attribute(Attribute::CreateRole, on) => role.create_role = *on,
+                RoleOption::Attribute(Attribute::Inherit, on) => role.inherit = *on,
+                RoleOption::Attribute(Attribute::Login, on) => role.login = *on,
+                RoleOption::Attribute(Attribute::BypassRls, on) => role.bypass_rls = *on,
+                RoleOption::Password(None) => role.password = None,
+                RoleOption::Password(Some(password)) if password.is_empty() => {
+                    let message = "empty string is not a valid password, clearing password";
+                    self.tell("00000", message.to_string());
+                    role.password = None;
+                }
+                RoleOption::Password(Some(password)) => role.password = Some(verifier(password)?),
+                RoleOption::ValidUntil(time) => {
+                    if let Value::Timestamptz(us) = text::from_text(time, DataType::Timestamptz)? {
+                        role.valid_until_us = Some(us);
+                    }
+                }
+                RoleOption::Unsupported(what) => return Err(Error::unsupported(what)),
+                RoleOption::InRoles(_) | RoleOption::Members(_) | RoleOption::Admins(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The roles that the connection is using.
+    fn is_in_use(&self, oid: u32) -> bool {
+        let actor = self.session_actor();
+        let session = self.catalog.session_role(&actor).ok();
+        let roles = [self.catalog.current_role(), self.catalog.role_of(&actor)];
+        roles.contains(&oid) || session == Some(oid) || actor.login == oid
+    }
+
+    fn rename_role(&mut self, spec: &RoleSpec, name: &str) -> Result<()> {
+        let mut role = self.changeable_role(self.role_oid(spec)?)?;
+        if role.meta.oid == BOOTSTRAP_ROLE || self.is_in_use(role.meta.oid) {
+            let message = format!("role \"{}\" is in use and cannot be renamed", role.name);
+            return Err(Error::new("0A000", message));
+        }
+        self.check_role_name(name)?;
+        self.require_role_manager(&role, "rename")?;
+        role.name = name.to_string();
+        self.catalog.put(role);
+        Ok(())
+    }
+
+    fn configure_role(&mut self, spec: &RoleSpec, action: &Action) -> Result<()> {
+        let role = self.changeable_role(self.role_oid(spec)?)?;
+        if role.meta.oid != self.catalog.current_role() {
+            self.require_role_manager(&role, "alter")?;
+        }
+        self.alter_object(&role.into(), action)
+    }
+
+    fn drop_role(&mut self, name: &str, if_exists: bool) -> Result<()> {
+        self.require_role_manager(&Role::default(), "drop")?;
+        let role = match self.catalog.existing_role(name) {
+            Err(error) if if_exists => {
+                self.tell("00000", format!("{}, skipping", error.message()));
+                return Ok(());
+            }
+            found => Role::clone(found?),
+        };
+        let oid = role.meta.oid;
+        if self.is_in_use(oid) {
+            return Err(Error::new("55006", "current user cannot be dropped"));
+        }
+        self.require_role_manager(&role, "drop")?;
+        if oid == BOOTSTRAP_ROLE || role.is_predefined() {
+            let message = format!("cannot drop role {name} because the system requires it");
+            return Err(Error::new("2BP01", message));
+        }
+        self.check_role_is_unused(&role)?;
+        let members = self.catalog.roles();
+        let members = members.filter(|member| member.member_of.contains_key(&oid));
+        for mut member in members.map(|own| Role::clone(own)).collect::<Vec<_>>() {
+            member.member_of.remove(&oid);
+            self.catalog.put(member);
+        }
+        self.catalog.remove(oid);
+        Ok(())
+    }
+
+    /// 2BP01 if an object of any database refers to the role.
+    fn check_role_is_unused(&self, role: &Role) -> Result<()> {
+        let uses = role_uses(&self.catalog, role.meta.oid);
+        let uses: Vec<String> = uses.take(LISTED_MAX).collect();
+        if uses.is_empty() {
+            return Ok(());
+        }
+        let name = &role.name;
+        let message =
+            format!("role \"{name}\" cannot be dropped because some objects depend on it");
+        Err(Error::new("2BP01", message)
+            .detail(uses.join("\n"))
+            .hint("Run REASSIGN OWNED and DROP OWNED in each database first."))
+    }
+}
+
+/// Describes each object that refers to a role, apart from memberships.
+pub fn role_uses(catalog: &Catalog, oid: u32) -> impl Iterator<Item = String> {
+    let use_in = move |object: &Object| {
+        if let Object::Role(other) = object {
+            let mut lists = catalog.default_acls(other);
+            let is_used = lists.any(|own| other.meta.oid == oid || own.acl.mentions(oid));
+            return is_used.then(|| format!("default privileges of role {}", other.name));
+        }
+        let (meta, table) = (object.meta(), object.as_table());
+        let mut policies = table.iter().flat_map(|t| &t.row_security.policies);
+        let relation = if meta.owner == oid {
+            "owner of"
+        } else if meta.acl.as_ref().is_some_and(|acl| acl.mentions(oid)) {
+            "privileges for"
+        } else {
+            policies.find(|policy| policy.roles.contains(&oid))?;
+            "target of a policy on"
+        };
+        Some(format!("{relation} {}", describe(catalog, object)))
+    };
+    catalog.objects().filter_map(use_in)
+}
+
+fn reserved(name: &str) -> Error {
+    Error::new("42939", format!("role name \"{name}\" is reserved"))
+}
+
+/// What is stored for a password. psql's `\password` and dumps send the verifier itself.
+fn verifier(password: &str) -> Result<String> {
+    if password.len() > PASSWORD_BYTES_MAX {
+        let message = format!("a password is longer than {PASSWORD_BYTES_MAX} bytes");
+        return Err(Error::new("54000", message));
+    }
+    let digits = password.strip_prefix("md5").unwrap_or_default();
+    if digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return Err(Error::unsupported("an MD5 password").hint("set the password itself"));
+    }
+    let fields = password.strip_prefix("SCRAM-SHA-256$").unwrap_or_default();
+    Ok(match fields.split([':', '$']).collect::<Vec<_>>()[..] {
+        [iterations, _salt, _stored_key, _server_key] if iterations.parse::<u32>().is_ok() => {
+            password.to_string()
+        }
+        _ => super::scram::verifier(password)?,
+    })
+}

@@ -1,0 +1,219 @@
+//! CREATE TYPE ... AS ENUM, DROP TYPE, and the changes of an enum's labels.
+
+use sqlparser::ast::ObjectName;
+
+use super::{Change, DdlStatement};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{AclKind, ColumnDef, EnumDef, Object, Table};
+use kernel_sql_syntax::ddl::enums::Statement;
+use kernel_sql_syntax::object_name;
+use kernel_sql_types::quote::quoted_identifier;
+
+impl DdlStatement for Statement {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        let (tag, done) = match self {
+            Self::Create(name, labels) => ("CREATE TYPE", change.create_enum(name, labels)),
+            Self::CreateOther => return Err(Error::unsupported("CREATE TYPE other than AS ENUM")),
+            Self::Add {
+                name,
+                label,
+                if_not_exists,
+                neighbor,
+            } => (
+                "ALTER TYPE",
+                change.add_label(name, label, *if_not_exists, neighbor.as_ref()),
+            ),
+            Self::Rename { name, old, new } => ("ALTER TYPE", change.rename_label(name, old, new)),
+            Self::Drop {
+                names,
+                if_exists,
+                cascade,
+            } => {
+                let drop = |name| change.drop_enum(name, *if_exists, *cascade);
+                ("DROP TYPE", names.iter().try_for_each(drop))
+            }
+        };
+        done.map(|()| tag.to_string())
+    }
+}
+
+fn existing_label(def: &EnumDef, label: &str) -> Result<usize> {
+    def.position(label).ok_or_else(|| {
+        Error::new(
+            "22023",
+            format!("\"{label}\" is not an existing enum label"),
+        )
+    })
+}
+
+fn literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+impl Change<'_> {
+    fn create_enum(&mut self, name: &ObjectName, labels: &[String]) -> Result<()> {
+        let (schema, name) = object_name(name)?;
+        let schema = self.catalog.creation_schema(schema.as_deref())?;
+        // A table or a view has a row type of its name.
+        let within = Some(schema.name.as_str());
+        if self.catalog.enum_type(within, &name).is_some()
+            || self.catalog.table(within, &name).is_some()
+            || self.catalog.view(within, &name).is_some()
+        {
+            return Err(Error::new(
+                "42710",
+                format!("type \"{name}\" already exists"),
+            ));
+        }
+        let oid = self.catalog.take_id();
+        let meta = self.catalog.new_meta(oid, schema.meta.oid, AclKind::Type);
+        let mut def = EnumDef {
+            meta,
+            name,
+            labels: Vec::new(),
+        };
+        for (at, label) in labels.iter().enumerate() {
+            // PostgreSQL finds a repeated label through a unique index of its catalogue.
+            def.insert(at, label)
+                .map_err(|error| match error.sqlstate() {
+                    "42710" => error.recode("23505"),
+                    _ => error,
+                })?;
+        }
+        self.catalog.put(def);
+        Ok(())
+    }
+
+    fn named_enum(&self, name: &ObjectName) -> Result<EnumDef> {
+        let (schema, plain) = object_name(name)?;
+        let found = self.catalog.enum_type(schema.as_deref(), &plain);
+        let missing = || Error::new("42704", format!("type \"{plain}\" does not exist"));
+        found.map(|def| EnumDef::clone(def)).ok_or_else(missing)
+    }
+
+    fn add_label(
+        &mut self,
+        name: &ObjectName,
+        label: &str,
+        if_not_exists: bool,
+        neighbor: Option<&(String, bool)>,
+    ) -> Result<()> {
+        let mut def = self.named_enum(name)?;
+        self.catalog.require_owner(def.secured())?;
+        if if_not_exists && def.position(label).is_some() {
+            self.tell(
+                "42710",
+                format!("enum label \"{label}\" already exists, skipping"),
+            );
+            return Ok(());
+        }
+        let at = match neighbor {
+            Some((neighbor, after)) => existing_label(&def, neighbor)? + usize::from(*after),
+            None => def.labels.len(),
+        };
+        def.insert(at, label)?;
+        self.catalog.put(def);
+        Ok(())
+    }
+
+    /// Rows hold their labels, so the rows with this one are rewritten.
+    fn rename_label(&mut self, name: &ObjectName, old: &str, new: &str) -> Result<()> {
+        let mut def = self.named_enum(name)?;
+        self.catalog.require_owner(def.secured())?;
+        let at = existing_label(&def, old)?;
+        def.check_label(new)?;
+        def.labels[at].name = new.to_string();
+        let users: Vec<Object> = self.catalog.dependents(def.meta.oid).cloned().collect();
+        for table in users.iter().filter_map(Object::as_table) {
+            // The table's triggers will run as its owner.
+            self.catalog.require_owner(table.secured())?;
+            self.lock_table(table)?;
+        }
+        let (data_type, old, new) = (def.data_type(), literal(old), literal(new));
+        self.catalog.put(def);
+        let has_type = |column: &ColumnDef| column.data_type.scalar() == data_type;
+        for user in &users {
+            let Object::Table(table) = user else {
+                check_unmentioned(user, &old)?;
+                continue;
+            };
+            let mut table = Table::clone(table);
+            for column in table.columns.iter_mut().filter(|column| has_type(column)) {
+                let Some(default) = &mut column.default else {
+                    continue;
+                };
+                let rest = default.strip_prefix(&old);
+                if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with("::")) {
+                    *default = format!("{new}{rest}");
+                }
+            }
+            for view in self
+                .catalog
+                .dependents(table.meta.oid)
+                .filter(|o| o.as_view().is_some())
+            {
+                check_unmentioned(view, &old)?;
+            }
+            let changed = Object::from(table);
+            check_unmentioned(&changed, &old)?;
+            self.catalog.put(changed);
+        }
+        for table in users.iter().filter_map(Object::as_table) {
+            for column in table.columns.iter().filter(|column| has_type(column)) {
+                self.execute_on(table, &relabeling(table, column, &new))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn drop_enum(&mut self, name: &ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
+        let def = match self.named_enum(name) {
+            Err(error) if if_exists && error.sqlstate() == "42704" => {
+                self.tell("00000", format!("{}, skipping", error.message()));
+                return Ok(());
+            }
+            found => found?,
+        };
+        self.catalog.require_droppable(def.secured())?;
+        self.release(def.meta.oid, &format!("type {}", def.name), cascade)?;
+        self.catalog.remove(def.meta.oid);
+        Ok(())
+    }
+}
+
+/// Views, checks and index predicates are stored as text, in which a renamed label would go stale.
+fn check_unmentioned(object: &Object, label: &str) -> Result<()> {
+    let stored = String::from_utf8_lossy(&object.to_bytes()?).into_owned();
+    let mut escaped = String::new();
+    kernel_sql_types::json::write_string(&mut escaped, label);
+    let in_array =
+        |text: &mut String| text.contains("'{") && text.contains(label.trim_matches('\''));
+    let is_mentioned = stored.contains(&escaped[1..escaped.len() - 1])
+        || object.clone().texts_mut().into_iter().any(in_array);
+    if object.as_function().is_some() || !is_mentioned {
+        return Ok(());
+    }
+    let (kind, name) = (object.kind(), object.name());
+    Err(Error::unsupported(format!(
+        "renaming a label that the definition of {kind} {name} mentions"
+    ))
+    .hint("drop the view, constraint or index, rename the label, and create it again"))
+}
+
+/// The statement that stores a label's new name. Values compare by rank, so the new name finds the
+/// rows with the old one.
+fn relabeling(table: &Table, column: &ColumnDef, label: &str) -> String {
+    let target = format!(
+        "{}.{}",
+        quoted_identifier(&table.schema),
+        quoted_identifier(&table.name)
+    );
+    let name = quoted_identifier(&column.name);
+    match column.data_type.element() {
+        None => format!("UPDATE {target} SET {name} = {label} WHERE {name} = {label}"),
+        Some(_) => format!(
+            "UPDATE {target} SET {name} = pg_catalog.array_replace({name}, {label}, {label}) \
+             WHERE {label} = ANY ({name})"
+        ),
+    }
+}

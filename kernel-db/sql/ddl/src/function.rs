@@ -1,0 +1,413 @@
+//! CREATE [OR REPLACE] FUNCTION and DROP FUNCTION.
+
+use sqlparser::ast::{self, CreateFunctionBody, FunctionReturnType};
+
+use super::Change;
+use super::options::function_options;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::{bind_default, stored};
+use kernel_sql_engine::catalog::{
+    AclKind, ArgMode, BOOTSTRAP_ROLE, ColumnType, DO_BLOCK, FunctionArg, FunctionDef, Language,
+    Meta, PUBLIC, Returns,
+};
+use kernel_sql_engine::functions::is_built_in;
+use kernel_sql_syntax::{ident, object_name, parser};
+use kernel_sql_types::{DataType, settings};
+
+impl Change<'_> {
+    /// `text` is the statement's.
+    pub(super) fn create_function(
+        &mut self,
+        create: &ast::CreateFunction,
+        text: &str,
+    ) -> Result<()> {
+        let mut def = self.function_def(create, text)?;
+        let types = def.arg_types();
+        // As in PostgreSQL, whose own functions are found before those of schema public. So a script can bring a
+        // function for servers that do not have it.
+        if self.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types) {
+            let name = &def.name;
+            let message = format!("function \"{name}\" is built in, skipping");
+            self.tell("00000", message);
+            return Ok(());
+        }
+        let schema = self.catalog.schema_name(&def.meta);
+        let overloads = self.catalog.functions_in(Some(schema), &def.name);
+        if let Some(existing) = overloads.iter().find(|f| f.arg_types() == types) {
+            if !create.or_replace {
+                let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
+                return Err(Error::new(
+                    "42723",
+                    format!(
+                        "function \"{}({})\" already exists with same argument types",
+                        def.name,
+                        shown.join(", ")
+                    ),
+                ));
+            }
+            self.catalog.require_owner(existing.secured())?;
+            if existing.returns != def.returns
+                || existing.options.is_trigger != def.options.is_trigger
+            {
+                return Err(
+                    Error::new("42P13", "cannot change return type of existing function")
+                        .hint(format!("Use DROP FUNCTION {} first.", def.name)),
+                );
+            }
+            def.options.is_recorded = existing.options.is_recorded;
+            let depends = std::mem::take(&mut def.meta.depends);
+            (def.id, def.meta) = (
+                existing.id,
+                Meta {
+                    depends,
+                    ..existing.meta.clone()
+                },
+            );
+            if existing.options.owner.is_some() || existing.meta.owner != BOOTSTRAP_ROLE {
+                def.options.owner.clone_from(&existing.options.owner);
+            }
+        }
+        let is_new = self.catalog.object(def.meta.oid).is_none();
+        let before = (is_new && !overloads.is_empty()).then(|| self.shared());
+        self.catalog.put(def.clone());
+        if let Some(before) = before {
+            super::overloads::check_calls_stay(&before, &self.shared(), &overloads)?;
+        }
+        let checks = settings::shown(self.env.context.as_deref(), "check_function_bodies");
+        if checks.as_deref() != Some("off") {
+            self.check_body(&def, text)?;
+            if def.language == Language::Plpgsql && def.name != DO_BLOCK {
+                let warnings =
+                    kernel_sql_engine::plpgsql::check_shadowing(&def, self.env.context.as_deref())?;
+                self.notices.extend(warnings);
+            }
+        }
+        Ok(())
+    }
+
+    fn function_def(&mut self, create: &ast::CreateFunction, text: &str) -> Result<FunctionDef> {
+        if create.temporary || create.if_not_exists {
+            let message = "CREATE FUNCTION takes neither TEMPORARY nor IF NOT EXISTS";
+            return Err(Error::new("42601", message));
+        }
+        let (schema, name) = object_name(&create.name)?;
+        let schema = match name.as_str() {
+            DO_BLOCK => 0,
+            _ => self.catalog.creation_schema(schema.as_deref())?.meta.oid,
+        };
+        let mut args = Vec::new();
+        for arg in create.args.iter().flatten() {
+            args.push(self.argument(arg)?);
+        }
+        let returns = self.returns(create.return_type.as_ref(), &mut args)?;
+        let language = language(create)?;
+        let body = body(create.function_body.as_ref())?;
+        parser::check_body(&body).map_err(|e| parser::position_in(text, &body, e))?;
+        let strict = matches!(
+            create.called_on_null,
+            Some(
+                ast::FunctionCalledOnNull::Strict
+                    | ast::FunctionCalledOnNull::ReturnsNullOnNullInput
+            )
+        );
+        let oid = self.catalog.take_id();
+        let meta = self.catalog.new_meta(oid, schema, AclKind::Function);
+        let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
+        def.options = function_options(create, def.returns.set)?;
+        def.options.variadic = is_variadic(create, &def)?;
+        def.options.is_trigger = is_trigger(create, &def)?;
+        for clause in &mut def.options.settings {
+            *clause = self.checked_clause(clause)?;
+        }
+        for default in def.args.iter_mut().filter_map(|arg| arg.default.as_mut()) {
+            let (text, named) = stored::renamed(&self.catalog, &self.catalog, default);
+            *default = text;
+            def.meta.depends.extend(named);
+        }
+        let columns = def.returns.columns.iter().map(|column| column.1.0);
+        let types = def.args.iter().map(|arg| arg.data_type).chain(columns);
+        for data_type in types.chain([def.returns.data_type]) {
+            if let DataType::Enum(oid) = data_type.scalar() {
+                def.meta.depends.push(oid);
+            }
+        }
+        def.meta.depends.sort_unstable();
+        def.meta.depends.dedup();
+        let has_no_role = self.catalog.scope().actor.is_anonymous();
+        def.options.owner = has_no_role.then(|| self.env.user().to_string());
+        Ok(def)
+    }
+
+    /// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.
+    fn check_body(&self, def: &FunctionDef, text: &str) -> Result<()> {
+        if def.options.is_trigger {
+            let checked = kernel_sql_engine::plpgsql::check_syntax(&def.body);
+            return checked.map_err(|e| parser::position_in(text, &def.body, e));
+        }
+        if def.check_alone(&self.catalog).is_ok() {
+            return Ok(());
+        }
+        // An error is not certain if a callee runs DDL, and only the callees' code tells.
+        let catalog = self.shared();
+        let def = catalog.callable(def);
+        match def.compiled(&catalog) {
+            Err(e)
+                if def.language == Language::Plpgsql
+                    && matches!(e.sqlstate(), "42P01" | "42883" | "42703") =>
+            {
+                Ok(())
+            }
+            // Privileges count when the function is called.
+            Err(e) if e.sqlstate() == "42501" => Ok(()),
+            Err(e) => Err(parser::position_in(text, &def.body, e)),
+            Ok(_) => Ok(()),
+        }
+    }
+
+    fn argument(&self, arg: &ast::OperateFunctionArg) -> Result<FunctionArg> {
+        let mode = match arg.mode {
+            None | Some(ast::ArgMode::In | ast::ArgMode::Variadic) => ArgMode::In,
+            Some(ast::ArgMode::Out) => ArgMode::Out,
+            Some(ast::ArgMode::InOut) => ArgMode::InOut,
+        };
+        let (data_type, _) = self.catalog.data_type(&arg.data_type)?;
+        let default = arg.default_expr.as_ref().map(ToString::to_string);
+        if let Some(default) = &default {
+            let mut value = kernel_sql_engine::catalog::ColumnDef::new("default", data_type);
+            value.default = Some(default.clone());
+            bind_default(&self.shared(), &value)?;
+        }
+        Ok(FunctionArg {
+            name: arg.name.as_ref().map(argument_name).unwrap_or_default(),
+            data_type,
+            mode,
+            default,
+        })
+    }
+
+    fn returns(
+        &self,
+        declared: Option<&FunctionReturnType>,
+        args: &mut Vec<FunctionArg>,
+    ) -> Result<Returns> {
+        let outs = args.iter().filter(|a| a.mode != ArgMode::In);
+        let outs: Vec<(String, ColumnType)> = outs
+            .map(|a| (a.name.clone(), ColumnType(a.data_type)))
+            .collect();
+        let (sql, set) = match declared {
+            None if outs.is_empty() => {
+                return Err(Error::new(
+                    "42P13",
+                    "function result type must be specified",
+                ));
+            }
+            None => return Ok(row_type(outs, false)),
+            Some(FunctionReturnType::DataType(sql)) => (sql, false),
+            Some(FunctionReturnType::SetOf(sql)) => (sql, true),
+        };
+        if let ast::DataType::Table(Some(columns)) = sql {
+            let mut list = Vec::with_capacity(columns.len());
+            for column in columns {
+                let (data_type, _) = self.catalog.data_type(&column.data_type)?;
+                let name = ident(&column.name);
+                args.push(FunctionArg {
+                    name: name.clone(),
+                    data_type,
+                    mode: ArgMode::Table,
+                    default: None,
+                });
+                list.push((name, ColumnType(data_type)));
+            }
+            return Ok(row_type(list, true));
+        }
+        if let ast::DataType::Custom(name, _) = sql
+            && let Ok((schema, plain)) = object_name(name)
+            && let Some(table) = self.catalog.table(schema.as_deref(), &plain)
+        {
+            let columns = table
+                .visible_columns()
+                .iter()
+                .map(|c| (c.name.clone(), ColumnType(c.data_type)));
+            return Ok(Returns {
+                data_type: DataType::Record,
+                set,
+                columns: columns.collect(),
+            });
+        }
+        let data_type = match names_trigger(sql) && !set {
+            true => DataType::Void,
+            false => self.catalog.data_type(sql)?.0,
+        };
+        if !outs.is_empty() {
+            return Ok(row_type(outs, set));
+        }
+        if data_type == DataType::Record {
+            return Err(Error::unsupported("RETURNS record without OUT parameters")
+                .hint("use RETURNS TABLE (...)"));
+        }
+        Ok(Returns {
+            data_type,
+            set,
+            columns: Vec::new(),
+        })
+    }
+
+    pub(super) fn drop_function(&mut self, drop: &ast::DropFunction) -> Result<()> {
+        for desc in &drop.func_desc {
+            let (schema, name) = object_name(&desc.name)?;
+            let mut types = None;
+            if let Some(args) = &desc.args {
+                let inputs = args
+                    .iter()
+                    .filter(|a| !matches!(a.mode, Some(ast::ArgMode::Out)));
+                let list: Result<Vec<DataType>> = inputs
+                    .map(|a| Ok(self.catalog.data_type(&a.data_type)?.0))
+                    .collect();
+                types = Some(list?);
+            }
+            let overloads = self.catalog.functions_in(schema.as_deref(), &name);
+            let matching: Vec<(u32, Vec<DataType>)> = overloads
+                .iter()
+                .map(|f| (f.id, f.arg_types()))
+                .filter(|(_, t)| types.as_ref().is_none_or(|wanted| wanted == t))
+                .collect();
+            match matching.as_slice() {
+                [(id, types)] => {
+                    let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
+                    let what = format!("function {name}({})", shown.join(", "));
+                    let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
+                    for def in overloads.iter().filter(|def| def.id == *id) {
+                        self.catalog.require_droppable(def.secured())?;
+                    }
+                    self.release(*id, &what, cascade)?;
+                    self.catalog.remove(*id);
+                }
+                [] if drop.if_exists => {
+                    self.tell("00000", format!("function {name} does not exist, skipping"))
+                }
+                [] => {
+                    return Err(Error::new(
+                        "42883",
+                        format!("function {name} does not exist"),
+                    ));
+                }
+                _ => {
+                    return Err(Error::new(
+                        "42725",
+                        format!("function name \"{name}\" is not unique"),
+                    )
+                    .hint("Specify the argument list to select the function unambiguously."));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// An argument's name: sqlparser leaves the quotes around it.
+fn argument_name(name: &ast::Ident) -> String {
+    let quoted = name.value.strip_prefix('"');
+    match quoted.and_then(|n| n.strip_suffix('"')) {
+        Some(quoted) => quoted.to_string(),
+        None => ident(name),
+    }
+}
+
+/// One column is a scalar with a name; several are a record.
+fn row_type(columns: Vec<(String, ColumnType)>, set: bool) -> Returns {
+    let data_type = match columns.as_slice() {
+        [(_, one)] => one.0,
+        _ => DataType::Record,
+    };
+    Returns {
+        data_type,
+        set,
+        columns,
+    }
+}
+
+/// Whether the last input parameter is VARIADIC; 42P13 if another one is, or it is no array.
+fn is_variadic(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> {
+    let modes = create.args.iter().flatten().map(|arg| arg.mode.as_ref());
+    let inputs = modes.filter(|mode| *mode != Some(&ast::ArgMode::Out));
+    let from_variadic = inputs.skip_while(|mode| *mode != Some(&ast::ArgMode::Variadic));
+    let is_array = def
+        .inputs()
+        .last()
+        .is_some_and(|arg| arg.data_type.element().is_some());
+    match from_variadic.count() {
+        0 => Ok(false),
+        1 if is_array => Ok(true),
+        1 => Err(Error::new("42P13", "VARIADIC parameter must be an array")),
+        _ => Err(Error::new(
+            "42P13",
+            "VARIADIC parameter must be the last input parameter",
+        )),
+    }
+}
+
+fn names_trigger(sql: &ast::DataType) -> bool {
+    matches!(
+        &*sql.to_string().to_lowercase(),
+        "trigger" | "\"trigger\"" | "pg_catalog.trigger"
+    )
+}
+
+/// Whether the function returns `trigger`; 42P13 if it cannot be a trigger's.
+fn is_trigger(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> {
+    let problem = match &create.return_type {
+        Some(FunctionReturnType::DataType(sql)) if names_trigger(sql) => match def.language {
+            Language::Sql => "SQL functions cannot return type trigger",
+            _ if !def.args.is_empty() => "trigger functions cannot have declared arguments",
+            _ => return Ok(true),
+        },
+        _ => return Ok(false),
+    };
+    Err(Error::new("42P13", problem))
+}
+
+fn language(create: &ast::CreateFunction) -> Result<Language> {
+    let name = create.language.as_ref().map(|l| l.value.to_lowercase());
+    match name.as_deref() {
+        Some("plpgsql") => Ok(Language::Plpgsql),
+        Some("sql") => Ok(Language::Sql),
+        None if matches!(create.function_body, Some(CreateFunctionBody::Return(_))) => {
+            Ok(Language::Sql)
+        }
+        None => Err(Error::new("42P13", "no language specified")),
+        Some(other) => Err(
+            Error::new("42704", format!("language \"{other}\" does not exist"))
+                .hint("use plpgsql or sql"),
+        ),
+    }
+}
+
+fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
+    let e = match body {
+        Some(
+            CreateFunctionBody::AsBeforeOptions { body, .. }
+            | CreateFunctionBody::AsAfterOptions(body),
+        ) => body,
+        Some(CreateFunctionBody::Return(e)) => return Ok(format!("SELECT {e}")),
+        Some(_) => {
+            return Err(Error::unsupported("this form of function body").hint("write AS $$ ... $$"));
+        }
+        None => return Err(Error::new("42P13", "no function body specified")),
+    };
+    match e {
+        ast::Expr::Value(v) => match &v.value {
+            ast::Value::DollarQuotedString(s) => Ok(s.value.clone()),
+            ast::Value::SingleQuotedString(s) | ast::Value::EscapedStringLiteral(s) => {
+                Ok(s.clone())
+            }
+            other => Err(Error::new(
+                "42601",
+                format!("a function body is a string, not {other}"),
+            )),
+        },
+        other => Err(Error::new(
+            "42601",
+            format!("a function body is a string, not {other}"),
+        )),
+    }
+}

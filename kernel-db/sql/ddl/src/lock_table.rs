@@ -1,0 +1,60 @@
+//! LOCK TABLE.
+//!
+//! PostgreSQL's eight modes map to three. No mode blocks a plain read, which uses a snapshot.
+
+use super::{Change, DdlStatement};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{Key, Privileges, Relation};
+use kernel_sql_engine::schema::{Lock, Mode};
+use kernel_sql_syntax::ddl::lock_table::{LockTable, TableLockMode};
+use kernel_sql_syntax::object_name;
+
+/// The lock that a mode takes, and the privileges of which the role needs one.
+fn lock_of(mode: TableLockMode) -> (Mode, Privileges) {
+    use TableLockMode::*;
+    let writes = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
+    match mode {
+        AccessShare => (Mode::Use, Privileges::SELECT),
+        RowExclusive => (Mode::Use, writes | Privileges::INSERT),
+        RowShare | ShareUpdateExclusive => (Mode::Use, writes),
+        Share => (Mode::Share, writes),
+        ShareRowExclusive | Exclusive | AccessExclusive => (Mode::Exclusive, writes),
+    }
+}
+
+impl DdlStatement for LockTable {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        if change.is_alone() {
+            let message = "LOCK TABLE can only be used in transaction blocks";
+            return Err(Error::new("25P01", message));
+        }
+        let (mode, privileges) = lock_of(self.mode);
+        let mut locks = Vec::with_capacity(self.names.len());
+        for name in &self.names {
+            let (schema, name) = object_name(name)?;
+            match change.catalog.readable_relation(schema.as_deref(), &name) {
+                Some(Relation::Table(table)) if table.is_system || table.is_audit() => {}
+                Some(Relation::Table(table)) => {
+                    change.catalog.require(table.secured(), privileges)?;
+                    // Exclusive lockers queue at the object, or each could get some partitions.
+                    locks.push((Lock::Catalog(Key::object(table.meta.oid)), mode));
+                    locks.push((Lock::Table(table.id), mode));
+                }
+                Some(Relation::View(view)) => {
+                    change.catalog.require(view.secured(), privileges)?;
+                    locks.push((Lock::Catalog(Key::object(view.meta.oid)), mode));
+                }
+                Some(_) => {
+                    let message = format!("cannot lock relation \"{name}\"");
+                    return Err(Error::new("42809", message));
+                }
+                None => {
+                    let message = format!("relation \"{name}\" does not exist");
+                    return Err(Error::new("42P01", message));
+                }
+            }
+        }
+        change.lock(&locks, self.no_wait)?;
+        Ok("LOCK TABLE".to_string())
+    }
+}

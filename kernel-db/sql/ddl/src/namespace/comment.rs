@@ -1,0 +1,72 @@
+//! COMMENT ON.
+
+use std::sync::Arc;
+
+use super::target::wrong_kind;
+use crate::Change;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{Object, Table};
+use kernel_sql_syntax::ddl::namespace::{Kind, Target};
+
+type Slot<'a> = Option<&'a mut Option<String>>;
+
+impl Change<'_> {
+    pub(super) fn comment(&mut self, target: &Target, text: Option<String>) -> Result<()> {
+        let mut object = self.owned_target(target)?;
+        let (name, relation) = (target.name(), object.name().to_string());
+        let slot = match (target.kind, &mut object) {
+            (Kind::Column, Object::Table(table)) => {
+                let columns = &mut Arc::make_mut(table).columns;
+                let found = columns.iter_mut().find(|column| column.name == name);
+                found.map(|column| &mut column.comment)
+            }
+            (Kind::Column, Object::View(view)) => {
+                let columns = &mut Arc::make_mut(view).columns;
+                let found = columns.iter_mut().find(|column| column.name == name);
+                found.map(|column| &mut column.comment)
+            }
+            (Kind::Index, Object::Table(table)) => of_index(Arc::make_mut(table), name),
+            (Kind::Constraint, Object::Table(table)) => of_constraint(Arc::make_mut(table), name),
+            (Kind::Table, Object::View(_) | Object::Sequence(_)) => {
+                return Err(wrong_kind(name, Kind::Table));
+            }
+            (_, whole) => Some(&mut whole.meta_mut().comment),
+        };
+        let Some(slot) = slot else {
+            let sqlstate = if target.kind == Kind::Column {
+                "42703"
+            } else {
+                "42704"
+            };
+            let kind = target.kind.name();
+            let message = format!("{kind} \"{name}\" of relation \"{relation}\" does not exist");
+            return Err(Error::new(sqlstate, message));
+        };
+        *slot = text;
+        self.catalog.put(object);
+        Ok(())
+    }
+}
+
+fn of_index<'a>(table: &'a mut Table, name: &str) -> Slot<'a> {
+    if table.primary_key_name == name {
+        return Some(&mut table.primary_index_comment);
+    }
+    let found = table.indexes.iter_mut().find(|index| index.name == name);
+    found.map(|index| &mut index.comment)
+}
+
+fn of_constraint<'a>(table: &'a mut Table, name: &str) -> Slot<'a> {
+    if table.primary_key_name == name && !table.hidden_row_id {
+        return Some(&mut table.primary_key_comment);
+    }
+    let unique = table.indexes.iter_mut().filter(|index| index.is_constraint);
+    let unique = unique.map(|index| (&index.name, &mut index.constraint_comment));
+    let checks = table.checks.iter_mut().map(|c| (&c.name, &mut c.comment));
+    let keys = table
+        .foreign_keys
+        .iter_mut()
+        .map(|k| (&k.name, &mut k.comment));
+    let mut all = unique.chain(checks).chain(keys);
+    all.find(|(own, _)| *own == name).map(|(_, slot)| slot)
+}

@@ -1,0 +1,159 @@
+//! The object that a statement names, and how messages describe an object.
+
+use sqlparser::ast;
+
+use crate::Change;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{
+    Catalog, KERNEL_SCHEMA, Object, Relation, is_built_in_schema, no_schema,
+};
+use kernel_sql_syntax::ddl::namespace::{Kind, Target};
+use kernel_sql_types::DataType;
+use kernel_sql_types::quote::quoted_identifier;
+
+/// True for the errors that IF EXISTS turns into a notice.
+pub(crate) fn is_missing(error: &Error) -> bool {
+    matches!(error.sqlstate(), "3F000" | "42P01")
+}
+
+pub(super) fn no_database(name: &str) -> Error {
+    Error::new("3D000", format!("database \"{name}\" does not exist"))
+}
+
+impl Change<'_> {
+    /// The object that `target` names. For a part of a relation it is the relation.
+    pub(crate) fn find_target(&mut self, target: &Target) -> Result<Object> {
+        let is_part = matches!(target.kind, Kind::Column | Kind::Constraint);
+        let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
+            [] => return Err(Error::new("42601", "column name must be qualified")),
+            [name] => (None, name.as_str()),
+            [schema, name] => (Some(schema.as_str()), name.as_str()),
+            [.., database, schema, name] => {
+                self.catalog.check_database(database)?;
+                (Some(schema.as_str()), name.as_str())
+            }
+        };
+        if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {
+            return Err(no_schema(schema));
+        }
+        match target.kind {
+            Kind::Database => {
+                let found = self.catalog.database(name).cloned();
+                found.map(Object::Database).ok_or_else(|| no_database(name))
+            }
+            Kind::Schema if name == KERNEL_SCHEMA && self.catalog.schema(name).is_none() => {
+                self.catalog.creation_schema(Some(name)).map(Object::Schema)
+            }
+            Kind::Schema if is_built_in_schema(name) && name != KERNEL_SCHEMA => {
+                Err(system_object(name))
+            }
+            Kind::Schema => {
+                let found = self.catalog.schema(name).cloned();
+                found.map(Object::Schema).ok_or_else(|| no_schema(name))
+            }
+            Kind::Type => {
+                let found = self.catalog.enum_type(schema, name).cloned();
+                let missing = || Error::new("42704", format!("type \"{name}\" does not exist"));
+                found.map(Object::Enum).ok_or_else(missing)
+            }
+            Kind::Function => self.find_overload(schema, name, target.args.as_deref()),
+            kind => find_relation(&self.catalog, kind, schema, name),
+        }
+    }
+
+    /// As `find_target`; 42501 unless the current role owns the object.
+    pub(super) fn owned_target(&mut self, target: &Target) -> Result<Object> {
+        let object = self.find_target(target)?;
+        if let Some(secured) = object.secured() {
+            self.catalog.require_owner(secured)?;
+        }
+        Ok(object)
+    }
+
+    fn find_overload(
+        &self,
+        schema: Option<&str>,
+        name: &str,
+        args: Option<&[ast::DataType]>,
+    ) -> Result<Object> {
+        let mut overloads = self.catalog.functions_in(schema, name);
+        if let Some(args) = args {
+            let types = args.iter().map(|sql| Ok(self.catalog.data_type(sql)?.0));
+            let types = types.collect::<Result<Vec<DataType>>>()?;
+            overloads.retain(|def| def.arg_types() == types);
+        }
+        match overloads.as_slice() {
+            [only] => Ok(Object::Function(only.clone())),
+            [] => Err(Error::new(
+                "42883",
+                format!("function {name} does not exist"),
+            )),
+            _ => Err(
+                Error::new("42725", format!("function name \"{name}\" is not unique"))
+                    .hint("Specify the argument list to select the function unambiguously."),
+            ),
+        }
+    }
+}
+
+fn find_relation(
+    catalog: &Catalog,
+    kind: Kind,
+    schema: Option<&str>,
+    name: &str,
+) -> Result<Object> {
+    let Some(found) = catalog.relation(schema, name) else {
+        let what = if kind == Kind::View {
+            "view"
+        } else {
+            "relation"
+        };
+        return Err(Error::new(
+            "42P01",
+            format!("{what} \"{name}\" does not exist"),
+        ));
+    };
+    match (found, kind) {
+        (Relation::Table(table), _) if table.is_system => Err(system_object(name)),
+        (Relation::Table(table), Kind::Table | Kind::Column | Kind::Constraint)
+        | (Relation::Index(table, _), Kind::Index) => Ok(Object::Table(table.clone())),
+        // ALTER TABLE also takes views and sequences.
+        (Relation::View(view), Kind::View | Kind::Column | Kind::Table) => {
+            Ok(Object::View(view.clone()))
+        }
+        (Relation::Sequence(sequence), Kind::Sequence | Kind::Table) => {
+            Ok(Object::Sequence(sequence.clone()))
+        }
+        _ => Err(wrong_kind(name, kind)),
+    }
+}
+
+pub(super) fn wrong_kind(name: &str, kind: Kind) -> Error {
+    let what = match kind {
+        Kind::Index => "an index",
+        Kind::View => "a view",
+        Kind::Sequence => "a sequence",
+        _ => "a table",
+    };
+    Error::new("42809", format!("\"{name}\" is not {what}"))
+}
+
+fn system_object(name: &str) -> Error {
+    let message = format!("permission denied: \"{name}\" belongs to the system");
+    Error::new("42501", message)
+}
+
+/// `view app.v`: an object's kind and name, with its schema unless that is on the search path.
+pub(crate) fn describe(catalog: &Catalog, object: &Object) -> String {
+    let mut name = quoted_identifier(object.name());
+    let schema = catalog.schema_name(object.meta());
+    let is_on_path = schema.starts_with("pg_temp_") || catalog.search(None).contains(&schema);
+    if !is_on_path && !matches!(object, Object::Schema(_) | Object::Database(_)) {
+        name = format!("{}.{name}", quoted_identifier(schema));
+    }
+    if let Object::Function(def) = object {
+        let types: Vec<&str> = def.inputs().map(|arg| arg.data_type.name()).collect();
+        name = format!("{name}({})", types.join(","));
+    }
+    format!("{} {name}", object.kind())
+}

@@ -1,0 +1,19 @@
+//! The catalogue in the system group: the rows that a schema change commits, how nodes fetch them,
+//! and the changes that a rollback or a repartitioning makes.
+
+mod fetch;
+mod repartition;
+mod rollback;
+mod rows;
+mod summary;
+mod work;
+
+pub use crate::backfill_end::end_backfill;
+pub use fetch::Refresh;
+pub use kernel_sql_engine::exec::keys::counter_key;
+pub use kernel_sql_engine::schema::{Lock, Mode, RESTART, SchemaAccess, Uncommitted};
+pub use repartition::{Copies, copy_of, discard_copies, switch_to_copies};
+pub use rollback::{Neighbours, RollbackRows, WayBack, stored_catalog};
+pub use rows::{CommitRows, Garbage, catalog_lock_key, catalog_lock_range, commit_rows};
+pub(crate) use work::restored_key;
+pub use work::{GARBAGE_MAX, SchemaWork, decode, encode, stored_version};

@@ -1,0 +1,106 @@
+//! What a repartitioning does to keys and to the catalogue.
+//!
+//! Each table is copied to a new storage id, with its rows placed for the new number of partitions.
+//! One schema change then gives all tables their new ids, like a rewrite.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
+use kernel_sql_engine::catalog::{Catalog, Index, Object, Table};
+use kernel_sql_engine::exec::keys::PREFIX;
+use kernel_sql_engine::schema::{PENDING, Uncommitted};
+use kernel_sql_types::codec::{self, key};
+
+/// The storage id of each table's copy, by the table's storage id.
+pub type Copies = BTreeMap<u32, u32>;
+
+/// The key of a stored key's copy, and its slot. A deleted key may not tell its slot. None if the
+/// table or the index no longer exists. `catalog` must have been fetched after the key was read.
+pub fn copy_of(
+    catalog: &Catalog,
+    copies: &Copies,
+    key: &[u8],
+    value: Option<&[u8]>,
+) -> Result<Option<(Bytes, Option<Slot>)>> {
+    let damaged = || Error::new("XX001", "a stored key is damaged");
+    let [a, b, c, d, e, f] = *key.first_chunk::<PREFIX>().ok_or_else(damaged)?;
+    let Some(table) = catalog.table_by_id(u32::from_be_bytes([a, b, c, d])) else {
+        return Ok(None);
+    };
+    let id = copies.get(&table.id).ok_or_else(no_copy)?;
+    let key = Bytes::from([&id.to_be_bytes(), &key[size_of::<u32>()..]].concat());
+    let mut primary_key = &key[PREFIX..];
+    if let id @ 1.. = u16::from_be_bytes([e, f]) {
+        let Some(index) = table.all_indexes().find(|index| index.id == id) else {
+            return Ok(None);
+        };
+        let offset = match value {
+            Some(value) => u32::from_le_bytes(*value.first_chunk().ok_or_else(damaged)?) as usize,
+            None => match primary_key_offset(table, index, &key) {
+                Some(offset) => offset,
+                None => return Ok(Some((key, None))),
+            },
+        };
+        let (indexed, rest) = key.split_at_checked(offset).ok_or_else(damaged)?;
+        if table.is_global(index) {
+            // The hash includes the storage id, so this slot differs from that of the original.
+            return Ok(Some((key.clone(), Some(codec::slot_of_entry(indexed)))));
+        }
+        primary_key = rest;
+    }
+    let column = table.partition_column().ok_or_else(damaged)?;
+    let slot = codec::slot_of_key(primary_key, table.columns[column].data_type)?;
+    Ok(Some((key, Some(slot))))
+}
+
+fn no_copy() -> Error {
+    Error::internal("a table has no copy")
+}
+
+/// Where the primary key begins in an entry's key. None if the index has an expression.
+fn primary_key_offset(table: &Table, index: &Index, entry: &[u8]) -> Option<usize> {
+    let skip = |offset: usize, column: usize, is_descending: bool| {
+        let mask = if is_descending { 0xff } else { 0 };
+        let ascending: Vec<u8> = entry[offset..].iter().map(|byte| byte ^ mask).collect();
+        let mut rest = &ascending[..];
+        key::skip_value(&mut rest, table.columns[column].data_type).ok()?;
+        Some(entry.len() - rest.len())
+    };
+    let mut columns = index.columns.iter();
+    let offset = columns.try_fold(PREFIX, |at, c| skip(at, c.position()?, c.desc))?;
+    let mut columns = table.primary_key.iter();
+    let end = columns.try_fold(offset, |at, column| skip(at, *column, false))?;
+    (end == entry.len()).then_some(offset)
+}
+
+/// Replaces every table by its copy. `copies` must include all tables.
+pub fn switch_to_copies(change: &mut Uncommitted, copies: &Copies) -> Result<()> {
+    let (before, mut unused) = (Arc::clone(&change.catalog), copies.clone());
+    for old in before.all_tables() {
+        let id = unused.remove(&old.id).ok_or_else(no_copy)?;
+        change.drop_keys(old.id, None);
+        // The copy may have entries of an index that was dropped meanwhile.
+        let is_gone = |id: &u16| old.all_indexes().all(|index| index.id != *id);
+        for index in (1..old.next_index_id).filter(is_gone) {
+            change.drop_keys(id, Some(index));
+        }
+        // Truncated rows are placed for the old number. Their garbage rows exist already.
+        change.put(Object::from(Table {
+            id,
+            since: Some(PENDING),
+            emptied: Vec::new(),
+            ..Table::clone(old)
+        }));
+    }
+    discard_copies(change, &unused);
+    Ok(())
+}
+
+/// Makes garbage of these copies.
+pub fn discard_copies(change: &mut Uncommitted, copies: &Copies) {
+    copies.values().for_each(|id| change.drop_keys(*id, None));
+}

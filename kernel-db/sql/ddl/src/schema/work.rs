@@ -1,0 +1,253 @@
+//! The catalogue's maintenance transactions. Each runs in one group and may be repeated.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::fetch::{REMOVALS_KEPT, page};
+use super::rows::{GARBAGE, Garbage, OBJECT, REMOVED, row_key};
+use kernel_base::error::{Error, Result};
+use kernel_base::schema_version::{FIRST_VERSION, version_of};
+use kernel_base::transaction::{Scan, Store, Transaction, TxnEnv};
+use kernel_sql_engine::catalog::{Catalog, FIRST_TABLE_ID};
+use kernel_sql_engine::exec::keys;
+use kernel_sql_engine::transaction::{legacy_catalog_key, meta_key, schema_version_key};
+
+/// Ranges or rows that one transaction removes.
+pub const GARBAGE_MAX: usize = 256;
+/// The oids that clients see are derived from ids, and have 32 bits.
+const ID_MAX: u32 = 1 << 29;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum SchemaWork {
+    /// System group: one page for a [`super::Refresh`].
+    Fetch { known: u64, from: (u64, u32) },
+    /// System group: splits the catalogue of store format 5, which is one value, into rows.
+    Migrate,
+    /// System group: reserves this many ids. The response is a `Range<u32>`.
+    ReserveIds(u32),
+    /// System group: the response is a `Vec<Garbage>` of what is due.
+    DueGarbage,
+    /// System group: the response is true if some garbage is not purged yet.
+    HasGarbage,
+    /// System group: the response is a `Vec<Garbage>` of the next rows after this one, due or not.
+    ListGarbage(Option<Garbage>),
+    /// System group: makes some of the garbage due at once. No rollback can take that back.
+    ExpireGarbage,
+    /// System group: makes this garbage due at once, unless a rollback has taken it back.
+    Expire(Vec<Garbage>),
+    /// Partition: removes what is due at once, and evicts the rest from the row cache.
+    Retire(Vec<Garbage>),
+    /// Partition: removes all of it.
+    Purge(Vec<Garbage>),
+    /// Partition: a purge of garbage that may be older than a restore. It fails in a restored
+    /// partition, where the backup's tables may have the same ids.
+    UnlessRestored(Box<SchemaWork>),
+    /// System group: every partition has purged this. Also forgets old removals.
+    Forget(Vec<Garbage>),
+}
+
+/// The encoding of [`SchemaWork`] and of its small responses.
+pub fn encode(value: &impl Serialize) -> Result<Bytes> {
+    let bytes = serde_json::to_vec(value);
+    bytes.map(Bytes::from).map_err(malformed)
+}
+
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    serde_json::from_slice(bytes).map_err(malformed)
+}
+
+fn malformed(error: serde_json::Error) -> Error {
+    Error::internal(format!("a message about the catalogue: {error}"))
+}
+
+impl Transaction for SchemaWork {
+    fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
+        match self {
+            Self::Fetch { known, from } => return page(store, *known, *from),
+            Self::ReserveIds(count) => return encode(&reserve_ids(store, *count)?),
+            Self::DueGarbage => return encode(&due_garbage(store, env.wall_us)?),
+            Self::HasGarbage => return encode(&has_garbage(store)?),
+            Self::ListGarbage(after) => return encode(&list_garbage(store, *after)?),
+            Self::ExpireGarbage => {
+                let waiting = garbage_from(store, &row_key(GARBAGE, 1, 0))?;
+                expire(store, &waiting)?;
+            }
+            Self::Expire(all) => expire(store, all)?,
+            Self::UnlessRestored(work) => {
+                if store.get(&restored_key(), None)?.is_some() {
+                    return Err(Error::new("55000", "a backup was restored meanwhile"));
+                }
+                return work.run(store, env);
+            }
+            Self::Migrate => migrate(store)?,
+            Self::Retire(all) => {
+                for garbage in all {
+                    let (from, to) = keys::range_of(garbage.table, garbage.index);
+                    match (garbage.due_us, garbage.index) {
+                        (0, _) => purge(store, garbage)?,
+                        (_, None) => store.leave_range(&from, &to)?,
+                        // The cache evicts by table, and this one is still in use.
+                        (_, Some(_)) => {}
+                    }
+                }
+            }
+            Self::Purge(all) => all.iter().try_for_each(|garbage| purge(store, garbage))?,
+            Self::Forget(all) => forget(store, all)?,
+        }
+        Ok(Bytes::new())
+    }
+
+    fn read_only(&self) -> bool {
+        matches!(
+            self,
+            Self::Fetch { .. } | Self::DueGarbage | Self::HasGarbage | Self::ListGarbage(_)
+        )
+    }
+
+    fn label(&self) -> &str {
+        "maintain catalogue"
+    }
+}
+
+/// The schema version of the group whose store this is.
+pub fn stored_version(store: &mut dyn Store) -> Result<u64> {
+    let row = store.get(&schema_version_key(), None)?;
+    Ok(version_of(row.as_deref()))
+}
+
+pub(super) fn rows_between(
+    store: &mut dyn Store,
+    from: &[u8],
+    to: &[u8],
+    limit: usize,
+) -> Result<Vec<(Bytes, Bytes)>> {
+    let scan = Scan {
+        from,
+        to,
+        reverse: false,
+        limit,
+        slot: None,
+    };
+    let mut rows = Vec::new();
+    store.scan(scan, &mut rows)?;
+    Ok(rows)
+}
+
+fn next_id_key() -> Bytes {
+    meta_key(b"next id")
+}
+
+fn reserve_ids(store: &mut dyn Store, count: u32) -> Result<Range<u32>> {
+    migrate(store)?;
+    let row = store.get(&next_id_key(), None)?;
+    let stored = row.as_deref().and_then(<[u8]>::first_chunk);
+    let start = stored.map_or(FIRST_TABLE_ID, |bytes| u32::from_be_bytes(*bytes));
+    let end = start.saturating_add(count);
+    if end > ID_MAX {
+        return Err(Error::new(
+            "54000",
+            "the cluster has used up its object ids",
+        ));
+    }
+    store.put(next_id_key(), Bytes::copy_from_slice(&end.to_be_bytes()))?;
+    Ok(start..end)
+}
+
+/// One transaction, so a crash leaves the old form or the new one. The partitions need no change:
+/// their version rows have the same form, and a partition that lags only has garbage left.
+fn migrate(store: &mut dyn Store) -> Result<()> {
+    let Some(stored) = store.get(&legacy_catalog_key(), None)? else {
+        return Ok(());
+    };
+    let catalog = Catalog::from_bytes(&stored)?;
+    store.delete(&legacy_catalog_key())?;
+    let objects = catalog.objects();
+    for object in objects.filter(|object| object.meta().version > FIRST_VERSION) {
+        let key = row_key(OBJECT, object.meta().version, object.oid());
+        store.put(key, object.to_bytes()?.into())?;
+    }
+    let dropped = catalog.dropped.iter();
+    let dropped = dropped.map(|dropped| Garbage::now(dropped.table, dropped.index));
+    for garbage in dropped.chain(catalog.emptied().map(Garbage::later)) {
+        store.put(garbage.key(), Bytes::new())?;
+    }
+    let (next_id, version) = (catalog.next_id.to_be_bytes(), catalog.version.to_be_bytes());
+    store.put(next_id_key(), Bytes::copy_from_slice(&next_id))?;
+    store.put(schema_version_key(), Bytes::copy_from_slice(&version))
+}
+
+fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {
+    let now = u64::try_from(wall_us).unwrap_or(0);
+    let (from, to) = (row_key(GARBAGE, 0, 0), row_key(GARBAGE, now + 1, 0));
+    let rows = rows_between(store, &from, &to, GARBAGE_MAX)?;
+    let due = rows.iter().filter_map(|(key, _)| Garbage::of_key(key));
+    Ok(due.collect())
+}
+
+fn list_garbage(store: &mut dyn Store, after: Option<Garbage>) -> Result<Vec<Garbage>> {
+    let from = match after {
+        Some(after) => [&after.key()[..], &[0]].concat().into(),
+        None => row_key(GARBAGE, 0, 0),
+    };
+    garbage_from(store, &from)
+}
+
+fn garbage_from(store: &mut dyn Store, from: &[u8]) -> Result<Vec<Garbage>> {
+    let rows = rows_between(store, from, &row_key(GARBAGE, u64::MAX, 0), GARBAGE_MAX)?;
+    let garbage = rows.iter().filter_map(|(key, _)| Garbage::of_key(key));
+    Ok(garbage.collect())
+}
+
+fn expire(store: &mut dyn Store, all: &[Garbage]) -> Result<()> {
+    for garbage in all {
+        if store.get(&garbage.key(), None)?.is_none() {
+            continue;
+        }
+        store.delete(&garbage.key())?;
+        store.put(
+            Garbage::now(garbage.table, garbage.index).key(),
+            Bytes::new(),
+        )?;
+    }
+    Ok(())
+}
+
+/// A partition has this row once it has loaded rows of a backup.
+pub(crate) fn restored_key() -> Bytes {
+    meta_key(b"restored")
+}
+
+fn has_garbage(store: &mut dyn Store) -> Result<bool> {
+    let (from, to) = (row_key(GARBAGE, 0, 0), row_key(GARBAGE, u64::MAX, 0));
+    Ok(!rows_between(store, &from, &to, 1)?.is_empty())
+}
+
+fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {
+    if garbage.index.is_none() {
+        store.delete(&keys::counter_key(garbage.table))?;
+        store.delete(&kernel_sql_engine::exec::sequences::sequence_key(
+            garbage.table,
+        ))?;
+    }
+    // A range tombstone slows down later reads, so an empty range gets none.
+    let (from, to) = keys::range_of(garbage.table, garbage.index);
+    match rows_between(store, &from, &to, 1)?.is_empty() {
+        true => Ok(()),
+        false => store.delete_range(&from, &to),
+    }
+}
+
+fn forget(store: &mut dyn Store, purged: &[Garbage]) -> Result<()> {
+    for garbage in purged {
+        store.delete(&garbage.key())?;
+    }
+    let oldest = stored_version(store)?.saturating_sub(REMOVALS_KEPT).max(1);
+    let (from, to) = (row_key(REMOVED, 0, 0), row_key(REMOVED, oldest, 0));
+    for (key, _) in rows_between(store, &from, &to, GARBAGE_MAX)? {
+        store.delete(&key)?;
+    }
+    Ok(())
+}

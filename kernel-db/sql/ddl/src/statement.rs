@@ -1,0 +1,80 @@
+//! Connects the engine to the implementation of each DDL statement.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use sqlparser::ast::CreateFunction;
+
+use crate::change::{self, Change};
+use kernel_base::error::Result;
+use kernel_sql_engine::catalog::Catalog;
+use kernel_sql_engine::exec::ExecCtx;
+use kernel_sql_engine::extensions::{DdlExtension, DdlPlan, SchemaChange};
+use kernel_sql_engine::prepare::{Prepared, prepare_schema_change};
+use kernel_sql_syntax::ddl::Ddl;
+use kernel_sql_syntax::parser::Syntax;
+use kernel_sql_types::Value;
+
+pub(crate) trait DdlStatement: Debug + Send + Sync {
+    /// Runs the statement and returns its command tag. The run may be undone and repeated.
+    fn apply(&self, change: &mut Change<'_>) -> Result<String>;
+}
+
+impl DdlStatement for Syntax {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        let ddl = match self {
+            Self::Standard(statement) => return change.statement(statement, change.text),
+            Self::Ddl(ddl) => ddl,
+        };
+        match &**ddl {
+            Ddl::Table(statement) => statement.apply(change),
+            Ddl::Namespace(statement) => statement.apply(change),
+            Ddl::Enum(statement) => statement.apply(change),
+            Ddl::Role(statement) => statement.apply(change),
+            Ddl::Membership(statement) => statement.apply(change),
+            Ddl::Grant(statement) => statement.apply(change),
+            Ddl::DefaultPrivileges(statement) => statement.apply(change),
+            Ddl::Owned(statement) => statement.apply(change),
+            Ddl::Policy(statement) => statement.apply(change),
+            Ddl::LockTable(statement) => statement.apply(change),
+            Ddl::EraseSubject(statement) => statement.apply(change),
+            Ddl::Refused(error) => Err(error.clone()),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Runnable<S>(S);
+
+impl<S: DdlStatement> SchemaChange for Runnable<S> {
+    fn run(&self, plan: &DdlPlan, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<String> {
+        change::run(&self.0, plan, ctx, params)
+    }
+}
+
+/// Prepares a statement that has no SQL syntax. `text` describes it.
+pub(crate) fn prepare_internal(
+    catalog: &Arc<Catalog>,
+    statement: impl DdlStatement + 'static,
+    text: &str,
+) -> Result<Prepared> {
+    prepare_schema_change(catalog, Box::new(Runnable(statement)), text)
+}
+
+/// The extension through which the engine runs DDL.
+pub struct DdlExecutor;
+
+impl DdlExtension for DdlExecutor {
+    fn schema_change(&self, statement: &Syntax) -> Box<dyn SchemaChange> {
+        Box::new(Runnable(statement.clone()))
+    }
+
+    fn with_function(
+        &self,
+        catalog: &Catalog,
+        create: &CreateFunction,
+        text: &str,
+    ) -> Result<Catalog> {
+        Change::detached(catalog, |change| change.create_function(create, text))
+    }
+}

@@ -1,0 +1,100 @@
+//! ALTER COLUMN, except for a change of type: defaults, NOT NULL and identity.
+
+use super::super::Change;
+use super::sequence::identity_type;
+use super::{Target, column_of};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::Table;
+use kernel_sql_syntax::ddl::tables::ColumnAction;
+
+/// The SQLSTATE and the end of the message, if `action` does not apply to the column.
+fn obstacle(
+    table: &Table,
+    position: usize,
+    action: &ColumnAction,
+) -> Option<(&'static str, &'static str)> {
+    use ColumnAction::{
+        AddIdentity, DropDefault, DropExpression, DropIdentity, DropNotNull, SetDefault,
+        SetIdentity,
+    };
+    let column = &table.columns[position];
+    let (is_identity, is_generated) = (column.identity.is_some(), column.generated.is_some());
+    Some(match action {
+        SetDefault(_) | DropDefault | DropNotNull if is_identity => {
+            ("42601", "is an identity column")
+        }
+        SetDefault(_) | DropDefault if is_generated => ("42601", "is a generated column"),
+        DropNotNull if table.primary_key.contains(&position) => ("42P16", "is in a primary key"),
+        AddIdentity(..) if !column.not_null => (
+            "55000",
+            "must be declared NOT NULL before identity can be added",
+        ),
+        AddIdentity(..) if is_identity => ("55000", "is already an identity column"),
+        AddIdentity(..) if column.declared_default().is_some() => {
+            ("55000", "already has a default value")
+        }
+        SetIdentity(..) | DropIdentity { .. } if !is_identity => {
+            ("55000", "is not an identity column")
+        }
+        DropExpression { .. } if !is_generated => ("55000", "is not a stored generated column"),
+        _ => return None,
+    })
+}
+
+impl Change<'_> {
+    pub(super) fn alter_column(
+        &mut self,
+        target: Target,
+        name: &str,
+        action: &ColumnAction,
+    ) -> Result<()> {
+        let table = self.definition(target.oid)?;
+        let position = column_of(&table, name)?;
+        if matches!(action, ColumnAction::AddIdentity(..)) {
+            identity_type(table.columns[position].data_type)?;
+        }
+        if let Some((code, why)) = obstacle(&table, position, action) {
+            let message = format!("column \"{name}\" of relation \"{}\" {why}", table.name);
+            let (ColumnAction::DropIdentity { if_exists: true }
+            | ColumnAction::DropExpression { if_exists: true }) = action
+            else {
+                return Err(Error::new(code, message));
+            };
+            self.tell("00000", format!("{message}, skipping"));
+            return Ok(());
+        }
+        let mut column = table.columns[position].clone();
+        match action {
+            ColumnAction::SetDefault(expr) => {
+                column.default = self.default_text(expr);
+                kernel_sql_engine::bind::bind_default(&self.shared(), &column)?;
+            }
+            ColumnAction::DropDefault => column.default = None,
+            ColumnAction::SetNotNull => column.not_null = true,
+            ColumnAction::DropNotNull => column.not_null = false,
+            ColumnAction::DropExpression { .. } => column.generated = None,
+            ColumnAction::AddIdentity(identity, options) => {
+                return self.add_column_sequence(target, position, options, Some(*identity));
+            }
+            ColumnAction::SetIdentity(identity, options) => {
+                self.alter_sequence(&*self.identity_sequence(&table, position)?, options)?;
+                column.identity = identity.or(column.identity);
+            }
+            ColumnAction::DropIdentity { .. } => {
+                let sequence = self.identity_sequence(&table, position)?;
+                self.revise(target.oid, |table| {
+                    let column = &mut table.columns[position];
+                    (column.identity, column.default) = (None, None);
+                })?;
+                return self.drop_sequence(&sequence, false);
+            }
+            ColumnAction::SetType(..) | ColumnAction::Nothing => return Ok(()),
+        }
+        let must_validate = column.not_null && !table.columns[position].not_null;
+        self.revise(target.oid, |table| table.columns[position] = column)?;
+        match must_validate {
+            true => self.validate_rows(target, None),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! CREATE INDEX.
+
+use sqlparser::ast;
+
+use super::super::Change;
+use super::Target;
+use super::storage::{set_options, take_index_id};
+use super::texts::require_boolean;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::column_name;
+use kernel_sql_engine::catalog::{Index, IndexColumn, IndexMethod, IndexState, Table};
+use kernel_sql_engine::plan::Expr;
+use kernel_sql_syntax::ddl::tables::{CreateIndex, IndexKey};
+use kernel_sql_syntax::{ident, parser};
+use kernel_sql_types::DataType;
+
+/// Columns of one index.
+const COLUMNS_MAX: usize = 32;
+
+pub(super) fn check_key_count(count: usize) -> Result<()> {
+    if count <= COLUMNS_MAX {
+        return Ok(());
+    }
+    Err(Error::new(
+        "54011",
+        format!("cannot use more than {COLUMNS_MAX} columns in an index"),
+    ))
+}
+
+pub(super) fn check_ordered(data_type: DataType) -> Result<()> {
+    if data_type.is_ordered() && data_type.is_storable() {
+        return Ok(());
+    }
+    let message =
+        format!("data type {data_type} has no default operator class for access method \"btree\"");
+    Err(Error::new("42704", message))
+}
+
+/// Checks an operator class. Returns false for a default class, which is not recorded. All classes
+/// order keys alike, because text compares by its bytes.
+fn check_class(class: &str, data_type: DataType) -> Result<bool> {
+    let pattern = class.strip_suffix("_pattern_ops");
+    let named = pattern.or_else(|| class.strip_suffix("_ops"));
+    let is_text = |t| matches!(t, DataType::Text | DataType::Varchar | DataType::Bpchar);
+    let accepts = match named {
+        Some("array") => Some(data_type.element().is_some()),
+        Some("enum") => Some(matches!(data_type, DataType::Enum(_))),
+        _ => (named.and_then(DataType::from_name))
+            .filter(|own| pattern.is_none() || is_text(*own))
+            .map(|own| own == data_type || is_text(own) && data_type.is_string()),
+    };
+    let class = format!("operator class \"{class}\"");
+    match accepts {
+        Some(true) => Ok(pattern.is_some()),
+        Some(false) => Err(Error::new(
+            "42804",
+            format!("{class} does not accept data type {data_type}"),
+        )),
+        None => Err(Error::new(
+            "42704",
+            format!("{class} does not exist for access method \"btree\""),
+        )),
+    }
+}
+
+fn check_method(create: &CreateIndex) -> Result<()> {
+    let is_ordered = |key: &IndexKey| key.desc.is_some() || key.nulls_first.is_some();
+    let lacks = match create.method {
+        IndexMethod::Btree => return Ok(()),
+        _ if create.unique => "unique indexes",
+        _ if !create.include.is_empty() => "included columns",
+        IndexMethod::Hash if create.keys.len() > 1 => "multicolumn indexes",
+        _ if create.keys.iter().any(is_ordered) => "ordering options",
+        _ => return Ok(()),
+    };
+    let method = create.method.name();
+    Err(Error::new(
+        "0A000",
+        format!("access method \"{method}\" does not support {lacks}"),
+    ))
+}
+
+/// Checks the type and the operator class of a key. Returns true if the class is to be recorded.
+pub(super) fn check_key(
+    method: IndexMethod,
+    class: Option<&str>,
+    data_type: DataType,
+) -> Result<bool> {
+    if method != IndexMethod::Gin {
+        check_ordered(data_type)?;
+        return class.map_or(Ok(false), |class| check_class(class, data_type));
+    }
+    let (is_jsonb, is_array) = (data_type == DataType::Jsonb, data_type.element().is_some());
+    let (code, message) = match class {
+        None if is_jsonb || is_array => return Ok(false),
+        Some("array_ops") if is_array => return Ok(false),
+        Some(class @ ("jsonb_ops" | "jsonb_path_ops")) if is_jsonb => {
+            return Ok(class != "jsonb_ops");
+        }
+        Some(class @ ("array_ops" | "jsonb_ops" | "jsonb_path_ops")) => (
+            "42804",
+            format!("operator class \"{class}\" does not accept data type {data_type}"),
+        ),
+        Some(class) => (
+            "42704",
+            format!("operator class \"{class}\" does not exist for access method \"gin\""),
+        ),
+        None => (
+            "42704",
+            format!(
+                "data type {data_type} has no default operator class for access method \"gin\""
+            ),
+        ),
+    };
+    Err(Error::new(code, message))
+}
+
+fn indexed_column(table: &Table, name: &str) -> Result<usize> {
+    let missing = || Error::new("42703", format!("column \"{name}\" does not exist"));
+    table.visible_column(name).ok_or_else(missing)
+}
+
+impl Change<'_> {
+    pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<()> {
+        let table = self.owned_table(&create.table)?;
+        self.catalog.creation_schema(Some(&table.schema))?;
+        check_method(create)?;
+        check_key_count(create.keys.len() + create.include.len())?;
+        let keys = create
+            .keys
+            .iter()
+            .map(|key| self.index_key(&table, key, create.method));
+        let include = create
+            .include
+            .iter()
+            .map(|name| indexed_column(&table, name));
+        let mut index = Index {
+            columns: keys.collect::<Result<_>>()?,
+            include: include.collect::<Result<_>>()?,
+            unique: create.unique,
+            nulls_not_distinct: create.nulls_not_distinct,
+            method: create.method,
+            ..Index::default()
+        };
+        set_options(&mut index.options, &create.options, true)?;
+        if let Some(predicate) = &create.predicate {
+            let text = self.stored_text(predicate);
+            require_boolean(
+                &self.immutable(&table, &text, None, "index predicate")?,
+                "WHERE",
+            )?;
+            index.predicate = Some(text);
+        }
+        index.name = match &create.name {
+            Some(name) => name.clone(),
+            None => self.index_name(&table, &index)?,
+        };
+        if !self.may_create(table.meta.parent, &index.name, create.if_not_exists)? {
+            return Ok(());
+        }
+        let target = Target::existing(table.meta.oid);
+        self.add_index(target, index, self.is_alone())?;
+        self.complete(target)
+    }
+
+    fn index_key(&self, table: &Table, key: &IndexKey, method: IndexMethod) -> Result<IndexColumn> {
+        let (mut made, data_type) = match &key.expr {
+            ast::Expr::Identifier(name) => {
+                let position = indexed_column(table, &ident(name))?;
+                (IndexColumn::of(position), table.columns[position].data_type)
+            }
+            expr => {
+                let text = self.stored_text(expr);
+                let bound = self.immutable(table, &text, None, "index expression")?;
+                let made = match bound.expr {
+                    Expr::Column(position) => IndexColumn::of(position),
+                    _ => IndexColumn {
+                        expression: Some(text),
+                        ..IndexColumn::of(IndexColumn::EXPRESSION)
+                    },
+                };
+                (made, bound.data_type)
+            }
+        };
+        if check_key(method, key.operator_class.as_deref(), data_type)? {
+            made.operator_class.clone_from(&key.operator_class);
+        }
+        made.desc = key.desc == Some(true);
+        made.nulls_reversed = key.nulls_first.is_some_and(|first| first != made.desc);
+        Ok(made)
+    }
+
+    /// The name that PostgreSQL gives an index.
+    pub(super) fn index_name(&self, table: &Table, index: &Index) -> Result<String> {
+        let mut names: Vec<String> = Vec::new();
+        let included: Vec<_> = index.include.iter().copied().map(IndexColumn::of).collect();
+        for key in index.columns.iter().chain(&included) {
+            let base = match &key.expression {
+                Some(text) => {
+                    column_name(&parser::parse_expression(text)?).replace("?column?", "expr")
+                }
+                None => table.columns[key.column].name.clone(),
+            };
+            let numbered = (1..).map(|n| format!("{base}{n}"));
+            let mut candidates = std::iter::once(base.clone()).chain(numbered);
+            let free = candidates.find(|name| !names.contains(name));
+            names.extend(free);
+        }
+        let label = if index.is_constraint { "key" } else { "idx" };
+        Ok(self.relation_name(table, &names, label))
+    }
+
+    /// Adds an index and builds it. An `online` index is built after the commit instead, while
+    /// other transactions write to the table.
+    pub(super) fn add_index(
+        &mut self,
+        target: Target,
+        mut index: Index,
+        online: bool,
+    ) -> Result<()> {
+        let mut table = Table::clone(&*self.definition(target.oid)?);
+        index.id = take_index_id(&mut table)?;
+        index.since = Some(self.next_version());
+        index.state = if online {
+            IndexState::WriteOnly
+        } else {
+            IndexState::Ready
+        };
+        table.indexes.push(index.clone());
+        self.catalog.put(table);
+        match online {
+            true => Ok(()),
+            false => self.build_index(target, &index),
+        }
+    }
+}

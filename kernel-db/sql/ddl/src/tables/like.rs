@@ -1,0 +1,103 @@
+//! CREATE TABLE (LIKE ...).
+
+use std::sync::Arc;
+
+use super::super::Change;
+use super::Target;
+use super::columns::push_column;
+use super::naming::check_constraint_name;
+use kernel_base::error::Result;
+use kernel_sql_engine::catalog::{CheckDef, ColumnDef, Index, Relation, Sequence, Table};
+use kernel_sql_syntax::ddl::tables::{Including, Name};
+
+/// Appends the columns of `model` to `table`.
+pub(super) fn copy_columns(model: &Table, including: Including, table: &mut Table) -> Result<()> {
+    for column in model.visible_columns() {
+        let keeps_default = including.defaults && column.identity.is_none();
+        let copy = ColumnDef {
+            max_len: column.max_len,
+            not_null: column.not_null,
+            default: column.default.clone().filter(|_| keeps_default),
+            generated: column.generated.clone().filter(|_| including.generated),
+            comment: column.comment.clone().filter(|_| including.comments),
+            ..ColumnDef::new(&column.name, column.data_type)
+        };
+        push_column(table, copy)?;
+    }
+    Ok(())
+}
+
+impl Change<'_> {
+    /// The table that LIKE names. A view lends its columns.
+    pub(super) fn model(&self, name: &Name) -> Result<Arc<Table>> {
+        let found = self.find_relation(name);
+        if let Some(secured) = found.and_then(Relation::secured) {
+            self.catalog
+                .require(secured, kernel_sql_engine::catalog::Privileges::SELECT)?;
+        }
+        match found {
+            Some(Relation::Table(table)) => Ok(Arc::clone(table)),
+            Some(Relation::View(view)) => Ok(Arc::new(Table {
+                columns: view.columns.clone(),
+                ..Table::default()
+            })),
+            _ => self.named_table(name),
+        }
+    }
+
+    /// Copies the identities, checks and indexes of `model`, whose columns start at `first`.
+    pub(super) fn copy_definitions(
+        &mut self,
+        target: Target,
+        model: &Table,
+        first: usize,
+        including: Including,
+    ) -> Result<()> {
+        for (position, column) in model.columns.iter().enumerate() {
+            if let Some(identity) = column.identity.filter(|_| including.identity) {
+                let original = self.identity_sequence(model, position)?;
+                let copy = Sequence {
+                    restart: None,
+                    ..Sequence::clone(&original)
+                };
+                self.attach_sequence(target, first + position, copy, None, Some(identity))?;
+            }
+        }
+        let comment = |text: &Option<String>| text.clone().filter(|_| including.comments);
+        for check in model.checks.iter().filter(|_| including.constraints) {
+            check_constraint_name(&*self.definition(target.oid)?, &check.name)?;
+            let copy = CheckDef {
+                not_valid: false,
+                comment: comment(&check.comment),
+                ..check.clone()
+            };
+            self.revise(target.oid, |table| table.checks.push(copy))?;
+        }
+        if !including.indexes {
+            return Ok(());
+        }
+        let moved = |positions: &[usize]| positions.iter().map(|c| first + c).collect::<Vec<_>>();
+        if !model.hidden_row_id && !model.primary_key.is_empty() {
+            let (key, include) = (moved(&model.primary_key), moved(&model.primary_key_include));
+            self.add_primary_key(target, None, key, include)?;
+        }
+        for index in &model.indexes {
+            let mut copy = Index {
+                include: moved(&index.include),
+                comment: comment(&index.comment),
+                constraint_comment: comment(&index.constraint_comment),
+                ..index.clone()
+            };
+            for key in copy
+                .columns
+                .iter_mut()
+                .filter(|key| key.expression.is_none())
+            {
+                key.column += first;
+            }
+            copy.name = self.index_name(&*self.definition(target.oid)?, &copy)?;
+            self.add_index(target, copy, false)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,198 @@
+//! DDL for tables, indexes and sequences.
+//!
+//! Each step of a statement puts the changed table into the catalogue, and the next step reads it
+//! from there. A step that must look at rows locks the table first. A step that changes how rows
+//! are stored copies them to a new storage id, so the old rows stay intact until the commit.
+
+mod alter;
+mod alter_column;
+mod capture;
+mod columns;
+mod constraints;
+mod create;
+mod create_as;
+mod drop;
+mod foreign_keys;
+mod index;
+mod like;
+mod naming;
+mod personal;
+mod rename;
+mod retype;
+mod sequence;
+mod storage;
+pub(super) mod texts;
+mod trigger;
+mod truncate;
+
+use std::sync::Arc;
+
+use super::{Change, DdlStatement};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{Privileges, Relation, Table, no_schema};
+use kernel_sql_syntax::ddl::tables::{Name, RelationKind, Statement};
+
+impl DdlStatement for Statement {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        let tag = |verb: &str, kind: RelationKind| format!("{verb} {}", kind.name().to_uppercase());
+        Ok(match self {
+            Self::CreateTable(create) => change.create_table(create)?,
+            Self::CreateIndex(create) => {
+                change.create_index(create)?;
+                tag("CREATE", RelationKind::Index)
+            }
+            Self::CreateSequence(create) => {
+                change.create_sequence(create)?;
+                tag("CREATE", RelationKind::Sequence)
+            }
+            Self::CreateTrigger(create) => {
+                change.create_trigger(create)?;
+                "CREATE TRIGGER".to_string()
+            }
+            Self::DropTrigger(drop) => {
+                change.drop_trigger(drop)?;
+                "DROP TRIGGER".to_string()
+            }
+            Self::Alter(alter) => {
+                change.alter_relation(alter)?;
+                tag("ALTER", alter.kind)
+            }
+            Self::Drop(drop) => {
+                change.drop_relations(drop)?;
+                tag("DROP", drop.kind)
+            }
+            Self::Truncate(truncate) => {
+                change.truncate_tables(truncate)?;
+                tag("TRUNCATE", RelationKind::Table)
+            }
+            Self::SetConstraints { names, deferred } => {
+                change.set_constraints(names.as_deref(), *deferred)?;
+                "SET CONSTRAINTS".to_string()
+            }
+            Self::InDatabases(names, inner) => {
+                for name in names {
+                    change.catalog.check_database(name)?;
+                }
+                inner.apply(change)?
+            }
+        })
+    }
+}
+
+/// The table that a statement defines or changes.
+#[derive(Clone, Copy)]
+pub(super) struct Target {
+    pub oid: u32,
+    /// The statement has created the table, so there are no rows to check or to index.
+    pub is_new: bool,
+}
+
+impl Target {
+    pub fn existing(oid: u32) -> Self {
+        Self { oid, is_new: false }
+    }
+}
+
+impl Change<'_> {
+    /// The current definition of a table.
+    pub(super) fn definition(&self, oid: u32) -> Result<Arc<Table>> {
+        let found = self.catalog.table_by_oid(oid).cloned();
+        found.ok_or_else(|| Error::internal("a table vanished while it was changed"))
+    }
+
+    /// Changes the definition of a table.
+    pub(super) fn revise<T>(&mut self, oid: u32, edit: impl FnOnce(&mut Table) -> T) -> Result<T> {
+        let mut table = Table::clone(&*self.definition(oid)?);
+        let result = edit(&mut table);
+        self.catalog.put(table);
+        Ok(result)
+    }
+
+    /// Ends a change of a table: gives each foreign key an index, and records the dependencies.
+    pub(super) fn complete(&mut self, target: Target) -> Result<()> {
+        self.maintain_key_indexes(target)?;
+        let depends = texts::dependencies(&self.shared(), &*self.definition(target.oid)?);
+        self.revise(target.oid, |table| table.meta.depends = depends)
+    }
+
+    fn find_relation(&self, name: &Name) -> Option<Relation<'_>> {
+        self.catalog.relation(name.schema.as_deref(), &name.name)
+    }
+
+    /// The error for a name that means no relation; `kind` is the kind that was expected.
+    fn no_relation(&self, name: &Name, kind: &str) -> Error {
+        match name.schema.as_deref() {
+            Some(schema) if !self.catalog.has_schema(schema) => no_schema(schema),
+            _ => {
+                let code = if kind == "index" { "42704" } else { "42P01" };
+                Error::new(code, format!("{kind} \"{name}\" does not exist"))
+            }
+        }
+    }
+
+    /// The user's table that `name` means.
+    fn named_table(&self, name: &Name) -> Result<Arc<Table>> {
+        match self.find_relation(name) {
+            Some(Relation::Table(table)) if table.is_system => Err(system_table(table)),
+            Some(Relation::Table(table)) => Ok(Arc::clone(table)),
+            Some(_) => Err(wrong_kind(name, RelationKind::Table)),
+            None => Err(self.no_relation(name, "relation")),
+        }
+    }
+
+    /// As `named_table`; 42501 unless the current role owns the table.
+    fn owned_table(&self, name: &Name) -> Result<Arc<Table>> {
+        let table = self.named_table(name)?;
+        self.catalog.require_owner(table.secured())?;
+        Ok(table)
+    }
+
+    /// As `named_table`; 42501 unless the current role holds the privilege.
+    fn permitted_table(&self, name: &Name, privilege: Privileges) -> Result<Arc<Table>> {
+        let table = self.named_table(name)?;
+        self.catalog.require(table.secured(), privilege)?;
+        Ok(table)
+    }
+
+    /// 55006 if a write to the table has a deferred check pending.
+    fn check_no_pending(&self, table: &Table, verb: &str) -> Result<()> {
+        if !self.state.deferred.has_checks_of(table.meta.oid) {
+            return Ok(());
+        }
+        let name = &table.name;
+        let message = format!("cannot {verb} \"{name}\" because it has pending trigger events");
+        Err(Error::new("55006", message).hint("run SET CONSTRAINTS ALL IMMEDIATE first"))
+    }
+}
+
+fn system_table(table: &Table) -> Error {
+    let message = format!("permission denied: \"{}\" is a system catalog", table.name);
+    Error::new("42501", message)
+}
+
+fn wrong_kind(name: &Name, wanted: RelationKind) -> Error {
+    let article = if wanted == RelationKind::Index {
+        "an"
+    } else {
+        "a"
+    };
+    Error::new(
+        "42809",
+        format!("\"{}\" is not {article} {}", name.name, wanted.name()),
+    )
+}
+
+/// The position of a column that ALTER TABLE names.
+fn column_of(table: &Table, name: &str) -> Result<usize> {
+    table.visible_column(name).ok_or_else(|| {
+        let message = format!(
+            "column \"{name}\" of relation \"{}\" does not exist",
+            table.name
+        );
+        Error::new("42703", message)
+    })
+}
+
+fn is_temporary(schema: &str) -> bool {
+    schema.starts_with(kernel_sql_engine::catalog::PG_TEMP)
+}

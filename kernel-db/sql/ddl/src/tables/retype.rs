@@ -1,0 +1,255 @@
+//! ALTER COLUMN TYPE. All changes of one statement see the old row, and share one rewrite.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast;
+
+use super::super::Change;
+use super::columns::check_storable;
+use super::index::{check_key, check_ordered};
+use super::sequence::{self, identity_type};
+use super::storage::same_columns;
+use super::texts::References;
+use super::{Target, column_of};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind;
+use kernel_sql_engine::catalog::{ColumnDef, ForeignKey, Sequence, Table};
+use kernel_sql_engine::plan::Expr;
+use kernel_sql_syntax::ddl::tables::{Action, ColumnAction};
+use kernel_sql_syntax::ident;
+use kernel_sql_syntax::parser::parse_expression;
+use kernel_sql_types::DataType;
+use kernel_sql_types::quote::quoted_identifier;
+
+fn is_text(data_type: DataType) -> bool {
+    matches!(data_type, DataType::Text | DataType::Varchar)
+}
+
+/// True if every value of `old` is stored unchanged as a value of the given type and modifier.
+fn fits_unchanged(old: &ColumnDef, to: DataType, modifier: Option<u32>) -> bool {
+    if old.data_type != to && !(is_text(old.data_type) && is_text(to)) {
+        return false;
+    }
+    match (old.max_len, modifier) {
+        (_, None) => true,
+        (None, Some(_)) => false,
+        (Some(before), Some(after)) => match to {
+            DataType::Varchar | DataType::Time | DataType::Timestamp | DataType::Timestamptz => {
+                before <= after
+            }
+            // The precision is in the upper half of the modifier, and the scale in the lower.
+            DataType::Numeric => before <= after && before & 0xffff == after & 0xffff,
+            _ => before == after,
+        },
+    }
+}
+
+/// True if `conversion` yields the stored value of the column at `position`.
+fn keeps_value(conversion: &Expr, old: &Table, position: usize) -> bool {
+    match conversion {
+        Expr::Column(column) => *column == position,
+        Expr::Cast {
+            expr, to, max_len, ..
+        } => {
+            fits_unchanged(&old.columns[position], *to, *max_len)
+                && keeps_value(expr, old, position)
+        }
+        _ => false,
+    }
+}
+
+/// Whether the USING clause of another column among `actions` names `column`.
+pub(super) fn is_conversion_input(column: &str, actions: &[Action]) -> bool {
+    let find = |e: &ast::Expr| {
+        let name = match e {
+            ast::Expr::Identifier(name) => Some(name),
+            ast::Expr::CompoundIdentifier(parts) => parts.last(),
+            _ => None,
+        };
+        if name.is_some_and(|name| ident(name) == column) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    };
+    actions.iter().any(|action| match action {
+        Action::AlterColumn(name, action) if name != column => match &**action {
+            ColumnAction::SetType(_, Some(using)) => {
+                kernel_sql_syntax::walk::expressions(using, find).is_break()
+            }
+            _ => false,
+        },
+        _ => false,
+    })
+}
+
+fn cannot_cast(what: &str, column: &ColumnDef) -> Error {
+    let (name, to) = (&column.name, column.data_type);
+    Error::new(
+        "42804",
+        format!("{what} \"{name}\" cannot be cast automatically to type {to}"),
+    )
+}
+
+impl Change<'_> {
+    /// Runs the changes of type among `actions`.
+    pub(super) fn retype_columns(&mut self, target: Target, actions: &[Action]) -> Result<()> {
+        let old = self.definition(target.oid)?;
+        let (mut new, mut values) = (Table::clone(&old), same_columns(&old));
+        let (mut changed, mut must_rewrite) = (Vec::new(), false);
+        for action in actions {
+            let Action::AlterColumn(name, action) = action else {
+                continue;
+            };
+            let ColumnAction::SetType(sql, using) = &**action else {
+                continue;
+            };
+            let position = column_of(&old, name)?;
+            if changed.contains(&position) {
+                return Err(Error::new(
+                    "0A000",
+                    format!("cannot alter type of column \"{name}\" twice"),
+                ));
+            }
+            changed.push(position);
+            let column = &mut new.columns[position];
+            (column.data_type, column.max_len) = bind::named_type(&self.shared(), sql)?;
+            check_storable(column)?;
+            values[position] = self.conversion(&old, column, using.as_ref())?;
+            must_rewrite |= !keeps_value(&values[position], &old, position);
+            self.check_retypable(&old, position)?;
+            self.convert_default(&old, position, column)?;
+        }
+        if changed.is_empty() {
+            return Ok(());
+        }
+        self.check_definitions(&new)?;
+        match must_rewrite {
+            true => self.rewrite(target, new, &values)?,
+            false => self.catalog.put(new),
+        }
+        let numbers: Vec<u16> = changed.iter().map(|c| old.number_of(*c)).collect();
+        self.recheck_foreign_keys(&old, &numbers, must_rewrite)
+    }
+
+    /// The new value of `column`, over a row of `old`.
+    fn conversion(
+        &self,
+        old: &Table,
+        column: &ColumnDef,
+        using: Option<&ast::Expr>,
+    ) -> Result<Expr> {
+        let name = quoted_identifier(&column.name);
+        let text = using.map_or_else(|| name.clone(), ToString::to_string);
+        let catalog = self.shared();
+        let place = "transform expression";
+        bind::bind_definition(&catalog, old, &text, None, place)?;
+        match bind::bind_definition(&catalog, old, &text, Some(column), place) {
+            Err(error) if error.sqlstate() == "42804" && using.is_some() => {
+                Err(cannot_cast("result of USING clause for column", column)
+                    .hint("You might need to add an explicit cast."))
+            }
+            Err(error) if error.sqlstate() == "42804" => {
+                let to = column.data_type.name_with(column.max_len);
+                let hint = format!("You might need to specify \"USING {name}::{to}\".");
+                Err(cannot_cast("column", column).hint(hint))
+            }
+            bound => Ok(bound?.expr),
+        }
+    }
+
+    fn check_retypable(&self, table: &Table, position: usize) -> Result<()> {
+        let catalog = self.shared();
+        let is_computed = |c: &ColumnDef| {
+            References::of_column(&catalog, table, c)
+                .columns
+                .contains(&position)
+        };
+        if !table.columns.iter().any(is_computed) {
+            return Ok(());
+        }
+        Err(Error::new(
+            "0A000",
+            "cannot alter type of a column used by a generated column",
+        ))
+    }
+
+    /// Adapts the default or the identity sequence of a column to its new type.
+    fn convert_default(
+        &mut self,
+        old: &Table,
+        position: usize,
+        column: &mut ColumnDef,
+    ) -> Result<()> {
+        if column.identity.is_some() {
+            let mut sequence = Sequence::clone(&*self.identity_sequence(old, position)?);
+            sequence::set_type(&mut sequence, identity_type(column.data_type)?);
+            sequence::check(&sequence)?;
+            self.catalog.put(sequence);
+        }
+        let before = old.columns[position].data_type;
+        let keeps_type = before == column.data_type || is_text(before) && is_text(column.data_type);
+        if let Some(text) = &mut column.default
+            && !keeps_type
+            && !matches!(before.scalar(), DataType::Enum(_))
+            && text.starts_with('\'')
+            && matches!(parse_expression(text)?, ast::Expr::Value(_))
+        {
+            // A string literal has taken the column's old type.
+            *text = format!("{text}::{}", before.name_with(None));
+        }
+        match bind::bind_default(&self.shared(), column) {
+            Err(error) if error.sqlstate() == "42804" => {
+                Err(cannot_cast("default for column", column))
+            }
+            bound => bound.map(drop),
+        }
+    }
+
+    /// Checks that the keys and the expressions of `table` suit the new types of its columns.
+    fn check_definitions(&self, table: &Table) -> Result<()> {
+        self.check_values(table)?;
+        for check in &table.checks {
+            bind::bind_definition(&self.shared(), table, &check.expr, None, "check constraint")?;
+        }
+        for position in &table.primary_key {
+            check_ordered(table.columns[*position].data_type)?;
+        }
+        for index in &table.indexes {
+            if let Some(text) = &index.predicate {
+                self.immutable(table, text, None, "index predicate")?;
+            }
+            for key in &index.columns {
+                let data_type = match &key.expression {
+                    Some(text) => {
+                        self.immutable(table, text, None, "index expression")?
+                            .data_type
+                    }
+                    None => table.columns[key.column].data_type,
+                };
+                check_key(index.method, key.operator_class.as_deref(), data_type)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the foreign keys that use the columns with these numbers, on either side.
+    fn recheck_foreign_keys(
+        &mut self,
+        table: &Table,
+        numbers: &[u16],
+        rewritten: bool,
+    ) -> Result<()> {
+        let uses = |columns: &[u16]| columns.iter().any(|number| numbers.contains(number));
+        let mut keys = self.keys_referring_to(table, |key| uses(&key.parent_columns))?;
+        let own = table.foreign_keys.iter().filter(|key| uses(&key.columns));
+        keys.extend(own.map(|key: &ForeignKey| (table.meta.oid, key.id)));
+        for (child, id) in keys {
+            let child = Target::existing(child);
+            if !self.checked_link(child, id)?.key.not_valid && rewritten {
+                self.validate_foreign_key(child, id)?;
+            }
+        }
+        Ok(())
+    }
+}

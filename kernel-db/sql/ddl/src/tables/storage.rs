@@ -1,0 +1,180 @@
+//! The steps of DDL that read or write a table's rows, and storage parameters.
+
+use std::sync::Arc;
+
+use super::super::Change;
+use super::Target;
+use super::capture::is_capture_option;
+use super::personal::is_personal_option;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind;
+use kernel_sql_engine::catalog::{Index, IndexState, Table};
+use kernel_sql_engine::exec::{ExecCtx, rebuild};
+use kernel_sql_engine::plan::{Expr, RowRules};
+use kernel_sql_types::quote::identifier_list;
+
+/// Each visible column of `table`, unchanged.
+pub(super) fn same_columns(table: &Table) -> Vec<Expr> {
+    (0..table.visible_columns().len())
+        .map(Expr::Column)
+        .collect()
+}
+
+impl Change<'_> {
+    /// Gives `table` a storage id without rows, so that all its indexes are complete.
+    pub(super) fn assign_storage(&mut self, table: &mut Table) {
+        table.id = self.catalog.take_id();
+        table.since = Some(self.next_version());
+        for index in table
+            .indexes
+            .iter_mut()
+            .filter(|i| i.state == IndexState::WriteOnly)
+        {
+            (index.state, index.since) = (IndexState::Ready, table.since);
+        }
+    }
+
+    /// Replaces the target's definition by `new`, and its rows by those that `columns` computes
+    /// from them.
+    pub(super) fn rewrite(
+        &mut self,
+        target: Target,
+        mut new: Table,
+        columns: &[Expr],
+    ) -> Result<()> {
+        new.reset_layout();
+        if target.is_new {
+            self.catalog.put(new);
+            return Ok(());
+        }
+        let old = self.definition(target.oid)?;
+        self.lock_table(&old)?;
+        self.assign_storage(&mut new);
+        self.drop_rows(old.id);
+        // Rows in the old format cannot be read with the new definition.
+        for emptied in new.emptied.drain(..) {
+            self.drop_rows(emptied.id);
+        }
+        self.catalog.put(new);
+        let mut rules = self.current_rules(target)?;
+        let table = Arc::clone(&rules.table);
+        rules
+            .checks
+            .retain(|(name, _)| table.checks.iter().any(|c| c.name == *name && !c.not_valid));
+        self.as_owner(&rules, |ctx| rebuild::copy_rows(&old, columns, &rules, ctx))
+    }
+
+    pub(super) fn current_rules(&self, target: Target) -> Result<RowRules> {
+        let table = self.definition(target.oid)?;
+        bind::table_rules(&self.shared().as_owner_of(&table), &table)
+    }
+
+    fn as_owner(
+        &mut self,
+        rules: &RowRules,
+        work: impl FnOnce(&mut ExecCtx<'_>) -> Result<()>,
+    ) -> Result<()> {
+        self.with_executor_in(&self.shared().as_owner_of(&rules.table), work)
+    }
+
+    /// Checks the existing rows against the NOT NULL constraints, and against one check.
+    pub(super) fn validate_rows(&mut self, target: Target, check: Option<&str>) -> Result<()> {
+        if target.is_new {
+            return Ok(());
+        }
+        let mut rules = self.current_rules(target)?;
+        rules
+            .checks
+            .retain(|(name, _)| Some(name.as_str()) == check);
+        self.lock_table(&rules.table)?;
+        self.as_owner(&rules, |ctx| rebuild::validate_rows(&rules, ctx))
+    }
+
+    /// Writes the entries of an index that the table's definition already lists.
+    pub(super) fn build_index(&mut self, target: Target, index: &Index) -> Result<()> {
+        if target.is_new {
+            return Ok(());
+        }
+        let rules = self.current_rules(target)?;
+        self.lock_table(&rules.table)?;
+        self.as_owner(&rules, |ctx| rebuild::build_index(&rules, index, ctx))
+    }
+}
+
+/// The next id for an index or a foreign key of `table`.
+pub(super) fn take_index_id(table: &mut Table) -> Result<u16> {
+    let id = table.next_index_id;
+    let next = id
+        .checked_add(1)
+        .ok_or_else(|| Error::new("54000", "too many indexes"));
+    table.next_index_id = next?;
+    Ok(id)
+}
+
+pub(super) fn option_name(option: &str) -> &str {
+    option.split_once('=').map_or(option, |(name, _)| name)
+}
+
+pub(super) fn option_value<'o>(options: &'o [String], name: &str) -> Option<&'o str> {
+    let own = |option: &'o String| option.strip_prefix(name)?.strip_prefix('=');
+    options.iter().rev().find_map(own)
+}
+
+/// The columns in `list`, which is the value of `option`.
+pub(super) fn column_positions(table: &Table, option: &str, list: &str) -> Result<Vec<usize>> {
+    let invalid = || Error::new("22023", format!("{option} must be a list of column names"));
+    let position = |name: &String| {
+        let message = || {
+            format!(
+                "column \"{name}\" of relation \"{}\" does not exist",
+                table.name
+            )
+        };
+        (table.visible_column(name)).ok_or_else(|| Error::new("42703", message()))
+    };
+    let names = identifier_list(list, ',').ok_or_else(invalid)?;
+    names.iter().map(position).collect()
+}
+
+pub(super) fn reset_options(options: &mut Vec<String>, removed: &[String]) {
+    options.retain(|own| {
+        removed
+            .iter()
+            .all(|other| option_name(other) != option_name(own))
+    });
+}
+
+/// Adds storage parameters to those of a table or an index. 22023 for one that PostgreSQL lacks.
+pub(super) fn set_options(
+    options: &mut Vec<String>,
+    added: &[String],
+    of_index: bool,
+) -> Result<()> {
+    const OF_TABLES: [&str; 7] = [
+        "autovacuum_",
+        "log_autovacuum_min_duration",
+        "parallel_workers",
+        "toast.",
+        "toast_tuple_target",
+        "user_catalog_table",
+        "vacuum_",
+    ];
+    reset_options(options, added);
+    let is_apart = |own: &str| is_capture_option(own) || is_personal_option(own);
+    let is_stored = |own: &&String| *own != "oids=false" && (of_index || !is_apart(own));
+    for option in added.iter().filter(is_stored) {
+        let (name, value) = option.split_once('=').unwrap_or((option, ""));
+        let message = match name {
+            "fillfactor" if value.parse().is_ok_and(|n: u8| (10..=100).contains(&n)) => None,
+            "fillfactor" => Some(format!("value {value} out of bounds for option \"{name}\"")),
+            "deduplicate_items" if of_index => None,
+            _ if !of_index && OF_TABLES.iter().any(|known| name.starts_with(known)) => None,
+            _ => Some(format!("unrecognized parameter \"{name}\"")),
+        };
+        if let Some(message) = message {
+            return Err(Error::new("22023", message));
+        }
+        options.push(option.clone());
+    }
+    Ok(())
+}

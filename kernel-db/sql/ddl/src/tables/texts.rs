@@ -1,0 +1,232 @@
+//! The SQL text in a table's definition: what it refers to, and how it follows renames.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use sqlparser::ast::Expr;
+
+use super::super::Change;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::{self, Definition, stored};
+use kernel_sql_engine::catalog::{
+    Catalog, ColumnDef, Index, Object, PG_TEMP, Policy, Sequence, Table, Trigger,
+};
+use kernel_sql_syntax::{ident, parser, walk};
+use kernel_sql_types::DataType;
+use kernel_sql_types::quote::quoted_identifier;
+
+/// The columns and the objects that some text refers to.
+#[derive(Default)]
+pub struct References {
+    /// Positions, each once.
+    pub columns: Vec<usize>,
+    pub objects: Vec<u32>,
+}
+
+impl References {
+    /// Adds the objects that the text names, such as enum types, and what
+    /// the binder has found in it.
+    fn add(&mut self, catalog: &Catalog, text: &str, bound: Result<Definition>) {
+        if let Ok(expr) = parser::parse_expression(text) {
+            let is_function = |oid: &u32| matches!(catalog.object(*oid), Some(Object::Function(_)));
+            let named = stored::qualify(catalog, &expr).1.into_iter();
+            // The binder knows which overload is called.
+            self.objects.extend(named.filter(|oid| !is_function(oid)));
+        }
+        let Ok(bound) = bound else { return };
+        self.objects.extend(bound.uses);
+        bound.expr.columns(&mut |column| {
+            if !self.columns.contains(&column) {
+                self.columns.push(column);
+            }
+        });
+    }
+
+    pub fn of_text(catalog: &Arc<Catalog>, table: &Table, text: &str) -> Self {
+        let mut found = Self::default();
+        found.add(
+            catalog,
+            text,
+            bind::bind_definition(&catalog.unrestricted(), table, text, None, ""),
+        );
+        found
+    }
+
+    pub fn of_default(catalog: &Arc<Catalog>, column: &ColumnDef) -> Self {
+        let mut found = Self::default();
+        if let Some(text) = &column.default {
+            found.add(
+                catalog,
+                text,
+                bind::bind_default(&catalog.unrestricted(), column),
+            );
+        }
+        found
+    }
+
+    /// What a column's type and generation expression refer to.
+    pub fn of_column(catalog: &Arc<Catalog>, table: &Table, column: &ColumnDef) -> Self {
+        let text = column.generated.as_deref();
+        let mut found = text.map_or_else(Self::default, |t| Self::of_text(catalog, table, t));
+        if let DataType::Enum(oid) = column.data_type.scalar() {
+            found.objects.push(oid);
+        }
+        found
+    }
+
+    /// The trigger's function, and the objects that its condition names.
+    pub fn of_trigger(catalog: &Catalog, trigger: &Trigger) -> Self {
+        let condition = trigger
+            .condition
+            .iter()
+            .flat_map(|text| parser::parse_expression(text));
+        let named = condition.flat_map(|expr| stored::qualify(catalog, &expr).1);
+        Self {
+            columns: Vec::new(),
+            objects: named.chain([trigger.function]).collect(),
+        }
+    }
+
+    pub fn of_policy(catalog: &Arc<Catalog>, policy: &Policy) -> Self {
+        let mut found = Self::default();
+        for text in policy.texts() {
+            let is_function = |oid: &u32| matches!(catalog.object(*oid), Some(Object::Function(_)));
+            let named = stored::renamed(catalog, catalog, text).1.into_iter();
+            found.objects.extend(named.filter(|oid| !is_function(oid)));
+            (found.objects).extend(bind::view::objects_used(catalog, text).unwrap_or_default());
+        }
+        found
+    }
+
+    pub fn of_index(catalog: &Arc<Catalog>, table: &Table, index: &Index) -> Self {
+        let mut found = Self::default();
+        found
+            .columns
+            .extend(index.columns.iter().filter_map(|key| key.position()));
+        found.columns.extend(&index.include);
+        let expressions = index.columns.iter().flat_map(|key| &key.expression);
+        for text in expressions.chain(&index.predicate) {
+            found.add(
+                catalog,
+                text,
+                bind::bind_definition(&catalog.unrestricted(), table, text, None, ""),
+            );
+        }
+        found
+    }
+}
+
+/// The oids of all objects that a table needs, for `Meta::depends`.
+pub fn dependencies(catalog: &Arc<Catalog>, table: &Table) -> Vec<u32> {
+    let mut oids: Vec<u32> = table.foreign_keys.iter().map(|key| key.parent).collect();
+    for column in &table.columns {
+        oids.extend(References::of_default(catalog, column).objects);
+        oids.extend(References::of_column(catalog, table, column).objects);
+    }
+    for check in &table.checks {
+        oids.extend(References::of_text(catalog, table, &check.expr).objects);
+    }
+    for index in &table.indexes {
+        oids.extend(References::of_index(catalog, table, index).objects);
+    }
+    for trigger in &table.triggers {
+        oids.extend(References::of_trigger(catalog, trigger).objects);
+    }
+    for policy in &table.row_security.policies {
+        oids.extend(References::of_policy(catalog, policy).objects);
+    }
+    oids.retain(|oid| *oid != table.meta.oid);
+    oids.sort_unstable();
+    oids.dedup();
+    oids
+}
+
+/// Puts a table that has a new name, or a column with a new name: `(old, new)`. Its texts lose
+/// the table's name before columns, and follow the column.
+pub(super) fn put_with_renamed_identifier(
+    catalog: &mut Catalog,
+    mut table: Table,
+    column: Option<(&str, &str)>,
+) -> Result<()> {
+    // Their conditions must keep NEW and OLD before a column.
+    let mut triggers = std::mem::take(&mut table.triggers);
+    if let Some((old, new)) = column {
+        super::trigger::rename_column(&mut triggers, old, new)?;
+    }
+    // Policies follow when the statement ends, as views do.
+    let row_security = std::mem::take(&mut table.row_security);
+    let mut table = Object::from(table);
+    for text in table.texts_mut() {
+        let mut expr = parser::parse_expression(text)?;
+        let _ = walk::expressions_mut(&mut expr, |node| {
+            if let Expr::CompoundIdentifier(parts) = node
+                && let Some(last) = parts.pop()
+            {
+                *node = Expr::Identifier(last);
+            }
+            if let (Expr::Identifier(name), Some((old, new))) = (node, column)
+                && ident(name) == old
+            {
+                *name = stored::identifier(new);
+            }
+            ControlFlow::<()>::Continue(())
+        });
+        *text = expr.to_string();
+    }
+    if let Object::Table(table) = &mut table {
+        let table = Arc::make_mut(table);
+        (table.triggers, table.row_security) = (triggers, row_security);
+    }
+    catalog.put(table);
+    Ok(())
+}
+
+/// The default of a column that takes its values from `sequence`.
+pub(super) fn next_value(catalog: &Catalog, sequence: &Sequence) -> String {
+    let schema = match catalog.schema_name(&sequence.meta) {
+        schema if super::is_temporary(schema) => PG_TEMP,
+        schema => schema,
+    };
+    let name = format!(
+        "{}.{}",
+        quoted_identifier(schema),
+        quoted_identifier(&sequence.name)
+    );
+    format!("nextval('{}'::regclass)", name.replace('\'', "''"))
+}
+
+impl Change<'_> {
+    /// The text to store for `expr`. It means the same under any search path.
+    pub(super) fn stored_text(&self, expr: &Expr) -> String {
+        stored::qualify(&self.catalog, expr).0
+    }
+
+    /// Binds an index expression, a predicate or a generation expression. 42P17 unless its value
+    /// depends on the row alone.
+    pub(super) fn immutable(
+        &self,
+        table: &Table,
+        text: &str,
+        column: Option<&ColumnDef>,
+        place: &str,
+    ) -> Result<Definition> {
+        let bound = bind::bind_definition(&self.shared(), table, text, column, place)?;
+        match bound.is_immutable() {
+            true => Ok(bound),
+            false => Err(Error::new(
+                "42P17",
+                format!("functions in {place} must be marked IMMUTABLE"),
+            )),
+        }
+    }
+}
+
+/// 42804 unless `bound`, the argument of `clause`, is a condition.
+pub(super) fn require_boolean(bound: &Definition, clause: &str) -> Result<()> {
+    if bound.data_type == DataType::Bool {
+        return Ok(());
+    }
+    let found = bound.data_type.name();
+    let message = format!("argument of {clause} must be type boolean, not type {found}");
+    Err(Error::new("42804", message))
+}

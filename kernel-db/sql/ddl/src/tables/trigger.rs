@@ -1,0 +1,215 @@
+//! CREATE TRIGGER and DROP TRIGGER.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use sqlparser::ast::{self, Expr};
+
+use super::super::Change;
+use super::{Target, column_of};
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::stored;
+use kernel_sql_engine::catalog::{Privileges, Relation, Table, Trigger, TriggerEvent};
+use kernel_sql_syntax::ddl::tables::{CreateTrigger, DropTrigger, Name};
+use kernel_sql_syntax::{ident, parser, walk};
+
+impl Change<'_> {
+    pub(super) fn create_trigger(&mut self, create: &CreateTrigger) -> Result<()> {
+        if let Some(Relation::View(_)) = self.find_relation(&create.table) {
+            return Err(Error::unsupported("a trigger on a view"));
+        }
+        let table = self.permitted_table(&create.table, Privileges::TRIGGER)?;
+        let number = |name: &String| Ok(table.number_of(column_of(&table, name)?));
+        let mut trigger = Trigger {
+            function: self.trigger_function(&create.function)?,
+            columns: create.columns.iter().map(number).collect::<Result<_>>()?,
+            name: create.name.clone(),
+            is_before: create.is_before,
+            is_per_row: create.is_per_row,
+            events: create.events.clone(),
+            condition: None,
+            arguments: create.arguments.clone(),
+        };
+        if let Some(condition) = &create.condition {
+            let condition = &without_stars(condition);
+            trigger.condition = Some(self.stored_text(condition));
+            self.check_condition(&table, &trigger, condition)?;
+        }
+        let place = table
+            .triggers
+            .binary_search_by(|own| own.name.cmp(&trigger.name));
+        if place.is_ok() && !create.or_replace {
+            let (name, table) = (&trigger.name, &table.name);
+            let message = format!("trigger \"{name}\" for relation \"{table}\" already exists");
+            return Err(Error::new("42710", message));
+        }
+        self.revise(table.meta.oid, |table| match place {
+            Ok(at) => table.triggers[at] = trigger,
+            Err(at) => table.triggers.insert(at, trigger),
+        })?;
+        self.complete(Target::existing(table.meta.oid))
+    }
+
+    fn trigger_function(&self, name: &Name) -> Result<u32> {
+        let overloads = self
+            .catalog
+            .functions_in(name.schema.as_deref(), &name.name);
+        match overloads.iter().find(|def| def.inputs().next().is_none()) {
+            Some(def) if def.options.is_trigger => {
+                self.catalog.require(def.secured(), Privileges::EXECUTE)?;
+                Ok(def.id)
+            }
+            Some(_) => Err(Error::new(
+                "42P17",
+                format!("function {name} must return type trigger"),
+            )),
+            None => Err(Error::new(
+                "42883",
+                format!("function {name}() does not exist"),
+            )),
+        }
+    }
+
+    /// Binds WHEN over a table that has a column for each field of NEW and OLD.
+    fn check_condition(
+        &self,
+        table: &Arc<Table>,
+        trigger: &Trigger,
+        condition: &Expr,
+    ) -> Result<()> {
+        let mut flat = condition.clone();
+        let mut both = Table::default();
+        for row in ["new", "old"] {
+            for column in table.visible_columns() {
+                let name = format!("{row}.{}", column.name);
+                both.columns
+                    .push(kernel_sql_engine::catalog::ColumnDef::new(
+                        name,
+                        column.data_type,
+                    ));
+            }
+        }
+        let mut rows = Vec::new();
+        let _ = walk::expressions_mut(&mut flat, |node| {
+            let (row, replacement) = match &*node {
+                Expr::CompoundIdentifier(parts) if parts.len() == 2 => {
+                    let name = format!("{}.{}", ident(&parts[0]), ident(&parts[1]));
+                    (
+                        ident(&parts[0]),
+                        Expr::Identifier(stored::identifier(&name)),
+                    )
+                }
+                Expr::Identifier(name) if ["new", "old"].contains(&&*ident(name)) => {
+                    (ident(name), Expr::value(ast::Value::Null))
+                }
+                _ => return ControlFlow::<()>::Continue(()),
+            };
+            rows.push(row);
+            *node = replacement;
+            ControlFlow::Continue(())
+        });
+        check_rows(trigger, &rows)?;
+        let place = "trigger WHEN condition";
+        let bound = kernel_sql_engine::bind::bind_definition(
+            &self.shared(),
+            &both,
+            &flat.to_string(),
+            None,
+            place,
+        )?;
+        super::texts::require_boolean(&bound, "WHEN")
+    }
+
+    pub(super) fn drop_trigger(&mut self, drop: &DropTrigger) -> Result<()> {
+        let DropTrigger { name, table, .. } = drop;
+        if drop.if_exists && self.find_relation(table).is_none() {
+            self.tell(
+                "00000",
+                format!("relation \"{table}\" does not exist, skipping"),
+            );
+            return Ok(());
+        }
+        let found = self.owned_table(table)?;
+        if found.triggers.iter().any(|own| own.name == *name) {
+            self.revise(found.meta.oid, |table| {
+                table.triggers.retain(|own| own.name != *name)
+            })?;
+            return self.complete(Target::existing(found.meta.oid));
+        }
+        if !drop.if_exists {
+            let message = format!(
+                "trigger \"{name}\" for table \"{}\" does not exist",
+                found.name
+            );
+            return Err(Error::new("42704", message));
+        }
+        let message =
+            format!("trigger \"{name}\" for relation \"{table}\" does not exist, skipping");
+        self.tell("00000", message);
+        Ok(())
+    }
+}
+
+/// Writes `OLD.*` as `OLD`, which is the same row.
+fn without_stars(condition: &Expr) -> Expr {
+    let mut condition = condition.clone();
+    let _ = walk::expressions_mut(&mut condition, |node| {
+        if let Expr::QualifiedWildcard(name, _) = node
+            && let [ast::ObjectNamePart::Identifier(row)] = &name.0[..]
+        {
+            *node = Expr::Identifier(row.clone());
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    condition
+}
+
+fn check_rows(trigger: &Trigger, rows: &[String]) -> Result<()> {
+    let uses = |name: &str| rows.iter().any(|row| row == name);
+    let problem = if !trigger.is_per_row && !rows.is_empty() {
+        "statement trigger's WHEN condition cannot reference column values"
+    } else if uses("old") && trigger.events.contains(&TriggerEvent::Insert) {
+        "INSERT trigger's WHEN condition cannot reference OLD values"
+    } else if uses("new") && trigger.events.contains(&TriggerEvent::Delete) {
+        "DELETE trigger's WHEN condition cannot reference NEW values"
+    } else {
+        return Ok(());
+    };
+    Err(Error::new("42P17", problem))
+}
+
+/// Calls `visit` with the name of each column that WHEN reads, and returns the text that results.
+fn visit_columns(condition: &str, mut visit: impl FnMut(&mut ast::Ident)) -> Result<String> {
+    let mut expr = parser::parse_expression(condition)?;
+    let _ = walk::expressions_mut(&mut expr, |node| {
+        if let Expr::CompoundIdentifier(parts) = node
+            && let [_, column] = &mut parts[..]
+        {
+            visit(column);
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    Ok(expr.to_string())
+}
+
+pub(super) fn rename_column(triggers: &mut [Trigger], old: &str, new: &str) -> Result<()> {
+    for text in triggers.iter_mut().filter_map(|own| own.condition.as_mut()) {
+        *text = visit_columns(text, |name| {
+            if ident(name) == old {
+                *name = stored::identifier(new);
+            }
+        })?;
+    }
+    Ok(())
+}
+
+/// True if UPDATE OF or WHEN names the column at this position.
+pub(super) fn uses_column(table: &Table, trigger: &Trigger, position: usize) -> bool {
+    let mut found = trigger.columns.contains(&table.number_of(position));
+    if let Some(text) = &trigger.condition {
+        let _ = visit_columns(text, |name| {
+            found |= ident(name) == table.columns[position].name
+        });
+    }
+    found
+}

@@ -1,0 +1,143 @@
+//! The SET list of UPDATE and of ON CONFLICT DO UPDATE.
+
+use sqlparser::ast;
+
+use super::rows::{row_fields, unnested};
+use super::write::{is_default, no_column};
+use super::{Binder, Typed};
+use crate::catalog::{ColumnDef, Identity, Table};
+use crate::plan::{Assignment, Expr, SubqueryKind};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::clauses::assigned_element;
+use kernel_sql_syntax::{name_span, object_name};
+
+impl Binder<'_> {
+    pub(super) fn assignments(
+        &mut self,
+        table: &Table,
+        list: &[ast::Assignment],
+    ) -> Result<Vec<Assignment>> {
+        let mut made: Vec<Assignment> = Vec::with_capacity(list.len());
+        // The columns assigned so far, and those of them that have had only elements assigned.
+        let (mut seen, mut by_element) = (Vec::new(), Vec::new());
+        for assignment in list {
+            let names = match &assignment.target {
+                ast::AssignmentTarget::ColumnName(name) => std::slice::from_ref(name),
+                ast::AssignmentTarget::Tuple(names) => names,
+            };
+            let element = assigned_element(&assignment.value);
+            let first = seen.len();
+            for name in names {
+                let position = self.written_column(table, name)?;
+                if seen.contains(&position)
+                    && !(element.is_some() && by_element.contains(&position))
+                {
+                    let name = &table.columns[position].name;
+                    let message = format!("multiple assignments to same column \"{name}\"");
+                    return Err(Error::new("42601", message));
+                }
+                seen.push(position);
+            }
+            let (columns, value) = (&seen[first..], &assignment.value);
+            if let (Some(element), &[position]) = (element, columns) {
+                check_assignable(&table.columns[position])?;
+                let earlier = made.extract_if(.., |made| made.column == position).next();
+                let array = earlier.map_or(Expr::Column(position), |earlier| earlier.value);
+                let value = self.with_element(array, &table.columns[position], element)?;
+                made.push(Assignment::new(position, value));
+                by_element.push(position);
+                continue;
+            }
+            let is_list = matches!(assignment.target, ast::AssignmentTarget::Tuple(_));
+            let values = match (row_fields(value), unnested(value)) {
+                (Some(values), _) if is_list => values,
+                (_, ast::Expr::Subquery(query)) if columns.len() > 1 => {
+                    made.push(self.row_assignment(table, columns, query)?);
+                    continue;
+                }
+                _ if columns.len() == 1 => vec![value],
+                _ => {
+                    let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
+                    return Err(Error::new("0A000", message));
+                }
+            };
+            check_width(columns.len(), values.len())?;
+            for (position, value) in columns.iter().zip(values) {
+                let value = self.assigned_value(&table.columns[*position], value)?;
+                made.push(Assignment::new(*position, value));
+            }
+        }
+        Ok(made)
+    }
+
+    /// The position of a column that INSERT or UPDATE names.
+    pub(super) fn written_column(&self, table: &Table, name: &ast::ObjectName) -> Result<usize> {
+        let (_, column) = object_name(name)?;
+        let position = table.visible_column(&column);
+        position.ok_or_else(|| self.at(no_column(table, &column), name_span(name)))
+    }
+
+    fn assigned_value(&mut self, column: &ColumnDef, value: &ast::Expr) -> Result<Expr> {
+        if is_default(value) {
+            return self.column_default(column);
+        }
+        check_assignable(column)?;
+        let bound = self.expr(value)?;
+        let assigned = self.assign_column(bound, column);
+        assigned.map_err(|e| self.at(e, ast::Spanned::span(value)))
+    }
+
+    /// `(a, b) = (SELECT ...)`.
+    fn row_assignment(
+        &mut self,
+        table: &Table,
+        columns: &[usize],
+        query: &ast::Query,
+    ) -> Result<Assignment> {
+        self.target_types = columns
+            .iter()
+            .map(|c| table.columns[*c].data_type)
+            .collect();
+        let query = self.query(query)?;
+        check_width(columns.len(), query.columns.len())?;
+        let mut fields = Vec::with_capacity(columns.len());
+        for (i, (position, source)) in columns.iter().zip(&query.columns).enumerate() {
+            let column = &table.columns[*position];
+            check_assignable(column)?;
+            let value =
+                self.assign_column(Typed::new(Expr::Column(i), source.data_type), column)?;
+            fields.push(Assignment::new(*position, value));
+        }
+        Ok(Assignment {
+            fields,
+            ..Assignment::new(columns[0], Expr::subquery(SubqueryKind::Scalar, query))
+        })
+    }
+}
+
+fn check_width(columns: usize, values: usize) -> Result<()> {
+    match columns == values {
+        true => Ok(()),
+        false => Err(Error::new(
+            "42601",
+            "number of columns does not match number of values",
+        )),
+    }
+}
+
+fn check_assignable(column: &ColumnDef) -> Result<()> {
+    if column.generated.is_none() && column.identity != Some(Identity::Always) {
+        return Ok(());
+    }
+    let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
+    Err(generated_always(column, message))
+}
+
+/// 428C9 for a value that a statement gives to a column that is GENERATED ALWAYS.
+pub(super) fn generated_always(column: &ColumnDef, message: String) -> Error {
+    let kind = match column.generated {
+        Some(_) => "a generated column",
+        None => "an identity column defined as GENERATED ALWAYS",
+    };
+    Error::new("428C9", message).detail(format!("Column \"{}\" is {kind}.", column.name))
+}

@@ -1,0 +1,534 @@
+//! Calls: operators, built-in functions, special forms, functions of the user's.
+
+mod patterns;
+mod sequences;
+
+use std::sync::Arc;
+
+use sqlparser::ast::{self, BinaryOperator, FunctionArguments, UnaryOperator};
+
+use super::arguments::{self, Chosen};
+use super::coerce::{cast_expr, compared_as};
+use super::inline::inlined;
+use super::names::column_parts;
+use super::set_function::returns_rows;
+use super::stored::name_in_text;
+use super::table_function::expression_call;
+use super::window::check_has_over;
+use super::{Binder, Typed};
+use crate::aggregate::is_aggregate;
+use crate::cast::CastContext;
+use crate::catalog::{Flag, Privileges, no_schema};
+use crate::functions::{
+    Function, Lookup, does_not_exist, is_function, is_ordered_set, resolve_function,
+    resolve_operator, resolve_unary, unknown_function,
+};
+use crate::plan::{Expr, RoutineCall};
+use crate::{DataType, Value};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::{name_span, object_name, parser};
+
+/// The parts of a call that matter here.
+pub struct Call<'a> {
+    pub name: String,
+    /// The schema, if one is given, and the name without it.
+    pub written: (Option<String>, String),
+    pub args: Vec<&'a ast::Expr>,
+    /// The names of the last arguments.
+    pub names: Vec<String>,
+    /// The last argument is marked VARIADIC.
+    pub variadic: bool,
+    pub star: bool,
+    pub distinct: bool,
+    pub order: &'a [ast::OrderByExpr],
+    pub filter: Option<&'a ast::Expr>,
+}
+
+fn parts(call: &ast::Function) -> Result<Call<'_>> {
+    let written = object_name(&call.name)?;
+    let (schema, name) = written.clone();
+    let name = match schema.as_deref() {
+        None | Some("public" | "pg_catalog") => name,
+        Some(schema) => format!("{schema}.{name}"),
+    };
+    let mut parts = Call {
+        name,
+        written,
+        args: Vec::new(),
+        names: Vec::new(),
+        variadic: false,
+        star: false,
+        distinct: false,
+        order: &[],
+        filter: call.filter.as_deref(),
+    };
+    let FunctionArguments::List(list) = &call.args else {
+        return match &call.args {
+            FunctionArguments::None => Ok(parts),
+            _ => Err(Error::new(
+                "42601",
+                "a subquery as an argument needs its own parentheses",
+            )),
+        };
+    };
+    parts.distinct = matches!(
+        list.duplicate_treatment,
+        Some(ast::DuplicateTreatment::Distinct)
+    );
+    for arg in &list.args {
+        parts.add_argument(arg)?;
+    }
+    for clause in &list.clauses {
+        match clause {
+            ast::FunctionArgumentClause::OrderBy(order) => parts.order = order,
+            other => return Err(Error::unsupported(format!("clause {other}"))),
+        }
+    }
+    within_group(call, &mut parts)?;
+    Ok(parts)
+}
+
+/// An ordered-set aggregate takes the expression of WITHIN GROUP as its last argument.
+fn within_group<'a>(call: &'a ast::Function, parts: &mut Call<'a>) -> Result<()> {
+    let name = &parts.name;
+    let wrong = |message: String| Err(Error::new("42809", message));
+    match (is_ordered_set(name), call.within_group.is_empty()) {
+        (false, true) => Ok(()),
+        (false, false) if is_aggregate(name) => wrong(format!(
+            "{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP"
+        )),
+        (false, false) => Err(Error::unsupported(format!("{name} WITHIN GROUP"))),
+        (true, true) => wrong(format!(
+            "WITHIN GROUP is required for ordered-set aggregate {name}"
+        )),
+        _ if call.over.is_some() => Err(Error::unsupported(format!("OVER for {name}"))),
+        _ if parts.distinct || !parts.order.is_empty() => Err(Error::new(
+            "42601",
+            "cannot use DISTINCT or ORDER BY with WITHIN GROUP",
+        )),
+        (true, false) => {
+            parts
+                .args
+                .extend(call.within_group.iter().map(|key| &key.expr));
+            parts.order = &call.within_group;
+            Ok(())
+        }
+    }
+}
+
+/// Name a column gets from a call.
+pub fn call_name(call: &ast::Function) -> String {
+    object_name(&call.name).map_or_else(|_| "?column?".to_string(), |(_, n)| n)
+}
+
+impl Binder<'_> {
+    pub(super) fn function(&mut self, call: &ast::Function) -> Result<Typed> {
+        if let FunctionArguments::Subquery(query) = &call.args
+            && call_name(call) == "array"
+        {
+            return self.array_subquery(query);
+        }
+        if let Some(parts) = column_parts(call) {
+            return self.qualified_name(&parts);
+        }
+        let call_parts = parts(call)?;
+        let is_special = call.over.is_some() || is_aggregate(&call_parts.name);
+        let bound = match &call.over {
+            _ if is_special && !call_parts.is_positional() => Err(self.unknown_call(&call_parts)?),
+            Some(over) => self.window(&call_parts, over),
+            None => self.call(call_parts),
+        };
+        bound.map_err(|e| self.at(e, name_span(&call.name)))
+    }
+
+    fn call(&mut self, call: Call<'_>) -> Result<Typed> {
+        if is_aggregate(&call.name) {
+            return self.aggregate(&call);
+        }
+        if call.star || call.distinct || call.filter.is_some() || !call.order.is_empty() {
+            return Err(self.no_aggregate(&call)?);
+        }
+        match call.name.as_str() {
+            _ if !call.is_positional() => {}
+            "grouping" => return self.grouping_call(&call),
+            "coalesce" => return self.without_set_call(|b| b.coalesce(&call)),
+            "greatest" | "least" => return self.extreme(&call),
+            "nullif" => return self.null_if(&call),
+            "nextval" | "currval" | "lastval" => {
+                if let Some(bound) = self.sequence_call(&call.name, &call.args)? {
+                    return Ok(bound);
+                }
+            }
+            "dbos.partition_of" => return self.partition_of(&call),
+            "row" => return self.row(call.args.iter().copied()),
+            _ => {}
+        }
+        let mut args = Vec::with_capacity(call.args.len());
+        for arg in &call.args {
+            let arg = self.expr(arg)?;
+            // JDBC's `{? = call f(?)}` sends a parameter for the result, which is no argument.
+            if arg.data_type != DataType::Void || !matches!(arg.expr, Expr::Param(_)) {
+                args.push(arg);
+            }
+        }
+        if let Some(chosen) = self.overload(&call, &args)? {
+            let made = self.routine(&chosen, args)?;
+            return match chosen.def.returns.set {
+                true => self.set_call(expression_call(&chosen.def.name, made.expr, made.data_type)),
+                false => Ok(made),
+            };
+        }
+        let args = arguments::positional(&call, args)?;
+        self.built_in_call(&call, args)
+    }
+
+    /// A call that no stored function answers: a built-in function or a cast.
+    fn built_in_call(&mut self, call: &Call<'_>, args: Vec<Typed>) -> Result<Typed> {
+        if returns_rows(&call.name) {
+            let rows = self.built_in_rows(&call.name, args)?;
+            return self.set_call(rows);
+        }
+        if let Some(lookup) = super::system::lookup(&call.name, &args)? {
+            return self.lookup_call(lookup, args);
+        }
+        let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
+        if let ("pg_typeof", [of]) = (call.name.as_str(), &types[..]) {
+            return self.type_of(*of, args);
+        }
+        let literal = args.first().and_then(|arg| match &arg.expr {
+            Expr::Const(value) => value.as_str(),
+            _ => None,
+        });
+        if crate::functions::uses_session(&call.name, literal) {
+            Flag::SESSION.note();
+            // The later statements of a procedure must be planned under the new path or role.
+            let may_change_scope = literal.is_none_or(|name| {
+                name.eq_ignore_ascii_case("search_path")
+                    || name.eq_ignore_ascii_case(crate::settings::PURPOSE)
+                    || crate::settings::is_identity(name)
+            });
+            if call.name == "set_config" && may_change_scope && !self.growable {
+                Flag::DYNAMIC.note();
+            }
+        }
+        if matches!(
+            call.name.as_str(),
+            "wait_for_change" | "wait_in_line" | "lease_recalls"
+        ) {
+            Flag::WAITS.note();
+        }
+        check_has_over(&call.name)?;
+        if !is_function(&call.name) {
+            // A type's name, called with one argument, is a cast.
+            if let (Some(to), Ok([arg])) = (
+                DataType::from_internal_name(&call.name),
+                <[_; 1]>::try_from(args),
+            ) {
+                let cast = self.coerce(arg, to, CastContext::Explicit)?;
+                return Ok(Typed::new(
+                    cast.ok_or_else(|| does_not_exist(&call.name, &types))?,
+                    to,
+                ));
+            }
+            return Err(unknown_function(&call.name, &types));
+        }
+        let function = resolve_function(&call.name, &types)?;
+        self.apply(function, args)
+    }
+
+    fn type_of(&mut self, of: DataType, mut args: Vec<Typed>) -> Result<Typed> {
+        let kind = DataType::Regtype;
+        let known = Value::Reg {
+            kind,
+            oid: of.oid(),
+            name: crate::extensions::system()?
+                .type_name(self.catalog, of)
+                .into(),
+        };
+        args.push(Typed::new(Expr::Const(known), kind));
+        self.apply(crate::functions::type_of(), args)
+    }
+
+    /// The error for `*`, DISTINCT, ORDER BY or FILTER in a call of what is not a known aggregate.
+    fn no_aggregate(&mut self, call: &Call<'_>) -> Result<Error> {
+        let name = &call.name;
+        if self.is_plain_function(name) {
+            let message = format!("{name} is not an aggregate function");
+            return Ok(Error::new("42809", message));
+        }
+        check_has_over(name)?;
+        self.unknown_call(call)
+    }
+
+    /// Whether a function of this name exists that is neither an aggregate nor a window function.
+    pub(super) fn is_plain_function(&self, name: &str) -> bool {
+        returns_rows(name) || is_function(name) || !self.catalog.functions_named(name).is_empty()
+    }
+
+    /// The error for a call of a function that does not exist here.
+    pub(super) fn unknown_call(&mut self, call: &Call<'_>) -> Result<Error> {
+        let mut types = Vec::with_capacity(call.args.len());
+        for arg in &call.args {
+            types.push(self.expr(arg)?.data_type);
+        }
+        Ok(unknown_function(&call.name, &types))
+    }
+
+    /// A built-in function or operator over arguments cast to its types.
+    fn apply(&mut self, function: Function, args: Vec<Typed>) -> Result<Typed> {
+        let mut cast = Vec::with_capacity(args.len());
+        for (arg, to) in args.into_iter().zip(function.args.clone()) {
+            let arg = if to == DataType::Unknown {
+                self.settle(arg)?
+            } else {
+                super::rows::with_result_names(arg)
+            };
+            let (expr, from) = (arg.expr.clone(), arg.data_type);
+            cast.push(match self.coerce(arg, to, CastContext::Explicit)? {
+                Some(expr) => expr,
+                // "Any": taken as it is.
+                None if matches!(to, DataType::Unknown | DataType::Record) => expr,
+                None => {
+                    return Err(Error::new(
+                        "42846",
+                        format!("cannot cast type {from} to {to}"),
+                    ));
+                }
+            });
+        }
+        let ret = function.ret;
+        Ok(Typed::new(
+            Expr::Function {
+                function: Arc::new(function),
+                args: cast,
+            },
+            ret,
+        ))
+    }
+
+    pub(super) fn operator(
+        &mut self,
+        op: &BinaryOperator,
+        left: Typed,
+        right: Typed,
+    ) -> Result<Typed> {
+        let function = resolve_operator(op, left.data_type, right.data_type)?;
+        self.apply(function, vec![left, right])
+    }
+
+    pub(super) fn unary_operator(&mut self, op: UnaryOperator, operand: Typed) -> Result<Typed> {
+        let function = resolve_unary(&op, operand.data_type)?;
+        self.apply(function, vec![operand])
+    }
+
+    pub(super) fn builtin(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
+        let function = resolve_function(name, &types)?;
+        self.apply(function, args)
+    }
+
+    /// Syntax of its own that means a function.
+    pub(super) fn special_form(&mut self, e: &ast::Expr) -> Result<Typed> {
+        use ast::Expr as E;
+        let (name, list): (&str, Vec<&ast::Expr>) = match e {
+            E::Extract { field, expr, .. } => {
+                let field = match field {
+                    ast::DateTimeField::Custom(name) => name.value.to_lowercase(),
+                    other => other.to_string().to_lowercase(),
+                };
+                let field = Typed::new(Expr::Const(Value::text(field)), DataType::Text);
+                let from = self.expr(expr)?;
+                return self.builtin("extract", vec![field, from]);
+            }
+            E::AtTimeZone {
+                timestamp,
+                time_zone,
+            } => ("timezone", vec![time_zone, timestamp]),
+            E::Ceil { expr, .. } => ("ceil", vec![expr]),
+            E::Floor { expr, .. } => ("floor", vec![expr]),
+            E::Position { expr, r#in } => ("strpos", vec![r#in, expr]),
+            E::Trim {
+                trim_where,
+                trim_what,
+                expr,
+                trim_characters,
+            } => {
+                let name = match trim_where {
+                    Some(ast::TrimWhereField::Leading) => "ltrim",
+                    Some(ast::TrimWhereField::Trailing) => "rtrim",
+                    _ => "btrim",
+                };
+                let mut list: Vec<&ast::Expr> = vec![expr];
+                list.extend(trim_what.as_deref());
+                list.extend(trim_characters.iter().flatten());
+                (name, list)
+            }
+            other => {
+                let unsupported = || Error::unsupported(format!("expression {other}"));
+                return self.pattern_form(other)?.ok_or_else(unsupported);
+            }
+        };
+        let mut args = Vec::with_capacity(list.len());
+        for arg in list {
+            args.push(self.expr(arg)?);
+        }
+        self.builtin(name, args)
+    }
+
+    fn all_args(&mut self, call: &Call<'_>, least: usize) -> Result<(Vec<Expr>, DataType)> {
+        if call.args.len() < least {
+            return Err(Error::new(
+                "42601",
+                format!("{} needs arguments", call.name),
+            ));
+        }
+        let mut args = Vec::with_capacity(call.args.len());
+        for arg in &call.args {
+            args.push(self.expr(arg)?);
+        }
+        self.unify(args, &call.name.to_uppercase())
+    }
+
+    fn coalesce(&mut self, call: &Call<'_>) -> Result<Typed> {
+        let (args, data_type) = self.all_args(call, 1)?;
+        Ok(Typed::new(Expr::Coalesce(args), data_type))
+    }
+
+    fn extreme(&mut self, call: &Call<'_>) -> Result<Typed> {
+        let (args, data_type) = self.all_args(call, 1)?;
+        Ok(Typed::new(
+            Expr::Extreme {
+                greatest: call.name == "greatest",
+                args,
+            },
+            data_type,
+        ))
+    }
+
+    fn null_if(&mut self, call: &Call<'_>) -> Result<Typed> {
+        let [left, right] = call.args.as_slice() else {
+            return Err(Error::new("42601", "nullif takes two arguments"));
+        };
+        let left = self.expr(left)?;
+        let right = self.expr(right)?;
+        // The result is the left side as it is compared: `NULLIF(5, 2.0)` is a numeric.
+        let data_type = match compared_as(left.data_type, right.data_type) {
+            None | Some(DataType::Varchar) => DataType::Text,
+            Some(data_type) => data_type,
+        };
+        let (left, right) = self.comparable("=", left, right)?;
+        Ok(Typed::new(
+            Expr::NullIf(Box::new(left), Box::new(right)),
+            data_type,
+        ))
+    }
+
+    /// dbos.partition_of('table', key): the partition that holds the key's rows.
+    fn partition_of(&mut self, call: &Call<'_>) -> Result<Typed> {
+        let [table, key] = call.args.as_slice() else {
+            return Err(Error::new(
+                "42883",
+                "dbos.partition_of takes the name of a table and a key",
+            ));
+        };
+        let table = self.expr(table)?;
+        let Expr::Const(Value::Text(name)) = table.expr else {
+            return Err(Error::unsupported("a computed table name"));
+        };
+        let qualified = || {
+            let (schema, plain) = name_in_text(&name).ok()?;
+            self.catalog.table(schema.as_deref(), &plain)
+        };
+        let found = self.catalog.table(None, &name).or_else(qualified).cloned();
+        let table = found
+            .ok_or_else(|| Error::new("42P01", format!("relation \"{name}\" does not exist")))?;
+        let Some(column) = table.partition_column() else {
+            return Err(Error::new(
+                "42809",
+                format!("\"{name}\" has no partition key"),
+            ));
+        };
+        let key = self.expr(key)?;
+        let key = self.assign(
+            key,
+            table.columns[column].data_type,
+            Some(&table.columns[column].name),
+        )?;
+        Ok(Typed::new(Expr::PartitionOf(Box::new(key)), DataType::Int4))
+    }
+
+    /// The overload of the user's that a call means, if it means one.
+    fn overload(&self, call: &Call<'_>, args: &[Typed]) -> Result<Option<Chosen>> {
+        let name = call.name.as_str();
+        let (schema, plain) = (call.written.0.as_deref(), &call.written.1);
+        if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {
+            return Err(no_schema(schema));
+        }
+        let mut named = self.catalog.functions_in(schema, plain);
+        let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
+        // Only a superuser's function may come before a built-in one. Otherwise any role could
+        // change the meaning of a policy or a view by its search path.
+        let is_built_in = || {
+            returns_rows(name)
+                || Lookup::named(name).next().is_some()
+                || resolve_function(name, &types).is_ok()
+        };
+        if schema.is_none() && !named.is_empty() && is_built_in() {
+            named.retain(|def| self.catalog.is_superuser_role(def.meta.owner));
+        }
+        if named.is_empty() {
+            return Ok(None);
+        }
+        match arguments::choose(&named, call, &types)? {
+            None if !is_function(name) && !returns_rows(name) => {
+                Err(unknown_function(name, &types))
+            }
+            chosen => Ok(chosen),
+        }
+    }
+
+    fn routine(&mut self, chosen: &Chosen, args: Vec<Typed>) -> Result<Typed> {
+        let def = &chosen.def;
+        if def.options.is_trigger {
+            return Err(Error::new(
+                "0A000",
+                "trigger functions can only be called as triggers",
+            ));
+        }
+        self.require_use(def.secured(), Privileges::EXECUTE)?;
+        self.uses.push(def.id);
+        let cast = self.routine_arguments(chosen, args)?;
+        let data_type = def.returns.data_type;
+        let body = inlined(def, self.catalog, &cast);
+        self.inlined_call = body.is_some().then_some(def.id);
+        if let Some(body) = body {
+            return self
+                .assign(body, data_type, None)
+                .map(|e| Typed::new(e, data_type));
+        }
+        let call = RoutineCall {
+            def: Arc::clone(def),
+            args: cast,
+        };
+        Ok(Typed::new(Expr::Routine(Box::new(call)), data_type))
+    }
+
+    /// SQL text of the catalogue as a value of a type: column defaults, argument defaults.
+    pub(super) fn default_value(
+        &mut self,
+        text: &str,
+        to: DataType,
+        max_len: Option<u32>,
+    ) -> Result<Expr> {
+        let parsed = parser::parse_expression(text)?;
+        let before = (self.text.take(), self.nodes_left);
+        let bound = self.as_stored(|binder| binder.expr(&parsed));
+        // What stands in the catalogue is not in the text: each row of an INSERT may have it.
+        (self.text, self.nodes_left) = before;
+        let expr = self.assign(bound?, to, None)?;
+        match max_len {
+            Some(_) => cast_expr(expr, to, false, max_len),
+            None => Ok(expr),
+        }
+    }
+}

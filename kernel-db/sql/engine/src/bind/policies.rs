@@ -1,0 +1,277 @@
+//! Row-level security in a plan.
+//!
+//! A table's step gets a **guard**: the conditions of its policies over the table's own columns.
+//! The executor applies the guard inside the scan. No expression of the statement therefore sees a
+//! hidden row, wherever the planner puts it, and the statement still chooses keys as usual.
+
+use std::sync::Arc;
+
+use sqlparser::ast::{self, SetExpr, TableFactor};
+
+use super::Binder;
+use crate::Value;
+use crate::catalog::{Policy, PolicyCommand, Privileges, Table, denied};
+use crate::plan::{
+    Conflict, ConflictAction, Expr, PolicyCheck, RowPolicies, RowRules, Source, Step,
+};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::parser::parse_query;
+use kernel_sql_syntax::{ident, object_name};
+
+/// The name of the table in a policy's stored text, and the condition.
+pub fn policy_condition(text: &str) -> Result<(String, ast::Expr)> {
+    let malformed = || Error::internal("the text of a policy has no condition");
+    let SetExpr::Select(select) = *parse_query(text)?.body else {
+        return Err(malformed());
+    };
+    let alias = match select.from.first().map(|from| &from.relation) {
+        Some(TableFactor::Table {
+            alias: Some(alias), ..
+        }) => ident(&alias.name),
+        Some(TableFactor::Table { name, .. }) => object_name(name)?.1,
+        _ => return Err(malformed()),
+    };
+    Ok((alias, select.selection.ok_or_else(malformed)?))
+}
+
+/// True if an expression reads one of the first `width` places of the row.
+pub(super) fn reads_target<'e>(width: usize, exprs: impl IntoIterator<Item = &'e Expr>) -> bool {
+    let mut found = false;
+    for expr in exprs {
+        expr.columns(&mut |place| found |= place < width);
+    }
+    found
+}
+
+/// As [`reads_target`], for the steps of FROM before they are planned.
+pub(super) fn steps_read_target(width: usize, steps: &[Step]) -> bool {
+    let mut found = false;
+    for step in steps {
+        found |= reads_target(width, &step.early);
+        step.expressions(&mut |expr| found |= reads_target(width, [expr]));
+        if let Source::Query(query) = &step.source {
+            query.outer_columns(&mut |place| found |= place < width);
+        }
+    }
+    found
+}
+
+/// The parts of a step's guard that can choose a key, as conditions over the query's row.
+pub(super) fn key_conditions(step: &Step) -> Vec<Expr> {
+    fn shift(expr: &mut Expr, offset: usize) {
+        match expr {
+            Expr::Column(place) => *place += offset,
+            other => other.children_mut(&mut |child| shift(child, offset)),
+        }
+    }
+    let mut conditions = step.guard().cloned().map_or(Vec::new(), Expr::conjuncts);
+    conditions.retain(|own| {
+        matches!(own, Expr::Compare { .. }) && !own.has_subquery() && !own.is_volatile()
+    });
+    (conditions.iter_mut()).for_each(|own| shift(own, step.offset));
+    conditions
+}
+
+fn admits_all(condition: &Expr) -> bool {
+    match condition {
+        Expr::Or(any) => any.iter().any(admits_all),
+        other => matches!(other, Expr::Const(Value::Bool(true))),
+    }
+}
+
+impl Binder<'_> {
+    /// True if policies restrict `role`. Then `row_security = off` refuses the statement.
+    pub(super) fn is_restricted(&self, role: u32, table: &Table) -> Result<bool> {
+        if self.authority.is_unchecked || !self.catalog.is_restricted(role, table) {
+            return Ok(false);
+        }
+        if !self.catalog.scope().refuses_policies {
+            return Ok(true);
+        }
+        Err(denied(format!(
+            "query would be affected by row-level security policy for table \"{}\"",
+            table.name
+        )))
+    }
+
+    /// The condition on the rows that all of `commands` may reach; none if they reach all rows.
+    pub(super) fn guard(
+        &mut self,
+        role: u32,
+        table: &Table,
+        commands: &[PolicyCommand],
+    ) -> Result<Option<Arc<Expr>>> {
+        if !self.is_restricted(role, table)? {
+            return Ok(None);
+        }
+        let checks = self.existing_row_checks(role, table, commands)?;
+        let all = Expr::all(checks.into_iter().map(|own| own.condition).collect());
+        Ok(all.map(Arc::new))
+    }
+
+    fn existing_row_checks(
+        &mut self,
+        role: u32,
+        table: &Table,
+        commands: &[PolicyCommand],
+    ) -> Result<Vec<PolicyCheck>> {
+        let mut checks = Vec::new();
+        for command in commands {
+            checks.extend(self.checks(role, table, *command, |policy| policy.using.as_ref())?);
+        }
+        Ok(checks)
+    }
+
+    /// A statement that `reads` its table must be able to see the rows that it writes.
+    fn new_row_checks(
+        &mut self,
+        role: u32,
+        table: &Table,
+        command: PolicyCommand,
+        reads: bool,
+    ) -> Result<Vec<PolicyCheck>> {
+        let mut checks = self.checks(role, table, command, |policy| {
+            policy.check.as_ref().or(policy.using.as_ref())
+        })?;
+        if reads {
+            checks.extend(self.existing_row_checks(role, table, &[PolicyCommand::Select])?);
+        }
+        Ok(checks)
+    }
+
+    /// One check for the permissive policies together, then one for each restrictive policy.
+    fn checks(
+        &mut self,
+        role: u32,
+        table: &Table,
+        command: PolicyCommand,
+        text_of: fn(&Policy) -> Option<&String>,
+    ) -> Result<Vec<PolicyCheck>> {
+        let (mut permissive, mut checks) = (Vec::new(), Vec::new());
+        for policy in self.catalog.policies(role, table, command) {
+            let Some(text) = text_of(policy) else {
+                continue;
+            };
+            let condition = self.policy(role, table, &policy.name, text)?;
+            match policy.is_permissive {
+                true => permissive.push(condition),
+                false => checks.push(PolicyCheck {
+                    name: Some(policy.name.clone()),
+                    condition,
+                }),
+            }
+        }
+        let condition = match permissive.len() {
+            0 => Expr::Const(Value::Bool(false)),
+            1 => permissive.remove(0),
+            _ => Expr::Or(permissive),
+        };
+        let name = None;
+        checks.insert(0, PolicyCheck { name, condition });
+        // Without checks, a statement can run in its compiled form and in the partitions.
+        checks.retain(|check| !admits_all(&check.condition));
+        Ok(checks)
+    }
+
+    fn policy(&mut self, role: u32, table: &Table, name: &str, text: &str) -> Result<Expr> {
+        let own = (table.meta.oid, name.to_string());
+        if self.authority.policies.contains(&own) {
+            let name = &table.name;
+            let message = format!("infinite recursion detected in policy for relation \"{name}\"");
+            return Err(Error::new("42P17", message));
+        }
+        let (alias, condition) = policy_condition(text)?;
+        let bind = |binder: &mut Self| {
+            let bound = binder.over_table(table, &alias, &condition)?;
+            binder.condition(bound, "POLICY")
+        };
+        self.with_authority(
+            |authority| authority.policies.push(own),
+            |binder| binder.isolated(role, false, bind),
+        )
+    }
+
+    /// Checks an INSERT's privileges, and adds the policies on its rows to `rules`.
+    pub(super) fn authorize_insert(
+        &mut self,
+        writer: u32,
+        rules: &mut RowRules,
+        conflict: Option<&Conflict>,
+        returning: Option<&Vec<Expr>>,
+    ) -> Result<()> {
+        let table = Arc::clone(&rules.table);
+        let updates = conflict.is_some_and(|c| matches!(c.action, ConflictAction::Update { .. }));
+        // A conflict target reads its columns.
+        let reads = conflict.is_some_and(|conflict| !conflict.targets.is_empty())
+            || reads_target(table.columns.len(), returning.into_iter().flatten());
+        let mut needed = with_select(Privileges::INSERT, reads);
+        if updates {
+            needed = needed | Privileges::UPDATE;
+        }
+        self.require_write(writer, &table, needed)?;
+        if let Some(ConflictAction::Update {
+            assignments,
+            filter,
+        }) = conflict.map(|c| &c.action)
+        {
+            let values = assignments.iter().map(|own| &own.value).chain(filter);
+            self.refuse_personal_reads(&table, values.chain(returning.into_iter().flatten()), &[])?;
+        }
+        if !self.is_restricted(writer, &table)? {
+            return Ok(());
+        }
+        let mut policies = RowPolicies {
+            inserted: self.new_row_checks(writer, &table, PolicyCommand::Insert, reads)?,
+            ..RowPolicies::default()
+        };
+        if updates {
+            let commands = [PolicyCommand::Update, PolicyCommand::Select];
+            policies.conflicting = self.existing_row_checks(writer, &table, &commands)?;
+            policies.updated = self.new_row_checks(writer, &table, PolicyCommand::Update, true)?;
+        }
+        rules.policies = Some(Arc::new(policies));
+        Ok(())
+    }
+
+    /// Checks the privileges of an UPDATE or a DELETE, and guards its first step. `reads`: the
+    /// statement reads a column of its table.
+    pub(super) fn authorize_change(
+        &mut self,
+        command: PolicyCommand,
+        rules: &mut RowRules,
+        steps: &mut [Step],
+        reads: bool,
+    ) -> Result<()> {
+        let Some(Source::Table {
+            table,
+            reader,
+            guard,
+            ..
+        }) = steps.first_mut().map(|step| &mut step.source)
+        else {
+            return Err(Error::internal("a write without its table"));
+        };
+        let own = match command {
+            PolicyCommand::Update => Privileges::UPDATE,
+            _ => Privileges::DELETE,
+        };
+        self.require_write(*reader, table, with_select(own, reads))?;
+        if reads {
+            *guard = self.guard(*reader, table, &[command, PolicyCommand::Select])?;
+        }
+        if command == PolicyCommand::Update && self.is_restricted(*reader, table)? {
+            rules.policies = Some(Arc::new(RowPolicies {
+                updated: self.new_row_checks(*reader, table, command, reads)?,
+                ..RowPolicies::default()
+            }));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn with_select(privileges: Privileges, reads: bool) -> Privileges {
+    match reads {
+        true => privileges | Privileges::SELECT,
+        false => privileges,
+    }
+}

@@ -1,0 +1,108 @@
+//! The fields of a record value. Its type does not name them, so they are traced to the function
+//! that made the record.
+
+use sqlparser::ast;
+
+use super::rows::{field_of, unnested};
+use super::{Binder, Typed};
+use crate::DataType;
+use crate::functions::set::Columns;
+use crate::plan::{Expr, Query, QueryBody, Source, Step};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::clauses::is_all_fields;
+
+/// The record of the select item `(record).*`.
+pub(super) fn expanded_record(e: &ast::Expr) -> Option<&ast::Expr> {
+    let ast::Expr::CompoundFieldAccess { root, access_chain } = e else {
+        return None;
+    };
+    match access_chain.as_slice() {
+        [ast::AccessExpr::Dot(ast::Expr::Identifier(all))] if is_all_fields(all) => {
+            Some(unnested(root))
+        }
+        _ => None,
+    }
+}
+
+impl Binder<'_> {
+    /// 0A000 if the fields are not known.
+    pub(super) fn fields_of(&self, record: &Expr) -> Result<Columns> {
+        let in_scope = |depth: usize, place: usize| {
+            let scope = self.scopes.iter().rev().nth(depth)?;
+            let found = scope.records.iter().find(|(at, _)| *at == place);
+            found.map(|(_, fields)| fields.clone())
+        };
+        let fields = match record {
+            Expr::Column(place) => {
+                let call = self.aggregates.last().and_then(|l| l.set_calls.at(*place));
+                let fields = call.map(|call| call.columns.clone());
+                fields.or_else(|| in_scope(0, *place))
+            }
+            Expr::Outer { depth, column } => in_scope(*depth, *column),
+            other => of_routine(other),
+        };
+        fields.ok_or_else(|| {
+            Error::unsupported("selecting a field of this record")
+                .hint("select the fields as columns in a subquery of FROM")
+        })
+    }
+
+    /// The columns of `(record).*`.
+    pub(super) fn all_fields(&mut self, record: &ast::Expr) -> Result<Vec<(String, Typed)>> {
+        let record = self.expr(record)?;
+        if record.data_type != DataType::Record {
+            let message = format!("type {} is not composite", record.data_type);
+            return Err(Error::new("42809", message));
+        }
+        let fields = self.fields_of(&record.expr)?.into_iter().enumerate();
+        let field = |(index, (name, t))| (name, field_of(record.expr.clone(), index, t));
+        Ok(fields.map(field).collect())
+    }
+}
+
+fn of_routine(expr: &Expr) -> Option<Columns> {
+    match expr {
+        Expr::Routine(call) if call.def.returns.columns.len() > 1 => {
+            Some(call.def.result_columns())
+        }
+        _ => None,
+    }
+}
+
+/// The fields of the record in column `index` of a step.
+pub(super) fn of_step(step: &Step, index: usize) -> Option<Columns> {
+    match &step.source {
+        Source::Query(query) => of_query(query, index),
+        Source::Functions { calls, .. } => {
+            let call = calls.get(index).filter(|call| call.as_record);
+            call.map(|call| call.columns.clone())
+        }
+        _ => None,
+    }
+}
+
+fn of_query(query: &Query, index: usize) -> Option<Columns> {
+    let QueryBody::Select {
+        steps,
+        grouping,
+        project,
+        ..
+    } = &query.body
+    else {
+        return None;
+    };
+    let in_steps = |steps: &[Step], expr: &Expr| match expr {
+        Expr::Column(place) => {
+            let step = steps
+                .iter()
+                .find(|step| *place < step.offset + step.width)?;
+            of_step(step, place.checked_sub(step.offset)?)
+        }
+        other => of_routine(other),
+    };
+    let expr = project.get(index)?;
+    in_steps(&query.sets, expr).or_else(|| match (grouping, expr) {
+        (Some(grouping), Expr::Column(key)) => in_steps(steps, grouping.keys.get(*key)?),
+        _ => in_steps(steps, expr),
+    })
+}

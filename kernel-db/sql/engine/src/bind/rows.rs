@@ -1,0 +1,264 @@
+//! Row constructors, `(a, b)` and `ROW(a, b)`: their comparisons, and selection of a field.
+//!
+//! Two constructors are compared field by field, so a NULL field can make the result NULL. Any
+//! other pair of records is compared as values, where NULL equals NULL and sorts last.
+
+use std::sync::Arc;
+
+use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments};
+
+use super::subquery::check_width;
+use super::{Binder, Typed};
+use crate::functions::{self, NAMED_RECORD, named_record};
+use crate::plan::{CompareOp, Expr, SubqueryKind};
+use crate::record::Record;
+use crate::{DataType, Value};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::ident;
+
+/// The expression without the parentheses around it.
+pub(super) fn unnested(mut e: &ast::Expr) -> &ast::Expr {
+    while let ast::Expr::Nested(inner) = e {
+        e = inner;
+    }
+    e
+}
+
+/// The fields of a row constructor; none for any other expression.
+pub(super) fn row_fields(e: &ast::Expr) -> Option<Vec<&ast::Expr>> {
+    let call = match unnested(e) {
+        ast::Expr::Tuple(fields) => return Some(fields.iter().collect()),
+        ast::Expr::Function(call) if call.over.is_none() && call.filter.is_none() => call,
+        _ => return None,
+    };
+    let ([name], FunctionArguments::List(list)) = (call.name.0.as_slice(), &call.args) else {
+        return None;
+    };
+    let plain = list.clauses.is_empty() && list.duplicate_treatment.is_none();
+    if !plain || ident(name.as_ident()?) != "row" {
+        return None;
+    }
+    let fields = list.args.iter().map(|arg| match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(field)) => Some(field),
+        _ => None,
+    });
+    fields.collect()
+}
+
+impl Binder<'_> {
+    /// A row constructor as a record value.
+    pub(super) fn row<'e>(&mut self, list: impl Iterator<Item = &'e ast::Expr>) -> Result<Typed> {
+        let mut fields = Vec::new();
+        for item in list {
+            let bound = self.expr(item)?;
+            fields.push(self.settle(bound)?.expr);
+        }
+        Ok(Typed::new(Expr::Row(fields), DataType::Record))
+    }
+
+    /// Compares a row constructor with another one or with a subquery; none for other operands.
+    pub(super) fn row_comparison(
+        &mut self,
+        op: CompareOp,
+        left: &ast::Expr,
+        right: &ast::Expr,
+    ) -> Result<Option<Expr>> {
+        let Some(left) = row_fields(left) else {
+            return Ok(None);
+        };
+        if let ast::Expr::Subquery(query) = unnested(right) {
+            return self.compare_with_query(op, &left, query).map(Some);
+        }
+        let compared = row_fields(right).map(|right| self.compare_rows(op, &left, &right));
+        compared.transpose()
+    }
+
+    fn compare_rows(
+        &mut self,
+        op: CompareOp,
+        left: &[&ast::Expr],
+        right: &[&ast::Expr],
+    ) -> Result<Expr> {
+        let before = self.nodes_left;
+        let pairs = self.field_pairs(op.symbol(), left, right)?;
+        self.field_by_field(op, &pairs, before - self.nodes_left)
+    }
+
+    /// `(a, b) op (SELECT x, y)`. The subquery runs once, as the operand of a `Switch`.
+    fn compare_with_query(
+        &mut self,
+        op: CompareOp,
+        left: &[&ast::Expr],
+        query: &ast::Query,
+    ) -> Result<Expr> {
+        let query = self.query(query)?;
+        check_width(&query, left.len())?;
+        let before = self.nodes_left;
+        let mut pairs = Vec::with_capacity(left.len());
+        for (index, (field, column)) in left.iter().zip(&query.columns).enumerate() {
+            let right = match left.len() {
+                1 => Typed::new(Expr::Operand, column.data_type),
+                _ => field_of(Expr::Operand, index, column.data_type),
+            };
+            let field = self.expr(field)?;
+            pairs.push(self.comparable(op.symbol(), field, right)?);
+        }
+        let compared = self.field_by_field(op, &pairs, before - self.nodes_left)?;
+        let row = Expr::subquery(SubqueryKind::Scalar, query);
+        Ok(Expr::Switch(Box::new((row, compared))))
+    }
+
+    /// The corresponding fields of two rows, cast to types that compare.
+    fn field_pairs(
+        &mut self,
+        symbol: &str,
+        left: &[&ast::Expr],
+        right: &[&ast::Expr],
+    ) -> Result<Vec<(Expr, Expr)>> {
+        if left.len() != right.len() {
+            let message = "unequal number of entries in row expressions";
+            return Err(Error::new("42601", message));
+        }
+        let mut pairs = Vec::with_capacity(left.len());
+        for (l, r) in left.iter().zip(right) {
+            let (l, r) = (self.expr(l)?, self.expr(r)?);
+            pairs.push(self.comparable(symbol, l, r)?);
+        }
+        Ok(pairs)
+    }
+
+    /// The comparison of two rows from their pairs of fields, which have `nodes` plan nodes.
+    fn field_by_field(
+        &mut self,
+        op: CompareOp,
+        pairs: &[(Expr, Expr)],
+        nodes: usize,
+    ) -> Result<Expr> {
+        let Some((last, leading)) = pairs.split_last() else {
+            return Err(Error::new("0A000", "cannot compare rows of zero length"));
+        };
+        let compare = |op, (l, r): &(Expr, Expr)| Expr::Compare {
+            op,
+            left: Box::new(l.clone()),
+            right: Box::new(r.clone()),
+        };
+        let each = pairs.iter().map(|pair| compare(op, pair));
+        let strict = match op {
+            CompareOp::Eq => return Ok(Expr::And(each.collect())),
+            CompareOp::Ne => return Ok(Expr::Or(each.collect())),
+            CompareOp::Lt | CompareOp::Le => CompareOp::Lt,
+            CompareOp::Gt | CompareOp::Ge => CompareOp::Gt,
+        };
+        // a < x OR (a = x AND (b < y OR ...)) holds each field twice.
+        self.count(nodes)?;
+        Ok(leading.iter().rfold(compare(op, last), |rest, pair| {
+            let tie = Expr::And(vec![compare(CompareOp::Eq, pair), rest]);
+            Expr::Or(vec![compare(strict, pair), tie])
+        }))
+    }
+
+    /// `(a, b) IS [NOT] DISTINCT FROM (x, y)`.
+    pub(super) fn rows_distinct(
+        &mut self,
+        left: &[&ast::Expr],
+        right: &[&ast::Expr],
+        negated: bool,
+    ) -> Result<Typed> {
+        let pairs = self.field_pairs("IS DISTINCT FROM", left, right)?;
+        let each = pairs.into_iter().map(|(left, right)| Expr::Distinct {
+            left: Box::new(left),
+            right: Box::new(right),
+            negated,
+        });
+        let expr = match negated {
+            true => Expr::And(each.collect()),
+            false => Expr::Or(each.collect()),
+        };
+        Ok(Typed::new(expr, DataType::Bool))
+    }
+
+    /// `row IN (...)`, where `row` is a constructor with these fields, is a chain of comparisons.
+    pub(super) fn row_in_list(
+        &mut self,
+        row: &ast::Expr,
+        fields: &[&ast::Expr],
+        list: &[ast::Expr],
+        negated: bool,
+    ) -> Result<Typed> {
+        let mut any = Vec::with_capacity(list.len());
+        for item in list {
+            any.push(match row_fields(item) {
+                Some(right) => self.compare_rows(CompareOp::Eq, fields, &right)?,
+                None => {
+                    let (row, item) = (self.expr(row)?, self.expr(item)?);
+                    self.compare(CompareOp::Eq, row, item)?
+                }
+            });
+        }
+        let expr = match negated {
+            true => Expr::Not(Box::new(Expr::Or(any))),
+            false => Expr::Or(any),
+        };
+        Ok(Typed::new(expr, DataType::Bool))
+    }
+
+    /// `(record).field`, where the record is a table's row, a variable or a function's result.
+    pub(super) fn field(&mut self, record: &ast::Expr, field: &ast::Ident) -> Result<Typed> {
+        let bound = self.expr(record)?;
+        let name = ident(field);
+        if bound.data_type != DataType::Record {
+            let message = format!(
+                "column notation .{name} applied to type {}, which is not a composite type",
+                bound.data_type
+            );
+            return Err(Error::new("42809", message));
+        }
+        if let ast::Expr::Identifier(table) = unnested(record)
+            && is_whole_row(&bound.expr)
+        {
+            return self.qualified_name(&[table.clone(), field.clone()]);
+        }
+        let fields = self.fields_of(&bound.expr)?;
+        let Some(index) = fields.iter().position(|(column, _)| *column == name) else {
+            let message = format!("could not identify column \"{name}\" in record data type");
+            return Err(self.at(Error::new("42703", message), field.span));
+        };
+        Ok(field_of(bound.expr, index, fields[index].1))
+    }
+}
+
+pub(super) fn field_of(record: Expr, index: usize, data_type: DataType) -> Typed {
+    let function = Arc::new(functions::record_field(data_type));
+    let args = vec![record, Expr::Const(Value::Int8(index as i64))];
+    Typed::new(Expr::Function { function, args }, data_type)
+}
+
+/// Gives the fields of a record their names. If `may_be_missing`, an outer join can produce the
+/// record, and one whose fields are all NULL is taken for the missing row, which is NULL.
+pub(super) fn with_names(record: Expr, names: Vec<String>, may_be_missing: bool) -> Typed {
+    with_names_unless(record, names, Expr::Const(Value::Bool(may_be_missing)))
+}
+
+/// As [`with_names`], with a condition that is known only at run time.
+pub(super) fn with_names_unless(record: Expr, names: Vec<String>, may_be_missing: Expr) -> Typed {
+    let names = Expr::Const(Value::Record(Record::of_names(names)));
+    let args = vec![record, names, may_be_missing];
+    Typed::new(Expr::call(named_record(), args), DataType::Record)
+}
+
+/// Whether this is the whole row of a table or of a record variable.
+fn is_whole_row(expr: &Expr) -> bool {
+    matches!(expr, Expr::Function { function, .. } if function.name == NAMED_RECORD)
+}
+
+/// Names the fields of the result of a function with several OUT arguments.
+pub(super) fn with_result_names(arg: Typed) -> Typed {
+    match &arg.expr {
+        Expr::Routine(call) if call.def.returns.columns.len() > 1 => {
+            let columns = call.def.result_columns().into_iter();
+            let names = columns.map(|(name, _)| name).collect();
+            with_names(arg.expr, names, false)
+        }
+        _ => arg,
+    }
+}

@@ -1,0 +1,430 @@
+//! Names that a query level can see.
+
+use std::borrow::Cow;
+
+use sqlparser::ast;
+
+use super::rows::{with_names, with_names_unless};
+use super::{Binder, Typed};
+use crate::functions::set::Columns;
+use crate::plan::Expr;
+use crate::prepare::{IS_ROW, Name};
+use crate::{DataType, Value};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::ident;
+
+/// A table of FROM under its alias.
+#[derive(Clone, Debug)]
+pub struct ScopeTable {
+    pub alias: String,
+    pub columns: Vec<(String, DataType)>,
+    /// Columns that `*` shows (the others are at the end).
+    pub visible: usize,
+    /// First place in the row.
+    pub offset: usize,
+}
+
+impl ScopeTable {
+    fn position(&self, column: &str) -> Option<usize> {
+        let mut names = self.columns.iter().map(|(name, _)| name).enumerate();
+        if !column.is_empty() {
+            return names.position(|(_, name)| name == column);
+        }
+        // Views of release ee1f47e2 name a function's unnamed OUT argument with the empty name.
+        names.position(|(i, name)| *name == format!("column{}", i + 1) || *name == self.alias)
+    }
+}
+
+/// A column that an unqualified name or `*` can refer to.
+#[derive(Clone, Debug)]
+pub struct ScopeColumn {
+    pub name: String,
+    pub place: usize,
+    /// Of FULL JOIN USING: the places that count where those before them are NULL.
+    pub fallbacks: Vec<usize>,
+    pub data_type: DataType,
+    /// A column of JOIN USING has the common type of both sides, which the row may not have.
+    pub needs_cast: bool,
+    /// Part of `*`.
+    pub visible: bool,
+}
+
+impl ScopeColumn {
+    /// The column's value, seen from `depth` query levels further in.
+    pub(super) fn value(&self, depth: usize) -> Typed {
+        if self.fallbacks.is_empty() {
+            return self.value_at(depth, self.place);
+        }
+        let places = std::iter::once(&self.place).chain(&self.fallbacks);
+        let values = places.map(|place| self.value_at(depth, *place).expr);
+        Typed::new(Expr::Coalesce(values.collect()), self.data_type)
+    }
+
+    fn value_at(&self, depth: usize, place: usize) -> Typed {
+        let mut value = Binder::place(depth, place, self.data_type);
+        if self.needs_cast {
+            value.expr = Expr::Cast {
+                expr: Box::new(value.expr),
+                to: self.data_type,
+                explicit: false,
+                max_len: None,
+                keeps_slot: self.data_type.is_int(),
+            };
+        }
+        value
+    }
+}
+
+/// One query level.
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    pub tables: Vec<ScopeTable>,
+    /// In the order of `*`. JOIN USING merges and reorders them.
+    pub columns: Vec<ScopeColumn>,
+    /// How many names have resolved to this level, from subqueries too.
+    pub references: usize,
+    /// Of a SELECT, its index in `Binder::aggregates`.
+    pub aggregates: Option<usize>,
+    /// Places of records, each with its fields.
+    pub records: Vec<(usize, Columns)>,
+    /// First places of the functions in FROM whose alias stands for their only column.
+    pub scalars: Vec<usize>,
+    /// By alias, the field names of a table's whole row, where they differ from its column aliases.
+    pub row_names: Vec<(String, Vec<String>)>,
+    /// The aliases of `JOIN ... USING (...) AS alias`, each with the merged columns.
+    pub join_aliases: Vec<(String, Vec<ScopeColumn>)>,
+}
+
+impl Scope {
+    /// A level with one table.
+    pub fn of(table: ScopeTable) -> Self {
+        let mut scope = Self::default();
+        scope.add(table);
+        scope
+    }
+
+    /// Adds a table whose columns need no qualifier.
+    pub fn add(&mut self, table: ScopeTable) {
+        for (i, (name, data_type)) in table.columns.iter().enumerate() {
+            self.columns.push(ScopeColumn {
+                name: name.clone(),
+                place: table.offset + i,
+                fallbacks: Vec::new(),
+                data_type: *data_type,
+                needs_cast: false,
+                visible: i < table.visible,
+            });
+        }
+        self.tables.push(table);
+    }
+
+    /// Adds the names of `other`, whose row continues this one. Returns the place where it begins.
+    pub fn append(&mut self, mut other: Scope) -> usize {
+        let offset = self.width();
+        let merged = other.join_aliases.iter_mut().flat_map(|(_, merged)| merged);
+        let columns = other.columns.iter_mut().chain(merged);
+        let columns = columns.flat_map(|c| c.fallbacks.iter_mut().chain([&mut c.place]));
+        let places = columns.chain(other.tables.iter_mut().map(|table| &mut table.offset));
+        let places = places.chain(other.records.iter_mut().map(|(place, _)| place));
+        places
+            .chain(&mut other.scalars)
+            .for_each(|place| *place += offset);
+        self.tables.extend(other.tables);
+        self.columns.extend(other.columns);
+        self.records.extend(other.records);
+        self.scalars.extend(other.scalars);
+        self.row_names.extend(other.row_names);
+        self.join_aliases.extend(other.join_aliases);
+        offset
+    }
+
+    /// Whether a table or a join has this alias.
+    pub fn has_alias(&self, alias: &str) -> bool {
+        self.tables.iter().any(|table| table.alias == alias)
+            || self.join_aliases.iter().any(|(name, _)| name == alias)
+    }
+
+    pub fn width(&self) -> usize {
+        self.tables.last().map_or(0, |t| t.offset + t.columns.len())
+    }
+
+    /// The column of an unqualified name; 42702 if there are several.
+    fn find(&self, name: &str) -> Result<Option<&ScopeColumn>> {
+        let mut named = self.columns.iter().filter(|c| c.name == name);
+        match (named.next(), named.next()) {
+            (found, None) => Ok(found),
+            (_, Some(_)) => {
+                let message = format!("column reference \"{name}\" is ambiguous");
+                Err(Error::new("42702", message))
+            }
+        }
+    }
+
+    /// The table with this alias; 42P09 if there are two, as when a table is named `excluded`.
+    fn table(&self, alias: &str) -> Result<Option<&ScopeTable>> {
+        let mut named = self.tables.iter().filter(|t| t.alias == alias);
+        match (named.next(), named.next()) {
+            (found, None) => Ok(found),
+            (_, Some(_)) => {
+                let message = format!("table reference \"{alias}\" is ambiguous");
+                Err(Error::new("42P09", message))
+            }
+        }
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn scope(&mut self) -> Result<&mut Scope> {
+        self.scopes
+            .last_mut()
+            .ok_or_else(|| Error::internal("no query level"))
+    }
+
+    fn place(depth: usize, column: usize, data_type: DataType) -> Typed {
+        let expr = if depth == 0 {
+            Expr::Column(column)
+        } else {
+            Expr::Outer { depth, column }
+        };
+        Typed::new(expr, data_type)
+    }
+
+    /// A variable of the procedure.
+    fn variable(&self, name: &str) -> Option<Typed> {
+        Some(match self.names.get(name)? {
+            Name::Slot(slot) => {
+                let data_type = self.params.get(*slot).copied().flatten();
+                Typed::new(Expr::Param(*slot), data_type.unwrap_or(DataType::Unknown))
+            }
+            Name::Row(slots) if slots.is_empty() => {
+                Typed::new(Expr::Const(Value::Null), DataType::Record)
+            }
+            Name::Row(slots) => {
+                let fields = slots.iter().map(|slot| Expr::Param(*slot));
+                let may_be_null = match self.names.get(&format!("{name}.{IS_ROW}")) {
+                    Some(Name::Slot(slot)) => Expr::IsBool {
+                        expr: Box::new(Expr::Param(*slot)),
+                        want: true,
+                        negated: true,
+                    },
+                    _ => Expr::Const(Value::Bool(false)),
+                };
+                with_names_unless(
+                    Expr::Row(fields.collect()),
+                    self.field_names(name, slots),
+                    may_be_null,
+                )
+            }
+        })
+    }
+
+    /// The names of a record variable's fields, which are known as `record.field`.
+    fn field_names(&self, record: &str, slots: &[usize]) -> Vec<String> {
+        let fields = self
+            .names
+            .iter()
+            .filter_map(|(name, meaning)| match meaning {
+                Name::Slot(slot) => Some((*slot, name.strip_prefix(record)?.strip_prefix('.')?)),
+                Name::Row(_) => None,
+            });
+        let fields: std::collections::HashMap<_, _> = fields.collect();
+        let name = |slot| fields.get(slot).unwrap_or(&"?column?").to_string();
+        slots.iter().map(name).collect()
+    }
+
+    /// An unqualified name: a column of the nearest level that has it, or a variable; both is 42702 as in PostgreSQL.
+    pub(super) fn name(&mut self, id: &ast::Ident) -> Result<Typed> {
+        let name = ident(id);
+        self.note_column(id);
+        let column = self.column(&name).map_err(|e| self.at(e, id.span))?;
+        match (column, self.variable(&name)) {
+            (Some(found), Some(_)) if self.columns_win => Ok(found),
+            (Some(_), Some(_)) => Err(self.at(either(&name), id.span)),
+            (Some(found), None) | (None, Some(found)) => Ok(found),
+            (None, None) => match (id.quote_style, name.as_str()) {
+                // The parser does not know these two as functions without parentheses.
+                (None, "current_role") => self.builtin("current_user", Vec::new()),
+                (None, "current_schema") => self.builtin("current_schema", Vec::new()),
+                _ => {
+                    let error = Error::new("42703", format!("column \"{name}\" does not exist"));
+                    Err(self.at(error, id.span))
+                }
+            },
+        }
+    }
+
+    /// The nearest column of this name, or else the whole row of the nearest table of this name.
+    fn column(&mut self, name: &str) -> Result<Option<Typed>> {
+        for (depth, scope) in self.scopes.iter_mut().rev().enumerate() {
+            if let Some(value) = scope.find(name)?.map(|column| column.value(depth)) {
+                scope.references += 1;
+                return Ok(Some(value));
+            }
+        }
+        let is_joined = |scope: &Scope| {
+            scope.tables.len() > 1 && scope.tables.iter().any(|table| table.alias == name)
+        };
+        let is_joined = self.scopes.iter().any(is_joined);
+        if let Some(merged) = self.merged_columns(name) {
+            let fields = merged.into_iter().map(|(name, value)| (name, value.expr));
+            let (names, fields) = fields.unzip();
+            return Ok(Some(with_names(Expr::Row(fields), names, false)));
+        }
+        let found = self
+            .nearest_table(name)?
+            .map(|(depth, table)| (depth, table.clone()));
+        Ok(found.map(|(depth, table)| {
+            let scope = &self.scopes[self.scopes.len() - 1 - depth];
+            if scope.scalars.contains(&table.offset) {
+                return Self::place(depth, table.offset, table.columns[0].1);
+            }
+            let names = match scope.row_names.iter().find(|(alias, _)| alias == name) {
+                Some((_, names)) => names.clone(),
+                None => {
+                    let visible = table.columns[..table.visible].iter();
+                    visible.map(|column| column.0.clone()).collect()
+                }
+            };
+            let fields = (0..table.visible)
+                .map(|i| Self::place(depth, table.offset + i, table.columns[i].1).expr);
+            with_names(Expr::Row(fields.collect()), names, is_joined)
+        }))
+    }
+
+    /// The columns of `alias.*`, from the nearest level that has the alias.
+    pub(super) fn columns_of_alias(&mut self, alias: &str) -> Result<Option<Vec<(String, Typed)>>> {
+        if let Some(merged) = self.merged_columns(alias) {
+            return Ok(Some(merged));
+        }
+        Ok(self.nearest_table(alias)?.map(|(depth, table)| {
+            let visible = table.columns[..table.visible].iter().zip(table.offset..);
+            visible
+                .map(|((name, of), place)| (name.clone(), Self::place(depth, place, *of)))
+                .collect()
+        }))
+    }
+
+    /// The columns of USING, if the nearest use of this alias names a join.
+    fn merged_columns(&mut self, alias: &str) -> Option<Vec<(String, Typed)>> {
+        let mut levels = self.scopes.iter_mut().rev().enumerate();
+        let (depth, scope) = levels.find(|(_, scope)| scope.has_alias(alias))?;
+        let (_, merged) = scope.join_aliases.iter().find(|(name, _)| name == alias)?;
+        scope.references += 1;
+        Some(
+            merged
+                .iter()
+                .map(|c| (c.name.clone(), c.value(depth)))
+                .collect(),
+        )
+    }
+
+    /// The nearest table with this alias, and how many levels further out it is.
+    fn nearest_table(&mut self, alias: &str) -> Result<Option<(usize, &ScopeTable)>> {
+        for (depth, scope) in self.scopes.iter_mut().rev().enumerate() {
+            if scope.table(alias)?.is_some() {
+                scope.references += 1;
+                return Ok(scope.table(alias)?.map(|table| (depth, table)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// `table.column`, `record.field` or `label.variable`; what two of them have is 42702 as in PostgreSQL.
+    pub(super) fn qualified_name(&mut self, parts: &[ast::Ident]) -> Result<Typed> {
+        let names: Vec<String> = parts.iter().map(ident).collect();
+        let (Some(column), Some(table)) =
+            (names.last(), names.len().checked_sub(2).map(|i| &names[i]))
+        else {
+            return Err(Error::new("42601", "a name is missing"));
+        };
+        let place = self.column_of(table, column);
+        let place = place.map_err(|e| self.at(e, parts[0].span))?;
+        let variable = self.variable(&names.join("."));
+        let record = self.names.get(&names[..names.len() - 1].join("."));
+        let error = match (place, variable, record) {
+            (Some(Some(found)), Some(_), _) if self.columns_win => return Ok(found),
+            (Some(Some(_)), Some(_), _) => either(&names.join(".")),
+            (Some(Some(found)), None, None | Some(Name::Slot(_))) => return Ok(found),
+            (_, Some(variable), _) => return Ok(variable),
+            (_, None, Some(Name::Row(fields))) => match fields.is_empty() {
+                true => Error::new("55000", format!("record \"{table}\" is not assigned yet")),
+                false => {
+                    let message = format!("record \"{table}\" has no field \"{column}\"");
+                    Error::new("42703", message)
+                }
+            },
+            (Some(None), ..) => {
+                Error::new("42703", format!("column {table}.{column} does not exist"))
+            }
+            (None, ..) => {
+                let message = format!("missing FROM-clause entry for table \"{table}\"");
+                Error::new("42P01", message)
+            }
+        };
+        Err(self.at(error, parts[0].span))
+    }
+
+    /// The column of the nearest table of that name: none without such a table, none in it without such a column.
+    fn column_of(&mut self, table: &str, column: &str) -> Result<Option<Option<Typed>>> {
+        if let Some(merged) = self.merged_columns(table) {
+            let found = merged.into_iter().find(|(name, _)| name == column);
+            return Ok(Some(found.map(|(_, value)| value)));
+        }
+        Ok(self.nearest_table(table)?.map(|(depth, found)| {
+            let at = found.position(column);
+            at.map(|i| Self::place(depth, found.offset + i, found.columns[i].1))
+        }))
+    }
+
+    /// For `name.*` of a record variable that no table hides: its fields, as `name.field`.
+    pub(super) fn spread(&self, name: &ast::ObjectName) -> Option<Vec<ast::Expr>> {
+        let [ast::ObjectNamePart::Identifier(record)] = &name.0[..] else {
+            return None;
+        };
+        let own = ident(record);
+        let is_hidden = self
+            .scopes
+            .iter()
+            .any(|scope| !matches!(scope.table(&own), Ok(None)));
+        let Name::Row(slots) = self.names.get(&own).filter(|_| !is_hidden)? else {
+            return None;
+        };
+        let field = |field| {
+            ast::Expr::CompoundIdentifier(vec![record.clone(), ast::Ident::with_quote('"', field)])
+        };
+        Some(
+            self.field_names(&own, slots)
+                .into_iter()
+                .map(field)
+                .collect(),
+        )
+    }
+
+    /// The values of a row of VALUES, with each `record.*` spread.
+    pub(super) fn spread_all<'e>(&self, row: &'e [ast::Expr]) -> Cow<'e, [ast::Expr]> {
+        let fields = |e: &ast::Expr| match e {
+            ast::Expr::QualifiedWildcard(name, _) => self.spread(name),
+            _ => None,
+        };
+        match row.iter().any(|e| fields(e).is_some()) {
+            true => row
+                .iter()
+                .flat_map(|e| fields(e).unwrap_or_else(|| vec![e.clone()]))
+                .collect(),
+            false => Cow::Borrowed(row),
+        }
+    }
+
+    /// 42702 for `name.*` where the name is a record's too.
+    pub(super) fn check_is_no_record(&self, name: &str) -> Result<()> {
+        match self.names.get(name) {
+            Some(Name::Row(_)) => Err(either(&format!("{name}.*"))),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn either(name: &str) -> Error {
+    Error::new("42702", format!("column reference \"{name}\" is ambiguous"))
+        .detail("It could refer to either a PL/pgSQL variable or a table column.")
+}

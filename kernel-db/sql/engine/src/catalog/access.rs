@@ -1,0 +1,275 @@
+//! Who a statement runs as, and what that role may do.
+//!
+//! The binder checks privileges while it plans. The [`Actor`] is part of the [`NameScope`], so two
+//! roles never share a plan. Each check looks up the roles that decide it, so GRANT, REVOKE and
+//! ALTER ROLE invalidate a plan like any schema change. A cached plan therefore runs without checks.
+//!
+//! An actor holds role names as the connection has set them. They are verified at each use, so a
+//! setting alone never gives a privilege.
+
+use std::sync::Arc;
+
+use super::Actor;
+use super::role::{BOOTSTRAP_ROLE, MONITOR_ROLE, PUBLIC_ROLE, READ_ALL_ROLE, WRITE_ALL_ROLE};
+use super::{
+    AclKind, Catalog, Database, Meta, NameScope, Object, Privileges, Role, Secured, Table,
+    is_built_in_schema,
+};
+use kernel_base::error::{Error, Result};
+
+/// The role of an actor that is not valid. It has only the privileges of PUBLIC.
+const NOBODY: u32 = u32::MAX;
+
+/// 42501.
+pub fn denied(message: impl Into<String>) -> Error {
+    Error::new("42501", message)
+}
+
+impl Secured<'_> {
+    pub fn denied(self) -> Error {
+        denied(format!("permission denied for {} {}", self.noun, self.name))
+    }
+}
+
+impl Catalog {
+    /// The role of `session_user`.
+    pub fn session_role(&self, actor: &Actor) -> Result<u32> {
+        let login = match actor.login {
+            0 => BOOTSTRAP_ROLE,
+            login => login,
+        };
+        let Some(name) = &actor.session else {
+            return Ok(login);
+        };
+        let wanted = self.role_to_set(name)?;
+        match wanted == login || self.is_superuser_role(login) {
+            true => Ok(wanted),
+            false => Err(denied(format!(
+                "permission denied to set session authorization \"{name}\""
+            ))),
+        }
+    }
+
+    /// The role of `current_user`. Errors: 22023 for an unknown name, 42501.
+    pub fn acting_role(&self, actor: &Actor) -> Result<u32> {
+        if let Some(definer) = actor.definer {
+            return Ok(definer);
+        }
+        let session = self.session_role(actor)?;
+        let Some(name) = &actor.role else {
+            return Ok(session);
+        };
+        let wanted = self.role_to_set(name)?;
+        match self.is_member(session, wanted) {
+            true => Ok(wanted),
+            false => Err(denied(format!("permission denied to set role \"{name}\""))),
+        }
+    }
+
+    fn role_to_set(&self, name: &str) -> Result<u32> {
+        let found = self.existing_role(name).map_err(|e| e.recode("22023"));
+        found.map(|role| role.meta.oid)
+    }
+
+    /// The role whose privileges an actor has. A membership may have been revoked since SET ROLE.
+    pub fn role_of(&self, actor: &Actor) -> u32 {
+        self.acting_role(actor).unwrap_or(NOBODY)
+    }
+
+    /// The role of this handle's scope.
+    pub fn current_role(&self) -> u32 {
+        self.role_of(&self.scope.actor)
+    }
+
+    pub fn is_superuser(&self) -> bool {
+        self.is_superuser_role(self.current_role())
+    }
+
+    /// `action` completes "must be superuser to ...".
+    pub fn require_superuser(&self, action: &str) -> Result<()> {
+        match self.is_superuser() {
+            true => Ok(()),
+            false => Err(denied(format!("must be superuser to {action}"))),
+        }
+    }
+
+    /// True if `role` may see what other roles do.
+    pub fn may_monitor(&self, role: u32) -> bool {
+        self.has_privileges_of(role, MONITOR_ROLE)
+    }
+
+    /// The same objects and search path for another actor.
+    pub fn acting_as(self: &Arc<Self>, actor: Actor) -> Arc<Self> {
+        let scope = NameScope::clone(&self.scope);
+        self.scoped(&Arc::new(NameScope { actor, ..scope }))
+    }
+
+    /// A handle for the kernel's work on a table. Code that the table's owner has written, such as
+    /// an index expression, must not run with the privileges of whoever started that work.
+    pub fn as_owner_of(self: &Arc<Self>, table: &Table) -> Arc<Self> {
+        match self.current_role() == table.meta.owner {
+            true => Arc::clone(self),
+            false => self.acting_as(Actor::definer(table.meta.owner)),
+        }
+    }
+
+    /// A handle for binding text that never runs. Its search path has only the schemas that this
+    /// handle's role may use, so names mean the same.
+    pub fn unrestricted(self: &Arc<Self>) -> Arc<Self> {
+        if self.is_superuser() {
+            return Arc::clone(self);
+        }
+        let mut scope = NameScope::clone(&self.scope);
+        scope.path.retain(|name| self.may_search(name));
+        scope.actor = Actor::definer(BOOTSTRAP_ROLE);
+        self.scoped(&Arc::new(scope))
+    }
+
+    /// The privileges that `role` holds on an object, and those that it may grant.
+    pub fn privileges(&self, role: u32, object: Secured<'_>) -> (Privileges, Privileges) {
+        let all = object.kind.all();
+        if self.is_superuser_role(role) {
+            return (all, all);
+        }
+        let roles = self.memberships(role, true);
+        let (mut held, mut options) = (Privileges::NONE, Privileges::NONE);
+        for grant in object.acl().entries() {
+            if grant.grantee == PUBLIC_ROLE || roles.contains(&grant.grantee) {
+                (held, options) = (held | grant.privileges, options | grant.options);
+            }
+        }
+        if roles.contains(&object.owner()) {
+            options = all;
+        }
+        let writes = Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
+        for (predefined, on_rows) in [
+            (READ_ALL_ROLE, Privileges::SELECT),
+            (WRITE_ALL_ROLE, writes),
+        ] {
+            held = match object.kind {
+                _ if !roles.contains(&predefined) => held,
+                AclKind::Schema => held | Privileges::USAGE,
+                _ => held | (on_rows & all),
+            };
+        }
+        (held, options)
+    }
+
+    /// True if `role` holds at least one of the privileges.
+    pub fn allows(&self, role: u32, object: Secured<'_>, any: Privileges) -> bool {
+        self.scope.actor.exempt == Some(object.meta.oid)
+            || self.privileges(role, object).0.intersects(any)
+    }
+
+    /// 42501 unless `role` holds at least one of the privileges.
+    pub fn require_of(&self, role: u32, object: Secured<'_>, any: Privileges) -> Result<()> {
+        match self.allows(role, object, any) {
+            true => Ok(()),
+            false => Err(object.denied()),
+        }
+    }
+
+    /// 42501 unless the current role holds one of the privileges, and may use the object's schema.
+    pub fn require(&self, object: Secured<'_>, any: Privileges) -> Result<()> {
+        self.require_visible(object.meta)?;
+        self.require_of(self.current_role(), object, any)
+    }
+
+    /// 42501 unless the current role acts as the object's owner, and may use its schema.
+    pub fn require_owner(&self, object: Secured<'_>) -> Result<()> {
+        self.require_visible(object.meta)?;
+        match self.has_privileges_of(self.current_role(), object.owner()) {
+            true => Ok(()),
+            false => Err(denied(format!(
+                "must be owner of {} {}",
+                object.noun, object.name
+            ))),
+        }
+    }
+
+    /// 42501 unless the current role may use the schema that holds an object.
+    pub fn require_visible(&self, meta: &Meta) -> Result<()> {
+        if self.is_superuser() {
+            return Ok(());
+        }
+        match self.object(meta.parent).and_then(Object::as_schema) {
+            Some(schema) if Some(&schema.name) != self.scope.temp.as_ref() => {
+                self.require_of(self.current_role(), schema.secured(), Privileges::USAGE)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The handle's database, unless it was dropped.
+    pub fn secured_database(&self) -> Option<Secured<'_>> {
+        self.current_database().map(|database| database.secured())
+    }
+
+    /// 42501 unless the current role may create schemas.
+    pub fn require_schema_creator(&self) -> Result<()> {
+        let database = self.secured_database();
+        database.map_or(Ok(()), |own| self.require(own, Privileges::CREATE))
+    }
+
+    /// As [`Catalog::require_owner`]. The owner of a schema may also drop what it holds.
+    pub fn require_droppable(&self, object: Secured<'_>) -> Result<()> {
+        let schema = self.object(object.meta.parent).and_then(Object::as_schema);
+        match schema.map(|schema| schema.secured().owner()) {
+            Some(owner) if self.has_privileges_of(self.current_role(), owner) => Ok(()),
+            _ => self.require_owner(object),
+        }
+    }
+
+    /// False for a schema that the search path skips, because the current role may not use it.
+    pub fn may_search(&self, name: &str) -> bool {
+        if name == super::PG_TEMP || self.is_superuser() {
+            return true;
+        }
+        match self.schema(name) {
+            Some(schema) => self.allows(self.current_role(), schema.secured(), Privileges::USAGE),
+            None => is_built_in_schema(name),
+        }
+    }
+
+    /// The [`Meta`] of an object that the current role creates, with its default privileges.
+    pub fn new_meta(&self, oid: u32, parent: u32, kind: AclKind) -> Meta {
+        self.new_meta_of(self.current_role(), oid, parent, kind)
+    }
+
+    pub fn new_meta_of(&self, owner: u32, oid: u32, parent: u32, kind: AclKind) -> Meta {
+        let role = self.role_by_oid(owner);
+        let default = |within| role.and_then(|role| role.default_acl(within, kind));
+        let mut acl = default(self.scope.database).cloned();
+        if let Some(added) = default(parent).filter(|_| parent != self.scope.database) {
+            let acl = acl.get_or_insert_with(|| kind.initial(owner));
+            added.entries().iter().for_each(|grant| acl.grant(*grant));
+        }
+        Meta {
+            owner,
+            acl,
+            ..Meta::new(oid, parent)
+        }
+    }
+
+    /// The role under which `user` connects to `database`. None means a user without a role, which
+    /// is admitted only where nobody is `authenticated`. Errors: 28000, 42501.
+    pub fn admit(
+        &self,
+        user: &str,
+        database: &Database,
+        authenticated: bool,
+    ) -> Result<Option<&Arc<Role>>> {
+        let refused = |why: &str| Err(Error::new("28000", format!("role \"{user}\" {why}")));
+        match self.role(user) {
+            None if authenticated => refused("does not exist"),
+            None => Ok(None),
+            Some(role) if role.meta.oid == BOOTSTRAP_ROLE && !authenticated => Ok(None),
+            Some(role) if !role.login => refused("is not permitted to log in"),
+            Some(role) if !self.allows(role.meta.oid, database.secured(), Privileges::CONNECT) => {
+                let message = format!("permission denied for database \"{}\"", database.name);
+                Err(denied(message).detail("User does not have CONNECT privilege."))
+            }
+            role => Ok(role),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Enumerated types.
+//!
+//! A value carries its label and its rank. Values compare by rank, and keys hold only the rank. A
+//! rank never changes, so a new label rewrites no row and no index.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use sqlparser::ast;
+
+use super::{Catalog, Meta, Object};
+use crate::{DataType, Value};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::object_name;
+
+/// Labels of one type. A cast from text searches them in order.
+const LABELS_MAX: usize = 10_000;
+const LABEL_BYTES_MAX: usize = 63;
+/// The distance between the ranks of appended labels. A label between two others halves their gap.
+const RANK_STEP: i64 = 1 << 48;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnumDef {
+    pub meta: Meta,
+    pub name: String,
+    /// In sort order.
+    pub labels: Vec<EnumLabel>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnumLabel {
+    pub name: String,
+    pub rank: i64,
+}
+
+impl EnumDef {
+    pub fn data_type(&self) -> DataType {
+        DataType::Enum(self.meta.oid)
+    }
+
+    pub fn position(&self, name: &str) -> Option<usize> {
+        self.labels.iter().position(|label| label.name == name)
+    }
+
+    pub fn value(&self, label: &EnumLabel) -> Value {
+        Value::Enum {
+            type_id: self.meta.oid,
+            rank: label.rank,
+            label: label.name.as_str().into(),
+        }
+    }
+
+    pub fn parse(&self, text: &str) -> Result<Value> {
+        let found = self.position(text).map(|at| self.value(&self.labels[at]));
+        found.ok_or_else(|| {
+            Error::new(
+                "22P02",
+                format!("invalid input value for enum {}: \"{text}\"", self.name),
+            )
+        })
+    }
+
+    /// Checks a name for a new or renamed label.
+    pub fn check_label(&self, name: &str) -> Result<()> {
+        if name.len() > LABEL_BYTES_MAX {
+            return Err(
+                Error::new("42602", format!("invalid enum label \"{name}\""))
+                    .detail(format!("Labels must be {LABEL_BYTES_MAX} bytes or less.")),
+            );
+        }
+        match self.position(name) {
+            Some(_) => Err(Error::new(
+                "42710",
+                format!("enum label \"{name}\" already exists"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Adds a label, which then has the position `at`.
+    pub fn insert(&mut self, at: usize, name: &str) -> Result<()> {
+        self.check_label(name)?;
+        if self.labels.len() >= LABELS_MAX {
+            return Err(Error::new(
+                "54000",
+                format!("an enum has at most {LABELS_MAX} labels"),
+            ));
+        }
+        let rank = match (self.labels[..at].last(), self.labels.get(at)) {
+            (None, None) => 0,
+            (Some(before), None) => before.rank + RANK_STEP,
+            (None, Some(after)) => after.rank - RANK_STEP,
+            (Some(before), Some(after)) if after.rank - before.rank > 1 => {
+                before.rank.midpoint(after.rank)
+            }
+            (Some(before), Some(_)) => {
+                let message = format!("too many enum labels were added after \"{}\"", before.name);
+                return Err(Error::new("54000", message)
+                    .hint("create a new type with all labels, and change the columns to it"));
+            }
+        };
+        self.labels.insert(
+            at,
+            EnumLabel {
+                name: name.to_string(),
+                rank,
+            },
+        );
+        Ok(())
+    }
+}
+
+impl Catalog {
+    /// A type as SQL writes it, and its modifier. The name of an enum follows the search path.
+    pub fn data_type(&self, sql: &ast::DataType) -> Result<(DataType, Option<u32>)> {
+        DataType::from_sql_with(sql, &|name| {
+            let (schema, name) = object_name(name).ok()?;
+            Some(self.enum_type(schema.as_deref(), &name)?.data_type())
+        })
+    }
+
+    /// The enum that a type is, or is an array of.
+    pub fn enum_of(&self, data_type: DataType) -> Result<&Arc<EnumDef>> {
+        let found = match data_type.scalar() {
+            DataType::Enum(oid) => self.object(oid).and_then(Object::as_enum),
+            _ => None,
+        };
+        let oid = data_type.oid();
+        found.ok_or_else(|| Error::new("42704", format!("type with OID {oid} does not exist")))
+    }
+}

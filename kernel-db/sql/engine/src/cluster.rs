@@ -1,0 +1,136 @@
+//! What only the nodes know, and how the executor asks them.
+
+use crate::Value;
+use crate::catalog::oid::oid_of;
+use crate::catalog::{BOOTSTRAP_ROLE, denied};
+use crate::exec::ExecCtx;
+use kernel_base::error::{Error, Result};
+use kernel_base::journal::{Action, Entry};
+use kernel_base::transaction::{Store, TOO_LONG};
+
+/// One row per connection: pid, the database's `Meta::oid`, `Context::role_id`, user, application name, client address,
+/// client port, the starts of the connection, its transaction and its query, the time of the last
+/// change of state, the state, and the query.
+pub const ACTIVITY: &str = "activity";
+
+/// One row per lock: pid, the table's storage id, whether it covers the table, whether it is
+/// exclusive, whether it is granted, since when it has been awaited, and the key of an advisory lock.
+pub const LOCKS: &str = "locks";
+
+/// One row per wait for a lock: the waiting pid and the blocking pid.
+pub const BLOCKERS: &str = "blockers";
+
+/// One row: the highest id of a present node, or of a former one that a reachable node has met.
+pub const LAST_NODE: &str = "last node";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// Ends the running statement with 57014.
+    Cancel,
+    /// Ends the connection with 57P01.
+    Terminate,
+}
+
+/// The executor's view of the nodes. A call may block. On the event loop it fails with `TOO_LONG`
+/// instead, and the gateway runs the statement again on another thread.
+pub trait SystemTables: Send + Sync {
+    /// The rows of a relation of the schema `dbos`, or those of a name above, such as [`LOCKS`].
+    fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>>;
+
+    /// Signals a connection of any node. Returns false if there is no such connection.
+    fn signal(&self, pid: i32, signal: Signal) -> Result<bool>;
+
+    /// Asks a node to restart. With `only_check`, it only checks that it could start again.
+    fn restart(&self, node: i32, only_check: bool) -> Result<()>;
+
+    /// The committed rows of all partitions, read without locks. None means that the transaction's
+    /// own store is the only one.
+    fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>>;
+
+    /// As `snapshot`, at a commit stamp. 72000 if that is outside of the history window.
+    fn snapshot_at(&self, _ts: u64) -> Result<Box<dyn Store + Send>> {
+        Err(Error::unsupported("reading the past without a node"))
+    }
+
+    /// Queues the provenance events of reads. It never blocks.
+    fn journal_reads(&self, entry: Entry<'_>);
+
+    /// Changes a partition's journal, outside of the transaction.
+    fn change_journal(&self, partition: u32, action: Action) -> Result<()>;
+
+    /// This node's setting `provenance_bytes_max`.
+    fn journal_bytes_max(&self) -> Result<u64> {
+        Err(Error::unsupported("provenance events without a node"))
+    }
+}
+
+/// One partition outside of any node, as in tests.
+pub struct SinglePartition;
+
+impl SystemTables for SinglePartition {
+    fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>> {
+        match table {
+            ACTIVITY | LOCKS | BLOCKERS => Ok(Vec::new()),
+            _ => Err(Error::unsupported(format!("dbos.{table} without a node"))),
+        }
+    }
+
+    fn signal(&self, _: i32, _: Signal) -> Result<bool> {
+        Ok(false)
+    }
+
+    fn restart(&self, _: i32, _: bool) -> Result<()> {
+        Err(Error::unsupported("a restart without a node"))
+    }
+
+    fn snapshot(&self) -> Result<Option<Box<dyn Store + Send>>> {
+        Ok(None)
+    }
+
+    fn journal_reads(&self, _: Entry<'_>) {}
+
+    fn change_journal(&self, _: u32, _: Action) -> Result<()> {
+        Err(Error::unsupported("provenance events without a node"))
+    }
+}
+
+/// A partition's leader has no view of the nodes, so it returns the statement to the gateway.
+pub fn cluster<'a>(ctx: &ExecCtx<'a>) -> Result<&'a dyn SystemTables> {
+    let elsewhere = || Error::retry(TOO_LONG, "the nodes' state cannot be read in a partition");
+    ctx.system.ok_or_else(elsewhere)
+}
+
+/// The pids of the connections to the database with this `Meta::oid`, on all reachable nodes.
+pub fn backends_in(ctx: &ExecCtx<'_>, database: u32) -> Result<Vec<i32>> {
+    let rows = cluster(ctx)?.rows(ACTIVITY)?;
+    let pid = |row: Vec<Value>| match row[..] {
+        [Value::Int4(pid), ref id, ..] if oid_of(id) == database => Some(pid),
+        _ => None,
+    };
+    Ok(rows.into_iter().filter_map(pid).collect())
+}
+
+/// The role of the connection in a row of [`ACTIVITY`].
+pub fn role_in(connection: &[Value]) -> u32 {
+    let role = connection.get(2).map(oid_of);
+    role.filter(|id| *id != 0).unwrap_or(BOOTSTRAP_ROLE)
+}
+
+/// Returns false if there is no such connection. 42501 unless the current role has the privileges
+/// of the connection's role.
+pub fn send_signal(ctx: &ExecCtx<'_>, pid: i32, signal: Signal) -> Result<bool> {
+    let (catalog, role) = (ctx.catalog(), ctx.role());
+    if !catalog.is_superuser_role(role) {
+        let rows = cluster(ctx)?.rows(ACTIVITY)?;
+        let Some(row) = rows.iter().find(|row| row[0] == Value::Int4(pid)) else {
+            return Ok(false);
+        };
+        if catalog.is_superuser_role(role_in(row)) || !catalog.has_privileges_of(role, role_in(row))
+        {
+            return Err(denied(format!(
+                "permission denied to signal the connection {pid}"
+            )));
+        }
+    }
+    cluster(ctx)?.signal(pid, signal)
+}

@@ -1,0 +1,242 @@
+//! Compiled statements and expressions: what procedures and prepared statements run at a partition's
+//! leader.
+//!
+//! At its first use, a plan is lowered to closures over fixed slots. Rows and keys live in the
+//! [arena](super::arena). An UPDATE decodes only the columns that it needs, and copies the other
+//! fields of the stored row.
+//!
+//! Statements over at most one source are compiled. The general executor runs the others: joins,
+//! grouping, sorting, WITH, and writes with triggers or subqueries. It also runs every statement of a
+//! gateway transaction, whose cost is in its round trips. Both executors share the access paths, the
+//! index maintenance and the step budget, and give the same results and errors.
+
+mod insert;
+mod integer;
+mod rewrite;
+mod scalar;
+mod select;
+mod write;
+
+use std::fmt;
+
+use super::arena::Pooled;
+use super::{Done, ExecCtx, Frame, as_statement, with_events};
+use crate::Value;
+use crate::plan::{Expr, Plan};
+use kernel_base::error::{Error, Result};
+use scalar::{Scalar, keeps_state};
+
+/// What a statement gave, with all rows in one buffer.
+pub struct Rows {
+    /// The rows one after another.
+    values: Pooled<Value>,
+    len: usize,
+    /// Rows returned or changed.
+    pub count: u64,
+    pub(super) verb: &'static str,
+}
+
+impl Rows {
+    #[inline]
+    fn new(verb: &'static str) -> Self {
+        Self {
+            values: Pooled::new(),
+            len: 0,
+            count: 0,
+            verb,
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    /// The first row. It is empty if there is none.
+    #[inline]
+    pub fn first(&mut self) -> &mut [Value] {
+        match self.len {
+            0 | 1 => &mut self.values,
+            _ => self.row(0),
+        }
+    }
+
+    /// The values of all rows.
+    pub fn values(&self) -> &[Value] {
+        &self.values
+    }
+
+    /// Row number `n`. The caller may take its values.
+    #[inline]
+    pub fn row(&mut self, n: usize) -> &mut [Value] {
+        let width = self.values.len() / self.len;
+        &mut self.values[n * width..][..width]
+    }
+
+    /// Appends the row that `list` computes.
+    #[inline]
+    fn push(&mut self, list: &[Scalar], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        self.len += 1;
+        scalar::extend(&mut self.values, list, frame, ctx)
+    }
+}
+
+/// Moves a value out of a row.
+#[inline]
+pub fn take(value: &mut Value) -> Value {
+    std::mem::replace(value, Value::Null)
+}
+
+impl From<Vec<Vec<Value>>> for Rows {
+    fn from(list: Vec<Vec<Value>>) -> Self {
+        let mut rows = Self::new("SELECT");
+        (rows.len, rows.count) = (list.len(), list.len() as u64);
+        rows.values.reserve(list.iter().map(Vec::len).sum());
+        list.into_iter().for_each(|row| rows.values.extend(row));
+        rows
+    }
+}
+
+impl From<Done> for Rows {
+    fn from(done: Done) -> Self {
+        Self {
+            verb: done.verb,
+            count: done.count,
+            ..done.rows.into()
+        }
+    }
+}
+
+impl From<Rows> for Done {
+    fn from(mut rows: Rows) -> Self {
+        let own = (0..rows.len).map(|n| rows.row(n).iter_mut().map(take).collect());
+        let own = own.collect();
+        Self::new(rows.verb, rows.count, own)
+    }
+}
+
+/// The compiled form of a plan. It runs together with that plan.
+pub struct Statement {
+    shape: Shape,
+    /// The statement caches results in the context, so it needs a state of its own.
+    keeps_state: bool,
+}
+
+enum Shape {
+    Select(select::Select),
+    Insert(insert::Insert),
+    Update(write::Update),
+    Delete(write::Delete),
+}
+
+impl Statement {
+    /// None for a plan that only the general executor runs.
+    pub fn compile(plan: &Plan) -> Option<Self> {
+        let mut compiler = Compiler::default();
+        let shape = match plan {
+            Plan::Query(query) => Shape::Select(compiler.select(query)?),
+            Plan::Insert(insert) => Shape::Insert(compiler.insert(insert)?),
+            Plan::Update(update) => Shape::Update(compiler.update(update)?),
+            Plan::Delete(delete) => Shape::Delete(compiler.delete(delete)?),
+            _ => return None,
+        };
+        let keeps_state = compiler.keeps_state;
+        Some(Self { shape, keeps_state })
+    }
+
+    /// False if this run on an overlay needs the general executor.
+    #[inline]
+    pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
+        match &self.shape {
+            Shape::Select(select) => select.can_run(ctx),
+            _ => true,
+        }
+    }
+
+    /// Runs the statement that `plan` was compiled to. A query ends after `rows_max` rows.
+    pub fn run(
+        &self,
+        plan: &Plan,
+        ctx: &mut ExecCtx<'_>,
+        params: &[Value],
+        rows_max: usize,
+    ) -> Result<Rows> {
+        let frame = &Frame::new(params);
+        let run = |ctx: &mut ExecCtx<'_>| match (&self.shape, plan) {
+            (Shape::Select(code), Plan::Query(plan)) => code.run(plan, frame, ctx, rows_max),
+            (Shape::Insert(code), Plan::Insert(plan)) => code.run(plan, frame, ctx),
+            (Shape::Update(code), Plan::Update(plan)) => code.run(plan, frame, ctx),
+            (Shape::Delete(code), Plan::Delete(plan)) => code.run(plan, frame, ctx),
+            _ => Err(Error::internal(
+                "a statement was compiled from another plan",
+            )),
+        };
+        with_events(ctx, |ctx| isolated(self.keeps_state, ctx, run))
+    }
+}
+
+/// The compiled form of an expression of a procedure.
+pub struct Expression {
+    scalar: Scalar,
+    keeps_state: bool,
+}
+
+impl Expression {
+    pub fn compile(expr: &Expr) -> Self {
+        Self {
+            scalar: Scalar::compile(expr),
+            keeps_state: keeps_state(expr),
+        }
+    }
+
+    #[inline]
+    pub fn eval(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Value> {
+        let value = |ctx: &mut ExecCtx<'_>| self.scalar.value(&Frame::new(params), ctx);
+        isolated(self.keeps_state, ctx, value)
+    }
+}
+
+/// Hides the calling statement's state from `run`, if either has any.
+#[inline]
+fn isolated<'c, T>(
+    keeps_state: bool,
+    ctx: &mut ExecCtx<'c>,
+    run: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
+) -> Result<T> {
+    match keeps_state || ctx.statement.is_some() {
+        true => as_statement(ctx, run),
+        false => run(ctx),
+    }
+}
+
+/// Lowers one statement.
+#[derive(Default)]
+struct Compiler {
+    keeps_state: bool,
+}
+
+impl Compiler {
+    /// Notes an expression that the statement evaluates.
+    fn note(&mut self, expr: &Expr) {
+        self.keeps_state |= keeps_state(expr);
+    }
+
+    fn scalars<'e>(&mut self, list: impl IntoIterator<Item = &'e Expr>) -> Vec<Scalar> {
+        let compile = |expr| {
+            self.note(expr);
+            Scalar::compile(expr)
+        };
+        list.into_iter().map(compile).collect()
+    }
+}
+
+impl fmt::Debug for Statement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Statement").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Expression {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Expression").finish_non_exhaustive()
+    }
+}

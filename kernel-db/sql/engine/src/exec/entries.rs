@@ -1,0 +1,285 @@
+//! The index entries of a row, and the uniqueness of their keys.
+//!
+//! Uniqueness is checked where the entry is stored: with the row if the index has the partition
+//! key, and otherwise in the partition that the hash of the key selects.
+
+use bytes::Bytes;
+
+use super::arena::Pooled;
+use super::eval::eval;
+use super::truth::truth;
+use super::violations::UniqueKey;
+use super::{ExecCtx, Frame, keys};
+use crate::Value;
+use crate::catalog::Index;
+use crate::codec::{self, key};
+use crate::plan::RowRules;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Scan, Slot, Store};
+
+/// A row's entry in one index.
+pub struct Entry {
+    pub key: Pooled<u8>,
+    /// The offset in `key` at which the row's primary key begins.
+    begins: usize,
+    pub slot: Option<Slot>,
+    /// No other entry may have the same indexed values.
+    pub exclusive: bool,
+    is_stamped: bool,
+}
+
+impl Entry {
+    /// None if the index is partial and does not include the row.
+    #[inline]
+    pub fn of(
+        rules: &RowRules,
+        index: &Index,
+        row: &[Value],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Self>> {
+        let entry = Self::compute(rules, index, row, ctx)?;
+        if entry.is_some() {
+            reach(rules, index, ctx)?;
+        }
+        Ok(entry)
+    }
+
+    fn compute(
+        rules: &RowRules,
+        index: &Index,
+        row: &[Value],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Self>> {
+        let table = &rules.table;
+        let mut key = keys::pooled(table.id, index.id);
+        let mut has_null = false;
+        let mut append = |value: &Value, desc: bool| {
+            has_null |= value.is_null();
+            key::encode_value(&mut key, value, desc);
+        };
+        match rules.computed(index) {
+            None => index
+                .columns
+                .iter()
+                .for_each(|c| append(&row[c.column], c.desc)),
+            Some(computed) => {
+                let frame = Frame::new(&[]).with_row(row);
+                if let Some(predicate) = &computed.predicate
+                    && truth(predicate, &frame, ctx)? != Some(true)
+                {
+                    return Ok(None);
+                }
+                for ((expr, _), column) in computed.keys.iter().zip(&index.columns) {
+                    append(&eval(expr, &frame, ctx)?, column.desc);
+                }
+            }
+        }
+        let slot = match table.is_global(index) {
+            true => Some(codec::slot_of_entry(&key)),
+            false => keys::slot_of(table, row),
+        };
+        let begins = key.len();
+        keys::append_primary(&mut key, table, row);
+        Ok(Some(Self {
+            key,
+            begins,
+            slot,
+            exclusive: index.unique && (!has_null || index.nulls_not_distinct),
+            is_stamped: table.is_stamped(index),
+        }))
+    }
+
+    /// The part of the key before the row's primary key.
+    pub fn prefix(&self) -> &[u8] {
+        &self.key[..self.begins]
+    }
+
+    #[inline]
+    fn value(&self, ctx: &mut ExecCtx<'_>) -> Result<Bytes> {
+        if !self.is_stamped {
+            return keys::entry_value(self.begins);
+        }
+        ctx.state.stamps = ctx.state.stamps.saturating_add(1);
+        keys::stamped_value(self.begins, ctx.env.wall_us, ctx.state.stamps)
+    }
+
+    pub fn put(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let value = self.value(ctx)?;
+        ctx.put(&self.key, value, self.slot)
+    }
+
+    /// Writes the entry of a new row. It ends with the row's primary key, so it is new too.
+    pub fn put_new(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let value = self.value(ctx)?;
+        ctx.put_new(&self.key, value, self.slot)
+    }
+
+    /// The stored entry that has the same values, if they must be unique. Other transactions that
+    /// want these values wait until this one ends.
+    pub fn rival(&self, store: &mut dyn Store) -> Result<Option<(Bytes, Bytes)>> {
+        if !self.exclusive {
+            return Ok(None);
+        }
+        let (mut found, mut end) = (Pooled::new(), Pooled::copy_of(self.prefix()));
+        keys::move_to_end(&mut end);
+        store.scan_to_write(self.rivals(&end), &mut found)?;
+        Ok(found.pop())
+    }
+
+    fn rivals<'a>(&'a self, end: &'a [u8]) -> Scan<'a> {
+        Scan {
+            from: self.prefix(),
+            to: end,
+            reverse: false,
+            limit: 1,
+            slot: self.slot,
+        }
+    }
+
+    /// Makes other transactions that want the entry's values wait until this one ends.
+    pub fn hold(&self, store: &mut dyn Store) -> Result<()> {
+        if store.takes_locks() {
+            self.rival(store)?;
+        }
+        Ok(())
+    }
+}
+
+/// A statement's route covers a global index only if the statement is certain to use it.
+#[inline]
+fn reach(rules: &RowRules, index: &Index, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    match rules.table.is_global(index) {
+        true => ctx.leave_partition(),
+        false => Ok(()),
+    }
+}
+
+/// The stored row that has the same values as `row` in a unique index.
+pub(super) fn rival_row(
+    rules: &RowRules,
+    index: &Index,
+    row: &[Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Option<Bytes>> {
+    let Some(entry) = Entry::of(rules, index, row, ctx)? else {
+        return Ok(None);
+    };
+    let Some((key, value)) = entry.rival(ctx.store)? else {
+        return Ok(None);
+    };
+    let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
+    let slot = keys::slot_of_key(&rules.table, &row_key);
+    let row = ctx.store.get_to_write(&row_key, slot)?;
+    row.map(Some).ok_or_else(|| {
+        let name = &index.name;
+        let message = format!("index \"{name}\" has an entry for a row that does not exist");
+        Error::new("XX001", message)
+    })
+}
+
+/// 40001 if the transaction has looked where the stored row `rival` is now, and did not see it.
+/// No serial order gives a unique violation after such a read.
+pub(super) fn check_rival_unread(
+    rules: &RowRules,
+    rival: &Bytes,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if !ctx.store.takes_locks() {
+        return Ok(());
+    }
+    let (table, row) = (&rules.table, rules.decode(rival)?);
+    let (key, slot) = (keys::row_key(table, &row), keys::slot_of(table, &row));
+    let mut has_read = ctx.store.has_read(&key, slot);
+    for index in table.all_indexes() {
+        if let Some(entry) = Entry::compute(rules, index, &row, ctx)? {
+            has_read |= ctx.store.has_read(&entry.key, entry.slot);
+        }
+    }
+    if !has_read || ctx.store.get_unrecorded(&key, slot)?.as_ref() == Some(rival) {
+        return Ok(());
+    }
+    let message = "could not serialize access due to read/write dependencies among transactions";
+    Err(Error::retry("40001", message).hint("run the transaction again"))
+}
+
+/// Announces calls of [`Entry::rival`] for all of `rows`, so that the store can batch them.
+pub(super) fn expect_rivals<'a>(
+    rules: &RowRules,
+    indexes: impl Iterator<Item = &'a Index>,
+    rows: &[Vec<Value>],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if !ctx.store.takes_locks() {
+        return Ok(());
+    }
+    let mut entries = Vec::new();
+    for index in indexes.filter(|index| index.unique) {
+        for row in rows {
+            let entry = Entry::of(rules, index, row, ctx)?.filter(|entry| entry.exclusive);
+            entries.extend(entry.map(|entry| (keys::end_of(entry.prefix()), entry)));
+        }
+    }
+    let scans: Vec<_> = entries.iter().map(|(end, e)| e.rivals(end)).collect();
+    ctx.store.expect_ranges(&scans)
+}
+
+/// The values of `row` in an index, for an error message.
+pub(super) fn unique_key<'a>(
+    rules: &'a RowRules,
+    index: &'a Index,
+    row: &[Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<UniqueKey<'a>> {
+    let values = match rules.computed(index) {
+        None => index
+            .columns
+            .iter()
+            .map(|c| row[c.column].clone())
+            .collect(),
+        Some(computed) => {
+            let frame = Frame::new(&[]).with_row(row);
+            let values = computed.keys.iter().map(|(e, _)| eval(e, &frame, ctx));
+            values.collect::<Result<_>>()?
+        }
+    };
+    Ok(UniqueKey {
+        table: &rules.table,
+        index: Some(index),
+        values,
+    })
+}
+
+/// Replaces the entry of `old` by that of `new`, if they differ. 23505 if the new values are taken.
+pub(super) fn replace(
+    rules: &RowRules,
+    index: &Index,
+    (old, new): (&[Value], &[Value]),
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let before = Entry::compute(rules, index, old, ctx)?;
+    let after = Entry::compute(rules, index, new, ctx)?;
+    if before.as_ref().map(|e| &e.key) == after.as_ref().map(|e| &e.key) {
+        return Ok(());
+    }
+    reach(rules, index, ctx)?;
+    if before.as_ref().map(Entry::prefix) != after.as_ref().map(Entry::prefix) {
+        if let Some(after) = &after
+            && let Some((key, value)) = after.rival(ctx.store)?
+        {
+            let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
+            let slot = keys::slot_of_key(&rules.table, &row_key);
+            if ctx.store.has_read(&key, after.slot) || ctx.store.has_read(&row_key, slot) {
+                let rival = ctx.store.get_to_write(&row_key, slot)?;
+                rival.map_or(Ok(()), |rival| check_rival_unread(rules, &rival, ctx))?;
+            }
+            return Err(unique_key(rules, index, new, ctx)?.already_exists());
+        }
+        if let Some(before) = &before {
+            before.hold(ctx.store)?;
+        }
+    }
+    if let Some(before) = before {
+        ctx.delete(&before.key, before.slot)?;
+    }
+    after.map_or(Ok(()), |after| after.put(ctx))
+}

@@ -1,0 +1,520 @@
+//! The row executor: runs plans against a [`Store`], row by row, without hopping threads or planning anew.
+//!
+//! Rows are pushed: a source calls back for each row and is told whether to go on, so that LIMIT stops a scan early. Every
+//! row visited or written is a step of the budget, and large values take more (`cost.rs`). Nothing here reads a clock or a random source: the environment brings
+//! both, so that the same transaction on the same state does the same.
+
+pub mod advisory;
+mod analyze;
+pub(super) mod arena;
+mod backfill;
+pub mod capture;
+pub(super) mod compiled;
+mod cost;
+mod counters;
+mod effects;
+pub mod entries;
+pub mod eval;
+mod foreign_keys;
+mod group;
+mod hashed;
+mod in_query;
+mod insert;
+mod kept;
+pub mod keys;
+mod late_checks;
+mod limit;
+pub(super) mod notify;
+mod past;
+mod policies;
+pub mod pushdown;
+mod query;
+pub mod rebuild;
+mod recursive;
+pub mod replay;
+pub(super) mod reply;
+mod routine;
+mod row_locks;
+mod rows_call;
+mod scan;
+pub mod sequences;
+mod snapshot;
+mod source;
+mod spill;
+mod spool;
+mod state;
+mod statement;
+mod steps;
+mod triggers;
+mod truth;
+pub mod verify;
+mod violations;
+mod window;
+mod window_frame;
+mod with;
+pub mod write;
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use super::Value;
+use super::catalog::{Catalog, FunctionDef};
+use super::functions::FnCtx;
+use super::plan::{Expr, Plan};
+use super::schema::SchemaAccess;
+pub use crate::cluster::SystemTables;
+pub use backfill::{dropped_index, run as backfill};
+pub use counters::rollback_to;
+pub use foreign_keys::Deferred;
+pub use foreign_keys::{set_constraints, validate_foreign_key};
+pub use kernel_base::error::Notice;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Store, TxnEnv};
+pub use kernel_sql_types::reply::{Outcome, row_bytes};
+pub use keys::NoStore;
+pub use routine::compile_sql_function;
+pub use scan::rows_within;
+pub use state::TxnState;
+pub use triggers::set_copying;
+
+/// Calls of functions within functions.
+pub const CALL_DEPTH_MAX: u32 = 64;
+/// A notice is copied several times on its way: one of a megabyte is two thousand steps.
+const NOTICE_BYTES_PER_STEP: u64 = 512;
+
+/// What a transaction's statements share while they run.
+pub struct ExecCtx<'a> {
+    pub store: &'a mut dyn Store,
+    pub env: &'a mut TxnEnv,
+    /// The committed catalogue. Statements use [`ExecCtx::catalog`].
+    committed: &'a Arc<Catalog>,
+    pub state: TxnState,
+    /// None where no DDL can run.
+    pub schema_access: Option<&'a mut SchemaAccess>,
+    pub system: Option<&'a dyn SystemTables>,
+    pub notices: Vec<Notice>,
+    /// `Store::is_overlay`.
+    pub(super) is_overlay: bool,
+    /// The statement runs under the setting `dbos.as_of`.
+    pub(super) reads_past: bool,
+    /// Applies the session's time zone and styles to this thread.
+    _style: crate::time::style::Scope,
+    /// Bytes of the notices of all statements so far.
+    notice_bytes: u64,
+    /// Functions being called.
+    depth: u32,
+    /// The innermost SECURITY DEFINER function being called.
+    definer: Option<Arc<FunctionDef>>,
+    /// The error that is propagating comes from a RAISE statement, not from the kernel.
+    pub(super) raised: bool,
+    sequences: sequences::Touched,
+    /// Results of the statement's subqueries, and its long lists, that are the same for all rows, by their place in memory.
+    subqueries: Vec<(usize, Value)>,
+    /// Of each CASE whose conditions are being evaluated.
+    operands: Vec<Value>,
+    /// Writes that foreign keys must react to when their statement ends.
+    events: Vec<foreign_keys::Event>,
+    /// AFTER triggers that run when their statement ends.
+    queued: Vec<triggers::Queued>,
+    pub answers: advisory::Answers,
+    /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
+    working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
+    statement: Option<Box<statement::StatementState>>,
+    snapshots: snapshot::Snapshots,
+    /// The `Meta::oid` of the outermost function being called, or 0.
+    procedure: u32,
+    /// A function is being called whose writes pass a full journal.
+    is_essential: bool,
+    captured: Option<Box<capture::Pending>>,
+    /// Present while a call is replayed.
+    pub trace: Option<Box<replay::Trace>>,
+}
+
+impl<'a> ExecCtx<'a> {
+    pub fn new(
+        store: &'a mut dyn Store,
+        env: &'a mut TxnEnv,
+        catalog: &'a Arc<Catalog>,
+        system: Option<&'a dyn SystemTables>,
+    ) -> Self {
+        if let Some(layout) = catalog.layout() {
+            env.partitions = layout.partitions;
+        }
+        Self {
+            _style: crate::time::style::enter_shared(env.context.as_ref()),
+            is_overlay: store.is_overlay(),
+            reads_past: false,
+            store,
+            env,
+            committed: catalog,
+            state: TxnState::default(),
+            schema_access: None,
+            system,
+            notices: Vec::new(),
+            notice_bytes: 0,
+            depth: 0,
+            definer: None,
+            raised: false,
+            sequences: sequences::Touched::default(),
+            subqueries: Vec::new(),
+            operands: Vec::new(),
+            events: Vec::new(),
+            queued: Vec::new(),
+            answers: advisory::Answers::default(),
+            working: Vec::new(),
+            statement: None,
+            snapshots: snapshot::Snapshots::default(),
+            procedure: 0,
+            is_essential: false,
+            captured: None,
+            trace: None,
+        }
+    }
+
+    /// The catalogue with the transaction's own changes.
+    #[inline]
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        self.state.catalog(self.committed)
+    }
+
+    fn actor(&self) -> crate::catalog::Actor {
+        let (definer, context) = (self.definer.as_deref(), self.env.context.as_deref());
+        crate::functions::running_actor(definer, self.catalog(), context)
+    }
+
+    /// The role whose privileges count for what is decided only at run time.
+    pub fn role(&self) -> u32 {
+        self.catalog().role_of(&self.actor())
+    }
+
+    /// The catalogue for planning at run time, on behalf of that role.
+    pub fn acting_catalog(&self) -> Arc<Catalog> {
+        self.catalog().acting_as(self.actor())
+    }
+
+    /// Functions being called.
+    pub fn depth(&self) -> u32 {
+        self.depth
+    }
+
+    pub fn set_depth(&mut self, depth: u32) {
+        self.depth = depth;
+    }
+
+    /// Surroundings of the built-in functions.
+    #[inline]
+    pub fn functions(&mut self) -> FnCtx<'_> {
+        FnCtx {
+            catalog: &**self.state.catalog(self.committed),
+            ret: crate::DataType::Unknown,
+            wall_us: self.env.wall_us,
+            seed: &mut self.env.seed,
+            wait: self.env.wait.as_mut(),
+            lease: self.env.lease.as_mut(),
+            clock: &mut self.env.clock,
+            budget: &mut self.env.budget,
+            context: &mut self.env.context,
+            definer: self.definer.as_deref().map(|def| def as _),
+            is_nested: self.depth > 0,
+            takes_locks: self.store.takes_locks(),
+        }
+    }
+
+    /// Keeps a notice until the client is answered. All of a transaction's notices may have as many bytes as a result.
+    pub fn notify(&mut self, notice: Notice) -> Result<()> {
+        let texts = [&notice.detail, &notice.hint].into_iter().flatten();
+        let text = notice.message.len() + texts.map(String::len).sum::<usize>();
+        let bytes = (size_of::<Notice>() + text) as u64;
+        self.env.budget.step(1 + bytes / NOTICE_BYTES_PER_STEP)?;
+        let most = self.env.budget.result_bytes_max();
+        if self.notice_bytes + bytes > most {
+            let message = format!("the transaction's notices exceed {most} bytes");
+            return Err(Error::new("54000", message).hint(
+                "emit fewer notices, or raise result_bytes_max in the node's configuration",
+            ));
+        }
+        self.notice_bytes += bytes;
+        self.notices.push(notice);
+        Ok(())
+    }
+
+    /// Called before an access that the statement's route does not cover. A partition's leader
+    /// returns the statement to the gateway, which can reach all partitions.
+    fn leave_partition(&mut self) -> Result<()> {
+        if self.env.partitions > 1 && self.system.is_none() && !self.store.takes_locks() {
+            self.env.budget.leave_event_loop()?;
+        }
+        Ok(())
+    }
+
+    /// Rows kept under this number.
+    fn working(&self, id: usize) -> Option<Rc<Vec<Vec<Value>>>> {
+        let found = self.working.iter().find(|(of, _)| *of == id);
+        found.map(|(_, rows)| Rc::clone(rows))
+    }
+
+    /// Keeps other rows under this number, or none.
+    fn set_working(&mut self, id: usize, rows: Option<Rc<Vec<Vec<Value>>>>) {
+        self.working.retain(|(of, _)| *of != id);
+        self.working.extend(rows.map(|rows| (id, rows)));
+    }
+
+    /// One step of the budget.
+    #[inline]
+    pub fn step(&mut self) -> Result<()> {
+        self.steps(1)
+    }
+
+    /// So many steps of the budget.
+    #[inline]
+    pub fn steps(&mut self, steps: u64) -> Result<()> {
+        self.env.budget.step(steps)
+    }
+}
+
+/// The rows that an expression can see.
+#[derive(Clone, Copy)]
+pub(super) struct Frame<'f> {
+    params: &'f [Value],
+    row: &'f [Value],
+    outer: Option<&'f Frame<'f>>,
+}
+
+impl<'f> Frame<'f> {
+    fn new(params: &'f [Value]) -> Self {
+        Self {
+            params,
+            row: &[],
+            outer: None,
+        }
+    }
+
+    /// The frame of a subquery, for which this one is the outer row.
+    fn inner(&'f self) -> Self {
+        Self {
+            params: self.params,
+            row: &[],
+            outer: Some(self),
+        }
+    }
+
+    fn with_row<'g>(&self, row: &'g [Value]) -> Frame<'g>
+    where
+        'f: 'g,
+    {
+        Frame {
+            params: self.params,
+            row,
+            outer: self.outer,
+        }
+    }
+}
+
+/// Runs a plan in the general executor. Notices stay in `ctx`. A query ends after `rows_max` rows.
+pub fn run_plan(
+    plan: &Plan,
+    ctx: &mut ExecCtx<'_>,
+    params: &[Value],
+    rows_max: usize,
+) -> Result<Done> {
+    let run = |ctx: &mut ExecCtx<'_>| run_statement(plan, ctx, params, rows_max);
+    with_events(ctx, |ctx| as_statement(ctx, run))
+}
+
+/// Runs a statement, and then the foreign key actions and the AFTER triggers that it has queued.
+#[inline]
+fn with_events<'c, T>(
+    ctx: &mut ExecCtx<'c>,
+    run: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
+) -> Result<T> {
+    let (events, queued) = (ctx.events.len(), ctx.queued.len());
+    let done = run(ctx);
+    if (ctx.events.len(), ctx.queued.len()) == (events, queued) {
+        return done;
+    }
+    let fire = |ctx: &mut ExecCtx<'_>| {
+        foreign_keys::fire(events, ctx)?;
+        triggers::fire(queued, ctx)
+    };
+    let done = done.and_then(|done| as_statement(ctx, fire).map(|()| done));
+    ctx.events.truncate(events);
+    ctx.queued.truncate(queued);
+    done
+}
+
+/// Ends an implicit transaction: runs its deferred checks, and writes its notifications.
+#[inline]
+pub fn before_commit(ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let checked = foreign_keys::check_deferred(ctx);
+    capture::finish(checked, ctx)?;
+    notify::append(ctx)
+}
+
+/// Runs a statement with subqueries and queries of WITH of its own: the one that called it goes on with its results later.
+fn as_statement<'c, T>(
+    ctx: &mut ExecCtx<'c>,
+    run: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
+) -> Result<T> {
+    let before = (
+        std::mem::take(&mut ctx.subqueries),
+        std::mem::take(&mut ctx.working),
+        ctx.statement.take(),
+    );
+    let result = run(ctx);
+    (ctx.subqueries, ctx.working, ctx.statement) = before;
+    result
+}
+
+fn run_statement(
+    plan: &Plan,
+    ctx: &mut ExecCtx<'_>,
+    params: &[Value],
+    rows_max: usize,
+) -> Result<Done> {
+    match plan {
+        Plan::Query(query) => {
+            let (mut rows, mut bytes) = (Vec::new(), 0);
+            query::run(query, &Frame::new(params), ctx, &mut |ctx, row| {
+                bytes += row_bytes(&row);
+                ctx.env.budget.check_result(bytes)?;
+                rows.push(row);
+                Ok(rows.len() < rows_max)
+            })?;
+            Ok(Done::new("SELECT", rows.len() as u64, rows))
+        }
+        Plan::Do(call, verb) => {
+            query::run(call, &Frame::new(params), ctx, &mut |_, _| Ok(true))?;
+            Ok(Done::new(verb, 0, Vec::new()))
+        }
+        Plan::Insert(_) | Plan::Update(_) | Plan::Delete(_) if ctx.reads_past => {
+            Err(crate::settings::write_in_the_past("change rows"))
+        }
+        Plan::Insert(insert) => insert::insert(insert, ctx, params),
+        Plan::Update(update) => write::update(update, ctx, params),
+        Plan::Delete(delete) => write::delete(delete, ctx, params),
+        Plan::With(with) => with::run(with, ctx, params, rows_max),
+        Plan::Explain(explain) => analyze::run(explain, ctx, params),
+        Plan::Nothing => Err(Error::internal(
+            "a statement without a plan reached a partition",
+        )),
+    }
+}
+
+/// What a statement did.
+pub struct Done {
+    pub rows: Vec<Vec<Value>>,
+    /// Rows returned or changed.
+    pub count: u64,
+    verb: &'static str,
+}
+
+/// The commands whose tags have no count.
+const EXPLAIN: &str = "EXPLAIN";
+pub(crate) const DO: &str = "DO";
+pub(crate) const NOTIFY: &str = "NOTIFY";
+
+impl Done {
+    fn new(verb: &'static str, count: u64, rows: Vec<Vec<Value>>) -> Self {
+        Self { rows, count, verb }
+    }
+
+    /// Of a DDL statement. Only CREATE TABLE AS has a count in its tag.
+    pub(crate) fn of_ddl(tag: &str) -> Self {
+        let count = tag.strip_prefix("SELECT ").and_then(|n| n.parse().ok());
+        Self::new("", count.unwrap_or(0), Vec::new())
+    }
+
+    /// The outcome, without notices.
+    pub(crate) fn into_outcome(self) -> Outcome {
+        let mut tag = Vec::with_capacity(self.verb.len() + 4);
+        put_tag(&mut tag, self.verb, self.count);
+        Outcome {
+            tag: String::from_utf8(tag).unwrap_or_default(),
+            rows: self.rows,
+            count: self.count,
+            notices: Vec::new(),
+        }
+    }
+}
+
+/// Appends a command tag, such as `INSERT 0 1`.
+fn put_tag(out: &mut Vec<u8>, verb: &str, count: u64) {
+    out.extend_from_slice(verb.as_bytes());
+    match u8::try_from(count) {
+        _ if matches!(verb, EXPLAIN | DO | NOTIFY) => {}
+        Ok(digit @ 0..=9) => out.extend_from_slice(&[b' ', b'0' + digit]),
+        _ => out.extend_from_slice(format!(" {count}").as_bytes()),
+    }
+}
+
+/// Evaluates an expression that reads no row.
+pub fn eval_expr(expr: &Expr, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Value> {
+    as_statement(ctx, |ctx| eval::eval(expr, &Frame::new(params), ctx))
+}
+
+/// The surroundings of short work outside of any transaction.
+pub fn detached_env() -> TxnEnv {
+    TxnEnv {
+        wall_us: 0,
+        seed: 0,
+        partition: 0,
+        partitions: 1,
+        budget: kernel_base::transaction::Budget::new(1_000),
+        wait: None,
+        lease: None,
+        clock: Default::default(),
+        context: None,
+    }
+}
+
+/// Evaluates an expression over constants and parameters alone, without a store: routing.
+pub fn eval_pure(expr: &Expr, params: &[Value]) -> Result<Value> {
+    let mut store = keys::NoStore;
+    let mut env = detached_env();
+    let catalog = Arc::new(Catalog::default());
+    let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
+    eval_expr(expr, &mut ctx, params)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kernel_base::transaction::Budget;
+
+    /// SQLSTATE of the first notice of `bytes` that is refused, and how many there were before it.
+    fn refused(budget: Budget, bytes: usize) -> (String, usize) {
+        let mut env = TxnEnv {
+            wall_us: 0,
+            seed: 0,
+            partition: 0,
+            partitions: 1,
+            budget,
+            wait: None,
+            lease: None,
+            clock: Default::default(),
+            context: None,
+        };
+        let (mut store, catalog) = (keys::NoStore, Arc::new(Catalog::default()));
+        let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
+        loop {
+            let notice = Notice {
+                severity: "NOTICE".to_string(),
+                sqlstate: "00000".to_string(),
+                message: "x".repeat(bytes),
+                detail: None,
+                hint: None,
+            };
+            if let Err(error) = ctx.notify(notice) {
+                return (error.sqlstate().to_string(), ctx.notices.len());
+            }
+        }
+    }
+
+    #[test]
+    fn notices_are_bounded_by_their_bytes_and_by_steps() {
+        let results = Budget::new(1_000_000).with_results(10_000);
+        assert_eq!(refused(results, 4_000), ("54000".to_string(), 2));
+        // Ten steps for each.
+        assert_eq!(refused(Budget::new(45), 4_700), ("DB003".to_string(), 4));
+    }
+}

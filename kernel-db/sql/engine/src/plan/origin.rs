@@ -1,0 +1,86 @@
+//! The table column that a result column comes from. The protocol's RowDescription reports it, and
+//! drivers look up its table name and nullability in `pg_catalog`.
+
+use super::{Expr, Plan, Query, QueryBody, Source, Step};
+use crate::DataType;
+use crate::catalog::{Table, oid};
+use crate::prepare::Column;
+use kernel_sql_types::reply::Origin;
+
+impl Plan {
+    /// The origin of the result column at `index`; none for a computed column.
+    pub fn origin(&self, index: usize, column: &Column) -> Option<Origin> {
+        let data_type = column.data_type;
+        let (steps, returning) = match self {
+            Plan::Query(query) => return of_query(query, index, data_type),
+            Plan::With(with) => return with.main()?.origin(index, column),
+            Plan::Insert(insert) => {
+                let place = place_of(insert.returning.as_ref()?.get(index)?)?;
+                return of_table(&insert.rules.table, place, data_type);
+            }
+            Plan::Update(update) => (&update.steps, &update.returning),
+            Plan::Delete(delete) => (&delete.steps, &delete.returning),
+            Plan::Do(..) | Plan::Explain(_) | Plan::Nothing => return None,
+        };
+        of_steps(steps, place_of(returning.as_ref()?.get(index)?)?, data_type)
+    }
+}
+
+fn place_of(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Column(place) => Some(*place),
+        _ => None,
+    }
+}
+
+fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> {
+    let QueryBody::Select {
+        steps,
+        grouping,
+        project,
+        ..
+    } = &query.body
+    else {
+        return None;
+    };
+    if let Expr::Cast {
+        to,
+        max_len: modifier @ Some(_),
+        ..
+    } = project.get(index)?
+    {
+        return Some(Origin {
+            table: 0,
+            column: 0,
+            type_modifier: to.typmod(*modifier),
+            is_generated: false,
+        });
+    }
+    let mut place = place_of(project.get(index)?)?;
+    if let Some(grouping) = grouping {
+        place = place_of(grouping.keys.get(place)?)?;
+    }
+    of_steps(steps, place, data_type)
+}
+
+fn of_steps(steps: &[Step], place: usize, data_type: DataType) -> Option<Origin> {
+    let step = steps.iter().find(|step| place < step.offset + step.width)?;
+    let index = place - step.offset;
+    match &step.source {
+        Source::Table { table, .. } | Source::System { table } => of_table(table, index, data_type),
+        Source::Query(query) => of_query(query, index, data_type),
+        _ => None,
+    }
+}
+
+fn of_table(table: &Table, index: usize, data_type: DataType) -> Option<Origin> {
+    // A cast between text and varchar leaves no node in the plan, only another type.
+    let column = table.visible_columns().get(index);
+    let column = column.filter(|column| column.data_type == data_type)?;
+    Some(Origin {
+        table: i32::try_from(oid::table(table)).ok()?,
+        column: i16::try_from(table.number_of(index)).ok()?,
+        type_modifier: column.type_modifier(),
+        is_generated: column.generated.is_some(),
+    })
+}

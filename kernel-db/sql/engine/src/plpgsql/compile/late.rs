@@ -1,0 +1,185 @@
+//! Compiling a statement when it is reached.
+//!
+//! DDL changes what names mean, and EXECUTE decides at run time which fields a record has. A
+//! procedure that may do either is compiled statement by statement, during each call. A nested list
+//! of statements compiles to a [`LateBody`]. Each result is reused within the call for as long as
+//! the catalogue objects that it uses and the fields of all records stay the same.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::{Compiler, Enclosing};
+use crate::catalog::{Catalog, Dependencies, FunctionDef, NameScope};
+use crate::plpgsql::code::{Code, Place, ResultShape, Target};
+use crate::plpgsql::scope::{Level, Scopes, Variable};
+use crate::prepare::Column;
+use crate::settings::name_scope;
+use kernel_base::context::Context;
+use kernel_base::error::Result;
+use kernel_sql_syntax::plpgsql::ast::{Block, Statement, StatementKind};
+
+/// What each call of such a procedure starts with.
+#[derive(Debug)]
+pub struct LateProgram {
+    def: FunctionDef,
+    scope: Arc<NameScope>,
+    /// The arguments and FOUND.
+    scopes: Scopes,
+    outs: Vec<usize>,
+    shape: ResultShape,
+    block: Block,
+}
+
+/// Statements, with the names and the loops that surround them.
+#[derive(Debug)]
+pub struct LateBody {
+    statements: Vec<(Statement, Mutex<Option<Compiled>>)>,
+    levels: Vec<Level>,
+    enclosing: Vec<Enclosing>,
+    handling: usize,
+}
+
+#[derive(Debug)]
+struct Compiled {
+    code: Option<Arc<Code>>,
+    dependencies: Dependencies,
+    /// `Scopes::reshaped` before it was compiled.
+    reshaped: u64,
+}
+
+impl LateBody {
+    pub fn count(&self) -> usize {
+        self.statements.len()
+    }
+}
+
+impl Compiler<'_> {
+    /// The compiler must have declared the arguments and nothing else.
+    pub(super) fn late_program(&self, block: &Block) -> LateProgram {
+        LateProgram {
+            def: self.def.clone(),
+            scope: Arc::clone(self.catalog.scope()),
+            scopes: self.scopes.clone(),
+            outs: self.outs.clone(),
+            shape: self.shape.clone(),
+            block: block.clone(),
+        }
+    }
+
+    pub(super) fn late_body(&self, statements: &[Statement]) -> LateBody {
+        let statements = statements.iter().map(|s| (s.clone(), Mutex::default()));
+        LateBody {
+            statements: statements.collect(),
+            levels: self.scopes.levels.clone(),
+            enclosing: self.enclosing.clone(),
+            handling: self.handling,
+        }
+    }
+}
+
+/// The compiler's state during one call.
+pub struct LateCompiler<'p> {
+    program: &'p LateProgram,
+    scopes: Scopes,
+    targets: Target,
+    /// The scope of the next statement, and the context that it was derived from.
+    scope: Arc<NameScope>,
+    context: Option<Arc<Context>>,
+}
+
+impl<'p> LateCompiler<'p> {
+    /// Starts a call. Also returns the procedure's body.
+    pub fn new(program: &'p LateProgram) -> (Self, LateBody) {
+        let kind = StatementKind::Block(program.block.clone());
+        let body = LateBody {
+            statements: vec![(Statement { kind, span: 0..0 }, Mutex::default())],
+            levels: program.scopes.levels.clone(),
+            enclosing: Vec::new(),
+            handling: 0,
+        };
+        let mut scopes = program.scopes.clone();
+        scopes.is_late = true;
+        let compiler = Self {
+            program,
+            scopes,
+            targets: 0,
+            scope: Arc::clone(&program.scope),
+            context: None,
+        };
+        (compiler, body)
+    }
+
+    /// The slots that the call's frame needs so far.
+    pub fn slots(&self) -> usize {
+        self.scopes.slots.len()
+    }
+
+    /// Follows a change of the search path or the role, or the creation of the temporary schema.
+    pub fn follow(&mut self, context: Option<&Arc<Context>>) {
+        let is_seen =
+            |new: &&Arc<Context>| self.context.as_ref().is_some_and(|c| Arc::ptr_eq(c, new));
+        let Some(context) = context.filter(|new| !is_seen(new)) else {
+            return;
+        };
+        self.context = Some(Arc::clone(context));
+        let (mut scope, own) = (name_scope(context), &self.program.scope.actor);
+        match own.definer {
+            Some(_) => scope.actor.clone_from(own),
+            None => scope.actor.exempt = own.exempt,
+        }
+        if scope != *self.scope {
+            self.scope = Arc::new(scope);
+            self.scopes.reshaped += 1;
+        }
+    }
+
+    /// The transaction's catalogue under the procedure's search path.
+    pub fn scoped(&self, catalog: &Arc<Catalog>) -> Arc<Catalog> {
+        catalog.scoped(&self.scope)
+    }
+
+    /// The code of statement number `n` of `body`.
+    pub fn statement(
+        &mut self,
+        catalog: &Arc<Catalog>,
+        body: &LateBody,
+        n: usize,
+    ) -> Result<Option<Arc<Code>>> {
+        let (statement, cache) = &body.statements[n];
+        let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let reshaped = self.scopes.reshaped;
+        if let Some(cached) = &*cache
+            && cached.reshaped == reshaped
+            && cached.dependencies.hold_in(catalog)
+        {
+            return Ok(cached.code.clone());
+        }
+        let catalog = self.scoped(catalog);
+        let mut compiler = Compiler::new(&catalog, &self.program.def);
+        compiler.scopes = std::mem::take(&mut self.scopes);
+        compiler.scopes.levels.clone_from(&body.levels);
+        compiler.enclosing.clone_from(&body.enclosing);
+        compiler.outs.clone_from(&self.program.outs);
+        compiler.shape = self.program.shape.clone();
+        (compiler.handling, compiler.targets) = (body.handling, self.targets);
+        let (code, dependencies) = Dependencies::record(&catalog, || compiler.statement(statement));
+        (self.scopes, self.targets) = (compiler.scopes, compiler.targets);
+        let code = code?.map(Arc::new);
+        *cache = Some(Compiled {
+            code: code.clone(),
+            dependencies,
+            reshaped,
+        });
+        Ok(code)
+    }
+
+    /// Where the columns of a row that EXECUTE has produced go.
+    pub fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
+        self.scopes.places(targets, columns)
+    }
+
+    /// 42804 unless the procedure returns rows with these columns.
+    pub fn check_result(&self, columns: &[Column]) -> Result<()> {
+        let types: Vec<_> = columns.iter().map(|column| column.data_type).collect();
+        super::results::check_row(&self.program.def, &types)
+    }
+}

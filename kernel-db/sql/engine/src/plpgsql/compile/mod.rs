@@ -1,0 +1,338 @@
+//! From syntax tree to program: variables become slots, SQL is prepared, routes are collected.
+
+mod arrays;
+mod block;
+mod control;
+mod execute;
+mod fragment;
+mod late;
+mod record;
+mod results;
+mod trigger;
+
+use std::sync::Arc;
+
+use super::code::{Code, Destination, Program, ResultShape, Target};
+use super::scope::Scopes;
+use crate::catalog::{ArgMode, Catalog, Dependencies, Flag, FunctionDef};
+use crate::exec::replay::Site;
+use crate::plan::Routing;
+use crate::prepare::Name;
+use crate::{DataType, Value};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::plpgsql::ast::{Block, Statement, StatementKind};
+pub use late::{LateBody, LateCompiler, LateProgram};
+
+/// Compiles a parsed body.
+pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Result<Program> {
+    let start = || {
+        let mut compiler = Compiler::new(catalog, def);
+        compiler.scopes.columns_win = block.columns_win;
+        match &def.trigger {
+            Some(call) => compiler.declare_trigger(call)?,
+            None => compiler.declare_arguments()?,
+        }
+        Ok::<_, Error>(compiler)
+    };
+    let mut compiler = start()?;
+    let (body, read) = Dependencies::record(catalog, || compiler.block(block));
+    if !block.is_dynamic && !read.has(Flag::DYNAMIC) {
+        let body = match body {
+            Err(error) if compiler.deferred => Code::Fail(error),
+            body => body?,
+        };
+        return Ok(compiler.finish(vec![body]));
+    }
+    // Only a syntax error is certain: tables and record fields may be different at run time.
+    if let Err(error) = body
+        && (error.sqlstate(), compiler.deferred) == ("42601", false)
+        && error.position().is_some()
+    {
+        return Err(error);
+    }
+    Flag::DYNAMIC.note();
+    let mut compiler = start()?;
+    (compiler.sites, compiler.writes) = (Sites::Many, true);
+    let late = Some(Box::new(compiler.late_program(block)));
+    Ok(Program {
+        late,
+        ..compiler.finish(Vec::new())
+    })
+}
+
+/// Which slots all table accesses so far route by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sites {
+    /// No table was touched.
+    None,
+    /// All by this slot.
+    Slot(usize),
+    /// By different ones, or unknown.
+    Many,
+}
+
+/// A loop or block that can be left.
+#[derive(Clone, Debug)]
+struct Enclosing {
+    label: Option<String>,
+    target: Target,
+    is_loop: bool,
+}
+
+struct Compiler<'a> {
+    catalog: &'a Arc<Catalog>,
+    def: &'a FunctionDef,
+    scopes: Scopes,
+    inputs: usize,
+    found: usize,
+    /// The slots that have a value when a call starts.
+    constants: Vec<(usize, Value)>,
+    /// Slots of OUT parameters or TABLE columns.
+    outs: Vec<usize>,
+    shape: ResultShape,
+    enclosing: Vec<Enclosing>,
+    targets: Target,
+    /// Depth of exception handlers around the statement being compiled.
+    handling: usize,
+    sites: Sites,
+    /// A statement has a computed partition key.
+    may_leave: bool,
+    writes: bool,
+    /// The error under way is one that PostgreSQL finds only when it runs the statement.
+    deferred: bool,
+}
+
+impl<'a> Compiler<'a> {
+    fn new(catalog: &'a Arc<Catalog>, def: &'a FunctionDef) -> Self {
+        Self {
+            catalog,
+            def,
+            scopes: Scopes::default(),
+            inputs: 0,
+            found: 0,
+            constants: Vec::new(),
+            outs: Vec::new(),
+            shape: ResultShape::Void,
+            enclosing: Vec::new(),
+            targets: 0,
+            handling: 0,
+            sites: Sites::None,
+            may_leave: false,
+            writes: false,
+            deferred: false,
+        }
+    }
+
+    /// What a caller passes takes the first slots, in order; then come OUT parameters and FOUND. `$n` and the columns of the result
+    /// are as declared.
+    fn declare_arguments(&mut self) -> Result<()> {
+        let def = self.def;
+        self.scopes.push(Some(
+            def.name.rsplit('.').next().unwrap_or(&def.name).to_string(),
+        ));
+        let mut slots = vec![0; def.args.len()];
+        for passed in [true, false] {
+            for (arg, slot) in def.args.iter().zip(&mut slots) {
+                if matches!(arg.mode, ArgMode::In | ArgMode::InOut) == passed {
+                    *slot = self.argument(&arg.name, arg.data_type)?;
+                }
+            }
+            if passed {
+                self.inputs = self.scopes.slots.len();
+            }
+        }
+        for (arg, slot) in def.args.iter().zip(slots) {
+            self.scopes.positional.push(slot);
+            self.scopes.slots[slot].assigned |= arg.mode == ArgMode::InOut;
+            if arg.mode != ArgMode::In {
+                self.outs.push(slot);
+            }
+        }
+        self.found = self.scopes.declare("found", DataType::Bool, false)?;
+        self.shape = match (&def.returns, self.outs.is_empty()) {
+            (returns, _) if returns.set => ResultShape::Set,
+            (_, false) => ResultShape::Out(self.outs.clone()),
+            (returns, true) => match returns.data_type {
+                DataType::Void => ResultShape::Void,
+                DataType::Record => {
+                    return Err(Error::unsupported("RETURNS record")
+                        .hint("use OUT parameters or RETURNS TABLE"));
+                }
+                scalar => ResultShape::Scalar(scalar),
+            },
+        };
+        Ok(())
+    }
+
+    fn argument(&mut self, name: &str, data_type: DataType) -> Result<usize> {
+        if name.is_empty() {
+            self.scopes.slot(data_type)
+        } else {
+            self.scopes.declare(name, data_type, false)
+        }
+    }
+
+    fn finish(self, body: Vec<Code>) -> Program {
+        let mut frame = vec![Value::Null; self.scopes.slots.len()];
+        frame[self.found] = Value::Bool(false);
+        for (slot, value) in self.constants {
+            frame[slot] = value;
+        }
+        let partition_param = match self.sites {
+            Sites::Slot(slot) if slot < self.inputs && !self.scopes.slots[slot].assigned => {
+                Some(slot)
+            }
+            _ => None,
+        };
+        Program {
+            name: self.def.name.clone(),
+            frame,
+            inputs: self.inputs,
+            found: self.found,
+            result: self.shape,
+            body,
+            late: None,
+            partition_param,
+            may_leave: self.may_leave,
+            touches_tables: self.sites != Sites::None || self.may_leave,
+            writes: self.writes,
+        }
+    }
+
+    /// Takes note of what a piece of SQL touches.
+    fn note(&mut self, routing: &Routing, writes: bool) {
+        self.writes |= writes;
+        self.may_leave |= routing.may_leave();
+        let site = match routing.single_param() {
+            _ if routing.is_free() => return,
+            Some(slot) => Sites::Slot(slot),
+            None => Sites::Many,
+        };
+        self.sites = match self.sites {
+            Sites::None => site,
+            same if same == site => same,
+            _ => Sites::Many,
+        };
+    }
+
+    fn new_target(&mut self) -> Target {
+        self.targets += 1;
+        self.targets
+    }
+
+    fn statements(&mut self, statements: &[Statement]) -> Result<Vec<Code>> {
+        if self.scopes.is_late {
+            return Ok(vec![Code::Late(Box::new(self.late_body(statements)))]);
+        }
+        let mut codes = Vec::with_capacity(statements.len());
+        for statement in statements {
+            if let Some(code) = self.statement(statement)? {
+                codes.push(code);
+            }
+        }
+        Ok(codes)
+    }
+
+    /// A statement; one whose SQL does not fit the schema becomes an error raised when it is reached, as in PostgreSQL.
+    fn statement(&mut self, statement: &Statement) -> Result<Option<Code>> {
+        let mark = (self.scopes.depth(), self.enclosing.len(), self.handling);
+        match self.compile_statement(statement) {
+            Err(error) if self.deferred => {
+                self.deferred = false;
+                self.scopes.truncate(mark.0);
+                self.enclosing.truncate(mark.1);
+                self.handling = mark.2;
+                Ok(Some(Code::Fail(error)))
+            }
+            Ok(Some(code)) if self.catalog.traces && !matches!(code, Code::Block(_)) => {
+                let site = self.site(statement, &code);
+                Ok(Some(Code::Traced(Box::new((site, code)))))
+            }
+            other => other,
+        }
+    }
+
+    fn site(&self, statement: &Statement, code: &Code) -> Site {
+        let is_compound = match code {
+            Code::Execute(code) => matches!(code.destination, Destination::Loop { .. }),
+            Code::If { .. } | Code::Case { .. } | Code::Loop { .. } | Code::Foreach(_) => true,
+            _ => matches!(code, Code::ForRange(_) | Code::ForQuery { .. }),
+        };
+        let (body, names) = (&self.def.body, self.scopes.params().names);
+        let text = body.get(statement.span.clone()).unwrap_or_default();
+        let lines = text.lines().take(if is_compound { 1 } else { usize::MAX });
+        // A variable is also known under the label of its block.
+        let is_plain = |name: &str| match name.split_once('.') {
+            Some((record, _)) => matches!(names.get(record), Some(Name::Row(_))),
+            None => true,
+        };
+        let variables = names.iter().filter_map(|(name, meaning)| match meaning {
+            Name::Slot(slot) if is_plain(name) && !name.contains('\0') => {
+                Some((name.clone(), *slot))
+            }
+            _ => None,
+        });
+        let before = body.get(..statement.span.start).unwrap_or_default();
+        Site {
+            function: self.def.name.clone(),
+            line: Some(1 + before.matches('\n').count()),
+            text: lines.map(str::trim).collect::<Vec<_>>().join(" "),
+            variables: variables.collect(),
+            is_compound,
+        }
+    }
+
+    fn compile_statement(&mut self, statement: &Statement) -> Result<Option<Code>> {
+        let code = match &statement.kind {
+            StatementKind::Null => return Ok(None),
+            StatementKind::Block(block) => self.block(block)?,
+            StatementKind::Assign { target, value } => self.assign(target, value)?,
+            StatementKind::AssignElement {
+                target,
+                subscripts,
+                value,
+            } => self.assign_element(target, subscripts, value)?,
+            StatementKind::Execute(execute) => self.execute(execute)?,
+            StatementKind::Foreach(foreach) => self.foreach(foreach)?,
+            StatementKind::If { arms, otherwise } => Code::If {
+                arms: self.arms(arms)?,
+                otherwise: self.statements(otherwise)?,
+            },
+            StatementKind::Case {
+                operand,
+                arms,
+                otherwise,
+            } => self.case(operand, arms, otherwise)?,
+            StatementKind::Loop { label, body } => self.plain_loop(label, None, body)?,
+            StatementKind::While {
+                label,
+                condition,
+                body,
+            } => self.plain_loop(label, Some(condition), body)?,
+            StatementKind::ForRange(range) => self.for_range(range)?,
+            StatementKind::ForQuery {
+                label,
+                targets,
+                query,
+                body,
+            } => self.for_query(label, targets, query, body)?,
+            StatementKind::Leave { again, label, when } => {
+                self.leave(*again, label.as_deref(), when.as_ref())?
+            }
+            StatementKind::Return(value) => self.return_value(value.as_ref())?,
+            StatementKind::ReturnNext(value) => self.return_next(value.as_ref())?,
+            StatementKind::ReturnQuery(query) => self.return_query(query)?,
+            StatementKind::Raise(raise) => self.raise(raise)?,
+            StatementKind::Assert { condition, message } => {
+                self.assert(condition, message.as_ref())?
+            }
+            StatementKind::Sql { text, into } => self.sql(text, into.as_ref())?,
+            StatementKind::Perform(query) => Code::Sql {
+                statement: self.prepare(query)?,
+                into: None,
+            },
+            StatementKind::Diagnostics { stacked, items } => self.diagnostics(*stacked, items)?,
+        };
+        Ok(Some(code))
+    }
+}

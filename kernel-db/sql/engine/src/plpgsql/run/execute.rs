@@ -1,0 +1,125 @@
+//! Statements that are planned when they run: EXECUTE, and all statements of a procedure with DDL.
+
+use super::{Flow, Run};
+use crate::exec::ExecCtx;
+use crate::plpgsql::code::{Destination, ExecuteCode, Place};
+use crate::plpgsql::compile::{LateBody, LateCompiler};
+use crate::plpgsql::scope::Variable;
+use crate::prepare::{Column, Kind, ParamScope, prepare_syntax};
+use crate::{Value, text};
+use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::parser::parse_many;
+
+/// Parsing and planning this much text costs one step of the budget.
+const TEXT_BYTES_PER_STEP: usize = 4;
+/// The steps that even the shortest statement takes to parse and plan.
+const STATEMENT_STEPS: usize = 100;
+
+/// The result of a command's last statement.
+#[derive(Default)]
+struct Executed {
+    /// None if the statement returns no rows.
+    columns: Option<Vec<Column>>,
+    rows: Vec<Vec<Value>>,
+}
+
+impl<'p> Run<'p> {
+    fn compiler(&mut self) -> Result<&mut LateCompiler<'p>> {
+        let compiler = self.late.as_deref_mut();
+        compiler.ok_or_else(|| Error::internal("a dynamic statement in a compiled procedure"))
+    }
+
+    fn extend_frame(&mut self) -> Result<()> {
+        let slots = self.compiler()?.slots();
+        self.frame.resize(slots, Value::Null);
+        Ok(())
+    }
+
+    pub(super) fn late(&mut self, ctx: &mut ExecCtx<'_>, body: &LateBody) -> Result<Flow> {
+        for n in 0..body.count() {
+            self.compiler()?.follow(ctx.env.context.as_ref());
+            let Some(code) = self.compiler()?.statement(ctx.catalog(), body, n)? else {
+                continue;
+            };
+            self.extend_frame()?;
+            let flow = self.statement(ctx, &code)?;
+            if flow != Flow::Next {
+                return Ok(flow);
+            }
+        }
+        Ok(Flow::Next)
+    }
+
+    pub(super) fn execute(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Flow> {
+        let Executed { columns, rows } = self.run_command(ctx, code)?;
+        let no_cursor = || Error::new("42P11", "cannot open this command as a cursor");
+        match &code.destination {
+            Destination::Nowhere => {}
+            Destination::Into { strict, targets } => {
+                let message = "INTO used with a command that cannot return data";
+                let columns = columns.ok_or_else(|| Error::new("42601", message))?;
+                match rows.len() {
+                    0 if *strict => return Err(Error::new("P0002", "query returned no rows")),
+                    2.. if *strict => {
+                        return Err(Error::new("P0003", "query returned more than one row"));
+                    }
+                    _ => {}
+                }
+                let places = self.places(targets, &columns)?;
+                let mut first = rows.into_iter().next().unwrap_or_default();
+                self.store_result(ctx, &places, &mut first)?;
+            }
+            Destination::Loop {
+                targets,
+                target,
+                body,
+            } => {
+                let columns = columns.ok_or_else(no_cursor)?;
+                let places = self.places(targets, &columns)?;
+                return self.for_rows(ctx, *target, rows.into(), &places, body);
+            }
+            Destination::Result => {
+                let columns = columns.ok_or_else(no_cursor)?;
+                self.compiler()?.check_result(&columns)?;
+                self.return_rows(ctx, rows)?;
+            }
+        }
+        Ok(Flow::Next)
+    }
+
+    fn places(&mut self, targets: &[Variable], columns: &[Column]) -> Result<Vec<Place>> {
+        let places = self.compiler()?.places(targets, columns)?;
+        self.extend_frame()?;
+        Ok(places)
+    }
+
+    /// Runs the statements of the command. Each is planned after the one before it has run.
+    fn run_command(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Executed> {
+        let command = text::to_text(&code.command.eval(ctx, &self.frame)?);
+        let command = command
+            .ok_or_else(|| Error::new("22004", "query string argument of EXECUTE is null"))?;
+        let params = code.using.iter().map(|value| value.eval(ctx, &self.frame));
+        let params = params.collect::<Result<Vec<Value>>>()?;
+        let types: Vec<_> = code.using.iter().map(|v| Some(v.data_type)).collect();
+        let scope = ParamScope::positional(&types);
+        let steps = STATEMENT_STEPS + command.len() / TEXT_BYTES_PER_STEP;
+        ctx.env.budget.step(steps as u64)?;
+        let mut last = Executed::default();
+        self.row_count = 0;
+        for (statement, text) in parse_many(&command)? {
+            self.compiler()?.follow(ctx.env.context.as_ref());
+            let catalog = self.compiler()?.scoped(ctx.catalog());
+            let prepared = prepare_syntax(&catalog, &statement, &text, &scope)?;
+            if matches!(prepared.kind, Kind::Session(_)) {
+                return Err(Error::unsupported("a session command in EXECUTE"));
+            }
+            let done = prepared.run_quiet(ctx, &params)?;
+            self.row_count = i64::try_from(done.count).unwrap_or(i64::MAX);
+            last = Executed {
+                columns: prepared.returns_rows().then_some(prepared.columns),
+                rows: done.rows,
+            };
+        }
+        Ok(last)
+    }
+}

@@ -1,0 +1,7 @@
+//! What a transaction needs to change the schema: its private catalogue, its locks and its ids.
+
+mod access;
+mod uncommitted;
+
+pub use access::{Lock, Mode, RESTART, SchemaAccess};
+pub use uncommitted::{PENDING, Uncommitted};

@@ -1,0 +1,304 @@
+//! SQL work as transactions of one partition: statements, and steps of an index backfill.
+//!
+//! Each reads the partition's version row. If a later schema change may concern what the work was
+//! planned against, it ends with `DB001` and changes nothing. The gateway then plans it again.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+
+use super::Value;
+use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
+use super::exec::{ExecCtx, Outcome, before_commit};
+use super::fingerprint::RequestHash;
+use super::prepare::Prepared;
+use kernel_base::context::Context;
+use kernel_base::error::{Error, Result};
+use kernel_base::fingerprint::Fingerprint;
+use kernel_base::schema_version::{is_unaffected, version_of};
+use kernel_base::transaction::{LeaseAsk, Store, Transaction, TxnEnv};
+
+/// SQLSTATE of "the schema has changed since the statement was planned" (class Retry).
+pub const SCHEMA_CHANGED: &str = "DB001";
+
+/// The key of every group's version row (`kernel_base::schema_version`).
+pub fn schema_version_key() -> Bytes {
+    // Every transaction reads it: its bytes are made once.
+    static KEY: LazyLock<Bytes> = LazyLock::new(|| meta_key(b"schema"));
+    KEY.clone()
+}
+
+/// The row of the system group that holds the whole catalogue, up to store format 5.
+pub fn legacy_catalog_key() -> Bytes {
+    meta_key(b"catalog")
+}
+
+/// The row of the system group's store that holds the nodes and where every group's replicas are.
+pub fn topology_key() -> Bytes {
+    meta_key(b"topology")
+}
+
+pub fn meta_key(name: &[u8]) -> Bytes {
+    let mut key = Vec::with_capacity(6 + name.len());
+    key.extend_from_slice(&META_TABLE_ID.to_be_bytes());
+    key.extend_from_slice(&0u16.to_be_bytes());
+    key.extend_from_slice(name);
+    key.into()
+}
+
+/// Statements that run as one transaction in one partition. Its reply decodes with [`Outcomes::decode`].
+#[derive(Clone, Debug)]
+pub struct SqlTransaction {
+    pub statements: Vec<(Arc<Prepared>, Vec<Value>)>,
+    /// A catalogue in which all plans are valid. None: that of the first plan.
+    pub catalog: Option<Arc<Catalog>>,
+    /// A schema version in which all plans are valid.
+    pub schema_version: u64,
+    /// Text shown in dbos.statements.
+    pub label: Arc<str>,
+    /// Becomes `TxnEnv::context`.
+    pub context: Option<Arc<Context>>,
+    /// The hash of the statements' texts, without their parameters.
+    pub texts: RequestHash,
+    runs: Runs,
+}
+
+/// What the runs of a transaction on this node have done. A copy has not run.
+#[derive(Debug, Default)]
+struct Runs {
+    succeeded: AtomicBool,
+    waited: AtomicBool,
+}
+
+impl Clone for Runs {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl SqlTransaction {
+    pub fn new(statements: Vec<(Arc<Prepared>, Vec<Value>)>, label: impl Into<Arc<str>>) -> Self {
+        let schema_version = statements.first().map_or(0, |(p, _)| p.version);
+        Self {
+            statements,
+            catalog: None,
+            schema_version,
+            label: label.into(),
+            context: None,
+            texts: RequestHash::default(),
+            runs: Runs::default(),
+        }
+    }
+
+    /// Whether it has waited for a change. None if no run on this node has waited or succeeded.
+    #[inline]
+    pub fn has_waited(&self) -> Option<bool> {
+        let waited = self.runs.waited.load(Ordering::Relaxed);
+        (waited || self.runs.succeeded.load(Ordering::Relaxed)).then_some(waited)
+    }
+
+    /// Forgets its runs, so that it can be reused for another call.
+    #[inline]
+    pub fn forget_runs(&mut self) {
+        self.runs = Runs::default();
+    }
+
+    /// The same transaction at a later version, in which its plans are still valid.
+    pub fn in_catalog(self, catalog: Arc<Catalog>) -> Self {
+        Self {
+            schema_version: catalog.version,
+            catalog: Some(catalog),
+            ..self
+        }
+    }
+
+    /// The same transaction on behalf of a connection.
+    pub fn with_context(self, context: Arc<Context>) -> Self {
+        Self {
+            context: Some(context),
+            ..self
+        }
+    }
+}
+
+impl Transaction for SqlTransaction {
+    fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
+        env.context.clone_from(&self.context);
+        let result = self.run_all(store, env);
+        if env.wait.as_ref().is_some_and(|w| w.until_us.is_some())
+            && let Some((first, _)) = self.statements.first()
+        {
+            first.has_waited.store(true, Ordering::Relaxed);
+            self.runs.waited.store(true, Ordering::Relaxed);
+        }
+        let lease = env.lease.as_ref().and_then(|lease| lease.asked.as_ref());
+        if matches!(lease, Some(LeaseAsk::Recalls { .. })) {
+            self.runs.waited.store(true, Ordering::Relaxed);
+        }
+        self.runs.succeeded.store(result.is_ok(), Ordering::Relaxed);
+        result
+    }
+
+    fn read_only(&self) -> bool {
+        self.statements.iter().all(|(p, _)| !p.writes())
+    }
+
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        let mut hash = self.texts;
+        for (_, params) in &self.statements {
+            hash.add_params(params);
+        }
+        Some(hash.finish(self.context.as_deref()?))
+    }
+
+    fn is_for_client(&self) -> bool {
+        true
+    }
+
+    fn may_wait(&self) -> bool {
+        let first = self.statements.first();
+        first.is_some_and(|(first, _)| first.has_waited.load(Ordering::Relaxed))
+    }
+
+    fn label(&self) -> &str {
+        &self.label
+    }
+}
+
+impl SqlTransaction {
+    fn run_all(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
+        check_version(store, self.schema_version, |key| {
+            let mut statements = self.statements.iter();
+            statements.any(|(prepared, _)| prepared.dependencies.contains(key))
+        })?;
+        let Some((first, _)) = self.statements.first() else {
+            return Ok(Outcomes::encode(&[]));
+        };
+        let mut ctx = ExecCtx::new(
+            store,
+            env,
+            self.catalog.as_ref().unwrap_or(&first.catalog),
+            None,
+        );
+        // One alone needs no list.
+        if let [(only, params)] = &self.statements[..] {
+            return only.run_to_reply(&mut ctx, params);
+        }
+        let mut outcomes = Vec::with_capacity(self.statements.len());
+        for (statement, params) in &self.statements {
+            let outcome = statement.run_alone(&mut ctx, params);
+            outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
+        }
+        Outcomes::before_commit(&outcomes, &mut ctx)?;
+        Ok(Outcomes::encode(&outcomes))
+    }
+}
+
+/// DB001 unless the partition's version row shows that no key for which `depends_on` is true has
+/// changed after version `planned`.
+#[inline]
+fn check_version(
+    store: &mut dyn Store,
+    planned: u64,
+    depends_on: impl Fn(Key) -> bool,
+) -> Result<()> {
+    let row = store.get(&schema_version_key(), None)?;
+    let version = version_of(row.as_deref());
+    if version <= planned || is_unaffected(row.as_deref(), planned, |key| depends_on(Key(key))) {
+        return Ok(());
+    }
+    Err(schema_changed(planned, version))
+}
+
+pub fn schema_changed(planned: u64, version: u64) -> Error {
+    let message = format!("schema changed: planned for version {planned}, found version {version}");
+    Error::retry(SCHEMA_CHANGED, message)
+}
+
+/// Replies of a transaction's statements, in order.
+pub struct Outcomes;
+
+impl Outcomes {
+    pub fn encode(outcomes: &[Outcome]) -> Bytes {
+        kernel_sql_types::reply::encode(outcomes)
+    }
+
+    pub fn decode(bytes: &Bytes) -> Result<Vec<Outcome>> {
+        kernel_sql_types::reply::decode(bytes)
+    }
+
+    /// Runs the deferred checks of an implicit transaction. A violation fails its last statement.
+    pub fn before_commit(outcomes: &[Outcome], ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let earlier = &outcomes[..outcomes.len().saturating_sub(1)];
+        before_commit(ctx).map_err(|error| Self::before(earlier, error))
+    }
+
+    /// `error` of the statement that came after `outcomes`.
+    pub fn before(outcomes: &[Outcome], error: Error) -> Error {
+        match outcomes {
+            [] => error,
+            _ => error.after(Self::encode(outcomes)),
+        }
+    }
+}
+
+/// Fills an index from at most `max_rows` rows after the row key `after`. Its reply decodes with [`Backfill::decode`].
+#[derive(Clone, Debug)]
+pub struct Backfill {
+    pub catalog: Arc<Catalog>,
+    pub table: u32,
+    pub index: u16,
+    pub after: Option<Bytes>,
+    pub max_rows: usize,
+}
+
+impl Backfill {
+    /// A step over the table with the storage id `table`, in whatever database that is.
+    pub fn new(
+        catalog: &Arc<Catalog>,
+        table: u32,
+        index: u16,
+        after: Option<Bytes>,
+        max_rows: usize,
+    ) -> Self {
+        let schema = (catalog.table_by_id(table)).and_then(|t| catalog.object(t.meta.parent));
+        let mut scope = NameScope::default();
+        scope.database = schema.map_or(scope.database, |schema| schema.meta().parent);
+        Self {
+            catalog: catalog.scoped(&Arc::new(scope)),
+            table,
+            index,
+            after,
+            max_rows,
+        }
+    }
+
+    /// Entries are in other partitions than their rows.
+    pub fn is_global(&self) -> bool {
+        let table = self.catalog.table_by_id(self.table);
+        table.is_some_and(|table| {
+            let mut indexes = table.indexes.iter();
+            indexes.any(|i| i.id == self.index && table.is_global(i))
+        })
+    }
+
+    /// Where to go on (`after` of the next step), none when the index is complete in this partition.
+    pub fn decode(reply: &Bytes) -> Option<Bytes> {
+        (!reply.is_empty()).then(|| reply.clone())
+    }
+}
+
+impl Transaction for Backfill {
+    fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
+        let table = self.catalog.table_by_id(self.table);
+        let object = table.map(|table| Key::object(table.meta.oid));
+        check_version(store, self.catalog.version, |key| Some(key) == object)?;
+        let next = super::exec::backfill(self, store, env)?;
+        Ok(next.unwrap_or_default())
+    }
+
+    fn label(&self) -> &str {
+        "fill index"
+    }
+}

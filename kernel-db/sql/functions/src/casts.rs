@@ -1,0 +1,54 @@
+//! Casts that the binder plans as function calls.
+
+use super::{Args, Function, Volatility};
+use kernel_sql_types::cast::{CastContext, Session, cast_in};
+use kernel_sql_types::{DataType, Value};
+
+/// The name of [`stable_cast`], which no call can mean.
+pub const STABLE_CAST: &str = "cast";
+
+/// A cast that depends on the session or the catalogue. As a stable function it is never evaluated
+/// while a statement is planned or routed.
+pub fn stable_cast(to: DataType) -> Function {
+    Function {
+        name: STABLE_CAST,
+        args: vec![DataType::Unknown],
+        ret: to,
+        strict: true,
+        volatility: Volatility::Stable,
+        eval: |args, context| {
+            let session = Session {
+                catalog: context.catalog,
+                now: Some(context.wall_us),
+            };
+            cast_in(&args[0], context.ret, CastContext::Explicit, Some(session))
+        },
+    }
+}
+
+/// The name of [`read_time`], which no call can mean.
+pub const READ_TIME: &str = "relative time";
+
+/// The stable cast of a literal such as `now` or `today`.
+pub fn read_time(to: DataType) -> Function {
+    Function {
+        name: READ_TIME,
+        ..stable_cast(to)
+    }
+}
+
+/// The cast from `"char"` to integer. The value alone does not tell it from the cast of a text.
+pub fn char_code() -> Function {
+    Function {
+        name: "int4",
+        args: vec![DataType::Char],
+        ret: DataType::Int4,
+        strict: true,
+        volatility: Volatility::Immutable,
+        eval: |args, _| {
+            let byte = kernel_sql_types::text::parse_escaped(args.text(0)?)
+                .map_or(b'\\', |bytes| bytes.first().copied().unwrap_or(0));
+            Ok(Value::Int4(byte.cast_signed().into()))
+        },
+    }
+}

@@ -1,0 +1,255 @@
+//! Functions and operators of regular expressions. Positions count characters, from 1.
+
+mod pattern;
+mod syntax;
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::overload::{Overload, TEXT_ARRAY, f};
+use super::{Args, FnCtx, check_size};
+use kernel_base::error::{Error, Result};
+use kernel_sql_types::DataType::{Bool, Int4, Text};
+use kernel_sql_types::{Value, array};
+use pattern::{Match, Pattern};
+use syntax::{Options, similar_to_regex};
+
+#[rustfmt::skip]
+pub(super) static FUNCTIONS: &[Overload] = &[
+    f("~", &[Text, Text], Bool, |args, _| Ok(is_match(args, false)?.into())),
+    f("!~", &[Text, Text], Bool, |args, _| Ok((!is_match(args, false)?).into())),
+    f("~*", &[Text, Text], Bool, |args, _| Ok(is_match(args, true)?.into())),
+    f("!~*", &[Text, Text], Bool, |args, _| Ok((!is_match(args, true)?).into())),
+    f("regexp_like", &[Text, Text, Text], Bool, like).optional(1),
+    f("regexp_match", &[Text, Text, Text], TEXT_ARRAY, first_match).optional(1),
+    f("regexp_count", &[Text, Text, Int4, Text], Int4, count).optional(2),
+    f("regexp_substr", &[Text, Text, Int4, Int4, Text, Int4], Text, substr).optional(4),
+    f("regexp_instr", &[Text, Text, Int4, Int4, Int4, Text, Int4], Int4, instr).optional(5),
+    f("regexp_replace", &[Text, Text, Text, Text], Text, replace).optional(1),
+    f("regexp_replace", &[Text, Text, Text, Int4], Text, replace_from),
+    f("regexp_replace", &[Text, Text, Text, Int4, Int4, Text], Text, replace_from).optional(1),
+    f("regexp_split_to_array", &[Text, Text, Text], TEXT_ARRAY, split_to_array).optional(1),
+    f("substring", &[Text, Text], Text, |args, _| substring(args.text(0)?, args.text(1)?)),
+    f("substring", &[Text, Text, Text], Text, |args, _| substring(args.text(0)?, &similar(&args[1..])?)),
+    f("similar_to_escape", &[Text, Text], Text, |args, _| similar(args).map(Value::from)).optional(1),
+];
+
+/// Whether the first argument matches the second.
+pub(super) fn is_match(args: &[Value], ignore_case: bool) -> Result<bool> {
+    let mut options = Options::default();
+    options.ignore_case = ignore_case;
+    Ok(Pattern::compile(args.text(1)?, options)?.is_match(args.text(0)?))
+}
+
+/// Compiles the second argument with the flags at `flags_index`, if the call has them. Also returns
+/// whether they ask for all matches.
+fn compile(args: &[Value], flags_index: usize) -> Result<(Rc<Pattern>, bool)> {
+    let flags = args
+        .get(flags_index)
+        .and_then(Value::as_str)
+        .unwrap_or_default();
+    let mut options = Options::default();
+    for flag in flags.chars().filter(|flag| *flag != 'g') {
+        if !options.set(flag)? {
+            let message = format!("invalid regular expression option: \"{flag}\"");
+            return Err(Error::new("22023", message));
+        }
+    }
+    Ok((
+        Pattern::compile(args.text(1)?, options)?,
+        flags.contains('g'),
+    ))
+}
+
+fn compile_without_global(args: &[Value], flags_index: usize) -> Result<Rc<Pattern>> {
+    match compile(args, flags_index)? {
+        (pattern, false) => Ok(pattern),
+        _ => Err(Error::new(
+            "22023",
+            "this function does not support the \"global\" option",
+        )),
+    }
+}
+
+/// An optional integer argument whose default is also its least value.
+fn parameter(args: &[Value], index: usize, name: &str, least: i64) -> Result<usize> {
+    match args.get(index).and_then(Value::as_int).unwrap_or(least) {
+        value if value >= least => Ok(value as usize),
+        value => Err(Error::new(
+            "22023",
+            format!("invalid value for parameter \"{name}\": {value}"),
+        )),
+    }
+}
+
+/// The byte offset of the `start` argument; none beyond the end of the text.
+fn start(args: &[Value], index: usize) -> Result<Option<usize>> {
+    let text = args.text(0)?;
+    let mut offsets = text
+        .char_indices()
+        .map(|(offset, _)| offset)
+        .chain([text.len()]);
+    Ok(offsets.nth(parameter(args, index, "start", 1)? - 1))
+}
+
+fn like(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(compile_without_global(args, 2)?
+        .is_match(args.text(0)?)
+        .into())
+}
+
+/// The groups of a match, or the whole match if the pattern has none.
+fn groups(text: &str, found: &Match) -> Result<Value> {
+    let parts = (1..=found.groups.len().max(1)).map(|number| found.part(number));
+    array::value(
+        Text,
+        parts
+            .map(|part| part.map(|part| &text[part]).into())
+            .collect(),
+    )
+}
+
+fn first_match(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let text = args.text(0)?;
+    let found = compile_without_global(args, 2)?.find(text, 0)?;
+    found.map_or(Ok(Value::Null), |found| groups(text, &found))
+}
+
+/// The rows of `regexp_matches`.
+pub fn all_matches(args: &[Value]) -> Result<impl Iterator<Item = Result<Value>> + use<>> {
+    let (pattern, is_global) = compile(args, 2)?;
+    let (text, mut next) = (args.text(0)?.to_string(), Some(0));
+    Ok(std::iter::from_fn(move || {
+        let found = pattern.find(&text, next.take()?).transpose()?;
+        Some(found.and_then(|found| {
+            next = found.resume(&text).filter(|_| is_global);
+            groups(&text, &found)
+        }))
+    }))
+}
+
+fn count(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let pattern = compile_without_global(args, 3)?;
+    let Some(from) = start(args, 2)? else {
+        return Ok(Value::Int4(0));
+    };
+    let mut matches = pattern.matches(args.text(0)?, from);
+    matches
+        .try_fold(0, |count, found| found.map(|_| count + 1))
+        .map(Value::Int4)
+}
+
+/// For arguments `text, pattern, start, n`, with flags and a group's number from `flags_index` on.
+fn nth_match(args: &[Value], flags_index: usize) -> Result<Option<Range<usize>>> {
+    let (from, nth) = (start(args, 2)?, parameter(args, 3, "n", 1)?);
+    let group = parameter(args, flags_index + 1, "subexpr", 0)?;
+    let pattern = compile_without_global(args, flags_index)?;
+    let text = args.text(0)?;
+    let found = from.and_then(|from| pattern.matches(text, from).nth(nth - 1));
+    Ok(found.transpose()?.and_then(|found| found.part(group)))
+}
+
+fn substr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let text = args.text(0)?;
+    Ok(nth_match(args, 4)?.map(|part| &text[part]).into())
+}
+
+fn instr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let wants_end = match parameter(args, 4, "endoption", 0)? {
+        option @ 0..=1 => option == 1,
+        _ => {
+            return Err(Error::new(
+                "22023",
+                "invalid value for parameter \"endoption\"",
+            ));
+        }
+    };
+    let text = args.text(0)?;
+    let offset = nth_match(args, 5)?.map(|part| if wants_end { part.end } else { part.start });
+    Ok(Value::Int4(offset.map_or(0, |offset| {
+        text[..offset].chars().count() as i32 + 1
+    })))
+}
+
+fn replace(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let (pattern, is_global) = compile(args, 3)?;
+    replaced(args, &pattern, 0, usize::from(!is_global))
+}
+
+fn replace_from(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let nth = if args.len() > 4 {
+        parameter(args, 4, "n", 0)?
+    } else {
+        1
+    };
+    let (pattern, _) = compile(args, 5)?;
+    match start(args, 3)? {
+        Some(from) => replaced(args, &pattern, from, nth),
+        None => Ok(args[0].clone()),
+    }
+}
+
+/// Replaces the `nth` match from byte `from` on; all of them if `nth` is 0.
+fn replaced(args: &[Value], pattern: &Pattern, from: usize, nth: usize) -> Result<Value> {
+    let (text, replacement) = (args.text(0)?, args.text(2)?);
+    let (mut out, mut copied) = (String::new(), 0);
+    let matches = pattern.matches(text, from).skip(nth.saturating_sub(1));
+    for found in matches.take(if nth == 0 { usize::MAX } else { 1 }) {
+        let found = found?;
+        out.push_str(&text[copied..found.whole.start]);
+        copied = found.whole.end;
+        let mut chars = replacement.chars();
+        while let Some(c) = chars.next() {
+            match (c, (c == '\\').then(|| chars.next()).flatten()) {
+                (_, Some(digit @ '1'..='9')) => {
+                    let group = found.groups.get(digit as usize - '1' as usize).cloned();
+                    out.extend(group.flatten().map(|group| &text[group]));
+                }
+                (_, Some('&')) => out.push_str(&text[found.whole.clone()]),
+                (_, Some('\\') | None) => out.push(c),
+                (_, Some(other)) => out.extend([c, other]),
+            }
+            check_size(out.len())?;
+        }
+    }
+    Ok((out + &text[copied..]).into())
+}
+
+/// The parts between matches. An empty match at either end, or right after a match, is ignored.
+pub fn split(args: &[Value]) -> Result<Vec<Value>> {
+    let (text, pattern) = (args.text(0)?, compile_without_global(args, 2)?);
+    let (mut parts, mut begin) = (Vec::new(), 0);
+    for found in pattern.matches(text, 0) {
+        let separator = found?.whole;
+        if separator.start < text.len() && separator.end > begin {
+            parts.push(Value::from(&text[begin..separator.start]));
+            begin = separator.end;
+        }
+        if parts.len() >= array::ELEMENTS_MAX {
+            return Err(array::too_many_elements());
+        }
+    }
+    parts.push(Value::from(&text[begin..]));
+    Ok(parts)
+}
+
+fn split_to_array(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    array::value(Text, split(args)?)
+}
+
+/// The first group of the first match, or the whole match if the pattern has no group.
+fn substring(text: &str, pattern: &str) -> Result<Value> {
+    let found = Pattern::compile(pattern, Options::default())?.find(text, 0)?;
+    Ok(found
+        .and_then(|found| found.part(1))
+        .map(|part| &text[part])
+        .into())
+}
+
+/// The arguments are a SIMILAR TO pattern and an optional escape character.
+fn similar(args: &[Value]) -> Result<String> {
+    similar_to_regex(
+        args.text(0)?,
+        args.get(1).and_then(Value::as_str).unwrap_or("\\"),
+    )
+}

@@ -1,0 +1,168 @@
+//! The grammar of GRANT, REVOKE and ALTER DEFAULT PRIVILEGES.
+
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::Token;
+
+use super::{DefaultPrivileges, GrantStatement, Membership, Objects, RoleSpec, Terms};
+use crate::ddl::namespace::Kind;
+use crate::ddl::namespace::parse::target;
+use crate::ddl::tokens::{Parsed, eat, expect, name};
+use crate::ddl::{Ddl, Parse, refused};
+use kernel_base::error::Error;
+
+const KINDS: [(&str, Kind); 7] = [
+    ("table", Kind::Table),
+    ("sequence", Kind::Sequence),
+    ("function", Kind::Function),
+    ("routine", Kind::Function),
+    ("type", Kind::Type),
+    ("schema", Kind::Schema),
+    ("database", Kind::Database),
+];
+
+/// Kinds of objects that have privileges in PostgreSQL, and do not exist here or have none.
+const MISSING: [&str; 8] = [
+    "all procedures",
+    "domain",
+    "foreign",
+    "language",
+    "large object",
+    "parameter",
+    "procedure",
+    "tablespace",
+];
+
+pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
+    if eat(p, "alter default privileges") {
+        return default_privileges(p).map(Some);
+    }
+    let is_grant = eat(p, "grant");
+    if !is_grant && !eat(p, "revoke") {
+        return Ok(None);
+    }
+    let only_admin = !is_grant && eat(p, "admin option for");
+    let mut terms = privileges(p, is_grant)?;
+    if p.peek_token_ref().token == Token::LParen {
+        let error = Error::unsupported("a privilege on a column");
+        let hint = "grant the privilege on a view that has these columns";
+        return Ok(Some(refused(p, error.hint(hint))));
+    }
+    if only_admin || !eat(p, "on") {
+        return membership(p, terms, only_admin).map(Some);
+    }
+    // A table may have the name of a kind.
+    let is_table = matches!(&p.peek_nth_token_ref(1).token, Token::Comma | Token::Period)
+        || ["to", "from"].iter().any(|word| is_second(p, word));
+    if let Some(what) = MISSING.iter().find(|words| !is_table && eat(p, words)) {
+        let what = format!("a privilege on {}", what.to_uppercase());
+        return Ok(Some(refused(p, Error::unsupported(what))));
+    }
+    let (kind, objects) = if eat(p, "all") {
+        let kind = plural_kind(p, &KINDS[..4])?;
+        expect(p, "in schema")?;
+        (kind, Objects::InSchemas(p.parse_comma_separated(name)?))
+    } else {
+        let found = KINDS.iter().find(|(word, ..)| !is_table && eat(p, word));
+        let &(_, kind) = found.unwrap_or(&KINDS[0]);
+        let targets = p.parse_comma_separated(|p| target(p, kind))?;
+        (kind, Objects::Named(targets))
+    };
+    grantees(p, &mut terms)?;
+    Ok(Some(Ddl::Grant(GrantStatement {
+        terms,
+        kind,
+        objects,
+    })))
+}
+
+fn is_second(p: &Parser<'_>, word: &str) -> bool {
+    matches!(&p.peek_nth_token_ref(1).token,
+        Token::Word(own) if own.quote_style.is_none() && own.value.eq_ignore_ascii_case(word))
+}
+
+fn plural_kind(p: &mut Parser<'_>, kinds: &[(&str, Kind)]) -> Parsed<Kind> {
+    match kinds.iter().find(|(word, ..)| eat(p, &format!("{word}s"))) {
+        Some((.., kind)) => Ok(*kind),
+        None => p.expected("a kind of objects", p.peek_token()),
+    }
+}
+
+/// What follows GRANT or REVOKE. The words may also be the names of roles.
+fn privileges(p: &mut Parser<'_>, is_grant: bool) -> Parsed<Terms> {
+    let grant_option = !is_grant && eat(p, "grant option for");
+    let words = match eat(p, "all privileges") || eat(p, "all") {
+        true => None,
+        false => Some(p.parse_comma_separated(name)?),
+    };
+    Ok(Terms {
+        is_grant,
+        words,
+        grant_option,
+        ..Terms::default()
+    })
+}
+
+/// `TO` or `FROM`, and the roles.
+fn recipients(p: &mut Parser<'_>, is_grant: bool) -> Parsed<Vec<RoleSpec>> {
+    expect(p, if is_grant { "to" } else { "from" })?;
+    p.parse_comma_separated(|p| {
+        eat(p, "group");
+        RoleSpec::parse(p)
+    })
+}
+
+fn grantees(p: &mut Parser<'_>, terms: &mut Terms) -> Parsed<()> {
+    terms.grantees = recipients(p, terms.is_grant)?;
+    terms.grant_option |= terms.is_grant && eat(p, "with grant option");
+    if eat(p, "granted by") {
+        terms.granted_by = Some(RoleSpec::parse(p)?);
+    }
+    terms.cascade = !terms.is_grant && !eat(p, "restrict") && eat(p, "cascade");
+    Ok(())
+}
+
+fn membership(p: &mut Parser<'_>, terms: Terms, only_admin: bool) -> Parsed<Ddl> {
+    let Some(roles) = terms.words.filter(|_| !terms.grant_option) else {
+        return p.expected("ON", p.peek_token());
+    };
+    let members = recipients(p, terms.is_grant)?;
+    let admin = only_admin || terms.is_grant && eat(p, "with admin option");
+    // The grantor of a membership has no effect in PostgreSQL 15, and is not stored.
+    if eat(p, "granted by") {
+        RoleSpec::parse(p)?;
+    }
+    let _ = !terms.is_grant && (eat(p, "restrict") || eat(p, "cascade"));
+    Ok(Ddl::Membership(Membership {
+        is_grant: terms.is_grant,
+        roles,
+        members,
+        admin,
+    }))
+}
+
+fn default_privileges(p: &mut Parser<'_>) -> Parsed<Ddl> {
+    let (mut roles, mut schemas) = (vec![RoleSpec::Current], Vec::new());
+    loop {
+        if eat(p, "for role") || eat(p, "for user") {
+            roles = p.parse_comma_separated(RoleSpec::parse)?;
+        } else if eat(p, "in schema") {
+            schemas = p.parse_comma_separated(name)?;
+        } else {
+            break;
+        }
+    }
+    let is_grant = eat(p, "grant");
+    if !is_grant {
+        expect(p, "revoke")?;
+    }
+    let mut terms = privileges(p, is_grant)?;
+    expect(p, "on")?;
+    let kind = plural_kind(p, &KINDS[..6])?;
+    grantees(p, &mut terms)?;
+    Ok(Ddl::DefaultPrivileges(DefaultPrivileges {
+        roles,
+        schemas,
+        kind,
+        terms,
+    }))
+}

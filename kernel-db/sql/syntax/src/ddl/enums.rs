@@ -1,0 +1,102 @@
+//! CREATE TYPE, DROP TYPE, and the forms of ALTER TYPE that change an enum's labels.
+
+use sqlparser::ast::ObjectName;
+use sqlparser::keywords::Keyword::{
+    ADD, AFTER, ALTER, AS, BEFORE, CASCADE, CREATE, DROP, ENUM, EXISTS, IF, NOT, RENAME, RESTRICT,
+    TO, TYPE, VALUE,
+};
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::Token;
+
+use super::{Ddl, Parse};
+
+#[derive(Debug)]
+pub enum Statement {
+    Create(ObjectName, Vec<String>),
+    /// CREATE TYPE of any other kind.
+    CreateOther,
+    Add {
+        name: ObjectName,
+        label: String,
+        if_not_exists: bool,
+        /// An existing label, and whether the new one comes after it.
+        neighbor: Option<(String, bool)>,
+    },
+    Rename {
+        name: ObjectName,
+        old: String,
+        new: String,
+    },
+    Drop {
+        names: Vec<ObjectName>,
+        if_exists: bool,
+        cascade: bool,
+    },
+}
+
+pub(super) fn try_parse(parser: &mut Parser<'_>) -> Parse {
+    let statement = if parser.parse_keywords(&[CREATE, TYPE]) {
+        Some(parse_create(parser)?)
+    } else if parser.parse_keywords(&[ALTER, TYPE]) {
+        parse_alter(parser)?
+    } else if parser.parse_keywords(&[DROP, TYPE]) {
+        Some(Statement::Drop {
+            if_exists: parser.parse_keywords(&[IF, EXISTS]),
+            names: parser.parse_comma_separated(|parser| parser.parse_object_name(false))?,
+            cascade: parser.parse_one_of_keywords(&[CASCADE, RESTRICT]) == Some(CASCADE),
+        })
+    } else {
+        None
+    };
+    Ok(statement.map(Ddl::Enum))
+}
+
+fn parse_create(parser: &mut Parser<'_>) -> Result<Statement, ParserError> {
+    let name = parser.parse_object_name(false)?;
+    if !parser.parse_keywords(&[AS, ENUM]) {
+        while !matches!(parser.peek_token_ref().token, Token::EOF | Token::SemiColon) {
+            parser.advance_token();
+        }
+        return Ok(Statement::CreateOther);
+    }
+    parser.expect_token(&Token::LParen)?;
+    let labels = parser.parse_comma_separated0(label, Token::RParen)?;
+    parser.expect_token(&Token::RParen)?;
+    Ok(Statement::Create(name, labels))
+}
+
+fn parse_alter(parser: &mut Parser<'_>) -> Result<Option<Statement>, ParserError> {
+    let name = parser.parse_object_name(false)?;
+    if parser.parse_keywords(&[RENAME, VALUE]) {
+        let old = label(parser)?;
+        parser.expect_keyword_is(TO)?;
+        return Ok(Some(Statement::Rename {
+            name,
+            old,
+            new: label(parser)?,
+        }));
+    }
+    if !parser.parse_keywords(&[ADD, VALUE]) {
+        return Ok(None);
+    }
+    Ok(Some(Statement::Add {
+        name,
+        if_not_exists: parser.parse_keywords(&[IF, NOT, EXISTS]),
+        label: label(parser)?,
+        neighbor: match parser.parse_one_of_keywords(&[BEFORE, AFTER]) {
+            Some(side) => Some((label(parser)?, side == AFTER)),
+            None => None,
+        },
+    }))
+}
+
+fn label(parser: &mut Parser<'_>) -> Result<String, ParserError> {
+    let next = parser.next_token();
+    match next.token {
+        Token::SingleQuotedString(text)
+        | Token::EscapedStringLiteral(text)
+        | Token::UnicodeStringLiteral(text) => Ok(text),
+        Token::DollarQuotedString(text) => Ok(text.value),
+        _ => parser.expected("a label in single quotes", next),
+    }
+}

@@ -1,0 +1,142 @@
+//! Statements about databases, schemas, views and temporary objects, and those that apply to every
+//! kind of object: COMMENT, RENAME, SET SCHEMA and OWNER.
+
+pub(super) mod parse;
+
+use sqlparser::ast::{self, ObjectName};
+
+use super::access::RoleSpec;
+
+/// Drops the connection's temporary objects.
+pub const DISCARD_TEMP: &str = "DISCARD TEMP";
+
+/// An internal statement that the connection runs before each commit, if it has tables with an ON
+/// COMMIT action.
+pub const COMMIT_ACTIONS: &str = "DISCARD TEMP ON COMMIT";
+
+#[derive(Debug)]
+pub enum Statement {
+    CreateDatabase {
+        name: String,
+        /// Lower-case name and value; none for DEFAULT.
+        options: Vec<(String, Option<String>)>,
+    },
+    DropDatabase {
+        name: String,
+        if_exists: bool,
+        force: bool,
+    },
+    CreateSchema {
+        /// None: named after its owner.
+        name: Option<String>,
+        owner: RoleSpec,
+        if_not_exists: bool,
+    },
+    CreateView(CreateView),
+    Drop {
+        kind: Kind,
+        targets: Vec<Target>,
+        if_exists: bool,
+        cascade: bool,
+    },
+    Alter {
+        target: Target,
+        if_exists: bool,
+        action: Action,
+    },
+    Comment {
+        target: Target,
+        text: Option<String>,
+    },
+    DiscardTemp,
+    CommitActions,
+    /// A form that is recognised in order to be refused with 0A000.
+    Unsupported(String),
+}
+
+#[derive(Debug)]
+pub struct CreateView {
+    pub name: ObjectName,
+    pub or_replace: bool,
+    pub temporary: bool,
+    pub columns: Vec<String>,
+    pub query: Box<ast::Query>,
+}
+
+#[derive(Debug)]
+pub enum Action {
+    Rename(String),
+    RenameColumn(String, String),
+    SetSchema(String),
+    Owner(RoleSpec),
+    /// SET of a database, a function or a role.
+    Set(String, SettingValue),
+    /// None: RESET ALL.
+    Reset(Option<String>),
+}
+
+#[derive(Debug)]
+pub enum SettingValue {
+    List(Vec<String>),
+    FromCurrent,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Database,
+    Schema,
+    Table,
+    View,
+    Sequence,
+    Index,
+    Function,
+    Type,
+    Column,
+    Constraint,
+}
+
+impl Kind {
+    pub const ALL: [Self; 10] = [
+        Self::Database,
+        Self::Schema,
+        Self::Table,
+        Self::View,
+        Self::Sequence,
+        Self::Index,
+        Self::Function,
+        Self::Type,
+        Self::Column,
+        Self::Constraint,
+    ];
+
+    /// The keyword, in lower case.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Database => "database",
+            Self::Schema => "schema",
+            Self::Table => "table",
+            Self::View => "view",
+            Self::Sequence => "sequence",
+            Self::Index => "index",
+            Self::Function => "function",
+            Self::Type => "type",
+            Self::Column => "column",
+            Self::Constraint => "constraint",
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Target {
+    pub kind: Kind,
+    /// The dotted name, never empty. A column or a constraint comes after its relation.
+    pub parts: Vec<String>,
+    /// A function's argument types, if they are given.
+    pub args: Option<Vec<ast::DataType>>,
+}
+
+impl Target {
+    pub fn name(&self) -> &str {
+        self.parts.last().map_or("", String::as_str)
+    }
+}

@@ -1,0 +1,76 @@
+//! Identifiers and qualified names, as PostgreSQL reads them.
+
+use sqlparser::ast::{self, BinaryOperator};
+use sqlparser::tokenizer::Span;
+
+use kernel_base::error::{Error, Result};
+
+/// An identifier as PostgreSQL reads it: lower case unless quoted.
+pub fn ident(ident: &ast::Ident) -> String {
+    if ident.quote_style.is_some() {
+        ident.value.clone()
+    } else {
+        ident.value.to_lowercase()
+    }
+}
+
+/// Schema, if given, and name.
+pub fn object_name(name: &ast::ObjectName) -> Result<(Option<String>, String)> {
+    let mut parts = Vec::with_capacity(2);
+    for part in &name.0 {
+        match part {
+            ast::ObjectNamePart::Identifier(i) => parts.push(ident(i)),
+            ast::ObjectNamePart::Function(_) => {
+                return Err(Error::new("42601", format!("invalid name {name}")));
+            }
+        }
+    }
+    let last = parts
+        .pop()
+        .ok_or_else(|| Error::new("42601", "a name is missing"))?;
+    let schema = parts.pop();
+    Ok((schema, last))
+}
+
+/// Span of a name's last part.
+pub fn name_span(name: &ast::ObjectName) -> Span {
+    match name.0.first() {
+        Some(ast::ObjectNamePart::Identifier(i)) => i.span,
+        _ => Span::empty(),
+    }
+}
+
+/// `OPERATOR(pg_catalog.~)`.
+pub fn named_operator(path: &[String]) -> Result<BinaryOperator> {
+    let unknown = || {
+        Error::new(
+            "42883",
+            format!("operator does not exist: {}", path.join(".")),
+        )
+    };
+    let name = match path {
+        [schema, name] if schema == "pg_catalog" => name,
+        [name] => name,
+        _ => return Err(unknown()),
+    };
+    Ok(match name.as_str() {
+        "=" => BinaryOperator::Eq,
+        "<>" | "!=" => BinaryOperator::NotEq,
+        "<" => BinaryOperator::Lt,
+        "<=" => BinaryOperator::LtEq,
+        ">" => BinaryOperator::Gt,
+        ">=" => BinaryOperator::GtEq,
+        "~" => BinaryOperator::PGRegexMatch,
+        "!~" => BinaryOperator::PGRegexNotMatch,
+        "~*" => BinaryOperator::PGRegexIMatch,
+        "!~*" => BinaryOperator::PGRegexNotIMatch,
+        "~~" => BinaryOperator::PGLikeMatch,
+        "!~~" => BinaryOperator::PGNotLikeMatch,
+        "~~*" => BinaryOperator::PGILikeMatch,
+        "!~~*" => BinaryOperator::PGNotILikeMatch,
+        "||" => BinaryOperator::StringConcat,
+        "+" => BinaryOperator::Plus,
+        "-" => BinaryOperator::Minus,
+        other => BinaryOperator::Custom(other.to_string()),
+    })
+}

@@ -1,0 +1,30 @@
+//! VACUUM and ANALYZE.
+
+use crate::words::{Words, quote};
+use kernel_base::error::Result;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Maintenance {
+    pub is_vacuum: bool,
+    /// For each table, a query that names it and its columns.
+    pub queries: Vec<String>,
+}
+
+impl Maintenance {
+    pub(super) fn parse(words: &mut Words<'_>, is_vacuum: bool) -> Result<Self> {
+        words.list()?;
+        for option in ["FULL", "FREEZE", "VERBOSE", "ANALYZE", "ANALYSE"] {
+            words.eat(option);
+        }
+        let mut queries = Vec::new();
+        while queries.is_empty() && words.peek().is_some() || words.eat(",") {
+            let table = quote(&words.qualified_name()?, ".");
+            let columns = match words.column_list()?.as_slice() {
+                [] => "*".to_owned(),
+                columns => quote(columns, ", "),
+            };
+            queries.push(format!("SELECT {columns} FROM {table}"));
+        }
+        Ok(Self { is_vacuum, queries })
+    }
+}

@@ -1,0 +1,24 @@
+//! Introspection: the rows of `pg_catalog`, `information_schema` and `dbos`, and the functions that
+//! describe objects.
+//!
+//! Nothing here is stored. A statement computes a relation's rows from its transaction's catalogue,
+//! so it sees that transaction's own DDL. What only the nodes know comes through `SystemTables`.
+//!
+//! Left out on purpose: built-in functions, operators and casts are not listed, and tables have no
+//! row types.
+
+mod definitions;
+mod deparse;
+pub(crate) mod functions;
+pub(crate) mod lookups;
+mod model;
+pub(crate) mod oid;
+pub(crate) mod privileges;
+pub(crate) mod reg;
+mod relations;
+mod rows;
+mod sequences;
+pub(crate) mod sets;
+mod sizes;
+
+pub(crate) use relations::rows;

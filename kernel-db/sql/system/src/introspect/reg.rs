@@ -1,0 +1,282 @@
+//! The `reg` types: from an object's name to its oid, and back.
+
+use std::sync::Arc;
+
+use sqlparser::ast;
+
+use super::model::{
+    Class, enum_of, function_by_oid, is_listed, object_by_oid, qualified, schema_by_oid,
+    sequence_owner,
+};
+use super::oid;
+use super::relations::types::io_functions;
+use kernel_base::context::Context;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{
+    Catalog, EnumDef, FunctionDef, PG_CATALOG, Relation, Sequence, Table, no_schema,
+};
+use kernel_sql_syntax::parser::parse_expression;
+use kernel_sql_types::quote::{identifier_list, quoted_identifier};
+use kernel_sql_types::{DataType, Value};
+
+/// Casts a name, or an oid, to a `reg` type.
+pub(crate) fn cast(catalog: &Catalog, from: &Value, to: DataType) -> Result<Value> {
+    let oid = match from.as_str() {
+        None => from.as_int().unwrap_or(0) as u32,
+        Some("-") => 0,
+        Some(text) => match text.parse() {
+            Ok(oid) => oid,
+            Err(_) => find(catalog, to, text)?,
+        },
+    };
+    Ok(value(catalog, to, oid))
+}
+
+/// An oid as a value of a `reg` type. One that no object has prints as a number.
+pub(crate) fn value(catalog: &Catalog, kind: DataType, oid: u32) -> Value {
+    let name = match kind {
+        _ if oid == 0 => Some("-".to_string()),
+        DataType::Regclass => Class::by_oid(catalog, oid).map(|class| class.shown_name(catalog)),
+        DataType::Regtype if oid == oid::TRIGGER => Some("trigger".to_string()),
+        DataType::Regtype => type_by_oid(catalog, oid).map(|found| type_name(catalog, found)),
+        DataType::Regnamespace => schema_by_oid(catalog, oid).map(quoted_identifier),
+        DataType::Regrole => role_name(catalog, None, oid).map(quoted_identifier),
+        _ => function_name(catalog, oid, kind == DataType::Regprocedure),
+    };
+    let name = name.unwrap_or_else(|| oid.to_string()).into();
+    Value::Reg { kind, oid, name }
+}
+
+/// The oid of the object that `text` names.
+pub(super) fn find(catalog: &Catalog, kind: DataType, text: &str) -> Result<u32> {
+    match kind {
+        DataType::Regclass => Ok(relation(catalog, text)?.oid),
+        DataType::Regtype if names_trigger(text) => Ok(oid::TRIGGER),
+        DataType::Regtype => Ok(parse_type(catalog, text)?.oid()),
+        DataType::Regnamespace => {
+            let name = single_name(text)?;
+            oid::schema(catalog, &name).ok_or_else(|| no_schema(&name))
+        }
+        DataType::Regrole => {
+            let name = single_name(text)?;
+            Ok(oid::role(catalog.existing_role(&name)?.meta.oid))
+        }
+        DataType::Regprocedure => function_with_arguments(catalog, text),
+        _ => function(catalog, text),
+    }
+}
+
+pub(super) fn missing(sqlstate: &'static str, kind: &str, name: &str) -> Error {
+    Error::new(sqlstate, format!("{kind} \"{name}\" does not exist"))
+}
+
+fn invalid_name() -> Error {
+    Error::new("42602", "invalid name syntax")
+}
+
+fn single_name(text: &str) -> Result<String> {
+    let parts = identifier_list(text, '.').filter(|parts| parts.len() == 1);
+    parts.and_then(|mut p| p.pop()).ok_or_else(invalid_name)
+}
+
+/// The schema, if one is given, and the name.
+fn split_name(catalog: &Catalog, text: &str) -> Result<(Option<String>, String)> {
+    let mut parts = identifier_list(text, '.').ok_or_else(invalid_name)?;
+    let name = parts.pop().ok_or_else(invalid_name)?;
+    let schema = parts.pop();
+    match &parts[..] {
+        [] => {}
+        [database] if database == super::model::database_name(catalog) => {}
+        [_] => {
+            return Err(Error::unsupported(format!(
+                "the cross-database name {text}"
+            )));
+        }
+        _ => {
+            return Err(Error::new(
+                "42601",
+                format!("too many dotted names: {text}"),
+            ));
+        }
+    }
+    match schema {
+        Some(schema) if !catalog.has_schema(&schema) => Err(no_schema(&schema)),
+        schema => Ok((schema, name)),
+    }
+}
+
+pub(super) fn relation<'a>(catalog: &'a Catalog, text: &str) -> Result<Class<'a>> {
+    let (schema, name) = split_name(catalog, text)?;
+    let listed_fallback = || {
+        let found = catalog.readable_relation(schema.as_deref(), &name);
+        found.filter(|found| matches!(found, Relation::Table(table) if is_listed(catalog, table)))
+    };
+    let found = catalog.relation(schema.as_deref(), &name);
+    let found = found.or_else(listed_fallback).ok_or_else(|| {
+        let shown = schema.map_or_else(|| name.clone(), |schema| format!("{schema}.{name}"));
+        missing("42P01", "relation", &shown)
+    })?;
+    Ok(Class::of(catalog, found))
+}
+
+/// `trigger` is the result type of trigger functions, but no value has it.
+fn names_trigger(text: &str) -> bool {
+    let parts = identifier_list(text, '.').unwrap_or_default();
+    parts == ["trigger"] || parts == [PG_CATALOG, "trigger"]
+}
+
+fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {
+    let invalid = || Error::new("42601", format!("invalid type name \"{text}\""));
+    match parse_expression(&format!("CAST(NULL AS {text})")).map_err(|_| invalid())? {
+        ast::Expr::Cast {
+            expr, data_type, ..
+        } if matches!(*expr, ast::Expr::Value(_)) => Ok(catalog.data_type(&data_type)?.0),
+        _ => Err(invalid()),
+    }
+}
+
+pub(super) fn type_by_oid(catalog: &Catalog, oid: u32) -> Option<DataType> {
+    let found = DataType::from_oid(oid)?;
+    if let DataType::Enum(_) = found.scalar() {
+        object_by_oid(catalog, oid::object(&enum_of(catalog, found)?.meta))?;
+    }
+    Some(found)
+}
+
+pub(super) fn is_enum_visible(catalog: &Catalog, def: &EnumDef) -> bool {
+    let found = catalog.enum_type(None, &def.name);
+    found.is_some_and(|found| found.meta.oid == def.meta.oid)
+}
+
+/// The name of a type without a modifier, with its schema if it is not visible.
+pub(crate) fn type_name(catalog: &Catalog, data_type: DataType) -> String {
+    let Some(def) = enum_of(catalog, data_type) else {
+        return data_type.name().to_string();
+    };
+    let name = match is_enum_visible(catalog, def) {
+        true => quoted_identifier(&def.name),
+        false => qualified(catalog.schema_name(&def.meta), &def.name),
+    };
+    name + data_type.element().map_or("", |_| "[]")
+}
+
+/// The name of a type as a declaration or a cast writes it.
+pub(super) fn type_name_with(
+    catalog: &Catalog,
+    data_type: DataType,
+    modifier: Option<u32>,
+) -> String {
+    match data_type.scalar() {
+        DataType::Enum(_) => type_name(catalog, data_type),
+        _ => data_type.name_with(modifier),
+    }
+}
+
+pub(super) fn is_function_visible(catalog: &Catalog, def: &FunctionDef) -> bool {
+    let found = catalog.functions_named(&def.name);
+    found.iter().any(|found| found.meta.oid == def.meta.oid)
+}
+
+fn function_name(catalog: &Catalog, oid: u32, with_arguments: bool) -> Option<String> {
+    let Some(def) = function_by_oid(catalog, oid) else {
+        let found = io_functions().find(|(known, _)| *known == oid);
+        return found.map(|(_, name)| name.to_string());
+    };
+    let is_unique = with_arguments || catalog.functions_named(&def.name).len() == 1;
+    let name = match is_unique && is_function_visible(catalog, def) {
+        true => quoted_identifier(&def.name),
+        false => qualified(catalog.schema_name(&def.meta), &def.name),
+    };
+    if !with_arguments {
+        return Some(name);
+    }
+    let types = def.inputs().map(|arg| type_name(catalog, arg.data_type));
+    Some(format!("{name}({})", types.collect::<Vec<_>>().join(",")))
+}
+
+/// A built-in function has no oid, so the error for it is 0A000.
+fn no_function(name: &str, text: &str) -> Error {
+    match kernel_sql_engine::functions::is_function(name) {
+        true => Error::unsupported(format!("the oid of the built-in function {name}")),
+        false => missing("42883", "function", text),
+    }
+}
+
+fn function(catalog: &Catalog, text: &str) -> Result<u32> {
+    let (schema, name) = split_name(catalog, text)?;
+    let may_be_built_in = schema.as_deref().is_none_or(|schema| schema == PG_CATALOG);
+    let built_in = io_functions().find(|(_, known)| may_be_built_in && *known == name);
+    match (
+        built_in,
+        &catalog.functions_in(schema.as_deref(), &name)[..],
+    ) {
+        (Some((oid, _)), _) => Ok(oid),
+        (None, [only]) => Ok(oid::object(&only.meta)),
+        (None, []) => Err(no_function(&name, text)),
+        _ => {
+            let message = format!("more than one function named \"{text}\"");
+            Err(Error::new("42725", message))
+        }
+    }
+}
+
+/// Splits `name(type, ...)`. Quotes and parentheses protect the characters inside them.
+fn split_call(text: &str) -> Option<(&str, Vec<&str>)> {
+    let text = text.trim_end().strip_suffix(')')?;
+    let (mut parts, mut start, mut depth, mut quoted) = (Vec::new(), 0, 0, false);
+    for (at, c) in text.char_indices() {
+        quoted ^= c == '"';
+        if quoted {
+            continue;
+        }
+        if matches!((c, depth), ('(', 0) | (',', 1)) {
+            parts.push(&text[start..at]);
+            start = at + 1;
+        }
+        depth += i32::from(c == '(') - i32::from(c == ')');
+    }
+    if parts.len() > 1 || !text[start..].trim().is_empty() {
+        parts.push(&text[start..]);
+    }
+    let (name, types) = parts.split_first().filter(|_| depth == 1)?;
+    Some((name, types.to_vec()))
+}
+
+fn function_with_arguments(catalog: &Catalog, text: &str) -> Result<u32> {
+    let malformed = || Error::new("22P02", "expected a name and argument types in parentheses");
+    let (name, types) = split_call(text).ok_or_else(malformed)?;
+    let (schema, name) = split_name(catalog, name)?;
+    let types = types.into_iter().map(|text| parse_type(catalog, text));
+    let types = types.collect::<Result<Vec<_>>>()?;
+    let overloads = catalog.functions_in(schema.as_deref(), &name);
+    let found = overloads.iter().find(|def| def.arg_types() == types);
+    Ok(oid::object(
+        &found.ok_or_else(|| no_function(&name, text))?.meta,
+    ))
+}
+
+/// The name of the role that `pg_roles` shows with this oid.
+pub(super) fn role_name<'a>(
+    catalog: &'a Catalog,
+    context: Option<&'a Context>,
+    oid: u32,
+) -> Option<&'a str> {
+    match oid {
+        oid::SESSION_ROLE => super::model::user_without_role(catalog, context),
+        _ => Some(&catalog.role_by_oid(oid::role_id(oid))?.name),
+    }
+}
+
+/// The sequence that belongs to the column with this number.
+pub(super) fn owned_sequence<'a>(
+    catalog: &'a Catalog,
+    table: &Table,
+    number: u16,
+) -> Option<&'a Arc<Sequence>> {
+    let siblings = catalog.children(table.meta.parent);
+    let mut sequences = siblings.filter_map(|object| object.as_sequence());
+    sequences.find(|sequence| {
+        sequence.owner.as_ref() == Some(&table.name)
+            && sequence_owner(catalog, sequence).is_some_and(|(_, column)| column == number)
+    })
+}

@@ -1,0 +1,106 @@
+//! Indexes and constraints: `pg_index`, `pg_indexes` and `pg_constraint`.
+
+use super::super::definitions;
+use super::super::model::{
+    Class, Constraint, ConstraintKind, action_names, index_or_primary, namespace,
+};
+use super::super::oid::{self, Part};
+use super::super::rows::{Rows, row, set};
+use super::classes::index_columns;
+use super::types::{collation, operator_class};
+use kernel_sql_engine::catalog::{Catalog, Deferral, IndexColumn, IndexState, Relation};
+
+pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for class in Class::all(catalog) {
+        let Relation::Index(table, secondary) = class.relation else {
+            continue;
+        };
+        let index = index_or_primary(table, secondary);
+        let columns = index_columns(catalog, table, &index);
+        let keys = || index.columns.iter().zip(&columns);
+        let positions = index.columns.iter().map(IndexColumn::position);
+        let positions = positions.chain(index.include.iter().copied().map(Some));
+        let numbers = positions.map(|position| position.map_or(0, |at| table.number_of(at)));
+        let classes = keys().map(|(key, column)| operator_class(key, column.data_type));
+        let options =
+            keys().map(|(key, _)| i16::from(key.desc) | i16::from(key.nulls_first()) << 1);
+        let expressions = keys().filter_map(|(key, _)| key.expression.as_deref());
+        let expressions = expressions.collect::<Vec<_>>().join(", ");
+        row!(rows;
+            indexrelid = class.oid,
+            indrelid = oid::table(table),
+            indnatts = columns.len(),
+            indnkeyatts = index.columns.len(),
+            indisunique = index.unique,
+            indnullsnotdistinct = index.nulls_not_distinct,
+            indisprimary = secondary.is_none(),
+            indimmediate = true,
+            indisvalid = index.state == IndexState::Ready,
+            indisready = true,
+            indislive = true,
+            indkey = numbers.collect::<Vec<_>>(),
+            indcollation = keys().map(|(_, c)| collation(c.data_type)).collect::<Vec<_>>(),
+            indclass = classes.collect::<Vec<_>>(),
+            indoption = options.collect::<Vec<_>>(),
+            indexprs = Some(expressions).filter(|text| !text.is_empty()),
+            indpred = index.predicate.as_ref(),
+        );
+    }
+}
+
+pub(super) fn index_definitions(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for class in Class::all(catalog) {
+        if let Relation::Index(table, index) = class.relation {
+            row!(rows;
+                schemaname = class.schema,
+                tablename = &table.name,
+                indexname = class.name,
+                indexdef = definitions::index(catalog, table, index, false),
+            );
+        }
+    }
+}
+
+pub(super) fn constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for constraint in Constraint::all(catalog) {
+        let table = constraint.table;
+        row!(rows;
+            oid = constraint.oid(catalog),
+            conname = constraint.name(),
+            connamespace = namespace(catalog, &table.meta),
+            contype = constraint.kind_names().0,
+            condeferrable = constraint.deferral() != Deferral::NotDeferrable,
+            condeferred = constraint.deferral() == Deferral::InitiallyDeferred,
+            convalidated = constraint.is_validated(),
+            conrelid = oid::table(table),
+            confupdtype = " ",
+            confdeltype = " ",
+            confmatchtype = " ",
+            conislocal = true,
+            connoinherit = true,
+            conkey = Some(constraint.columns()).filter(|columns| !columns.is_empty()),
+        );
+        match constraint.kind {
+            ConstraintKind::Key(index) => {
+                let part = Part::Index(index.map_or(0, |index| index.id));
+                set!(rows; conindid = oid::part(catalog, &table.meta, part));
+            }
+            ConstraintKind::Check(check) => set!(rows; conbin = &check.expr, connoinherit = false),
+            ConstraintKind::Foreign(key) => {
+                if let Some(parent) = catalog.table_by_oid(key.parent) {
+                    set!(rows;
+                        conindid = oid::part(catalog, &parent.meta, Part::Index(key.parent_index)),
+                        confrelid = oid::table(parent),
+                    );
+                }
+                set!(rows;
+                    confupdtype = action_names(key.on_update).0,
+                    confdeltype = action_names(key.on_delete).0,
+                    confmatchtype = if key.match_full { "f" } else { "s" },
+                    confkey = key.parent_columns.clone(),
+                    confdelsetcols = Some(key.delete_sets.clone()).filter(|set| !set.is_empty()),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,407 @@
+//! The views of `information_schema`.
+
+use std::sync::Arc;
+
+use super::super::model::{
+    Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
+    enum_of, is_accessible, namespace, owner, qualified, role_name, schema_names, secured_schema,
+    sequence_owner,
+};
+use super::super::oid::{self, Part};
+use super::super::rows::{Rows, row, set};
+use super::super::{definitions, deparse, reg};
+use super::Source;
+use super::types::internal_name;
+use kernel_sql_engine::catalog::{
+    ArgMode, Catalog, ColumnDef, Deferral, FunctionDef, Identity, PG_CATALOG, Relation, Sequence,
+    Table,
+};
+use kernel_sql_engine::functions::Volatility;
+use kernel_sql_types::DataType;
+use kernel_sql_types::quote::quoted_identifier;
+
+/// What PostgreSQL reports as the byte length of a string without a declared length.
+const STRING_BYTES_MAX: i32 = 1 << 30;
+const BYTES_PER_CHARACTER_MAX: i32 = 4;
+/// A type modifier of a string or a number is offset by PostgreSQL's header size.
+const MODIFIER_OFFSET: i32 = 4;
+
+pub(super) fn source(name: &str) -> Option<Source> {
+    Some(match name {
+        "check_constraints" => check_constraints,
+        "columns" => columns,
+        "constraint_column_usage" => constraint_column_usage,
+        "key_column_usage" => key_column_usage,
+        "parameters" => parameters,
+        "referential_constraints" => referential_constraints,
+        "routines" => routines,
+        "schemata" => schemata,
+        "sequences" => sequences,
+        "table_constraints" => table_constraints,
+        "tables" => tables,
+        "triggers" => super::triggers::information,
+        "views" => views,
+        _ => return None,
+    })
+}
+
+/// Sets the columns `PREFIX_catalog`, `PREFIX_schema` and `PREFIX_name`.
+pub(super) fn name(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, schema: &str, name: &str) {
+    rows.set(&format!("{prefix}_catalog"), database_name(catalog));
+    rows.set(&format!("{prefix}_schema"), schema);
+    rows.set(&format!("{prefix}_name"), name);
+}
+
+/// The tables and views on which the current role has a privilege. Those of other connections' temporary schemas are left out.
+fn listed(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
+    let own = catalog.scope().temp.as_deref();
+    Class::all(catalog)
+        .filter(|class| matches!(class.kind(), "r" | "v"))
+        .filter(move |class| !class.is_temporary() || own == Some(class.schema))
+        .filter(|class| is_accessible(catalog, class.secured()))
+}
+
+/// Whether a relation, or this column of it, can be written. The binder decides for a view.
+fn is_writable(catalog: &Catalog, class: Class<'_>, column: Option<&str>) -> bool {
+    if let Relation::Table(table) = class.relation {
+        return !table.is_system;
+    }
+    let name = qualified(class.schema, class.name);
+    let statement = match column.map(quoted_identifier) {
+        Some(column) => format!("UPDATE {name} SET {column} = DEFAULT"),
+        None => format!("DELETE FROM {name}"),
+    };
+    kernel_sql_engine::bind::describe_text(&Arc::new(catalog.clone()), &statement).is_ok()
+}
+
+fn schemata(rows: &mut Rows<'_>, catalog: &Catalog) {
+    let names = schema_names(catalog);
+    for name in names.filter(|name| is_accessible(catalog, secured_schema(catalog, name))) {
+        row!(rows;
+            catalog_name = database_name(catalog),
+            schema_name = name,
+            schema_owner = role_name(catalog, owner(secured_schema(catalog, name))),
+        );
+    }
+}
+
+fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for class in listed(catalog) {
+        row!(rows;
+            table_type = match class.kind() {
+                _ if class.is_temporary() => "LOCAL TEMPORARY",
+                "r" => "BASE TABLE",
+                _ => "VIEW",
+            },
+            is_insertable_into = is_writable(catalog, class, None),
+            is_typed = false,
+        );
+        name(rows, catalog, "table", class.schema, class.name);
+    }
+}
+
+fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for class in listed(catalog).filter(|class| class.kind() == "v") {
+        let is_writable = is_writable(catalog, class, None);
+        row!(rows;
+            check_option = "NONE",
+            is_updatable = is_writable,
+            is_insertable_into = is_writable,
+            is_trigger_updatable = false,
+            is_trigger_deletable = false,
+            is_trigger_insertable_into = false,
+        );
+        name(rows, catalog, "table", class.schema, class.name);
+        if let Relation::View(view) = class.relation {
+            set!(rows; view_definition = deparse::view(catalog, view, false));
+        }
+    }
+}
+
+/// Sets `data_type`, and the type's name in the columns that start with `prefix`.
+fn type_names(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, data_type: DataType) {
+    set!(rows; data_type = match data_type {
+        DataType::Array(_) => "ARRAY".to_string(),
+        DataType::Enum(_) => "USER-DEFINED".to_string(),
+        other => reg::type_name(catalog, other),
+    });
+    let def = enum_of(catalog, data_type);
+    let schema = def.map_or(PG_CATALOG, |def| catalog.schema_name(&def.meta));
+    let type_name = internal_name(catalog, data_type);
+    name(rows, catalog, prefix, schema, &type_name);
+}
+
+/// Sets the lengths and precisions that a type has with this `atttypmod`.
+fn type_limits(rows: &mut Rows<'_>, data_type: DataType, modifier: i32) {
+    let declared = (modifier >= 0).then_some(modifier);
+    let size = declared.map(|modifier| modifier - MODIFIER_OFFSET);
+    match data_type {
+        DataType::Text | DataType::Varchar | DataType::Bpchar => set!(rows;
+            character_maximum_length = size,
+            character_octet_length = size.map_or(STRING_BYTES_MAX, |n| n * BYTES_PER_CHARACTER_MAX),
+        ),
+        DataType::Int2 | DataType::Int4 | DataType::Int8 => set!(rows;
+            numeric_precision = data_type.typlen() * 8,
+            numeric_precision_radix = 2,
+            numeric_scale = 0,
+        ),
+        DataType::Float4 => set!(rows; numeric_precision = 24, numeric_precision_radix = 2),
+        DataType::Float8 => set!(rows; numeric_precision = 53, numeric_precision_radix = 2),
+        DataType::Numeric => set!(rows;
+            numeric_precision = size.map(|size| size >> 16),
+            numeric_precision_radix = 10,
+            numeric_scale = size.map(|size| size & 0xffff),
+        ),
+        DataType::Date => set!(rows; datetime_precision = 0),
+        DataType::Time
+        | DataType::Timetz
+        | DataType::Timestamp
+        | DataType::Timestamptz
+        | DataType::Interval => {
+            let precision = declared.map_or(6, |modifier| (modifier & 0xffff).min(6));
+            set!(rows; datetime_precision = precision);
+        }
+        _ => {}
+    }
+}
+
+fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for class in listed(catalog) {
+        for (number, column) in class.columns() {
+            row!(rows;
+                column_name = &column.name,
+                ordinal_position = number,
+                is_nullable = !column.not_null,
+                dtd_identifier = number,
+                is_self_referencing = false,
+                is_identity = column.identity.is_some(),
+                identity_cycle = false,
+                is_generated = column.generated.as_ref().map_or("NEVER", |_| "ALWAYS"),
+                is_updatable = is_writable(catalog, class, Some(&column.name)),
+            );
+            name(rows, catalog, "table", class.schema, class.name);
+            type_names(rows, catalog, "udt", column.data_type);
+            type_limits(rows, column.data_type, column.type_modifier());
+            if let Relation::Table(table) = class.relation {
+                column_default(rows, catalog, table, number, column);
+            }
+        }
+    }
+}
+
+fn column_default(
+    rows: &mut Rows<'_>,
+    catalog: &Catalog,
+    table: &Table,
+    number: u16,
+    column: &ColumnDef,
+) {
+    if let Some(text) = column.declared_default() {
+        let text = deparse::typed(catalog, text, column.data_type);
+        let text = deparse::expression(catalog, Some(table), &text, false);
+        match column.generated {
+            Some(_) => set!(rows; generation_expression = text),
+            None => set!(rows; column_default = text),
+        }
+    }
+    let Some(identity) = column.identity else {
+        return;
+    };
+    set!(rows; identity_generation = match identity {
+        Identity::Always => "ALWAYS",
+        Identity::ByDefault => "BY DEFAULT",
+    });
+    if let Some(sequence) = reg::owned_sequence(catalog, table, number) {
+        set!(rows;
+            identity_start = sequence.start,
+            identity_increment = sequence.increment,
+            identity_maximum = sequence.max,
+            identity_minimum = sequence.min,
+            identity_cycle = sequence.cycle,
+        );
+    }
+}
+
+fn sequences(rows: &mut Rows<'_>, catalog: &Catalog) {
+    let identity = |sequence: &Sequence| {
+        let (table, number) = sequence_owner(catalog, sequence)?;
+        table.columns[table.position_of(number)?].identity
+    };
+    for sequence in catalog.sequences().filter(|s| identity(s).is_none()) {
+        let data_type = sequence.value_type.data_type();
+        row!(rows;
+            data_type = reg::type_name(catalog, data_type),
+            start_value = sequence.start,
+            minimum_value = sequence.min,
+            maximum_value = sequence.max,
+            increment = sequence.increment,
+            cycle_option = sequence.cycle,
+        );
+        let schema = catalog.schema_name(&sequence.meta);
+        name(rows, catalog, "sequence", schema, &sequence.name);
+        type_limits(rows, data_type, -1);
+    }
+}
+
+fn specific_name(rows: &mut Rows<'_>, catalog: &Catalog, def: &FunctionDef) {
+    let specific = format!("{}_{}", def.name, oid::object(&def.meta));
+    let schema = catalog.schema_name(&def.meta);
+    name(rows, catalog, "specific", schema, &specific);
+}
+
+fn routines(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for def in catalog.functions() {
+        let language = definitions::language(def).to_uppercase();
+        row!(rows;
+            routine_type = "FUNCTION",
+            dtd_identifier = 0,
+            routine_body = if language == "SQL" { "SQL" } else { "EXTERNAL" },
+            routine_definition = &def.body,
+            external_language = language,
+            parameter_style = "GENERAL",
+            is_deterministic = def.options.volatility == Volatility::Immutable,
+            sql_data_access = "MODIFIES",
+            is_null_call = def.strict,
+            schema_level_routine = true,
+            max_dynamic_result_sets = 0,
+            security_type = if def.options.security_definer { "DEFINER" } else { "INVOKER" },
+            as_locator = false,
+            is_udt_dependent = false,
+        );
+        specific_name(rows, catalog, def);
+        let schema = catalog.schema_name(&def.meta);
+        name(rows, catalog, "routine", schema, &def.name);
+        type_names(rows, catalog, "type_udt", def.returns.data_type);
+    }
+}
+
+fn parameters(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for def in catalog.functions() {
+        for (number, arg) in (1_u32..).zip(&def.args) {
+            row!(rows;
+                ordinal_position = number,
+                parameter_mode = match arg.mode {
+                    ArgMode::In => "IN",
+                    ArgMode::InOut => "INOUT",
+                    ArgMode::Out | ArgMode::Table => "OUT",
+                },
+                is_result = false,
+                as_locator = false,
+                parameter_name = Some(&arg.name).filter(|name| !name.is_empty()),
+                dtd_identifier = number,
+                parameter_default = definitions::argument_default(catalog, arg),
+            );
+            specific_name(rows, catalog, def);
+            type_names(rows, catalog, "udt", arg.data_type);
+        }
+    }
+}
+
+/// Sets the columns that start with `prefix` to an object in the schema of `table`.
+fn name_beside(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, table: &Table, own: &str) {
+    name(rows, catalog, prefix, catalog.schema_name(&table.meta), own);
+}
+
+/// The standard treats NOT NULL as a check: its table, its name and its column.
+fn not_null_checks(catalog: &Catalog) -> impl Iterator<Item = (&Table, String, &ColumnDef)> {
+    catalog.tables().flat_map(move |table| {
+        let prefix = format!("{}_{}", namespace(catalog, &table.meta), oid::table(table));
+        let columns = Class::of(catalog, Relation::Table(table)).columns();
+        let required = columns.into_iter().filter(|(_, column)| column.not_null);
+        required.map(move |(n, column)| (&**table, format!("{prefix}_{n}_not_null"), column))
+    })
+}
+
+fn table_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
+    let add = |rows: &mut Rows<'_>, table: &Table, own: &str, kind: &str, deferral: Deferral| {
+        row!(rows;
+            constraint_type = kind,
+            is_deferrable = deferral != Deferral::NotDeferrable,
+            initially_deferred = deferral == Deferral::InitiallyDeferred,
+            enforced = true,
+        );
+        name_beside(rows, catalog, "constraint", table, own);
+        name_beside(rows, catalog, "table", table, &table.name);
+    };
+    for c in Constraint::all(catalog) {
+        add(rows, c.table, c.name(), c.kind_names().1, c.deferral());
+        if let ConstraintKind::Key(Some(index)) = c.kind {
+            set!(rows; nulls_distinct = !index.nulls_not_distinct);
+        }
+    }
+    for (table, own, _) in not_null_checks(catalog) {
+        add(rows, table, &own, "CHECK", Deferral::NotDeferrable);
+    }
+}
+
+fn check_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for c in Constraint::all(catalog) {
+        if let ConstraintKind::Check(check) = c.kind {
+            let text = deparse::expression(catalog, Some(c.table), &check.expr, false);
+            row!(rows; check_clause = format!("({text})"));
+            name_beside(rows, catalog, "constraint", c.table, c.name());
+        }
+    }
+    for (table, own, column) in not_null_checks(catalog) {
+        row!(rows; check_clause = format!("{} IS NOT NULL", column.name));
+        name_beside(rows, catalog, "constraint", table, &own);
+    }
+}
+
+/// The key constraint that a foreign key refers to. A unique index is no constraint.
+fn referenced<'a>(catalog: &'a Catalog, constraint: Constraint<'_>) -> Option<Constraint<'a>> {
+    let ConstraintKind::Foreign(key) = constraint.kind else {
+        return None;
+    };
+    constraints(catalog.table_by_oid(key.parent)?).find(|c| c.part() == Part::Key(key.parent_index))
+}
+
+fn key_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for c in Constraint::all(catalog).filter(|c| !matches!(c.kind, ConstraintKind::Check(_))) {
+        let unique = referenced(catalog, c).map(Constraint::columns);
+        for (at, number) in c.columns().into_iter().enumerate() {
+            row!(rows; column_name = column_name(c.table, number), ordinal_position = at + 1);
+            name_beside(rows, catalog, "constraint", c.table, c.name());
+            name_beside(rows, catalog, "table", c.table, &c.table.name);
+            if let ConstraintKind::Foreign(key) = c.kind {
+                let unique = unique.as_ref().unwrap_or(&key.parent_columns);
+                let found = unique.iter().position(|n| *n == key.parent_columns[at]);
+                set!(rows; position_in_unique_constraint = found.map(|at| at + 1));
+            }
+        }
+    }
+}
+
+fn constraint_column_usage(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for c in Constraint::all(catalog) {
+        let (table, numbers) = match c.kind {
+            ConstraintKind::Foreign(key) => match catalog.table_by_oid(key.parent) {
+                Some(parent) => (&**parent, key.parent_columns.clone()),
+                None => continue,
+            },
+            _ => (c.table, c.columns()),
+        };
+        for number in numbers {
+            row!(rows; column_name = column_name(table, number));
+            name_beside(rows, catalog, "table", table, &table.name);
+            name_beside(rows, catalog, "constraint", c.table, c.name());
+        }
+    }
+}
+
+fn referential_constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for c in Constraint::all(catalog) {
+        let ConstraintKind::Foreign(key) = c.kind else {
+            continue;
+        };
+        row!(rows;
+            match_option = if key.match_full { "FULL" } else { "NONE" },
+            update_rule = action_names(key.on_update).1,
+            delete_rule = action_names(key.on_delete).1,
+        );
+        name_beside(rows, catalog, "constraint", c.table, c.name());
+        if let Some(key) = referenced(catalog, c) {
+            name_beside(rows, catalog, "unique_constraint", key.table, key.name());
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The rows of the system relations, by subject.
+
+mod activity;
+mod classes;
+mod constraints;
+mod databases;
+mod dependencies;
+mod information;
+mod kernel;
+mod roles;
+mod routines;
+pub(super) mod triggers;
+pub(super) mod types;
+
+use super::rows::Rows;
+use kernel_base::error::Result;
+use kernel_sql_engine::catalog::{Catalog, KERNEL_SCHEMA, PG_CATALOG, Table, denied};
+use kernel_sql_engine::exec::ExecCtx;
+use kernel_sql_types::Value;
+
+/// The steps that describing one object costs. A large catalogue exceeds the run limit, so the
+/// event loop does not describe it.
+const STEPS_PER_OBJECT: u64 = 100;
+
+/// The relations of the schema `dbos` that show the statements, keys or session ids of all roles.
+const MONITORED: [&str; 3] = ["hot_keys", "sessions", "statements"];
+
+/// The rows of a system relation.
+pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value>>> {
+    let catalog = ctx.acting_catalog();
+    let mut rows = Rows::new(&catalog, table)?;
+    let from_catalog = match table.schema.as_str() {
+        KERNEL_SCHEMA if MONITORED.contains(&&*table.name) && !catalog.may_monitor(ctx.role()) => {
+            let error = denied(format!("permission denied for view {}", table.name));
+            return Err(error.hint("members of the role pg_monitor can read it"));
+        }
+        KERNEL_SCHEMA => match kernel::source(&table.name) {
+            None => return kernel_sql_engine::cluster::cluster(ctx)?.rows(&table.name),
+            source => source,
+        },
+        PG_CATALOG => catalog_source(&table.name),
+        _ => information::source(&table.name),
+    };
+    if let Some(fill) = from_catalog {
+        for _ in catalog.schemas().flat_map(|s| catalog.children(s.meta.oid)) {
+            ctx.env.budget.step(STEPS_PER_OBJECT)?;
+        }
+        fill(&mut rows, &catalog);
+    }
+    match table.name.as_str() {
+        "pg_locks" => activity::locks(&mut rows, ctx)?,
+        "pg_roles" => roles::roles(&mut rows, &catalog, ctx.env.context.as_deref()),
+        "pg_sequences" => activity::sequences(&mut rows, ctx)?,
+        "pg_settings" => activity::settings(&mut rows, ctx),
+        "pg_stat_activity" => activity::connections(&mut rows, ctx)?,
+        "pg_stat_user_tables" => activity::table_statistics(&mut rows, ctx)?,
+        "pg_timezone_names" => activity::time_zones(&mut rows, ctx.env.wall_us),
+        "pg_user" => roles::users(&mut rows, &catalog, ctx.env.context.as_deref()),
+        // The others describe features that do not exist here, and have no rows.
+        _ => {}
+    }
+    rows.finish()
+}
+
+/// Fills a relation that depends on the catalogue alone.
+type Source = fn(&mut Rows<'_>, &Catalog);
+
+fn catalog_source(name: &str) -> Option<Source> {
+    Some(match name {
+        "pg_am" => databases::access_methods,
+        "pg_attrdef" => classes::defaults,
+        "pg_attribute" => classes::attributes,
+        "pg_auth_members" => roles::members,
+        "pg_class" => classes::classes,
+        "pg_collation" => types::collations,
+        "pg_constraint" => constraints::constraints,
+        "pg_database" => databases::databases,
+        "pg_db_role_setting" => databases::settings,
+        "pg_default_acl" => roles::default_privileges,
+        "pg_depend" => dependencies::dependencies,
+        "pg_description" => dependencies::comments,
+        "pg_enum" => types::enum_labels,
+        "pg_extension" => databases::extensions,
+        "pg_group" => roles::groups,
+        "pg_index" => constraints::indexes,
+        "pg_indexes" => constraints::index_definitions,
+        "pg_language" => routines::languages,
+        "pg_namespace" => databases::schemas,
+        "pg_opclass" => types::operator_classes,
+        "pg_policies" => roles::policy_definitions,
+        "pg_policy" => roles::policies,
+        "pg_proc" => routines::functions,
+        "pg_rewrite" => classes::rules,
+        "pg_sequence" => classes::sequences,
+        "pg_shdescription" => databases::comments,
+        "pg_tables" => classes::tables,
+        "pg_tablespace" => databases::tablespaces,
+        "pg_trigger" => triggers::triggers,
+        "pg_type" => types::types,
+        "pg_views" => classes::views,
+        _ => return None,
+    })
+}

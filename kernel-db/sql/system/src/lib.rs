@@ -1,0 +1,52 @@
+//! The system relations and the functions that go with them: `pg_catalog`, `information_schema`, the
+//! schema `dbos`, provenance events and replay.
+//!
+//! The engine knows the columns of these relations. It gets their rows through [`SystemCatalog`].
+
+mod introspect;
+pub mod provenance;
+mod replay;
+
+use kernel_base::error::Result;
+use kernel_sql_engine::catalog::{Catalog, Table};
+use kernel_sql_engine::exec::ExecCtx;
+use kernel_sql_engine::extensions::SystemExtension;
+use kernel_sql_engine::functions::Lookup;
+use kernel_sql_engine::functions::overload::Overload;
+use kernel_sql_engine::functions::set::{Resolver, Rows};
+use kernel_sql_types::{DataType, Value};
+
+/// The extension through which the engine reaches this crate.
+pub struct SystemCatalog;
+
+impl SystemExtension for SystemCatalog {
+    fn functions(&self) -> Vec<&'static [Overload]> {
+        vec![
+            introspect::functions::FUNCTIONS,
+            introspect::privileges::FUNCTIONS,
+        ]
+    }
+
+    fn set_functions(&self) -> &'static [&'static [(&'static str, Resolver)]] {
+        &[introspect::sets::SETS, provenance::SETS, replay::SETS]
+    }
+
+    fn rows(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+        match provenance::rows(table, ctx)? {
+            Some(rows) => Ok(rows),
+            None => Ok(Box::new(introspect::rows(ctx, table)?.into_iter().map(Ok))),
+        }
+    }
+
+    fn call(&self, lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
+        introspect::lookups::call(lookup, args, ctx)
+    }
+
+    fn cast_to_reg(&self, catalog: &Catalog, value: &Value, to: DataType) -> Result<Value> {
+        introspect::reg::cast(catalog, value, to)
+    }
+
+    fn type_name(&self, catalog: &Catalog, data_type: DataType) -> String {
+        introspect::reg::type_name(catalog, data_type)
+    }
+}
