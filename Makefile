@@ -1,4 +1,4 @@
-# Each goal installs what it needs (scripts/setup.sh). CONTRIBUTING.md describes the test tiers.
+# Each goal installs what it needs (scripts/build/setup.sh). CONTRIBUTING.md describes the test tiers.
 #
 #   make build       leave the release binary at target/release/dbos
 #   make history     also leave the history service beside it; this needs Rust 1.95
@@ -10,7 +10,7 @@
 #   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/operating/boot.md)
 #   make boot        start a cluster of three QEMU guests from that image [PORT=6440]; make boot-down stops them
 #
-#   make check       format, clippy, ruff, mypy, ESLint, tsc, licences and repository rules
+#   make check       format, clippy, shellcheck, ruff, mypy, ESLint, tsc, licences and repository rules
 #   make quick       unit, SQL-logic and golden tests and a few seeds
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
 #   make test-long   the long tier on the release build, in parts [MINUTES=10]
@@ -53,7 +53,7 @@ BUILD_TESTS = $(TEST_CARGO) test --locked --workspace --profile $(TEST_PROFILE) 
 # cargo-nextest runs the tests of all binaries in one pool. Without it, cargo runs one binary at a time.
 RUNNER = $(if $(shell $(CARGO) nextest --version 2>/dev/null),nextest run --cargo-profile,test --profile)
 RUN_TESTS = $(TEST_CARGO) $(RUNNER) $(TEST_PROFILE) --locked --workspace --no-fail-fast
-NO_WARNINGS = scripts/no-warnings.sh env
+NO_WARNINGS = scripts/build/no-warnings.sh env
 # The simulator has a build of its own, so that no other test runs code with injected bugs.
 SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 # The Python environment and the Node.js packages of the client suite.
@@ -81,20 +81,20 @@ WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbo
 .NOTPARALLEL:
 
 setup:
-	@scripts/setup.sh build
+	@scripts/build/setup.sh build
 
 setup-check:
-	@scripts/setup.sh check
-	@scripts/clients.sh check "$(CLIENTS)"
+	@scripts/build/setup.sh check
+	@scripts/build/clients.sh check "$(CLIENTS)"
 
 setup-test:
-	@scripts/setup.sh test
-	@scripts/clients.sh test "$(CLIENTS)"
+	@scripts/build/setup.sh test
+	@scripts/build/clients.sh test "$(CLIENTS)"
 
 setup-long:
-	@scripts/setup.sh long
-	@scripts/clients.sh long "$(CLIENTS)"
-	@scripts/mount-tools.sh tests "$(MOUNT_TOOLS)"
+	@scripts/build/setup.sh long
+	@scripts/build/clients.sh long "$(CLIENTS)"
+	@scripts/build/mount-tools.sh tests "$(MOUNT_TOOLS)"
 	$(CARGO) build $(TRANSACT_CRATE)
 
 rocksdb: setup
@@ -113,31 +113,31 @@ demo: build
 	@target/release/dbos demo $(ARGS)
 
 example-workflows: build
-	@scripts/setup.sh check
-	@scripts/clients.sh test "$(CLIENTS)"
+	@scripts/build/setup.sh check
+	@scripts/build/clients.sh test "$(CLIENTS)"
 	@"$(CLIENTS)/python/bin/python" services/workflows/examples/demo.py target/release/dbos
 
 # Under sudo, cargo is usually not in PATH: run `make history` first.
 install: $(if $(SUDO_USER),,$(PACKAGED))
-	@$(WITH_HISTORY) scripts/install.sh "$(CARGO_TARGET_DIR)/release/dbos" "$(PREFIX)"
+	@$(WITH_HISTORY) scripts/package/install.sh "$(CARGO_TARGET_DIR)/release/dbos" "$(PREFIX)"
 
 uninstall:
-	@scripts/install.sh --uninstall "$(PREFIX)"
+	@scripts/package/install.sh --uninstall "$(PREFIX)"
 
 dist: $(PACKAGED)
-	@scripts/setup.sh dist
-	@$(WITH_HISTORY) scripts/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
+	@scripts/build/setup.sh dist
+	@$(WITH_HISTORY) scripts/package/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
 
 image: build
-	@scripts/setup.sh image
-	@scripts/image.sh "$(CARGO_TARGET_DIR)/release/dbos" target/image
+	@scripts/build/setup.sh image
+	@scripts/boot/image.sh "$(CARGO_TARGET_DIR)/release/dbos" target/image
 
 boot: image
-	@scripts/setup.sh boot
-	@scripts/boot.sh up target/boot target/image $(PORT)
+	@scripts/build/setup.sh boot
+	@scripts/boot/boot.sh up target/boot target/image $(PORT)
 
 boot-down:
-	@scripts/boot.sh down target/boot
+	@scripts/boot/boot.sh down target/boot
 
 # The skipped tests start nodes, or take tens of seconds without optimisation. `make test` runs them.
 quick: setup
@@ -148,7 +148,7 @@ quick: setup
 # The history service and the simulator are built while the other tests run, and are linted here.
 test: setup-test $(if $(filter ci,$(TEST_PROFILE)),,rocksdb)
 	$(BUILD_TESTS)
-	scripts/overlap.sh '$(HISTORY_CARGO_TEST) --no-run; $(BUILD_TESTS) $(SIMULATOR)' env $(RUN_TESTS)
+	scripts/build/overlap.sh '$(HISTORY_CARGO_TEST) --no-run; $(BUILD_TESTS) $(SIMULATOR)' env $(RUN_TESTS)
 	$(NO_WARNINGS) $(HISTORY_CARGO_TEST) --no-run
 	$(HISTORY_TEST)
 	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
@@ -216,7 +216,7 @@ torture: rocksdb
 SCALE = $(if $(FULL),full,$(if $(SMOKE),smoke,default))
 repro: setup-test build
 	$(CARGO) build --release --locked --bin paper-repro --bench engine
-	@[ -n "$$DBOS_PEERS" ] || scripts/peers.sh "$(CARGO_TARGET_DIR)/peers"
+	@[ -n "$$DBOS_PEERS" ] || scripts/build/peers.sh "$(CARGO_TARGET_DIR)/peers"
 	DBOS_PEERS="$${DBOS_PEERS-$$([ ! -f "$(CARGO_TARGET_DIR)/peers/complete" ] || echo "$(CARGO_TARGET_DIR)/peers")}" \
 	  "$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) $(if $(ONLY),--only "$(ONLY)") $(if $(AGAIN),--again) \
 	  $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUDGET),--minutes $(BUDGET))
@@ -227,9 +227,10 @@ repro-publish:
 
 check: setup-check
 	$(CARGO) fmt --all --check
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows scripts/mount-bench scripts/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows scripts/mount-bench scripts/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples scripts/mount-bench scripts/notices.py ipc/examples
+	shellcheck --severity=warning .ci/run scripts/*/*.sh
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/mount scripts/notices.py ipc/examples
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
 	rustfmt --edition 2024 --check kernel-db/fuzz/build.rs kernel-db/fuzz/src/main.rs
@@ -240,10 +241,10 @@ check: setup-check
 	$(CI_TEST) --test docs --test licences --test rules
 
 fuzz: setup
-	@CARGO="$(CARGO)" scripts/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)
+	@CARGO="$(CARGO)" scripts/build/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)
 
 audit:
-	@scripts/audit.sh
+	@scripts/build/audit.sh
 
 bench: rocksdb
 	$(CARGO) bench --locked --workspace
@@ -251,12 +252,12 @@ bench: rocksdb
 # Micro-benchmarks of a revision and of the working tree: make bench-compare BASE=HEAD~1 [FILTER=name]
 bench-compare: rocksdb
 	@[ -n "$(BASE)" ] || { echo "usage: make bench-compare BASE=revision [FILTER=name]" >&2; exit 2; }
-	@scripts/bench-compare.sh "$(BASE)" "$(FILTER)"
+	@scripts/build/bench-compare.sh "$(BASE)" "$(FILTER)"
 
 bench-mount: build
-	@scripts/setup.sh bench-mount
-	@scripts/mount-tools.sh peers "$(MOUNT_TOOLS)"
-	@python3 -B scripts/mount-bench/run.py $(ARGS)
+	@scripts/build/setup.sh bench-mount
+	@scripts/build/mount-tools.sh peers "$(MOUNT_TOOLS)"
+	@python3 -B bench/mount/run.py $(ARGS)
 
 # Seeds SEED to SEED + RUNS - 1; MUTATION plants a fault, HISTORY_ONLY=1 looks at nothing but what clients see, TRANSCRIPT
 # names a file for a failing seed's whole transcript.

@@ -110,7 +110,7 @@ pub fn check(experiments: &[Experiment], repeats: u32, records: &[Record]) -> an
     }
     let all: Vec<String> = missing.into_iter().collect();
     bail!(
-        "cannot publish: peers are missing: {}; fetch them with `scripts/peers.sh`, then repeat \
+        "cannot publish: peers are missing: {}; fetch them with `scripts/build/peers.sh`, then repeat \
          their experiments with `make repro ONLY=name AGAIN=1`",
         all.join(", ")
     );

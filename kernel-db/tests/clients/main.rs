@@ -1,7 +1,7 @@
 //! Real PostgreSQL clients with their default settings, against PostgreSQL and against a node.
 //!
 //! Each test runs one script of `checks/` twice, so a check that is wrong fails on PostgreSQL too.
-//! `checks/harness.py` says how to run a script by hand. `scripts/clients.sh` installs the clients
+//! `checks/harness.py` says how to run a script by hand. `scripts/build/clients.sh` installs the clients
 //! into the target folder; `make test` and `make test-long` call it.
 
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ const PARTITIONS: u32 = 4;
 /// Servers that share the cases of the Transact suite. The cases mostly wait.
 const SUITE_SHARDS: usize = 6;
 
-/// The folder that `scripts/clients.sh` fills.
+/// The folder that `scripts/build/clients.sh` fills.
 fn installed() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("clients")
 }

@@ -15,7 +15,7 @@ pub const DATA: &str = "/data";
 /// The worker creates a group for each task below this one.
 pub const TASKS_CGROUP: &str = "/sys/fs/cgroup/tasks";
 const DISK: &str = "/dev/vda";
-/// Written by scripts/image.sh: the paths of the kernel modules, in the order of loading.
+/// Written by scripts/boot/image.sh: the paths of the kernel modules, in the order of loading.
 const MODULES: &str = "/etc/dbos-image/modules";
 /// The magic numbers of tmpfs and ramfs. The kernel unpacks an initramfs into one of them.
 const INITRAMFS_TYPES: [u32; 2] = [0x0102_1994, 0x8584_58f6];

@@ -1,4 +1,4 @@
-//! The boot image in three QEMU guests: `scripts/image.sh` and `scripts/boot.sh`.
+//! The boot image in three QEMU guests: `scripts/boot/image.sh` and `scripts/boot/boot.sh`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(900);
 const NODES: &str = "SELECT sql_address, alive FROM dbos.nodes ORDER BY sql_address";
 
 fn script(name: &str) -> Command {
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/boot");
     Command::new(scripts.join(name))
 }
 

@@ -1,4 +1,4 @@
-//! `scripts/install.sh` and `scripts/dist.sh`, run on the binary under test.
+//! `scripts/package/install.sh` and `scripts/package/dist.sh`, run on the binary under test.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -26,7 +26,7 @@ const COMMON_FILES: [&str; 13] = [
 ];
 
 fn script(name: &str) -> Command {
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/package");
     let mut command = Command::new(scripts.join(name));
     command.env_remove("DESTDIR").env("DIST_FAST", "1");
     // This workspace does not build the history service. Any program serves to test its packaging.

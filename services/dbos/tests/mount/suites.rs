@@ -1,4 +1,4 @@
-//! The file system test suites pjdfstest and fsx, which `scripts/mount-tools.sh` installs.
+//! The file system test suites pjdfstest and fsx, which `scripts/build/mount-tools.sh` installs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,4 +1,4 @@
--- The users' objects in the archives that scripts/upgrade-fixture.sh writes.
+-- The users' objects in the archives that scripts/build/upgrade-fixture.sh writes.
 CREATE TABLE item (
     k int4 PRIMARY KEY, id serial, small int2, big int8, ratio float8, flag bool DEFAULT true,
     name text NOT NULL UNIQUE, code varchar(8) CHECK (code <> ''), data bytea, at timestamptz, u uuid

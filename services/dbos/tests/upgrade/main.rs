@@ -1,7 +1,7 @@
 //! Data written by a release opens whole, and the procedures stored in it still answer.
 //!
 //! Each archive beside this file was written by that release's binary, with
-//! `scripts/upgrade-fixture.sh`. Its nodes were killed, so part of the data is only in the Raft log.
+//! `scripts/build/upgrade-fixture.sh`. Its nodes were killed, so part of the data is only in the Raft log.
 
 mod all_services;
 

@@ -380,7 +380,7 @@ pub fn target(args: &BenchArgs) -> Result<Target> {
     let failed = |e: anyhow::Error| {
         match e.downcast_ref::<NotInstalled>() {
         Some(missing) => Failure::new(missing)
-            .hint("install it with the system's package manager, or set DBOS_PEERS to a folder that scripts/peers.sh of the source tree has filled"),
+            .hint("install it with the system's package manager, or set DBOS_PEERS to a folder that scripts/build/peers.sh of the source tree has filled"),
         None => Failure::new(format!("{e:#}")),
     }
     };

@@ -1,6 +1,6 @@
 //! `dbos workflow` and deployed applications, with the real DBOS Transact libraries.
 //!
-//! The applications are in `services/workflows`. `scripts/clients.sh` installs the libraries.
+//! The applications are in `services/workflows`. `scripts/build/clients.sh` installs the libraries.
 
 mod deployment;
 mod failover;

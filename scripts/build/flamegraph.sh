@@ -8,7 +8,7 @@ set -euo pipefail
 of=${1:?usage: flamegraph.sh NODE|PID [SECONDS] [FILE], such as default/1 5 node.svg}
 seconds=${2:-5}
 svg=${3:-flamegraph.svg}
-here=$(cd "$(dirname "$0")/.." && pwd)
+here=$(cd "$(dirname "$0")/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$here/target}
 dbos=${DBOS:-$target/release/dbos}
 fail() { echo "flamegraph: $*" >&2; exit 1; }

@@ -5,7 +5,7 @@
 # usage: setup.sh build|check|test|long|dist|bench-mount|image|boot
 set -euo pipefail
 goal=${1:?usage: setup.sh build|check|test|long|dist|bench-mount|image|boot}
-here=$(cd "$(dirname "$0")/.." && pwd)
+here=$(cd "$(dirname "$0")/../.." && pwd)
 
 needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/Cargo.toml")
 command -v cargo >/dev/null || { echo "setup: no cargo in PATH: install Rust $needed or newer (rustup.rs)" >&2; exit 1; }
@@ -19,7 +19,7 @@ fi
 # other packages bring alone, as they do the library without its headers.
 has_libclang() {
   [ -z "${LIBCLANG_PATH:-}" ] || return 0
-  local dir library= headers=
+  local dir library='' headers=''
   for dir in /usr/lib/llvm-*/lib /usr/lib/*-linux-gnu /usr/lib64 /usr/lib /usr/local/lib; do
     ! compgen -G "$dir/libclang.so*" >/dev/null || library=$dir
     ! compgen -G "$dir/libclang-[0-9]*.so*" >/dev/null || library=$dir
@@ -48,6 +48,7 @@ has_libclang || missing+=(libclang-dev)
 [[ $goal == @(build|dist|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The checks run ESLint and tsc, and a test of the dashboard runs Node.js.
 [[ $goal != @(check|test|long) ]] || command -v npm >/dev/null || missing+=(npm)
+[ "$goal" != check ] || command -v shellcheck >/dev/null || missing+=(shellcheck)
 # .ci/run copies the clone with rsync.
 [[ $goal != @(check|long) ]] || command -v rsync >/dev/null || missing+=(rsync)
 if [ "$goal" = long ]; then

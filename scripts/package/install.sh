@@ -21,7 +21,7 @@ fail() {
 if [ $# != 2 ] || [ -z "$1" ] || [ -z "$2" ]; then
   fail "usage: install.sh BINARY PREFIX, or install.sh --uninstall PREFIX" 2
 fi
-source=$(cd "$(dirname "$0")/.." && pwd)
+source=$(cd "$(dirname "$0")/../.." && pwd)
 prefix=$2
 # The shell does not always expand the tilde in `make install PREFIX=~/.local`.
 case $prefix in \~ | \~/*) prefix=$HOME${prefix#\~} ;; esac
@@ -69,7 +69,7 @@ stage() {
     echo "install: the history service is left out, because it is not built: run make history first" >&2
   fi
   for name in "${units[@]}"; do
-    unit=$(<"$source/scripts/systemd/$name.service")
+    unit=$(<"$source/scripts/package/systemd/$name.service")
     printf '%s\n' "${unit/@PREFIX@/"$(realpath -ms -- "$prefix")"}" >"$tree/lib/systemd/system/$name.service"
   done
   install -D -m 644 "$source/docs/third-party-notices.txt" "$share/doc/dbos/docs/third-party-notices.txt"

@@ -6,7 +6,7 @@
 set -euo pipefail
 base=${1:?usage: bench-compare.sh REVISION [FILTER]}
 filter=${2:-}
-here=$(cd "$(dirname "$0")/.." && pwd)
+here=$(cd "$(dirname "$0")/../.." && pwd)
 : "${CARGO_TARGET_DIR:=$here/target}"
 export CARGO_TARGET_DIR
 commit=$(git -C "$here" rev-parse --verify "$base^{commit}")

@@ -7,7 +7,7 @@
 set -euo pipefail
 usage='usage: clients.sh check|test|long FOLDER'
 goal=${1:?$usage} folder=${2:?$usage}
-suite=$(cd "$(dirname "$0")/../kernel-db/tests/clients" && pwd)
+suite=$(cd "$(dirname "$0")/../../kernel-db/tests/clients" && pwd)
 source=$suite/transact_suite/source.txt
 
 case $goal in

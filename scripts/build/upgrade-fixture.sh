@@ -7,7 +7,7 @@
 set -euo pipefail
 binary=$(realpath "${1:?usage: upgrade-fixture.sh BINARY ARCHIVE.tar.gz}")
 archive=$(realpath "${2:?usage: upgrade-fixture.sh BINARY ARCHIVE.tar.gz}")
-schema=$(realpath "$(dirname "$0")/../services/dbos/tests/upgrade/fixture.sql")
+schema=$(realpath "$(dirname "$0")/../../services/dbos/tests/upgrade/fixture.sql")
 # The test replaces this folder and the ports from this one on in the cluster's settings.
 home=/tmp/dbos-upgrade-fixture
 port=27440

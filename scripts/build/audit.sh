@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Security advisories of the dependencies, where their database can be reached; "not checked" elsewhere.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # First the cheap question: building cargo-audit takes minutes.
 if ! GIT_TERMINAL_PROMPT=0 timeout 30 git ls-remote --quiet https://github.com/RustSec/advisory-db HEAD >/dev/null 2>&1; then
   echo "advisories: not checked (their database cannot be reached from here)"

@@ -10,7 +10,7 @@ shift 2
 [[ $seconds =~ ^[1-9][0-9]*$ ]] || { echo "fuzz: SECONDS must be a positive number" >&2; exit 2; }
 mkdir -p "$folder"
 folder=$(cd "$folder" && pwd)
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 # These are the flags of `cargo fuzz -s none`, which stable Rust accepts. With --target, build
 # scripts and macros do not get them.
@@ -25,7 +25,8 @@ RUSTFLAGS=$flags "${CARGO:-cargo}" build --manifest-path kernel-db/fuzz/Cargo.to
 fuzzer=$folder/build/$host/debug/kernel-fuzz
 
 all=$(FUZZ_SAMPLES=$folder/corpus "$fuzzer")
-for target in ${*:-$all}; do
+targets=${*:-$all}
+for target in $targets; do
   log=$folder/$target.log
   if ! FUZZ_TARGET=$target "$fuzzer" "$folder/corpus/$target" -max_total_time="$seconds" \
     -max_len=16384 -timeout=10 -artifact_prefix="$folder/$target-" >"$log" 2>&1; then
