@@ -22,8 +22,8 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       redraw the paper's figures within 30 minutes; FULL=1 adds all sweeps (docs/performance/method.md)
-#                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes]
+#   make repro       redraw the paper's figures within 30 minutes; FULL=1 runs every figure (docs/performance/benchmarks.md)
+#                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
 #   make bench       run the micro-benchmarks and the engine benchmark
 #   make bench-compare BASE=rev   compare the micro-benchmarks of the working tree with a revision
 #   make bench-mount   as root, compare the mount with MooseFS, SeaweedFS and ext4 [ARGS=--help]
@@ -205,7 +205,12 @@ long-upgrade: setup-long rocksdb
 long-boot: long-build
 	$(LONG) --test commands -- --ignored boot::long_
 
+# The figures of the archive and of the mount's peers need further programs.
+long-report: export PATH := $(PATH):$(HISTORY_TARGET)/debug
 long-report: long-build
+	@scripts/build/setup.sh bench-mount
+	@scripts/build/mount-tools.sh peers "$(MOUNT_TOOLS)"
+	$(CARGO) build $(HISTORY_CRATE)
 	$(LONG) --test smoke -- --ignored long_
 
 torture: rocksdb
@@ -219,7 +224,7 @@ repro: setup-test build
 	@[ -n "$$DBOS_PEERS" ] || scripts/build/peers.sh "$(CARGO_TARGET_DIR)/peers"
 	DBOS_PEERS="$${DBOS_PEERS-$$([ ! -f "$(CARGO_TARGET_DIR)/peers/complete" ] || echo "$(CARGO_TARGET_DIR)/peers")}" \
 	  "$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) $(if $(ONLY),--only "$(ONLY)") $(if $(AGAIN),--again) \
-	  $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUDGET),--minutes $(BUDGET))
+	  $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUDGET),--minutes $(BUDGET)) $(if $(BASE),--base "$(BASE)")
 
 # Copies the last report of that scale to docs/report and its short summary into the README.
 repro-publish:

@@ -89,7 +89,9 @@ class Series:
             if not missing:
                 names.append(name)
             elif self.arguments.systems:
-                raise BenchError(f"{name} needs {missing[0]}: run scripts/build/mount-tools.sh peers")
+                raise BenchError(
+                    f"{name} needs {missing[0]}: run scripts/build/mount-tools.sh peers"
+                )
             else:
                 print(f"{name} is not installed", file=sys.stderr)
         return names

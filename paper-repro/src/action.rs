@@ -2,8 +2,10 @@
 
 use std::cell::RefCell;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use anyhow::{Context, ensure};
 use bench::{Kind, Options, Run};
 use hdrhistogram::Histogram;
 
@@ -61,6 +63,38 @@ impl Load {
                 latency: Some(run.latency),
                 errors,
             })
+        })
+    }
+
+    /// Runs the load, and `beside` on another thread once the load has begun. `beside` gets the
+    /// start of the run's time line, and a flag that is set when the load has ended.
+    pub fn run_beside<T: Send>(
+        &self,
+        systems: &mut Systems,
+        beside: impl FnOnce(Instant, &AtomicBool) -> anyhow::Result<T> + Send,
+    ) -> anyhow::Result<(Run, Vec<String>, T)> {
+        let (began, over) = (OnceLock::new(), AtomicBool::new(false));
+        std::thread::scope(|scope| {
+            let thread = scope.spawn(|| {
+                loop {
+                    if let Some(start) = began.get() {
+                        return beside(*start, &over);
+                    }
+                    ensure!(
+                        !over.load(Ordering::SeqCst),
+                        "the load ended within its first second"
+                    );
+                    std::thread::sleep(Duration::from_millis(5));
+                }
+            });
+            let ran = self.run(systems, &began);
+            over.store(true, Ordering::SeqCst);
+            let result = thread
+                .join()
+                .ok()
+                .context("the thread beside the load panicked");
+            let (run, errors) = ran?;
+            Ok((run, errors, result??))
         })
     }
 

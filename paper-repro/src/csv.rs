@@ -1,12 +1,10 @@
 //! Records as CSV files, one an experiment.
 
-use std::fmt::Write as _;
-
 use anyhow::{Context, bail};
 use bench::Latency;
 use serde::Deserialize;
 
-use crate::experiments::Experiment;
+use crate::plan::Experiment;
 use crate::record::{Cache, Record, Results, Row, Status, Timed};
 
 const HEADER: &str = "series,x,label,repeat,status,count,errors,value,unit,p50_us,p95_us,p99_us,p999_us,max_us,\
@@ -14,65 +12,69 @@ const HEADER: &str = "series,x,label,repeat,status,count,errors,value,unit,p50_u
                       processors_busy,processors_stolen,processors_us_per_operation,memory_mib,version";
 
 /// One line per run, or per moment of a time line; first of attempts whose runs were done again.
-pub fn text(experiment: &Experiment, results: &Results) -> String {
-    let mut text = format!("{HEADER}\n");
+pub fn text(experiment: &Experiment, results: &Results) -> anyhow::Result<String> {
+    let mut writer = ::csv::Writer::from_writer(Vec::new());
+    writer.write_record(HEADER.split(','))?;
     for record in results.before.iter().chain(&results.records) {
-        let status = match &record.status {
-            Status::Ok => "ok".to_string(),
-            Status::NotInstalled(why) => format!("not installed: {why}"),
-            Status::Failed(why) => format!("failed: {why}"),
-        };
         for row in &record.rows {
-            let latency = row.latency.map_or(",,,,".to_string(), |l| {
-                format!("{},{},{},{},{}", l.p50, l.p95, l.p99, l.p999, l.max)
-            });
-            let both = |times: Option<(u64, u64)>| {
-                times.map_or(",".to_string(), |(before, after)| {
-                    format!("{before},{after}")
-                })
-            };
-            let (fdatasync, fdatasync_p99) = (both(row.fdatasync), both(row.fdatasync_p99));
-            let cache = row.cache.unwrap_or_default();
-            let (hits, misses) = (timed(cache.hits), timed(cache.misses));
-            let processors = row.processors.as_ref().map_or(",,".to_string(), |p| {
-                format!("{:.2},{:.2},{}", p.busy, p.stolen, quoted(&p.to_string()))
-            });
-            let memory = row.memory.iter();
-            let memory: Vec<String> = memory
-                .map(|(part, mib)| format!("{part} {mib:.1}"))
-                .collect();
-            let _ = writeln!(
-                text,
-                "{},{},{},{},{},{},{},{:.3},{},{latency},{fdatasync},{fdatasync_p99},{hits},{misses},{processors},{},{}",
-                quoted(&record.series),
-                row.x,
-                quoted(&record.label),
-                record.repeat,
-                quoted(&status),
-                row.count,
-                row.errors,
-                row.value,
-                experiment.unit,
-                quoted(&memory.join(", ")),
-                quoted(&record.version),
-            );
+            writer.write_record(fields(record, row, experiment.figure.unit))?;
         }
     }
-    text
+    Ok(String::from_utf8(writer.into_inner()?)?)
 }
 
-fn timed(operations: Option<Timed>) -> String {
-    operations.map_or(",,".to_string(), |of| {
-        let us = |ns: u64| ns as f64 / 1e3;
-        format!("{},{:.3},{:.3}", of.count, us(of.p50_ns), us(of.p99_ns))
+/// The texts of `values`, or as many empty ones.
+fn optional<T: ToString, const N: usize>(values: Option<[T; N]>) -> [String; N] {
+    values.map_or([const { String::new() }; N], |values| {
+        values.map(|value| value.to_string())
     })
 }
 
-fn quoted(text: &str) -> String {
-    match text.contains([',', '"', '\n']) {
-        true => format!("\"{}\"", text.replace('"', "\"\"").replace('\n', " ")),
-        false => text.to_string(),
+/// In the order of [`HEADER`].
+fn fields(record: &Record, row: &Row, unit: &str) -> Vec<String> {
+    let status = match &record.status {
+        Status::Ok => "ok".to_string(),
+        Status::NotInstalled(why) => format!("not installed: {why}"),
+        Status::Failed(why) => format!("failed: {why}"),
+    };
+    let mut fields = vec![
+        record.series.clone(),
+        row.x.to_string(),
+        record.label.clone(),
+    ];
+    fields.extend([record.repeat.to_string(), status.replace('\n', " ")]);
+    fields.extend([row.count, row.errors].map(|count| count.to_string()));
+    fields.extend([format!("{:.3}", row.value), unit.into()]);
+    fields.extend(optional(
+        row.latency.map(|l| [l.p50, l.p95, l.p99, l.p999, l.max]),
+    ));
+    for times in [row.fdatasync, row.fdatasync_p99] {
+        fields.extend(optional(times.map(<[u64; 2]>::from)));
     }
+    let cache = row.cache.unwrap_or_default();
+    let us = |ns: u64| format!("{:.3}", ns as f64 / 1e3);
+    for timed in [cache.hits, cache.misses] {
+        fields.extend(optional(
+            timed.map(|of| [of.count.to_string(), us(of.p50_ns), us(of.p99_ns)]),
+        ));
+    }
+    let processors = row.processors.as_ref();
+    fields.extend(optional(processors.map(|p| {
+        [
+            format!("{:.2}", p.busy),
+            format!("{:.2}", p.stolen),
+            p.to_string(),
+        ]
+    })));
+    let memory = row
+        .memory
+        .iter()
+        .map(|(part, mib)| format!("{part} {mib:.1}"));
+    fields.extend([
+        memory.collect::<Vec<_>>().join(", "),
+        record.version.clone(),
+    ]);
+    fields
 }
 
 /// The columns that [`records`] reads.
@@ -117,7 +119,7 @@ pub fn records(experiment: &Experiment, text: &str) -> anyhow::Result<Vec<Record
         let Some(point) = point else {
             bail!(
                 "{} has no point {:?} at {}: the experiment changed after this data was measured",
-                experiment.name,
+                experiment.name(),
                 line.series,
                 line.label
             );
@@ -130,7 +132,7 @@ pub fn records(experiment: &Experiment, text: &str) -> anyhow::Result<Vec<Record
         match continued {
             Some(record) => record.rows.push(row),
             None => records.push(Record {
-                experiment: experiment.name.into(),
+                experiment: experiment.name().into(),
                 series: line.series,
                 x: point.x,
                 label: line.label,
@@ -219,7 +221,7 @@ mod tests {
             misses: None,
         });
         let records = vec![plain, cached];
-        let text = text(&experiment(), &results(records));
+        let text = text(&experiment(), &results(records)).unwrap();
         let lines: Vec<Vec<&str>> = text.lines().map(|l| l.split(',').collect()).collect();
         let column = |name| lines[0].iter().position(|n| *n == name).unwrap();
         let of = |line: usize| {
@@ -245,7 +247,7 @@ mod tests {
             ..Row::default()
         });
         let all = vec![failed, time_line, run(2.0)];
-        let written = text(&experiment(), &Results::of(&experiment(), &all));
+        let written = text(&experiment(), &Results::of(&experiment(), &all)).unwrap();
         assert_eq!(records(&experiment(), &written).unwrap(), all);
         for (from, to, expected) in [
             ("\na,2,2,", "\nb,2,2,", "e has no point \"b\" at 2"),
@@ -256,11 +258,5 @@ mod tests {
             let error = records(&experiment(), &written.replace(from, to)).unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");
         }
-    }
-
-    #[test]
-    fn fields_with_separators_are_quoted() {
-        assert_eq!(quoted("a b"), "a b");
-        assert_eq!(quoted("a, \"b\"\nc"), "\"a, \"\"b\"\" c\"");
     }
 }

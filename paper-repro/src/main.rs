@@ -1,7 +1,7 @@
 //! `paper-repro`: measures the experiments of the DBOS papers on this machine, beside what a user would pick instead, and
 //! writes one report. `make repro` runs it; docs/performance/method.md says how.
 //!
-//! * [`figures`]: the default report. [`experiments`]: the further sweeps. [`plan`] says which of them a scale runs.
+//! * [`figures`]: every measurement. [`plan`] says which of them a scale runs.
 //! * [`runner`] runs their points, each when the processors are [`quiet`], and [`record`] keeps what they gave.
 //! * [`systems`]: clusters, PostgreSQL and peers, started when they are needed; [`programs`] keeps what was built at the start.
 //! * [`csv`], [`plot`], [`report`], [`summary`], [`output`]: from records to files; nothing of them measures.
@@ -14,7 +14,6 @@
 
 mod action;
 mod csv;
-mod experiments;
 mod figures;
 mod machine;
 mod output;
@@ -43,10 +42,10 @@ use anyhow::{Context, bail};
 use clap::Parser;
 use serde::{Deserialize, Serialize};
 
-use experiments::Experiment;
 use machine::Machine;
+use plan::Experiment;
 use programs::Programs;
-use record::{Journal, Record, Results};
+use record::{Journal, Record};
 use report::Parts;
 use run_info::RunInfo;
 use runner::Extent;
@@ -55,6 +54,8 @@ use systems::Systems;
 
 const JOURNAL: &str = "runs.jsonl";
 const ORIGIN: &str = "origin.json";
+/// The clusters of the base binary start this many ports higher.
+const BASE_PORT_OFFSET: u16 = 1000;
 
 /// Runs the experiments of the DBOS papers on DBOS and its peers, and writes a report.
 ///
@@ -68,6 +69,9 @@ struct Args {
     /// Run only these experiments (comma-separated; see --list)
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Also measure this `dbos` binary, in alternating pairs, and print the ratios to it
+    #[arg(long, value_name = "DBOS", conflicts_with = "publish")]
+    base: Option<PathBuf>,
     /// Discard earlier results, except failures, and measure again. Omit it when resuming
     #[arg(long)]
     again: bool,
@@ -78,7 +82,7 @@ struct Args {
     /// the whole default report, otherwise no limit]
     #[arg(long)]
     minutes: Option<u64>,
-    /// Results folder [default: target/repro/SCALE]
+    /// Results folder [default: target/repro/SCALE, or SCALE-base with --base]
     #[arg(long)]
     out: Option<PathBuf>,
     /// First port for the clusters
@@ -93,9 +97,9 @@ struct Args {
     /// Do not measure: write the report, and publish it to docs/report and the README
     #[arg(long)]
     publish: bool,
-    /// Do not measure: render docs/report and the README's table from the data in docs/report
+    /// Do not measure: render docs/report and the README's figures from the data in docs/report
     #[arg(long, conflicts_with_all = [
-        "scale", "only", "again", "repeats", "minutes", "out", "list", "report", "publish",
+        "scale", "only", "base", "again", "repeats", "minutes", "out", "list", "report", "publish",
     ])]
     render: bool,
 }
@@ -112,6 +116,9 @@ impl Args {
 struct Origin {
     scale: String,
     machine: Machine,
+    /// The fingerprint of the base binary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    base: Option<String>,
 }
 
 fn main() -> ExitCode {
@@ -139,9 +146,10 @@ fn run(args: &Args) -> anyhow::Result<usize> {
         println!("{}", report.display());
         return Ok(0);
     }
+    let suffix = if args.base.is_some() { "-base" } else { "" };
     let out = match &args.out {
         Some(out) => std::path::absolute(out)?,
-        None => repository.join("target/repro").join(args.scale.name()),
+        None => repository.join(format!("target/repro/{}{suffix}", args.scale.name())),
     };
     let repeats = args.repeats.unwrap_or(args.scale.repeats());
     if args.list {
@@ -151,29 +159,49 @@ fn run(args: &Args) -> anyhow::Result<usize> {
     if args.report || args.publish {
         return written_again(args, repeats, &out, &repository);
     }
-    let selected = select(args.scale, &args.only)?;
+    measure(args, repeats, &out, &repository)
+}
+
+/// Runs what the results folder lacks, and writes the report. Returns how many faults there are.
+fn measure(args: &Args, repeats: u32, out: &Path, repository: &Path) -> anyhow::Result<usize> {
+    let selected = plan::select(args.scale, args.base.is_some(), &args.only)?;
+    let base = args
+        .base
+        .as_deref()
+        .map(programs::fingerprint)
+        .transpose()?;
     stop_on_ctrl_c()?;
-    std::fs::create_dir_all(&out)?;
-    let machine = Machine::look(&out, &repository);
+    std::fs::create_dir_all(out)?;
     let origin = Origin {
         scale: args.scale.name().into(),
-        machine,
+        machine: Machine::look(out, repository),
+        base,
     };
-    let mut journal = journal(&out, &origin)?;
+    let mut journal = journal(out, &origin)?;
     if args.again {
-        let chosen = |name: &str| selected.iter().any(|e| e.name == name);
+        let chosen = |name: &str| selected.iter().any(|e| e.name() == name);
         let kept = |record: &Record| record.fault().is_some() || !chosen(&record.experiment);
         journal = journal.keep(&out.join(JOURNAL), kept)?;
-        profile::forget(&out, chosen)?;
+        profile::forget(out, chosen)?;
     }
     let own = std::env::current_exe()?;
     let built = own.parent().context("a program has a folder")?;
-    let mut systems = Systems::new(
-        Programs::keep(built, &out)?,
-        out.join("clusters"),
-        args.port,
-        args.scale.partitions(),
-    )?;
+    let start = |dbos: &Path, out: &Path, port| {
+        let programs = Programs::keep(dbos, built, repository, out)?;
+        Systems::new(
+            programs,
+            out.join("clusters"),
+            port,
+            args.scale.partitions(),
+        )
+    };
+    let base_port = args.port.saturating_add(BASE_PORT_OFFSET);
+    let base = args
+        .base
+        .as_ref()
+        .map(|dbos| start(dbos, &out.join("base"), base_port))
+        .transpose()?;
+    let mut systems = start(&built.join("dbos"), out, args.port)?;
     let minutes = |minutes| Instant::now() + Duration::from_secs(minutes * 60);
     let extent = Extent {
         repeats,
@@ -182,15 +210,16 @@ fn run(args: &Args) -> anyhow::Result<usize> {
         apart: args.scale != Scale::Smoke,
         again: args.again,
     };
-    runner::run(&selected, extent, &mut journal, &mut systems, &out)?;
-    let mut points = points_to_profile(&selected, &journal, extent);
-    if args.scale == Scale::Smoke {
-        // One profile is enough to test the profiler.
-        points.truncate(1);
-    }
-    profile::take(&points, extent, &mut systems, &out)?;
+    runner::run(&selected, extent, &mut journal, &mut systems, base, out)?;
+    let complete = |e: &&Experiment| runner::missing(e, repeats, &journal).is_empty();
+    let profiled = selected.iter().filter(|e| e.figure.profiled.is_some());
+    // One profile is enough to test the profiler.
+    let profiled = profiled
+        .filter(complete)
+        .take(args.scale.one_of(1, usize::MAX));
+    profile::take(&profiled.collect::<Vec<_>>(), extent, &mut systems, out)?;
     drop(systems);
-    write(args.scale, repeats, &origin.machine, &journal, &out)
+    write(args.scale, repeats, &origin, &journal, out)
 }
 
 /// The project's folder, around the current one: it may have been moved since this program was built.
@@ -214,67 +243,50 @@ fn written_again(
     let origin: Origin = serde_json::from_str(&text).context("reading origin.json")?;
     let journal = Journal::open(&out.join(JOURNAL))?;
     if args.publish {
+        if origin.base.is_some() {
+            bail!(
+                "cannot publish: {} has a comparison with a base binary",
+                out.display()
+            );
+        }
         let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
-        let mut due = plan::all(args.scale);
-        due.retain(|e| plan::includes(args.scale, e.name) || recorded(e.name));
+        let mut due = plan::all(args.scale, false);
+        due.retain(|e| e.figure.runs_at(args.scale) || recorded(e.name()));
         output::check(&due, repeats, &journal.records)?;
     }
-    let faults = write(args.scale, repeats, &origin.machine, &journal, out)?;
+    let faults = write(args.scale, repeats, &origin, &journal, out)?;
     if args.publish {
         published::publish(out, repository)?;
     }
     Ok(faults)
 }
 
-/// The points that the findings of complete experiments are about.
-fn points_to_profile<'a>(
-    selected: &'a [Experiment],
-    journal: &Journal,
-    extent: Extent,
-) -> Vec<(&'a Experiment, (String, f64))> {
-    let mut found: Vec<(&Experiment, (String, f64))> = Vec::new();
-    for experiment in selected {
-        if !runner::missing(experiment, extent.repeats, journal).is_empty() {
-            continue;
-        }
-        let profiled = figures::find(experiment.name).and_then(|figure| figure.profiled);
-        found.extend(profiled.map(|(series, x)| (experiment, (series.to_string(), x))));
-        let results = Results::of(experiment, &journal.records);
-        for finding in (experiment.conclude)(&results) {
-            if let Some(point) = finding.point {
-                found.push((experiment, point));
-            }
-        }
-    }
-    found
-}
-
 /// Everything there are records of goes into the report.
 fn write(
     scale: Scale,
     repeats: u32,
-    machine: &Machine,
+    origin: &Origin,
     journal: &Journal,
     out: &Path,
 ) -> anyhow::Result<usize> {
-    let all = plan::all(scale);
+    let all = plan::all(scale, origin.base.is_some());
     let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
-    let (shown, absent): (Vec<_>, Vec<_>) = all.into_iter().partition(|e| recorded(e.name));
+    let (shown, absent): (Vec<_>, Vec<_>) = all.into_iter().partition(|e| recorded(e.name()));
     let results = output::results(&shown, &journal.records);
     let (mut faults, mut missing) = (Vec::new(), Vec::new());
     for (experiment, results) in shown.iter().zip(&results) {
         faults.extend(verify::faults(experiment, results));
         let (left, of) = verify::missing(experiment, results, repeats);
         if left > 0 {
-            missing.push(format!("{} ({left} of {of} runs)", experiment.name));
+            missing.push(format!("{} ({left} of {of} runs)", experiment.name()));
         }
     }
-    let absent = absent.iter().filter(|e| plan::includes(scale, e.name));
-    missing.extend(absent.map(|e| e.name.to_string()));
+    let absent = absent.iter().filter(|e| e.figure.runs_at(scale));
+    missing.extend(absent.map(|e| e.name().to_string()));
     let parts = Parts {
         run: &RunInfo::new(
             (scale, repeats),
-            machine,
+            &origin.machine,
             &shown,
             &results,
             profile::read(out),
@@ -284,30 +296,21 @@ fn write(
         faults: &faults,
         missing: &missing,
     };
-    let unseen = output::write(&parts, out)?;
-    for fault in faults.iter().chain(&unseen) {
+    output::write(&parts, out)?;
+    for shown in parts.figures() {
+        if let Some(ratios) = &shown.against_base {
+            let (name, unit) = (shown.figure.name, shown.figure.unit);
+            println!("{name}, {unit}:\n\n{}", summary::table(ratios));
+        }
+    }
+    for fault in &faults {
         eprintln!("{fault}");
     }
     if !missing.is_empty() {
         eprintln!("not measured yet: {}", missing.join(", "));
     }
     println!("{}", out.join(output::REPORT).display());
-    Ok(faults.len() + unseen.len())
-}
-
-fn select(scale: Scale, only: &[String]) -> anyhow::Result<Vec<Experiment>> {
-    let mut all = plan::all(scale);
-    let known: Vec<&str> = all.iter().map(|e| e.name).collect();
-    for name in only {
-        if !known.contains(&name.as_str()) {
-            bail!("no experiment {name:?}; choose from {}", known.join(", "));
-        }
-    }
-    all.retain(|e| match only {
-        [] => plan::includes(scale, e.name),
-        _ => only.iter().any(|name| name == e.name),
-    });
-    Ok(all)
+    Ok(faults.len())
 }
 
 /// The records of `out`, if they are of this origin; others are set aside under their commit's name.
@@ -315,7 +318,8 @@ fn journal(out: &Path, origin: &Origin) -> anyhow::Result<Journal> {
     let (path, noted) = (out.join(JOURNAL), out.join(ORIGIN));
     if let Ok(text) = std::fs::read_to_string(&noted) {
         let earlier: Origin = serde_json::from_str(&text).context("reading origin.json")?;
-        let alike = earlier.scale == origin.scale && earlier.machine.is_like(&origin.machine);
+        let alike = (&earlier.scale, &earlier.base) == (&origin.scale, &origin.base)
+            && earlier.machine.is_like(&origin.machine);
         if !alike {
             set_aside(out, &earlier.machine.commit)?;
         }
@@ -376,6 +380,7 @@ mod tests {
         let out = folder.path();
         let origin = |sources: &str| Origin {
             scale: "default".into(),
+            base: None,
             machine: Machine {
                 sources: sources.into(),
                 ..machine::tests::machine()

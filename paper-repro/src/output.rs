@@ -6,10 +6,10 @@ use std::path::Path;
 
 use anyhow::bail;
 
-use crate::experiments::Experiment;
+use crate::plan::Experiment;
 use crate::record::{Record, Results, Status};
 use crate::report::{self, Parts};
-use crate::{csv, figures, plot, run_info, summary, verify};
+use crate::{csv, plot, run_info, summary, verify};
 
 pub const REPORT: &str = "report.html";
 pub const SUMMARY: &str = "summary.md";
@@ -17,8 +17,8 @@ const HEADLINES: &str = "headlines.md";
 /// The folder of the CSV files.
 pub const TABLES: &str = "csv";
 
-/// Writes everything; returns what is wrong with the files themselves.
-pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<Vec<String>> {
+/// Writes the data of a run, and renders it.
+pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<()> {
     let (tables, figures) = (out.join(TABLES), out.join("plots"));
     for folder in [&tables, &figures] {
         // Files of an earlier commit must not be published with this one's.
@@ -28,8 +28,8 @@ pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<Vec<String>> {
         fs::create_dir_all(folder)?;
     }
     for (experiment, results) in parts.experiments.iter().zip(parts.results) {
-        let path = tables.join(format!("{}.csv", experiment.name));
-        fs::write(path, csv::text(experiment, results))?;
+        let path = tables.join(format!("{}.csv", experiment.name()));
+        fs::write(path, csv::text(experiment, results)?)?;
     }
     fs::write(
         out.join(run_info::FILE),
@@ -39,42 +39,14 @@ pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<Vec<String>> {
     render(parts, out, &figures)
 }
 
-/// Writes the page and the summary to `out`, and the plots to `figures`. Returns what is wrong.
-pub fn render(parts: &Parts<'_>, out: &Path, figures: &Path) -> anyhow::Result<Vec<String>> {
-    let mut plots = Vec::new();
-    for (experiment, results) in parts.experiments.iter().zip(parts.results) {
-        let mut own = Vec::new();
-        for chart in &experiment.charts {
-            let svg = plot::svg(experiment, chart, results)?;
-            fs::write(figures.join(plot::file_name(experiment, chart)), &svg)?;
-            own.push(svg);
-        }
-        plots.push(own);
-    }
+/// Writes the page and the summary to `out`, and the plots to `figures`.
+pub fn render(parts: &Parts<'_>, out: &Path, figures: &Path) -> anyhow::Result<()> {
     for shown in parts.figures() {
-        let svg = plot::panel::svg(&shown.view.panels);
+        let svg = plot::svg(&shown.view.panels);
         fs::write(figures.join(format!("{}.svg", shown.figure.name)), svg)?;
     }
-    let page = report::html(parts, &plots);
-    fs::write(out.join(REPORT), &page)?;
-    fs::write(out.join(SUMMARY), summary::whole(parts))?;
-    Ok(unseen(parts.experiments, &plots, &page))
-}
-
-/// Plots that the page does not show.
-fn unseen(experiments: &[Experiment], plots: &[Vec<String>], page: &str) -> Vec<String> {
-    let mut found = Vec::new();
-    for (experiment, plots) in experiments.iter().zip(plots) {
-        for (chart, svg) in experiment.charts.iter().zip(plots) {
-            if !page.contains(svg.as_str()) {
-                found.push(format!(
-                    "the report does not show {}",
-                    plot::file_name(experiment, chart)
-                ));
-            }
-        }
-    }
-    found
+    fs::write(out.join(REPORT), report::html(parts))?;
+    Ok(fs::write(out.join(SUMMARY), summary::whole(parts))?)
 }
 
 /// A committed report has every run of every peer, and none that failed or had errors.
@@ -82,7 +54,7 @@ pub fn check(experiments: &[Experiment], repeats: u32, records: &[Record]) -> an
     for (experiment, results) in experiments.iter().zip(results(experiments, records)) {
         let (missing, of) = verify::missing(experiment, &results, repeats);
         if missing > 0 {
-            let name = experiment.name;
+            let name = experiment.name();
             bail!(
                 "cannot publish: {missing} of {of} runs of {name} are missing; \
                  run `make repro` again to measure them"
@@ -90,16 +62,19 @@ pub fn check(experiments: &[Experiment], repeats: u32, records: &[Record]) -> an
         }
         let faults = verify::faults(experiment, &results);
         if let Some(first) = faults.first() {
-            let (name, count) = (experiment.name, faults.len());
+            let (name, count) = (experiment.name(), faults.len());
             bail!(
                 "cannot publish: {count} of the runs of {name} failed ({first}); \
                  run `make repro` again to repeat them"
             );
         }
     }
-    let needed = records
-        .iter()
-        .filter(|r| !figures::is_optional(&r.experiment));
+    let optional = |name: &str| {
+        experiments
+            .iter()
+            .any(|e| e.figure.optional && e.name() == name)
+    };
+    let needed = records.iter().filter(|r| !optional(&r.experiment));
     let missing = needed.filter_map(|record| match &record.status {
         Status::NotInstalled(why) => Some(format!("{} ({why})", record.series)),
         _ => None,

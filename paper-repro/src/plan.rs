@@ -1,54 +1,174 @@
-//! Which experiments a scale runs, and how long they should take.
+//! What is run: the figures of a scale, their points, and how long they should take.
 
 use std::time::Duration;
 
-use crate::experiments::{self, Experiment};
-use crate::figures;
+use anyhow::bail;
+
+use crate::action::{Action, Load};
+use crate::figures::{self, Figure};
 use crate::scale::Scale;
+use crate::systems::System;
 
 /// The default report starts no run after this many minutes, so that it ends within thirty.
 pub const DEFAULT_MINUTES_MAX: u64 = 27;
+/// Ends the name of a series that runs on the binary of `--base`.
+pub const BASE: &str = " (base)";
 
-/// The figures, then the sweeps. `ONLY=` may name any of them at any scale.
-pub fn all(scale: Scale) -> Vec<Experiment> {
-    let figures = figures::ALL.iter().map(|figure| figure.experiment(scale));
-    figures.chain(experiments::all(scale)).collect()
+/// One series at one x. Each repeat runs it once.
+pub struct Point {
+    pub series: String,
+    pub x: f64,
+    pub label: String,
+    pub action: Action,
+    /// The load that the action offers, if the built-in load generator runs it.
+    pub load: Option<Load>,
+    /// Runs once however many repeats there are, because it takes minutes.
+    pub once: bool,
+    /// The expected time of one run.
+    pub planned: Duration,
 }
 
-/// Whether a whole report of this scale has the experiment. The default one has no sweeps.
-pub fn includes(scale: Scale, experiment: &str) -> bool {
-    scale != Scale::Default || figures::find(experiment).is_some()
+impl Point {
+    pub fn new(series: impl Into<String>, x: f64, action: Action) -> Self {
+        Self {
+            series: series.into(),
+            x,
+            label: x.to_string(),
+            action,
+            load: None,
+            once: false,
+            planned: Duration::ZERO,
+        }
+    }
+
+    pub fn once(self) -> Self {
+        Self { once: true, ..self }
+    }
+
+    pub fn lasting(self, planned: Duration) -> Self {
+        Self { planned, ..self }
+    }
+
+    pub fn labelled(mut self, label: impl Into<String>) -> Self {
+        self.label = label.into();
+        self
+    }
+
+    /// The number of its runs.
+    pub fn runs(&self, repeats: u32) -> u32 {
+        if self.once { repeats.min(1) } else { repeats }
+    }
+
+    pub fn is_of_base(&self) -> bool {
+        self.series.ends_with(BASE)
+    }
+
+    fn measures_dbos(&self) -> bool {
+        let on_cluster = |load: &Load| matches!(load.system, System::Cluster { .. });
+        self.series.starts_with("DBOS") || self.load.as_ref().is_some_and(on_cluster)
+    }
+}
+
+/// A figure with its points at one scale.
+pub struct Experiment {
+    pub figure: &'static Figure,
+    /// Describes the setup.
+    pub ours: String,
+    pub points: Vec<Point>,
+}
+
+impl Experiment {
+    /// With `base`, each point of DBOS is followed by the same point on the base binary.
+    pub fn new(figure: &'static Figure, scale: Scale, base: bool) -> Self {
+        let plan = (figure.plan)(scale);
+        let mut points = Vec::new();
+        for (point, mut second) in plan.points.into_iter().zip((figure.plan)(scale).points) {
+            points.push(point);
+            if base && second.measures_dbos() {
+                second.series += BASE;
+                points.push(second);
+            }
+        }
+        let ours = plan.ours;
+        Self {
+            figure,
+            ours,
+            points,
+        }
+    }
+
+    pub fn name(&self) -> &'static str {
+        self.figure.name
+    }
+}
+
+/// Every figure. `ONLY=` may name any of them at any scale.
+pub fn all(scale: Scale, base: bool) -> Vec<Experiment> {
+    let experiment = |figure| Experiment::new(figure, scale, base);
+    figures::ALL.into_iter().map(experiment).collect()
+}
+
+/// The figures that `only` names, or without names those of a whole report of this scale.
+pub fn select(scale: Scale, base: bool, only: &[String]) -> anyhow::Result<Vec<Experiment>> {
+    let mut all = all(scale, base);
+    for name in only {
+        if !all.iter().any(|e| e.figure.has_name(name)) {
+            let known: Vec<&str> = all.iter().map(Experiment::name).collect();
+            bail!("no experiment {name:?}; choose from {}", known.join(", "));
+        }
+    }
+    all.retain(|e| match only {
+        [] => e.figure.runs_at(scale),
+        _ => only.iter().any(|name| e.figure.has_name(name)),
+    });
+    Ok(all)
 }
 
 fn planned(scale: Scale, repeats: u32) -> Duration {
-    let figures = figures::ALL.iter();
+    let figures = figures::ALL.iter().filter(|figure| figure.runs_at(scale));
     figures.map(|figure| figure.planned(scale, repeats)).sum()
 }
 
-/// Prints one line for each experiment, and the planned time of all figures to standard error.
+/// Prints one line for each figure, and the planned time of a whole report to standard error.
 pub fn list(scale: Scale, repeats: u32) {
     let minutes = |time: Duration| time.as_secs_f64() / 60.0;
-    for experiment in all(scale) {
-        let (time, title) = match figures::find(experiment.name) {
-            Some(figure) => {
-                let time = minutes(figure.planned(scale, repeats));
-                (format!("{time:.1} min"), figure.heading())
-            }
-            None => ("sweep".into(), experiment.title.into()),
+    for figure in figures::ALL {
+        let time = minutes(figure.planned(scale, repeats));
+        let by_name = if figure.runs_at(scale) {
+            ""
+        } else {
+            " (only by name)"
         };
-        println!("{:18} {time:>8}  {title}", experiment.name);
+        println!(
+            "{:18} {time:5.1} min  {}{by_name}",
+            figure.name,
+            figure.heading()
+        );
     }
     eprintln!(
-        "the figures are planned to take {:.1} minutes",
+        "the report is planned to take {:.1} minutes",
         minutes(planned(scale, repeats))
     );
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
+
+    /// What `ONLY=` accepts in the releases 46ffae7 and ee1f47e2.
+    const RELEASED: &str = "engine sched-load sched-schedulers sched-partitions sched-table \
+        sched-multi transfers transfers-few reads sched-scan sched-tasks sched-deaths \
+        ipc-ping-pong ipc-pairs ipc-batch ipc-batch-sizes ipc-fan-out ipc-fan-out-sizes \
+        ipc-all-to-all fs-create fs-delete fs-mixes fs-sizes fs-clients fs-parallel fs-aggregate \
+        recovery code-size memory figure-5 figure-6 figure-7 figure-8 figure-10 figure-11 \
+        figure-12 table-1 table-2 durability failover cross-partition jobs mount queues workflows \
+        analytics pgbench cores disk-share model analytics-growth";
+
+    fn selected(scale: Scale, only: &[&str]) -> Vec<&'static str> {
+        let only: Vec<String> = only.iter().map(ToString::to_string).collect();
+        let selected = select(scale, false, &only).unwrap();
+        selected.iter().map(Experiment::name).collect()
+    }
 
     #[test]
     fn the_default_report_is_planned_for_about_23_minutes() {
@@ -57,11 +177,30 @@ mod tests {
     }
 
     #[test]
-    fn sweeps_keep_their_names_and_run_at_full_scale_only() {
-        let all = all(Scale::Default);
-        let names: BTreeSet<&str> = all.iter().map(|experiment| experiment.name).collect();
-        assert_eq!(names.len(), all.len());
-        assert!(names.contains("ipc-fan-out") && !includes(Scale::Default, "ipc-fan-out"));
-        assert!(includes(Scale::Full, "ipc-fan-out") && includes(Scale::Default, "figure-8"));
+    fn every_released_name_selects_a_figure() {
+        for name in RELEASED.split(' ') {
+            assert!(!selected(Scale::Default, &[name]).is_empty(), "{name}");
+        }
+        let both = ["ipc-fan-out", "figure-8", "fs-parallel"];
+        assert_eq!(
+            selected(Scale::Default, &both),
+            ["figure-8", "figure-11", "disk-share"]
+        );
+    }
+
+    #[test]
+    fn only_the_default_report_leaves_figures_out() {
+        assert!(!selected(Scale::Default, &[]).contains(&"sched-load"));
+        for scale in [Scale::Smoke, Scale::Full] {
+            assert_eq!(selected(scale, &[]).len(), figures::ALL.len());
+        }
+    }
+
+    #[test]
+    fn the_base_binary_repeats_the_points_of_dbos_but_not_those_of_peers() {
+        let only = ["table-2".to_string()];
+        let points = select(Scale::Smoke, true, &only).unwrap().remove(0).points;
+        let series: Vec<&str> = points.iter().map(|point| point.series.as_str()).collect();
+        assert_eq!(series, ["DBOS", "DBOS (base)", "walk over ext4"]);
     }
 }

@@ -3,15 +3,13 @@
 
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
 use crate::action::Load;
-use crate::experiments::{Experiment, Point};
+use crate::plan::Experiment;
 use crate::runner::Extent;
 use crate::systems::Systems;
 
@@ -41,12 +39,6 @@ pub struct Profile {
     pub functions: Result<Vec<Function>, String>,
 }
 
-impl Profile {
-    fn is_of(&self, experiment: &str, series: &str, x: f64) -> bool {
-        self.experiment == experiment && self.series == series && self.x == x
-    }
-}
-
 /// The profiles of a results folder.
 pub fn read(out: &Path) -> Vec<Profile> {
     let text = std::fs::read_to_string(out.join(FILE)).ok();
@@ -70,88 +62,55 @@ pub fn forget(out: &Path, again: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     }
 }
 
-fn of<'a>(profiles: &'a [Profile], experiment: &str, at: &(String, f64)) -> Option<&'a Profile> {
-    let mut all = profiles.iter();
-    all.find(|profile| profile.is_of(experiment, &at.0, at.1))
-}
-
-/// Takes those of `points` that are missing.
+/// Takes the missing profiles of `experiments`.
 pub fn take(
-    points: &[(&Experiment, (String, f64))],
+    experiments: &[&Experiment],
     extent: Extent,
     systems: &mut Systems,
     out: &Path,
 ) -> anyhow::Result<()> {
     let mut profiles = read(out);
-    for (experiment, at) in points {
-        if extent.is_over() || of(&profiles, experiment.name, at).is_some() {
+    for experiment in experiments {
+        let (name, profiled) = (experiment.name(), experiment.figure.profiled);
+        if extent.is_over() || profiles.iter().any(|profile| profile.experiment == name) {
             continue;
         }
-        let (series, x) = at;
-        let mut all = experiment.points.iter();
-        let point = all.find(|point| point.series == *series && point.x == *x);
-        let Some(point) = point.filter(|p| p.load.is_some() || p.program.is_some()) else {
+        let mut points = experiment.points.iter();
+        let point = points.find(|point| profiled == Some((&point.series, point.x)));
+        let Some((point, load)) = point.and_then(|point| Some((point, point.load.as_ref()?)))
+        else {
             continue;
         };
-        eprintln!("{}: profiling {series} at {x}", experiment.name);
-        let functions = functions(point, systems, out).map_err(|error| format!("{error:#}"));
+        eprintln!("{name}: profiling {} at {}", point.series, point.x);
         profiles.push(Profile {
-            experiment: experiment.name.into(),
-            series: series.clone(),
-            x: *x,
-            functions,
+            experiment: name.into(),
+            series: point.series.clone(),
+            x: point.x,
+            functions: functions(load, systems, out).map_err(|error| format!("{error:#}")),
         });
         write(out, &profiles)?;
     }
     Ok(())
 }
 
-/// Runs the point once more under `perf`.
-fn functions(point: &Point, systems: &mut Systems, out: &Path) -> anyhow::Result<Vec<Function>> {
+/// Runs the load once more, while `perf` samples the nodes.
+fn functions(load: &Load, systems: &mut Systems, out: &Path) -> anyhow::Result<Vec<Function>> {
     let found = Command::new("perf").arg("--version").output();
     if !found.is_ok_and(|output| output.status.success()) {
         bail!("perf is not installed");
     }
-    let data = out.join("perf.data");
-    match (&point.load, &point.program) {
-        (Some(load), _) => record_nodes(load.clone(), systems, &data)?,
-        (None, Some(program)) => {
-            let program = program(systems)?;
-            let mut command = recorder(&data);
-            command.arg("--").arg(program.get_program());
-            perf(command.args(program.get_args()))?;
-        }
-        (None, None) => bail!("there is nothing to run"),
-    }
+    let (data, nodes) = (
+        out.join("perf.data"),
+        systems.cluster(&load.system)?.pids()?,
+    );
+    let load = Load {
+        duration: LOAD,
+        ..load.clone()
+    };
+    load.run_beside(systems, |_, _| record(&nodes, &data))?;
     let functions = reported(&data);
     std::fs::remove_file(&data)?;
     functions
-}
-
-/// Runs the load, and looks at the nodes when it has begun.
-fn record_nodes(load: Load, systems: &mut Systems, data: &Path) -> anyhow::Result<()> {
-    let nodes = systems.cluster(&load.system)?.pids()?;
-    let load = Load {
-        duration: LOAD,
-        ..load
-    };
-    let (began, over) = (OnceLock::new(), AtomicBool::new(false));
-    let (ran, recorded) = std::thread::scope(|scope| {
-        let recorder = scope.spawn(|| {
-            while began.get().is_none() {
-                if over.load(Ordering::SeqCst) {
-                    bail!("the load ended before profiling started");
-                }
-                std::thread::sleep(Duration::from_millis(5));
-            }
-            record(&nodes, data)
-        });
-        let ran = load.run(systems, &began);
-        over.store(true, Ordering::SeqCst);
-        (ran, recorder.join())
-    });
-    ran?;
-    recorded.map_err(|_| anyhow::anyhow!("the profiling thread panicked"))?
 }
 
 /// The functions with most samples.
@@ -179,16 +138,12 @@ fn reported(data: &Path) -> anyhow::Result<Vec<Function>> {
     Ok(functions)
 }
 
-fn recorder(data: &Path) -> Command {
-    let mut command = Command::new("perf");
-    command.args(["record", "-e", "cpu-clock", "-F", SAMPLES, "-o"]);
-    command.arg(data);
-    command
-}
-
 fn record(nodes: &[u32], data: &Path) -> anyhow::Result<()> {
     let nodes: Vec<String> = nodes.iter().map(u32::to_string).collect();
-    let mut command = recorder(data);
+    let mut command = Command::new("perf");
+    command
+        .args(["record", "-e", "cpu-clock", "-F", SAMPLES, "-o"])
+        .arg(data);
     command.args(["-p", &nodes.join(","), "--", "sleep"]);
     command.arg(SAMPLED.as_secs_f64().to_string());
     perf(&mut command).map(drop)
@@ -271,7 +226,7 @@ mod tests {
         write(folder.path(), &[profile("one"), profile("two")]).unwrap();
         forget(folder.path(), |name| name == "one").unwrap();
         let left = read(folder.path());
-        let at = ("a".to_string(), 1.0);
-        assert!(of(&left, "one", &at).is_none() && of(&left, "two", &at).is_some());
+        let names: Vec<&str> = left.iter().map(|of| of.experiment.as_str()).collect();
+        assert_eq!(names, ["two"]);
     }
 }

@@ -1,9 +1,10 @@
-//! The programs that are measured, as they were when the run began: a build in the meantime must not change them.
+//! The programs that are measured, as they were when the run began.
 
 use std::fs;
+use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 
-use anyhow::bail;
+use anyhow::Context;
 
 const FOLDER: &str = "programs";
 
@@ -12,30 +13,53 @@ pub struct Programs {
     pub dbos: PathBuf,
     /// The kernel's own benchmark, if it was built.
     pub engine: Option<PathBuf>,
+    /// The folder in which Cargo has put this program.
+    pub built: PathBuf,
+    /// The sources, for the figures that run a script.
+    pub repository: PathBuf,
 }
 
 impl Programs {
-    /// Keeps those in `built`, where Cargo puts programs, in a folder of `out`.
-    pub fn keep(built: &Path, out: &Path) -> anyhow::Result<Self> {
-        let dbos = built.join("dbos");
-        if !dbos.is_file() {
-            bail!("{} does not exist: run `make repro`", dbos.display());
-        }
+    /// Keeps `dbos` and the engine of `built` in a folder of `out`, where no build replaces them.
+    pub fn keep(dbos: &Path, built: &Path, repository: &Path, out: &Path) -> anyhow::Result<Self> {
+        let missing = || format!("{} does not exist: run `make repro`", dbos.display());
+        let dbos = dbos.canonicalize().with_context(missing)?;
         let folder = out.join(FOLDER);
         fs::create_dir_all(&folder)?;
         let keep = |from: PathBuf, name: &str| -> std::io::Result<PathBuf> {
-            let to = folder.join(name);
-            let _ = fs::remove_file(&to);
+            let (new, to) = (folder.join("new"), folder.join(name));
+            let _ = fs::remove_file(&new);
             // A build does not write to files that there are, but makes new ones.
-            fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?;
+            fs::hard_link(&from, &new).or_else(|_| fs::copy(&from, &new).map(drop))?;
+            fs::rename(new, &to)?;
             Ok(to)
         };
         let engine = newest_engine(built).map(|engine| keep(engine, "engine"));
         Ok(Self {
             dbos: keep(dbos, "dbos")?,
             engine: engine.transpose()?,
+            built: built.into(),
+            repository: repository.into(),
         })
     }
+}
+
+/// Identifies a program by its content.
+pub fn fingerprint(program: &Path) -> anyhow::Result<String> {
+    let content =
+        fs::read(program).with_context(|| format!("cannot read {}", program.display()))?;
+    let mut hasher = DefaultHasher::new();
+    hasher.write(&content);
+    Ok(format!("{:016x}", hasher.finish()))
+}
+
+/// The program `name` in the folder `first`, or else in `PATH`.
+pub fn find(name: &str, first: Option<PathBuf>) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders = first.into_iter().chain(std::env::split_paths(&path));
+    folders
+        .map(|folder| folder.join(name))
+        .find(|file| file.is_file())
 }
 
 /// Cargo adds a hash to the name of a benchmark.
@@ -56,7 +80,8 @@ mod tests {
     fn a_build_changes_nothing_of_a_run_that_has_begun() {
         let folder = tempfile::tempdir().unwrap();
         let [built, out] = ["release", "results"].map(|name| folder.path().join(name));
-        assert!(Programs::keep(&built, &out).is_err(), "nothing is built");
+        let keep = || Programs::keep(&built.join("dbos"), &built, folder.path(), &out);
+        assert!(keep().is_err(), "nothing is built");
         fs::create_dir_all(built.join("deps")).unwrap();
         fs::write(built.join("deps/engine-0123.d"), "no program").unwrap();
         let build = |text: &str| {
@@ -67,13 +92,13 @@ mod tests {
             }
         };
         build("old");
-        let programs = Programs::keep(&built, &out).unwrap();
+        let programs = keep().unwrap();
         build("new");
         let engine = programs.engine.unwrap();
         let text = || [&programs.dbos, &engine].map(|path| fs::read_to_string(path).unwrap());
         assert_eq!(text(), ["old", "old"]);
         assert!(programs.dbos.ends_with("dbos"));
-        Programs::keep(&built, &out).unwrap();
+        keep().unwrap();
         assert_eq!(text(), ["new", "new"], "the next run has what is built");
     }
 }

@@ -1,14 +1,14 @@
 //! The committed report in `docs/report`, and its headline figures in the README.
 //!
 //! The CSV files and `run.json` are the data. The page, the plots, the summary and the README's
-//! table are always rendered from them.
+//! headlines are always rendered from them.
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, bail};
 
-use crate::experiments::Experiment;
+use crate::plan::Experiment;
 use crate::record::Results;
 use crate::report::Parts;
 use crate::run_info::{self, RunInfo};
@@ -17,7 +17,7 @@ use crate::{csv, output, plan, summary};
 /// Relative to the repository.
 pub const FOLDER: &str = "docs/report";
 const README: &str = "README.md";
-/// The README's table stands between these lines.
+/// The README's block stands between these lines.
 const MARKS: [&str; 2] = [
     "<!-- from docs/report: begin -->\n",
     "<!-- from docs/report: end -->\n",
@@ -37,20 +37,20 @@ impl Data {
         let path = folder.join(run_info::FILE);
         let run: RunInfo = serde_json::from_str(&read(&path)?)
             .with_context(|| format!("cannot parse {}", path.display()))?;
-        let all = plan::all(run.scale).into_iter();
+        let all = plan::all(run.scale, false).into_iter();
         let (experiments, absent): (Vec<_>, Vec<_>) =
-            all.partition(|e| run.usage(e.name).is_some());
+            all.partition(|e| run.usage(e.name()).is_some());
         let mut records = Vec::new();
         for experiment in &experiments {
-            let path = folder.join(format!("{}.csv", experiment.name));
+            let path = folder.join(format!("{}.csv", experiment.name()));
             let parsed = csv::records(experiment, &read(&path)?);
             records.extend(parsed.with_context(|| format!("cannot parse {}", path.display()))?);
         }
         output::check(&experiments, run.repeats, &records)?;
-        let absent = absent.iter().filter(|e| plan::includes(run.scale, e.name));
+        let absent = absent.iter().filter(|e| e.figure.runs_at(run.scale));
         Ok(Self {
             results: output::results(&experiments, &records),
-            missing: absent.map(|e| e.name.to_string()).collect(),
+            missing: absent.map(|e| e.name().to_string()).collect(),
             run,
             experiments,
         })
@@ -92,15 +92,12 @@ pub fn publish(out: &Path, repository: &Path) -> anyhow::Result<()> {
     render(repository)
 }
 
-/// Writes the page, the plots, the summary and the README's table from the committed data.
+/// Writes the page, the plots, the summary and the README's block from the committed data.
 pub fn render(repository: &Path) -> anyhow::Result<()> {
     let (folder, readme) = (repository.join(FOLDER), repository.join(README));
     let data = Data::read(&folder)?;
     let text = between_marks(&read(&readme)?, &summary::headlines(&data.parts()))?;
-    let unseen = output::render(&data.parts(), &folder, &folder)?;
-    if !unseen.is_empty() {
-        bail!("{}", unseen.join("; "));
-    }
+    output::render(&data.parts(), &folder, &folder)?;
     fs::write(&readme, text).with_context(|| format!("cannot write {}", readme.display()))
 }
 
@@ -128,7 +125,7 @@ fn between_marks(text: &str, table: &str) -> anyhow::Result<String> {
 mod tests {
     use super::*;
 
-    const README_LINES_MAX: usize = 40;
+    const README_WORDS_MAX: usize = 120;
     const STALE: &str = "differs from the committed data: run `paper-repro --render`";
 
     fn repository() -> &'static Path {
@@ -142,10 +139,10 @@ mod tests {
         let parts = data.parts();
         let readme = read(&repository().join(README)).unwrap();
         let rendered = between_marks(&readme, &summary::headlines(&parts)).unwrap();
-        assert!(rendered == readme, "the README's table {STALE}");
+        assert!(rendered == readme, "the README's block {STALE}");
         let committed = read(&folder.join(output::SUMMARY)).unwrap();
         assert!(summary::whole(&parts) == committed, "summary.md {STALE}");
-        assert!(summary::headlines(&parts).lines().count() <= README_LINES_MAX);
+        assert!(summary::headlines(&parts).split_whitespace().count() <= README_WORDS_MAX);
     }
 
     #[test]
@@ -158,7 +155,7 @@ mod tests {
         data.experiments.truncate(1);
         data.results.truncate(1);
         output::write(&data.parts(), &out).unwrap();
-        let (folder, name) = (root.join(FOLDER), data.experiments[0].name);
+        let (folder, name) = (root.join(FOLDER), data.experiments[0].name());
         fs::create_dir_all(&folder).unwrap();
         fs::write(folder.join("old.csv"), "").unwrap();
         fs::write(root.join(README), "no marks").unwrap();

@@ -9,29 +9,16 @@ const QUIET: f64 = 0.1;
 const STEP: Duration = Duration::from_millis(50);
 /// So many quiet steps one after the other: what a node still writes pauses for shorter.
 const STEPS: u32 = 4;
-const LONGEST: Duration = Duration::from_secs(10);
-/// The figures must end within a fixed time.
-const LONGEST_FOR_FIGURES: Duration = Duration::from_secs(2);
+/// The default report must end within a fixed time.
+const LONGEST: Duration = Duration::from_secs(2);
 
 pub struct Quiet {
     longest: Duration,
-    limit: Duration,
 }
 
 impl Quiet {
     pub fn new() -> Self {
-        Self::within(LONGEST)
-    }
-
-    pub fn for_figures() -> Self {
-        Self::within(LONGEST_FOR_FIGURES)
-    }
-
-    fn within(limit: Duration) -> Self {
-        Self {
-            longest: limit,
-            limit,
-        }
+        Self { longest: LONGEST }
     }
 
     /// Goes on at last: a machine that others keep busy is waited for half as long each time.
@@ -49,7 +36,7 @@ impl Quiet {
                 return;
             }
         }
-        self.longest = self.limit;
+        self.longest = LONGEST;
     }
 }
 

@@ -11,10 +11,7 @@ use anyhow::Context;
 use bench::{Latency, Processors};
 use serde::{Deserialize, Serialize};
 
-use crate::experiments::Experiment;
-
-/// Runs whose median fdatasync took longer than this shared the disk with somebody else, and are kept apart.
-pub const SLOW_DISK_US: u64 = 500;
+use crate::plan::Experiment;
 
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -109,11 +106,6 @@ impl Record {
             Status::Ok => None,
         }
     }
-
-    pub fn slow_disk(&self) -> bool {
-        let slow = |(before, after): (u64, u64)| before.max(after) > SLOW_DISK_US;
-        self.rows.iter().any(|row| row.fdatasync.is_some_and(slow))
-    }
 }
 
 /// What is plotted.
@@ -122,11 +114,6 @@ pub enum Metric {
     Value,
     P50,
     P99,
-    /// The latency's, in times of the disk's own before and after the run, whichever was longer.
-    P99OfDisk,
-    /// Median of the operations that a client's cache answered; of the others.
-    HitP50,
-    MissP50,
 }
 
 impl Metric {
@@ -135,23 +122,6 @@ impl Metric {
             Self::Value => Some(row.value),
             Self::P50 => row.latency.map(|l| l.p50 as f64),
             Self::P99 => row.latency.map(|l| l.p99 as f64),
-            Self::P99OfDisk => {
-                let (before, after) = row.fdatasync_p99?;
-                Some(row.latency?.p99 as f64 / before.max(after).max(1) as f64)
-            }
-            Self::HitP50 => row.cache?.hits.map(|hits| hits.p50_ns as f64 / 1e3),
-            Self::MissP50 => row.cache?.misses.map(|misses| misses.p50_ns as f64 / 1e3),
-        }
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Value => "value",
-            Self::P50 => "p50",
-            Self::P99 => "p99",
-            Self::P99OfDisk => "p99-of-disk",
-            Self::HitP50 => "hit-p50",
-            Self::MissP50 => "miss-p50",
         }
     }
 }
@@ -163,8 +133,6 @@ pub struct Spread {
     pub min: f64,
     pub max: f64,
     pub runs: usize,
-    /// All runs were in the disk's slow mode.
-    pub slow_disk: bool,
 }
 
 impl Spread {
@@ -176,7 +144,6 @@ impl Spread {
             max: *values.last()?,
             runs: values.len(),
             median: middle(values.into_iter()),
-            slow_disk: false,
         })
     }
 
@@ -187,7 +154,6 @@ impl Spread {
             min: value,
             max: value,
             runs: 1,
-            slow_disk: false,
         }
     }
 
@@ -211,16 +177,13 @@ pub struct Results {
     pub before: Vec<Record>,
     /// What their values count.
     pub unit: &'static str,
-    /// Runs on a slow disk count too. A figure needs both runs of each pair.
-    pub keeps_slow: bool,
 }
 
 impl Results {
     pub fn of(experiment: &Experiment, all: &[Record]) -> Self {
-        let own = all.iter().filter(|r| r.experiment == experiment.name);
+        let own = all.iter().filter(|r| r.experiment == experiment.name());
         let mut results = Self {
-            unit: experiment.unit,
-            keeps_slow: experiment.is_figure(),
+            unit: experiment.figure.unit,
             ..Self::default()
         };
         for record in own {
@@ -231,11 +194,6 @@ impl Results {
             }
         }
         results
-    }
-
-    /// Runs, counting each attempt.
-    pub fn attempts(&self) -> usize {
-        self.records.len() + self.before.len()
     }
 
     /// The least and the most runs that count for a point; none where nothing was measured.
@@ -269,39 +227,27 @@ impl Results {
         names
     }
 
-    /// Records that count: without errors of the run itself, and of the disk's quick mode if there is one.
+    /// The records of a series whose runs did not fail.
     pub fn counting(&self, series: &str) -> Vec<&Record> {
         let ok = |r: &&Record| r.series == series && r.status == Status::Ok;
-        let all: Vec<&Record> = self.records.iter().filter(ok).collect();
-        if self.keeps_slow {
-            return all;
-        }
-        let kept =
-            |r: &&&Record| !r.slow_disk() || !all.iter().any(|o| o.x == r.x && !o.slow_disk());
-        all.iter().filter(kept).copied().collect()
+        self.records.iter().filter(ok).collect()
     }
 
     /// Median and spread over the repeats at each x, in the order of x.
     pub fn spreads(&self, series: &str, metric: Metric) -> Vec<(f64, Spread)> {
-        let mut values: Vec<(f64, f64, bool)> = Vec::new();
-        for record in self.counting(series) {
-            let slow = record.slow_disk();
-            let rows = record.rows.iter();
-            values.extend(rows.filter_map(|row| Some((row.x, metric.of(row)?, slow))));
-        }
-        values.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1)));
+        let rows = self
+            .counting(series)
+            .into_iter()
+            .flat_map(|record| &record.rows);
+        let mut values: Vec<(f64, f64)> = rows
+            .filter_map(|row| Some((row.x, metric.of(row)?)))
+            .collect();
+        values.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let spread =
+            |at: &[(f64, f64)]| Some((at[0].0, Spread::of(at.iter().map(|v| v.1).collect())?));
         values
             .chunk_by(|a, b| a.0 == b.0)
-            .map(|chunk| {
-                let spread = Spread {
-                    median: middle(chunk.iter().map(|v| v.1)),
-                    min: chunk[0].1,
-                    max: chunk[chunk.len() - 1].1,
-                    runs: chunk.len(),
-                    slow_disk: chunk.iter().any(|v| v.2),
-                };
-                (chunk[0].0, spread)
-            })
+            .filter_map(spread)
             .collect()
     }
 
@@ -458,25 +404,24 @@ pub mod tests {
     }
 
     #[test]
-    fn medians_leave_the_slow_disk_apart_unless_there_is_nothing_else() {
-        let quick = [5.0, 1.0, 3.0].map(|v| record("a", 1.0, 1, v, 100));
-        let slow = [
-            record("a", 1.0, 1, 99.0, 900),
-            record("a", 2.0, 1, 7.0, 900),
+    fn every_run_counts_however_slow_the_disk_was() {
+        let runs = [
+            (1.0, 5.0, 100),
+            (1.0, 1.0, 100),
+            (1.0, 9.0, 900),
+            (2.0, 7.0, 900),
         ];
-        let records = quick.into_iter().chain(slow).collect();
-        let results = results(records);
-        let spread = results.at("a", 1.0, Metric::Value).unwrap();
-        assert_eq!((spread.median, spread.min, spread.max), (3.0, 1.0, 5.0));
-        assert_eq!((spread.runs, spread.slow_disk), (3, false));
-        let other = results.at("a", 2.0, Metric::Value).unwrap();
-        assert_eq!((other.median, other.slow_disk), (7.0, true));
-        assert_eq!(results.best("a", Metric::Value).unwrap().median, 7.0);
-        assert_eq!(
-            results.runs(),
-            Some((1, 3)),
-            "what is kept apart does not count"
+        let results = results(
+            runs.map(|(x, value, disk)| record("a", x, 1, value, disk))
+                .into(),
         );
+        let spread = results.at("a", 1.0, Metric::Value).unwrap();
+        assert_eq!(
+            (spread.median, spread.min, spread.max, spread.runs),
+            (5.0, 1.0, 9.0, 3)
+        );
+        assert_eq!(results.best("a", Metric::Value).unwrap().median, 7.0);
+        assert_eq!(results.runs(), Some((1, 3)));
     }
 
     #[test]
@@ -516,7 +461,6 @@ pub mod tests {
         assert_eq!(results.records, [good()]);
         let told: Vec<_> = results.before.iter().filter_map(Record::fault).collect();
         assert_eq!(told, ["a task is lost", "1 errors: "]);
-        assert_eq!(results.attempts(), 3);
     }
 
     /// Numbers read from text are not always written as they were.

@@ -5,8 +5,8 @@
 use bench::Thread;
 use serde::{Deserialize, Serialize};
 
-use crate::experiments::Experiment;
 use crate::machine::Machine;
+use crate::plan::Experiment;
 use crate::profile::Profile;
 use crate::record::{Metric, Results};
 use crate::scale::Scale;
@@ -101,7 +101,7 @@ impl Usage {
             }
         }
         Self {
-            name: experiment.name.into(),
+            name: experiment.name().into(),
             seconds: results.seconds(),
             cpu,
         }

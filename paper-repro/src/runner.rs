@@ -2,7 +2,6 @@
 //!
 //! Repeats are an experiment's outer loop and systems the inner one, so that what the machine does over minutes meets all systems alike.
 
-use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -14,11 +13,10 @@ use hdrhistogram::serialization::{Serializer, V2Serializer};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::action::Outcome;
-use crate::experiments::{Experiment, Point};
+use crate::plan::{Experiment, Point};
 use crate::quiet::Quiet;
 use crate::record::{Journal, Record, Row, Status};
 use crate::systems::Systems;
-use crate::verify;
 
 /// In the results folder.
 pub const HISTOGRAMS: &str = "histograms";
@@ -46,11 +44,13 @@ impl Extent {
 }
 
 /// Runs what is missing, and appends it to the journal. Histograms go to `out/histograms/`.
+/// `base` has the clusters of the base binary.
 pub fn run(
     experiments: &[Experiment],
     extent: Extent,
     journal: &mut Journal,
     systems: &mut Systems,
+    mut base: Option<Systems>,
     out: &Path,
 ) -> anyhow::Result<()> {
     let histograms = out.join(HISTOGRAMS);
@@ -59,8 +59,13 @@ pub fn run(
         .iter()
         .map(|experiment| missing(experiment, extent.repeats, journal))
         .collect();
-    let seconds = todo.iter().flatten().map(|(_, point)| point.seconds);
-    let bar = ProgressBar::new(seconds.sum());
+    let planned_ms = |point: &Point| point.planned.as_millis() as u64;
+    let bar = ProgressBar::new(
+        todo.iter()
+            .flatten()
+            .map(|(_, point)| planned_ms(point))
+            .sum(),
+    );
     let style = "{bar:40} {percent} %, {elapsed} passed, {eta} left  {msg}";
     bar.set_style(ProgressStyle::with_template(style)?);
     for (number, (experiment, todo)) in experiments.iter().zip(todo).enumerate() {
@@ -69,47 +74,41 @@ pub fn run(
         }
         bar.suspend(|| {
             let (at, of, runs) = (number + 1, experiments.len(), todo.len());
-            eprintln!("{at}/{of} {}: {runs} runs", experiment.name);
+            eprintln!("{at}/{of} {}: {runs} runs", experiment.name());
         });
-        let mut quiet = match experiment.is_figure() {
-            true => Quiet::for_figures(),
-            false => Quiet::new(),
-        };
-        let mut todo = VecDeque::from(todo);
-        while let Some((repeat, point)) = todo.pop_front() {
+        let mut quiet = Quiet::new();
+        for (repeat, point) in todo {
             go_on(extent)?;
             if extent.is_over() {
                 bar.finish_and_clear();
                 return Ok(());
             }
-            bar.set_message(format!("{}: {}", experiment.name, point.series));
+            bar.set_message(format!("{}: {}", experiment.name(), point.series));
+            let systems = base
+                .as_mut()
+                .filter(|_| point.is_of_base())
+                .unwrap_or(systems);
             let start = Instant::now();
             if extent.apart {
                 settle(point, systems, &mut quiet);
             }
-            let (mut record, histogram) = run_point(experiment.name, point, repeat, systems);
+            let (mut record, histogram) = run_point(experiment.name(), point, repeat, systems);
             record.seconds = start.elapsed().as_secs_f64();
             if STOP.load(Ordering::SeqCst) && record.status != Status::Ok {
                 continue;
             }
             if let Status::Failed(why) = &record.status {
-                bar.suspend(|| eprintln!("{}, {}: {why}", experiment.name, point.series));
+                bar.suspend(|| eprintln!("{}, {}: {why}", experiment.name(), point.series));
             }
             if let Some(histogram) = histogram {
                 save(&histograms, &record, &histogram)?;
             }
-            let due = |all: &[Record]| verify::due(experiment, point, extent.repeats, all);
-            let before = due(&journal.records);
             journal.append(record)?;
-            // The disk was slow: one more run, behind the others.
-            for further in before + 1..=due(&journal.records) {
-                bar.inc_length(point.seconds);
-                todo.push_back((further, point));
-            }
-            bar.inc(point.seconds);
+            bar.inc(planned_ms(point));
         }
         if extent.apart {
             systems.stop_all();
+            base.iter_mut().for_each(Systems::stop_all);
         }
     }
     bar.finish_and_clear();
@@ -125,33 +124,27 @@ fn go_on(extent: Extent) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs without a record, in their order: repeat by repeat, and last those in place of runs on a slow disk.
+/// The runs without a record. Each repeat runs all series at one x before the next x. Every other
+/// repeat reverses the series, so that none always follows the same one.
 pub fn missing<'a>(
     experiment: &'a Experiment,
     repeats: u32,
     journal: &Journal,
 ) -> Vec<(u32, &'a Point)> {
-    let due = |point: &Point| verify::due(experiment, point, repeats, &journal.records);
-    let points = in_order(experiment).into_iter();
-    let points: Vec<(&Point, u32)> = points.map(|point| (point, due(point))).collect();
-    let most = points.iter().map(|(_, runs)| *runs).max().unwrap_or(0);
     let mut found = Vec::new();
-    for repeat in 1..=most {
-        for (point, runs) in &points {
-            let done = journal.has(experiment.name, &point.series, point.x, repeat);
-            if repeat <= *runs && !done {
-                found.push((repeat, *point));
-            }
+    for repeat in 1..=repeats {
+        let mut points: Vec<&Point> = experiment.points.iter().collect();
+        if repeat.is_multiple_of(2) {
+            points.reverse();
         }
+        points.sort_by(|a, b| a.x.total_cmp(&b.x));
+        points.retain(|point| {
+            let done = journal.has(experiment.name(), &point.series, point.x, repeat);
+            repeat <= point.runs(repeats) && !done
+        });
+        found.extend(points.into_iter().map(|point| (repeat, point)));
     }
     found
-}
-
-/// All series at the first x, then at the next.
-fn in_order(experiment: &Experiment) -> Vec<&Point> {
-    let mut points: Vec<&Point> = experiment.points.iter().collect();
-    points.sort_by(|a, b| a.x.total_cmp(&b.x));
-    points
 }
 
 /// Waits for what other systems still do. This one is started before: that is work too.
@@ -190,7 +183,7 @@ fn run_point(
             }],
         )
     };
-    let length = Duration::from_secs(point.seconds);
+    let length = point.planned.max(Duration::from_secs(1));
     let disk = |systems: &Systems| bench::fdatasync::times(systems.folder(), length).ok();
     // A load times the disk itself.
     let before = match point.load {
@@ -207,9 +200,10 @@ fn run_point(
         }) => {
             record.version = version;
             record.errors = errors;
+            let timed = latency.is_some() || rows.iter().any(|row| row.latency.is_some());
             histogram = latency;
             // What has no latencies, such as lines of SQL, does not wait for the disk.
-            if let (Some(before), Some(_), Some(row)) = (before, &histogram, rows.first_mut()) {
+            if let Some((before, row)) = before.filter(|_| timed).zip(rows.first_mut()) {
                 let after = disk(systems);
                 row.fdatasync = after.map(|after| (before.p50, after.p50));
                 row.fdatasync_p99 = after.map(|after| (before.p99, after.p99));
@@ -251,18 +245,29 @@ mod tests {
     use crate::verify::tests::experiment;
 
     #[test]
-    fn what_was_interrupted_goes_on_with_runs_in_place_of_those_on_a_slow_disk() {
+    fn an_interrupted_run_resumes_and_the_series_alternate() {
         let folder = tempfile::tempdir().unwrap();
         let mut journal = Journal::open(&folder.path().join("runs.jsonl")).unwrap();
-        let experiment = experiment();
-        let left = |journal: &Journal| -> Vec<(u32, f64)> {
+        let mut experiment = experiment();
+        experiment
+            .points
+            .push(Point::new("b", 1.0, Box::new(|_| bail!("not run here"))));
+        let left = |journal: &Journal| -> Vec<(u32, &str, f64)> {
             let left = missing(&experiment, 2, journal).into_iter();
-            left.map(|(repeat, point)| (repeat, point.x)).collect()
+            left.map(|(repeat, point)| (repeat, point.series.as_str(), point.x))
+                .collect()
         };
         journal.append(record("a", 1.0, 1, 5.0, 900)).unwrap();
-        assert_eq!(left(&journal), [(1, 2.0), (2, 1.0), (2, 2.0), (3, 1.0)]);
-        for (repeat, x) in left(&journal) {
-            journal.append(record("a", x, repeat, 5.0, 100)).unwrap();
+        let expected = [
+            (1, "b", 1.0),
+            (1, "a", 2.0),
+            (2, "b", 1.0),
+            (2, "a", 1.0),
+            (2, "a", 2.0),
+        ];
+        assert_eq!(left(&journal), expected);
+        for (repeat, series, x) in expected {
+            journal.append(record(series, x, repeat, 5.0, 100)).unwrap();
         }
         assert!(left(&journal).is_empty());
     }

@@ -1,6 +1,4 @@
-//! How much is measured: a test of the program, what suits this machine, or the papers' own parameters as far as a day allows.
-
-use std::time::Duration;
+//! How much is measured: a test of the program, the default report, or everything in long runs.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,10 +7,10 @@ use serde::{Deserialize, Serialize};
 pub enum Scale {
     /// One short run of a few points. Tests this program and says nothing about speed
     Smoke,
-    /// The figures, with five runs of each point. At most 30 minutes on two cores
+    /// The paper's figures and the main comparisons, with five runs of each point. At most 30
+    /// minutes on two cores
     Default,
-    /// The figures in longer runs, and all sweeps in runs of 15 s. About a day and 40 GB of disk. `fs-clients`,
-    /// `fs-sizes` and `fs-parallel` use smaller files, and `ipc-batch-sizes` only n = 20
+    /// Every figure, in longer runs and on larger data. About seven hours
     Full,
 }
 
@@ -41,35 +39,13 @@ impl Scale {
         }
     }
 
-    /// Measured time of one run; a fifth of it is the warm-up before.
-    pub fn duration(self) -> Duration {
-        match self {
-            Self::Smoke => Duration::from_millis(200),
-            Self::Default => Duration::from_millis(500),
-            Self::Full => Duration::from_secs(15),
+    /// `smoke` for a smoke test, and `otherwise` at the other scales.
+    pub fn one_of<T>(self, smoke: T, otherwise: T) -> T {
+        if self == Self::Smoke {
+            smoke
+        } else {
+            otherwise
         }
-    }
-
-    /// Measured time of a run whose rate is compared first: seconds, so that no burst decides.
-    pub fn duration_compared(self) -> Duration {
-        match self {
-            Self::Default => Duration::from_secs(3),
-            Self::Smoke | Self::Full => self.duration(),
-        }
-    }
-
-    /// Measured time of a run whose operations each read so many rows: of many, few end in the usual time.
-    pub fn duration_reading(self, rows: i32) -> Duration {
-        match rows > 10_000 {
-            true => self.duration().max(Duration::from_secs(2)),
-            false => self.duration(),
-        }
-    }
-
-    /// Whether all systems are measured at a value of a sweep: at its ends, and everywhere at full scale. Between them a few show
-    /// the line's shape.
-    pub fn has_all<T: PartialEq>(self, swept: &[T], at: &T) -> bool {
-        self == Self::Full || swept.first() == Some(at) || swept.last() == Some(at)
     }
 
     /// The values of a sweep at this scale.

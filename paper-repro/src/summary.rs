@@ -2,10 +2,12 @@
 
 use std::fmt::Write as _;
 
-use crate::figures::{Part, Verdict, ranged};
+use crate::figures::{Part, Table, Verdict, ranged};
 use crate::report::{self, FAILED_BEFORE, Parts, RULE, SMOKE_WARNING, Shown};
 use crate::scale::Scale;
 
+/// The figures whose headlines the README shows, in this order.
+const HEADLINES: [&str; 5] = ["durability", "failover", "analytics", "figure-6", "mount"];
 const PAPERS: &str = "The papers used much larger machines, without replication or durability.";
 const PAIRS: &str = "Each ratio is the median of alternating pairs of runs, with its range. \
     Messages use memory durability.";
@@ -27,22 +29,6 @@ pub fn whole(parts: &Parts<'_>) -> String {
         let _ = write!(text, "\n## Speed\n\n{PAIRS}\n\n{table}");
     }
     shown.iter().for_each(|shown| section(&mut text, shown));
-    let findings = parts.findings();
-    if !findings.is_empty() {
-        text += if shown.is_empty() {
-            "\n"
-        } else {
-            "\n## Sweeps\n\n"
-        };
-        text += "| Result | Measured | Papers | Experiment |\n|---|---|---|---|\n";
-    }
-    for (name, finding) in findings {
-        let data = format!("[{name}]({name}.csv)");
-        row(
-            &mut text,
-            &[&finding.what, &finding.measured, &finding.stated, &data],
-        );
-    }
     let failures = [
         ("Failed runs", parts.faults),
         (FAILED_BEFORE, parts.run.failed_attempts.as_slice()),
@@ -88,6 +74,17 @@ fn speed(shown: &[Shown<'_>]) -> Option<String> {
     (!rows.is_empty()).then(|| head(&["Load", "Against", "Ratio", "Median rates"]) + &rows)
 }
 
+pub fn table(table: &Table) -> String {
+    let mut text = head(&table.head);
+    for cells in &table.rows {
+        row(
+            &mut text,
+            &cells.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
+    }
+    text
+}
+
 /// One figure. The link to its plot resolves in the published folder.
 fn section(text: &mut String, shown: &Shown<'_>) {
     let (name, view) = (shown.figure.name, &shown.view);
@@ -101,11 +98,8 @@ fn section(text: &mut String, shown: &Shown<'_>) {
         let _ = write!(text, "{gap}\n\n");
     }
     let _ = write!(text, "![{}]({name}.svg)\n\n", shown.figure.title);
-    if let Some(table) = &view.table {
-        *text += &head(&table.head);
-        for cells in &table.rows {
-            row(text, &cells.iter().map(String::as_str).collect::<Vec<_>>());
-        }
+    for cells in shown.tables() {
+        *text += &table(cells);
         *text += "\n";
     }
     if !view.checks.is_empty() {
@@ -129,41 +123,48 @@ fn section(text: &mut String, shown: &Shown<'_>) {
     let _ = writeln!(text, "{ours} {differ} Data: [{name}.csv]({name}.csv).");
 }
 
-/// The headline results of the sweeps, medians only.
-fn sweep_headlines(parts: &Parts<'_>) -> String {
-    let mut text = head(&["Throughput", "DBOS vs peer", "Papers"]);
-    for (_, finding) in parts.findings() {
-        if let Some(headline) = finding.headline {
-            let measured = without_spreads(&finding.measured);
-            row(&mut text, &[headline, &measured, &finding.stated]);
+/// For the README: one line with the paper's verdicts, then a few results in plain words.
+pub fn headlines(parts: &Parts<'_>) -> String {
+    let (shown, machine) = (parts.figures(), &parts.run.machine);
+    let count = |verdict| {
+        shown
+            .iter()
+            .filter(|of| of.view.verdict() == verdict)
+            .count()
+    };
+    let [fully, partly, not] = [Verdict::Reproduced, Verdict::Partly, Verdict::Not].map(count);
+    let mut text = format!(
+        "Of the DBOS paper's results, [the report](docs/report/summary.md) reproduces {fully} fully, \
+         {partly} partly and {not} not at all.\n\n"
+    );
+    for name in HEADLINES {
+        let figure = shown.iter().find(|of| of.figure.name == name);
+        if let Some(headline) = figure.and_then(|of| of.view.headline.as_ref()) {
+            let _ = writeln!(text, "* {headline}");
         }
     }
-    text
-}
-
-/// For the README: the verdicts and the speed table. A run without figures shows its sweeps.
-pub fn headlines(parts: &Parts<'_>) -> String {
-    let shown = parts.figures();
-    let speed = speed(&shown).map(|table| format!("{PAIRS}\n\n{table}"));
-    let tables: Vec<String> = verdicts(&shown).into_iter().chain(speed).collect();
-    let mut text = match shown.is_empty() {
-        true => sweep_headlines(parts),
-        false => tables.join("\n"),
-    };
     let _ = writeln!(
         text,
-        "\n{}.\n{PAPERS} See [all results with their ranges](docs/report/summary.md).",
-        origin(parts)
+        "\n{}These are medians of {} of commit {} on {} cores ({}).",
+        warning(parts),
+        parts.runs(),
+        machine.commit,
+        machine.cores,
+        machine.processor
     );
     text
 }
 
-fn origin(parts: &Parts<'_>) -> String {
-    let machine = &parts.run.machine;
-    let warning = match parts.run.scale {
+fn warning(parts: &Parts<'_>) -> String {
+    match parts.run.scale {
         Scale::Smoke => format!("{SMOKE_WARNING} "),
         Scale::Default | Scale::Full => String::new(),
-    };
+    }
+}
+
+fn origin(parts: &Parts<'_>) -> String {
+    let machine = &parts.run.machine;
+    let warning = warning(parts);
     format!(
         "{warning}Commit {}, {} cores ({}), {} GiB, {}; medians of {}",
         machine.commit,
@@ -178,26 +179,4 @@ fn origin(parts: &Parts<'_>) -> String {
 fn row(text: &mut String, cells: &[&str]) {
     let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
     let _ = writeln!(text, "| {} |", cells.join(" | "));
-}
-
-/// Without what stands in brackets.
-fn without_spreads(text: &str) -> String {
-    let mut parts = text.split(" [");
-    let mut kept = parts.next().unwrap_or("").to_string();
-    for part in parts {
-        kept += part.split_once(']').map_or(part, |(_, after)| after);
-    }
-    kept
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn spreads_are_left_out() {
-        let with = "4.14 × (39,034 [35,246–41,990] vs 9,418 [8,578–11,158, slow disk] tasks/s)";
-        assert_eq!(without_spreads(with), "4.14 × (39,034 vs 9,418 tasks/s)");
-        assert_eq!(without_spreads("yes"), "yes");
-    }
 }

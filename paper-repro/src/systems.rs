@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bench::Target;
@@ -48,6 +49,13 @@ pub enum System {
     },
     /// One node in memory, with this many event loops.
     Cores(u32),
+    /// A durable cluster of the default shape that no other system shares, with further flags of
+    /// `dbos cluster up`. A figure may change it; see [`Systems::prepared`].
+    Own {
+        name: &'static str,
+        nodes: u16,
+        flags: &'static [&'static str],
+    },
     /// System calls with fsync, on the mounted file system of one durable node.
     Mount,
     Postgres,
@@ -86,50 +94,9 @@ impl System {
         }
     }
 
-    /// Several nodes with one copy of each partition, as peers have that do not replicate.
-    pub fn unreplicated(nodes: u16, durability: Durability) -> Self {
-        Self::Cluster {
-            nodes,
-            partitions: None,
-            replicas: 1,
-            durability,
-        }
-    }
-
-    /// As the report names it.
-    pub fn name(&self) -> String {
-        match self {
-            Self::Cluster {
-                nodes: 1,
-                durability,
-                ..
-            } => format!("1 node, {}", durability.name()),
-            Self::Cluster {
-                nodes,
-                replicas: 1,
-                durability,
-                ..
-            } => format!("{nodes} nodes, one copy, {}", durability.name()),
-            Self::Cluster {
-                nodes, durability, ..
-            } => format!("{nodes} nodes, {}", durability.name()),
-            Self::Cores(cores) => format!("1 node, {cores} cores, memory"),
-            Self::Mount => "mount".into(),
-            Self::Postgres => "PostgreSQL".into(),
-            Self::Peer("etcd") => "etcd, 3 nodes".into(),
-            Self::Peer("slurm") => "Slurm".into(),
-            Self::Peer("grpc") => "gRPC".into(),
-            Self::Peer("grpc-stream") => "gRPC stream".into(),
-            Self::Peer("tcp") => "TCP".into(),
-            Self::Peer("redis") => "Redis streams".into(),
-            Self::Peer("nats") => "NATS".into(),
-            Self::Peer(name) => (*name).to_string(),
-            Self::TcpPeer(name) => format!("{}, TCP", Self::Peer(name).name()),
-            Self::Ext4 { fsync: true } => "ext4, fsync".into(),
-            Self::Ext4 { fsync: false } => "ext4, no fsync".into(),
-            Self::Bindfs { fsync: true } => "bindfs, fsync".into(),
-            Self::Bindfs { fsync: false } => "bindfs, no fsync".into(),
-        }
+    pub fn own(name: &'static str, nodes: u16) -> Self {
+        let flags = &[];
+        Self::Own { name, nodes, flags }
     }
 }
 
@@ -157,7 +124,7 @@ impl Cluster {
             durability,
         } = system
         else {
-            bail!("{} is no cluster", system.name());
+            bail!("{system:?} is no cluster");
         };
         // Of like size, but another system.
         let kind = if partitions.is_some() { "swept" } else { "c" };
@@ -199,6 +166,31 @@ impl Cluster {
         self.dbos(&[command, &["--name", &self.name], arguments].concat())
     }
 
+    /// Runs statements, and returns the first row of their results. It is null if there is none.
+    pub fn sql(&self, text: &str) -> anyhow::Result<serde_json::Value> {
+        let output = self.run(&["sql"], &["--json", &format!("--command={text}")])?;
+        Ok(serde_json::from_str(
+            output.lines().next().unwrap_or("null"),
+        )?)
+    }
+
+    /// The command `dbos bench ARGUMENTS` for this cluster.
+    pub fn bench(&self, arguments: &str, duration: Duration) -> Command {
+        let mut command = bench_command(&self.launcher, arguments, duration);
+        command.args(["--name", &self.name]);
+        command
+    }
+
+    /// Starts `dbos ARGUMENTS --name CLUSTER` in the background, and discards its output.
+    pub fn spawn(&self, arguments: &[&str]) -> anyhow::Result<Process> {
+        let mut command = self.launcher.command(arguments);
+        command.args(["--name", &self.name]).stdin(Stdio::null());
+        let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        Ok(Process(child.with_context(|| {
+            format!("cannot start dbos {arguments:?}")
+        })?))
+    }
+
     /// `dbos cluster VERB NODE`.
     pub fn node(&self, verb: &str, node: u16) -> anyhow::Result<()> {
         self.dbos(&["cluster", verb, &node.to_string(), "--name", &self.name])
@@ -214,10 +206,25 @@ impl Cluster {
         Ok(pids.filter_map(|pid| u32::try_from(pid).ok()).collect())
     }
 
+    fn config(&self) -> PathBuf {
+        self.home
+            .join(format!("dbos/{}/node-1/config.toml", self.name))
+    }
+
+    /// Changes a number in the first node's configuration, and restarts that node.
+    pub fn set(&self, name: &str, value: u32) -> anyhow::Result<()> {
+        let old = format!("\n{name} = {}\n", self.setting(name)?);
+        let text = std::fs::read_to_string(self.config())?;
+        std::fs::write(
+            self.config(),
+            text.replace(&old, &format!("\n{name} = {value}\n")),
+        )?;
+        self.node("restart", 1)
+    }
+
     /// A number in the nodes' configuration.
     pub fn setting(&self, name: &str) -> anyhow::Result<f64> {
-        let path = format!("dbos/{}/node-1/config.toml", self.name);
-        let config = std::fs::read_to_string(self.home.join(path))?;
+        let config = std::fs::read_to_string(self.config())?;
         let mut lines = config.lines().filter_map(|line| line.split_once(" = "));
         let line = lines.find(|(setting, _)| *setting == name);
         let (_, value) = line.with_context(|| format!("no setting {name}"))?;
@@ -228,27 +235,9 @@ impl Cluster {
         self.urls.join(",")
     }
 
-    /// A `dbos worker` process.
-    pub fn worker(&self, key: i32, id: i32, slots: i32) -> anyhow::Result<Worker> {
-        let mut command = self
-            .launcher
-            .command(&["worker", "--no-jobs", "--name", &self.name]);
-        for (flag, value) in [("--key", key), ("--id", id), ("--capacity", slots)] {
-            command.arg(flag).arg(value.to_string());
-        }
-        command.stdin(Stdio::null()).stdout(Stdio::null());
-        command.stderr(Stdio::null());
-        Ok(Worker(command.spawn().context("starting a worker")?))
-    }
-
     /// A `dbos worker` process that runs jobs.
-    pub fn job_worker(&self, pool: &str, cpus: u32) -> anyhow::Result<Worker> {
-        let mut command = self.launcher.command(&["worker", "--name", &self.name]);
-        command
-            .args(["--pool", pool, "--cpus", &cpus.to_string()])
-            .stdin(Stdio::null());
-        command.stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Worker(command.spawn().context("starting a worker")?))
+    pub fn job_worker(&self, pool: &str, cpus: u32) -> anyhow::Result<Process> {
+        self.spawn(&["worker", "--pool", pool, "--cpus", &cpus.to_string()])
     }
 
     /// Mounts the default user's tree. [`NotInstalled`] if this user cannot mount.
@@ -281,13 +270,21 @@ impl Cluster {
 }
 
 /// Killed on drop.
-pub struct Worker(Child);
+pub struct Process(Child);
 
-impl Drop for Worker {
+impl Drop for Process {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+/// `dbos bench ARGUMENTS --json` with 64 operations in flight.
+fn bench_command(launcher: &Launcher, arguments: &str, duration: Duration) -> Command {
+    let mut command = launcher.command(&["bench", "--json", "--in-flight", "64", "--duration"]);
+    command.arg(format!("{}ms", duration.as_millis()));
+    command.args(arguments.split_whitespace());
+    command
 }
 
 /// Fails harmlessly if nothing is mounted.
@@ -299,6 +296,7 @@ struct Up {
     target: Target,
     cluster: Option<Cluster>,
     used: u64,
+    prepared: bool,
 }
 
 /// Systems that are up. What was started goes on drop.
@@ -345,10 +343,30 @@ impl Systems {
         &self.folder
     }
 
-    /// The program of `kernel-db/benches/engine.rs`.
-    pub fn engine(&self) -> anyhow::Result<&Path> {
-        let missing = || NotInstalled("the benchmark `engine` is not built".into());
-        Ok(self.programs.engine.as_deref().ok_or_else(missing)?)
+    pub fn programs(&self) -> &Programs {
+        &self.programs
+    }
+
+    /// The command `dbos bench ARGUMENTS`, which still needs a target.
+    pub fn bench(&self, arguments: &str, duration: Duration) -> Command {
+        bench_command(
+            &Launcher::new(&self.programs.dbos, &self.folder),
+            arguments,
+            duration,
+        )
+    }
+
+    /// The system's cluster. `prepare` runs once after each start; if it fails, the cluster goes.
+    pub fn prepared(
+        &mut self,
+        system: &System,
+        prepare: impl FnOnce(&mut Self, &Cluster) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Cluster> {
+        let cluster = self.cluster(system)?;
+        if !std::mem::replace(&mut self.ensure(system)?.prepared, true) {
+            prepare(self, &cluster).inspect_err(|_| self.stop(system))?;
+        }
+        Ok(cluster)
     }
 
     /// The system as a benchmark's target. [`NotInstalled`] if this machine does not have it.
@@ -361,7 +379,7 @@ impl Systems {
         cluster.context("this system is no cluster")
     }
 
-    fn ensure(&mut self, system: &System) -> anyhow::Result<&Up> {
+    fn ensure(&mut self, system: &System) -> anyhow::Result<&mut Up> {
         if let Some((why, not_installed)) = self.refused.get(system) {
             return Err(match not_installed {
                 true => NotInstalled(why.clone()).into(),
@@ -402,6 +420,15 @@ impl Systems {
                 let (one, cores) = (System::one(Durability::Memory), cores.to_string());
                 return self.start_cluster(&one, &format!("cores{cores}-"), &["--cores", &cores]);
             }
+            System::Own { name, nodes, flags } => {
+                let shape = System::Cluster {
+                    nodes: *nodes,
+                    partitions: Some(4),
+                    replicas: (*nodes).into(),
+                    durability: Durability::Fsync,
+                };
+                return self.start_cluster(&shape, &format!("{name}-"), flags);
+            }
             System::Mount => return self.start_mount(),
             System::Postgres => {
                 local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;
@@ -424,6 +451,7 @@ impl Systems {
             target,
             cluster: None,
             used: 0,
+            prepared: false,
         })
     }
 
@@ -435,7 +463,7 @@ impl Systems {
             durability,
         } = system
         else {
-            bail!("{} is no cluster", system.name());
+            bail!("{system:?} is no cluster");
         };
         let cluster = Cluster::start(self, system, variant, flags)?;
         let shape = [
@@ -448,6 +476,7 @@ impl Systems {
             target: Target::cluster(&cluster.name, urls, folder, shape, durability.name()),
             cluster: Some(cluster),
             used: 0,
+            prepared: false,
         })
     }
 
@@ -463,6 +492,7 @@ impl Systems {
             target,
             cluster: Some(cluster),
             used: 0,
+            prepared: false,
         })
     }
 
@@ -473,7 +503,7 @@ impl Systems {
         }
     }
 
-    fn stop(&mut self, system: &System) {
+    pub fn stop(&mut self, system: &System) {
         if let Some(up) = self.up.remove(system)
             && let Some(cluster) = &up.cluster
         {

@@ -1,27 +1,7 @@
 //! Whether a run did everything it should: every expected run of every series, with counts above zero and no errors. It never judges speed.
 
-use crate::experiments::{Experiment, Point};
+use crate::plan::{Experiment, Point};
 use crate::record::{Record, Results};
-
-/// Further runs of a point at most.
-const MORE: u32 = 3;
-
-/// Runs that a point should have: medians leave out those on a slow disk, so each of these has another one in its place.
-pub fn due(experiment: &Experiment, point: &Point, repeats: u32, records: &[Record]) -> u32 {
-    let runs = point.runs(repeats);
-    let (mut slow, mut begun) = (0, 0);
-    for record in records {
-        if record.experiment == experiment.name && record.is_of(&point.series, point.x) {
-            slow += u32::from(record.slow_disk() && record.fault().is_none());
-            begun = begun.max(record.repeat);
-        }
-    }
-    // What is run once has no median.
-    let replaced = runs > 1 && !experiment.is_figure();
-    let more = if replaced { slow.min(MORE) } else { 0 };
-    // A further run that failed is done again, even if those that it was for are forgotten.
-    begun.max(runs + more)
-}
 
 /// Runs that have not been done, of all that there should be.
 pub fn missing(experiment: &Experiment, results: &Results, repeats: u32) -> (usize, usize) {
@@ -31,7 +11,7 @@ pub fn missing(experiment: &Experiment, results: &Results, repeats: u32) -> (usi
     };
     let points = experiment.points.iter();
     points.fold((0, 0), |(missing, all), point| {
-        let runs = 1..=due(experiment, point, repeats, &results.records);
+        let runs = 1..=point.runs(repeats);
         let left = runs.clone().filter(|repeat| !done(point, *repeat));
         (missing + left.count(), all + runs.count())
     })
@@ -54,7 +34,10 @@ fn told(experiment: &Experiment, records: &[Record]) -> Vec<String> {
         for record in records.iter().filter(of) {
             let name = format!(
                 "{}: {} at {} (run {})",
-                experiment.name, point.series, point.x, record.repeat
+                experiment.name(),
+                point.series,
+                point.x,
+                record.repeat
             );
             found.extend(record.fault().map(|fault| format!("{name}: {fault}")));
         }
@@ -65,53 +48,21 @@ fn told(experiment: &Experiment, records: &[Record]) -> Vec<String> {
 #[cfg(test)]
 pub mod tests {
     use super::*;
-    use crate::experiments::{Axis, AxisKind};
+    use crate::figures::{ALL, Figure};
     use crate::record::Status;
     use crate::record::tests::{record, results};
 
     pub fn experiment() -> Experiment {
         let point = |x| Point::new("a", x, Box::new(|_| anyhow::bail!("not run here")));
-        Experiment {
+        const FIGURE: Figure = Figure {
             name: "e",
-            title: "",
-            claim: "",
-            papers: "",
+            ..*ALL[0]
+        };
+        Experiment {
+            figure: &FIGURE,
             ours: String::new(),
-            differ: "",
-            unit: "",
-            x: Axis {
-                label: "",
-                kind: AxisKind::Linear,
-            },
-            charts: Vec::new(),
             points: vec![point(1.0), point(2.0)],
-            conclude: |_| Vec::new(),
         }
-    }
-
-    #[test]
-    fn a_run_on_a_slow_disk_has_another_one_in_its_place() {
-        let runs = |slow: u32, all: u32| -> Vec<Record> {
-            let disk = |repeat| if repeat <= slow { 900 } else { 100 };
-            let run = |repeat| record("a", 1.0, repeat, 5.0, disk(repeat));
-            (1..=all).map(run).collect()
-        };
-        let experiment = experiment();
-        let due = |repeats, records: &[Record]| {
-            let point = &experiment.points[0];
-            super::due(&experiment, point, repeats, records)
-        };
-        assert_eq!(due(5, &[]), 5);
-        assert_eq!(due(5, &runs(0, 5)), 5);
-        assert_eq!(due(5, &runs(2, 5)), 7);
-        assert_eq!(due(5, &runs(2, 7)), 7);
-        assert_eq!(due(5, &runs(8, 8)), 8, "not for ever");
-        assert_eq!(due(1, &runs(1, 1)), 1, "no median");
-        let mut failed = runs(0, 6).split_off(5);
-        failed[0].status = Status::Failed("why".into());
-        assert_eq!(due(5, &failed), 6);
-        let told = missing(&experiment, &results(runs(2, 5)), 5);
-        assert_eq!(told, (7, 12), "two of one point, five of the other");
     }
 
     #[test]

@@ -6,8 +6,18 @@ use std::process::{Command, Output};
 
 /// What a report says first if runs are missing.
 const INCOMPLETE: &str = "Not measured yet";
-/// Peers that a machine may lack, as their series are named.
-const MAY_LACK: [&str; 6] = ["Redis", "NATS", "etcd", "Slurm", "bindfs", "mount"];
+/// Peers that a machine may lack, as their series are named. A mount needs rights.
+const MAY_LACK: [&str; 9] = [
+    "Redis",
+    "NATS",
+    "etcd",
+    "Slurm",
+    "bindfs",
+    "mount",
+    "MooseFS",
+    "SeaweedFS",
+    "local file system",
+];
 
 fn paper_repro(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_paper-repro"));
@@ -58,30 +68,45 @@ fn check(out: &Path, experiment: &str) {
 }
 
 #[test]
-fn one_experiment_runs_on_a_real_node_and_is_reported() {
+fn a_released_name_runs_its_figure_on_two_binaries_in_pairs() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path();
+    let base = Path::new(env!("CARGO_BIN_EXE_paper-repro")).with_file_name("dbos");
     let flags = [
         "--scale",
         "smoke",
         "--only",
-        "transfers-few",
+        "fs-aggregate",
         "--port",
         "26500",
+        "--repeats",
+        "2",
     ];
-    let ran = paper_repro(&[&flags[..], &["--out", out.to_str().unwrap()]].concat());
+    let paths = [
+        "--base",
+        base.to_str().unwrap(),
+        "--out",
+        out.to_str().unwrap(),
+    ];
+    let ran = paper_repro(&[&flags[..], &paths].concat());
     assert!(ran.status.success(), "{}", text(&ran));
-    check(out, "transfers-few");
+    check(out, "table-2");
     let read = |name| std::fs::read_to_string(out.join(name)).unwrap();
-    assert_eq!(series(&read("csv/transfers-few.csv")).len(), 1);
-    let page = read("report.html");
-    assert!(page.contains(&read("plots/transfers-few-value.svg")));
-    let summary = read("summary.md");
-    assert!(
-        summary.contains("| Transfer rate left ") && !summary.contains("not measured"),
-        "{summary}"
-    );
-    assert!(!out.join("clusters").exists());
+    assert_eq!(series(&read("csv/table-2.csv")).len(), 3);
+    for output in [text(&ran), read("summary.md")] {
+        let row = output
+            .lines()
+            .find(|line| line.starts_with("| DBOS | DBOS (base) |"));
+        assert!(row.is_some_and(|row| row.contains(" × [")), "{output}");
+    }
+    assert!(!out.join("clusters").exists() && !out.join("base/clusters").exists());
+}
+
+#[test]
+fn a_base_binary_that_does_not_exist_is_refused() {
+    let refused = paper_repro(&["--scale", "smoke", "--base", "no-such-dbos"]);
+    assert!(!refused.status.success());
+    assert!(text(&refused).contains("cannot read no-such-dbos"));
 }
 
 #[test]
@@ -94,9 +119,14 @@ fn a_figure_of_the_paper_gets_a_verdict() {
     check(out, "table-2");
     let read = |name| std::fs::read_to_string(out.join(name)).unwrap();
     assert!(read("report.html").contains(&read("plots/table-2.svg")));
+    let summary = read("summary.md");
+    assert!(
+        summary.contains("| Table 2: ") && summary.contains("reproduced**"),
+        "{summary}"
+    );
     let readme = read("headlines.md");
     assert!(
-        readme.contains("| Table 2: ") && readme.contains("reproduced**"),
+        readme.contains("1 fully") || readme.contains("1 partly"),
         "{readme}"
     );
 }
@@ -120,7 +150,7 @@ fn long_every_experiment_runs_and_the_report_shows_it() {
         .lines()
         .filter_map(|l| l.split_whitespace().next())
         .collect();
-    assert!(names.len() > 20);
+    assert!(names.len() > 40);
 
     let ran = paper_repro(&flags);
     assert!(ran.status.success(), "{}", text(&ran));
@@ -140,7 +170,7 @@ fn long_every_experiment_runs_and_the_report_shows_it() {
         );
         plots += 1;
     }
-    assert!(plots > names.len());
+    assert_eq!(plots, names.len());
     assert!(
         page.contains("CPU time by thread") && page.contains(" client "),
         "profiles"

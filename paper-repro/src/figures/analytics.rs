@@ -6,10 +6,10 @@ use anyhow::Context;
 
 use super::data::{Data, bars};
 use super::view::{Topic, times};
-use super::{Comparison, Figure, Part, Plan, View, runs};
+use super::{Comparison, Figure, Part, Plan, View, number, runs};
 use crate::action::{Action, block_on};
-use crate::experiments::{Point, number};
-use crate::plot::panel::Panel;
+use crate::plan::Point;
+use crate::plot::Panel;
 use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -25,6 +25,7 @@ const MEAN: f64 = QUERIES.len() as f64;
 
 pub const FIGURE: Figure = Figure {
     name: "analytics",
+    aliases: &[],
     part: Part::Beyond,
     title: "Analytics",
     claim: "",
@@ -32,6 +33,7 @@ pub const FIGURE: Figure = Figure {
     differ: "One client runs one query at a time, and both servers may use every core.",
     unit: "million rows/s",
     profiled: None,
+    optional: false,
     plan,
     view,
 };
@@ -101,6 +103,9 @@ fn view(data: &Data<'_>) -> View {
     let ratios: Option<Vec<String>> = ratios.collect();
     let mean = times(data.ratio((DBOS, MEAN), (POSTGRES, MEAN)));
     View {
+        headline: mean.as_ref().map(|mean| {
+            format!("Analytical queries over a million rows run at {mean} PostgreSQL's speed.")
+        }),
         summary: mean.zip(ratios).map(|(mean, ratios)| {
             format!(
                 "Queries run at {mean} PostgreSQL's speed: {}.",

@@ -15,6 +15,7 @@ const STEPS: u32 = 5000;
 
 pub const FIGURE: Figure = Figure {
     name: "cores",
+    aliases: &[],
     part: Part::Speed,
     title: "One core and two",
     claim: "",
@@ -22,6 +23,7 @@ pub const FIGURE: Figure = Figure {
     differ: "On a machine with two cores, the load generator takes its time from the event loops.",
     unit: "calls/s",
     profiled: None,
+    optional: false,
     plan,
     view,
 };

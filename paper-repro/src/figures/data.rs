@@ -1,7 +1,7 @@
 //! The records of one figure: medians, ratios of pairs, and series to plot.
 
 use super::view::Paired;
-use crate::plot::panel::{Panel, Series, XAxis};
+use crate::plot::{Panel, Series, XAxis};
 use crate::record::{Metric, Results, Spread};
 
 /// A series and an x.
@@ -20,6 +20,23 @@ impl Data<'_> {
 
     pub fn value(&self, at: At<'_>) -> Option<Spread> {
         self.get(at, Metric::Value)
+    }
+
+    /// Each x that has rows, in order. Its label is that of its point if the point gives one row.
+    pub fn labels(&self) -> Vec<(f64, String)> {
+        let mut labels = Vec::new();
+        for record in &self.results.records {
+            match &record.rows[..] {
+                [row] => labels.push((row.x, record.label.clone())),
+                rows => labels.extend(
+                    rows.iter()
+                        .map(|row| (row.x, format!("x = {}", super::number(row.x)))),
+                ),
+            }
+        }
+        labels.sort_by(|a, b| a.0.total_cmp(&b.0));
+        labels.dedup_by_key(|(x, _)| *x);
+        labels
     }
 
     /// Each repeat with its value.
@@ -108,7 +125,7 @@ pub fn lines(
     y_label: &'static str,
     series: Vec<Series>,
 ) -> Panel {
-    let tick = |x: &u32| (f64::from(*x), crate::experiments::number(f64::from(*x)));
+    let tick = |x: &u32| (f64::from(*x), super::number(f64::from(*x)));
     Panel {
         x_label,
         x: XAxis::Ticks(ticks.iter().map(tick).collect()),

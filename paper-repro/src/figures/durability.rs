@@ -5,9 +5,9 @@ use bench::sched::{Policy, Spec};
 
 use super::data::{Data, bars};
 use super::view::{Topic, times};
-use super::{Comparison, Figure, Part, Plan, View, runs};
+use super::{Comparison, Figure, Part, Plan, View, rounded, runs};
 use crate::action::Load;
-use crate::plot::panel::Panel;
+use crate::plot::Panel;
 use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::{Fsync, Memory};
@@ -26,6 +26,7 @@ const THREE: f64 = 1.0;
 
 pub const FIGURE: Figure = Figure {
     name: "durability",
+    aliases: &[],
     part: Part::Beyond,
     title: "Durability and replication",
     claim: "",
@@ -33,6 +34,7 @@ pub const FIGURE: Figure = Figure {
     differ: "The three nodes share one disk and the same cores.",
     unit: "tasks/s",
     profiled: Some((FSYNC, ONE)),
+    optional: false,
     plan,
     view,
 };
@@ -116,6 +118,12 @@ fn view(data: &Data<'_>) -> View {
     };
     View {
         summary: summary(),
+        headline: data.paired((FSYNC, ONE), (postgres, ONE)).map(|paired| {
+            let [rate, ratio] = [paired.ours.median, paired.ratio.median].map(rounded);
+            format!(
+                "One node durably schedules {rate} tasks a second, {ratio} × PostgreSQL's rate."
+            )
+        }),
         panels: vec![
             panel("(a) Throughput", "tasks/s", Metric::Value),
             panel("(b) Median latency", "µs", Metric::P50),

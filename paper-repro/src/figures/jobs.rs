@@ -11,8 +11,8 @@ use super::data::{Data, bars};
 use super::view::times;
 use super::{Figure, Part, Plan, View, rounded, runs};
 use crate::action::Action;
-use crate::experiments::Point;
-use crate::plot::panel::Panel;
+use crate::plan::Point;
+use crate::plot::Panel;
 use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -26,6 +26,7 @@ const COMMANDS: [(&str, u32); 3] = [("true", 800), ("sleep 0.01", 640), ("sleep 
 
 pub const FIGURE: Figure = Figure {
     name: "jobs",
+    aliases: &["sched-tasks"],
     part: Part::Beyond,
     title: "Real jobs",
     claim: "",
@@ -34,6 +35,7 @@ pub const FIGURE: Figure = Figure {
              processes.",
     unit: "tasks/s",
     profiled: None,
+    optional: false,
     plan,
     view,
 };

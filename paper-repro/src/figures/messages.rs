@@ -5,11 +5,11 @@ use bench::messages::{Shape, Spec};
 use dbos_client::Transport;
 
 use super::data::{Data, bars, highest, lowest};
+use super::papers;
 use super::view::Bound::{AtLeast, AtMost};
 use super::view::{Topic, times};
 use super::{Check, Comparison, Figure, Part, Plan, View, rounded, runs};
-use crate::experiments::papers;
-use crate::plot::panel::{Mark, Panel};
+use crate::plot::{Mark, Panel};
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
 use crate::systems::Durability::Memory;
@@ -42,6 +42,7 @@ const DIFFER: &str = "Loopback replaces the network, and senders, receivers and 
 
 pub const PING_PONG: Figure = Figure {
     name: "figure-6",
+    aliases: &["ipc-ping-pong", "ipc-pairs"],
     part: Part::Paper("Figure 6"),
     title: "Ping-pong",
     claim: "0.51 to 0.76 × gRPC's throughput.",
@@ -49,12 +50,14 @@ pub const PING_PONG: Figure = Figure {
     differ: DIFFER,
     unit: "rounds/s",
     profiled: Some((DBOS_UNIX, 0.0)),
+    optional: false,
     plan: |scale| plan(scale, Shape::PingPong, 0.0),
     view: ping_pong,
 };
 
 pub const BATCH: Figure = Figure {
     name: "figure-7",
+    aliases: &["ipc-batch", "ipc-batch-sizes"],
     part: Part::Paper("Figure 7"),
     title: "Batches of 20",
     claim: "Up to 2.7 × gRPC with 64 B, and 0.52 × with 8 KB.",
@@ -68,6 +71,7 @@ pub const BATCH: Figure = Figure {
 
 pub const FAN_OUT: Figure = Figure {
     name: "figure-8",
+    aliases: &["ipc-fan-out"],
     part: Part::Paper("Figure 8"),
     title: "Fan-out",
     claim: "2.3 × gRPC's throughput with 40 receivers, at 0.36 × its median latency.",
@@ -198,6 +202,8 @@ fn ping_pong(data: &Data<'_>) -> View {
             let [low, high] = [low.median, high.median].map(rounded);
             format!("{low} to {high} × gRPC's throughput.")
         }),
+        headline: times(rates[0])
+            .map(|ratio| format!("A message and its reply travel at {ratio} gRPC's rate.")),
         panels: panels(data, Shape::PingPong, &paper),
         checks: vec![
             Check::ratio(
@@ -220,7 +226,7 @@ fn ping_pong(data: &Data<'_>) -> View {
             ),
         ],
         comparisons: comparisons(data, ("Ping-pong", 0.0), "gRPC", [GRPC, GRPC_UNIX]),
-        table: None,
+        ..View::default()
     }
 }
 
@@ -271,7 +277,7 @@ fn batch(data: &Data<'_>) -> View {
             behind("throughput ÷ a gRPC stream's, worst case", STREAM),
         ],
         comparisons: rows,
-        table: None,
+        ..View::default()
     }
 }
 
@@ -298,6 +304,6 @@ fn fan_out(data: &Data<'_>) -> View {
             ),
         ],
         comparisons: comparisons(data, ("Fan-out to 40", FORTY), "gRPC", [GRPC, GRPC_UNIX]),
-        table: None,
+        ..View::default()
     }
 }

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bench::files::{Layout, Shape};
 
+use super::code_size::lines_of_code;
 use super::data::{Data, bars};
 use super::view::Bound::{AtLeast, AtMost};
 use super::view::{cell, times};
-use super::{Check, Figure, Part, Plan, Table, View, rounded, runs};
+use super::{Check, Figure, Part, Plan, Table, View, papers, rounded, runs};
 use crate::action::Action;
-use crate::experiments::code_size::lines_of_code;
-use crate::experiments::{Point, papers};
-use crate::plot::panel::Panel;
+use crate::plan::Point;
+use crate::plot::Panel;
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
 use crate::systems::Durability::Memory;
@@ -30,6 +30,7 @@ const PAPER_RATIOS: [f64; 2] = [304.0 / 31.0, 302.0 / 31.0];
 
 pub const CREATE_DELETE: Figure = Figure {
     name: "table-1",
+    aliases: &["fs-create", "fs-delete"],
     part: Part::Paper("Table 1"),
     title: "Create, delete",
     claim: "About 10 × ext4's rate.",
@@ -39,12 +40,14 @@ pub const CREATE_DELETE: Figure = Figure {
              Forty threads queue for this machine's cores, which raises every latency.",
     unit: "files/s",
     profiled: None,
+    optional: false,
     plan: plan_names,
     view: view_names,
 };
 
 pub const AGGREGATE: Figure = Figure {
     name: "table-2",
+    aliases: &["fs-aggregate"],
     part: Part::Paper("Table 2"),
     title: "File analytics",
     claim: "SQL takes 0.65 ms and 2 lines; a C++ walk takes 15 × as long and 98 lines.",
@@ -52,6 +55,7 @@ pub const AGGREGATE: Figure = Figure {
     differ: "The walk is written in Rust, and runs inside the load generator on a warm page cache.",
     unit: "queries/s",
     profiled: None,
+    optional: false,
     plan: plan_aggregate,
     view: view_aggregate,
 };
@@ -195,7 +199,7 @@ fn view_names(data: &Data<'_>) -> View {
             check(1.0, "rate ÷ that of system calls", CALLS),
         ],
         table: Some(names_table(data)),
-        comparisons: Vec::new(),
+        ..View::default()
     }
 }
 
@@ -284,6 +288,6 @@ fn view_aggregate(data: &Data<'_>) -> View {
                 row(WALK, walk, "9.90 ms, 98 lines"),
             ],
         }),
-        comparisons: Vec::new(),
+        ..View::default()
     }
 }

@@ -1,35 +1,54 @@
-//! The figures of the report: the paper's nine, what the paper lacks, and a model.
+//! Every measurement: the paper's nine results, what the paper lacks, a model, further loads, and
+//! the costs of features.
 //!
-//! A [`Figure`] is one experiment with its presentation. Its `plan` lists the runs, and its `view`
-//! turns their records into panels, checks and ratios. A view reads nothing but the records, so
-//! the published CSV files are enough to render it again. "The paper" is PVLDB 15(1).
+//! A [`Figure`]'s `plan` lists the runs, and its `view` turns their records into panels, checks and
+//! ratios. A view reads nothing but the records, so the published CSV files are enough to render it
+//! again. "The paper" is PVLDB 15(1), and "CIDR" is the paper of CIDR 2022.
+//!
+//! To add a figure, build its points with [`runs`], take a view from [`chart`] or write one, and
+//! list it in [`ALL`] and in docs/performance/benchmarks.md. A point may run the load generator or
+//! any program, and may give any value, such as a count per operation. Start the names of our own
+//! series with "DBOS": `--base` repeats those on the other binary.
 
 mod analytics;
+mod archive;
+mod chart;
+mod code_size;
 mod cores;
+mod costs;
+mod dashboard;
 mod data;
 mod durability;
+mod engine;
 mod failover;
 mod jobs;
+mod loads;
+mod memory;
 mod messages;
 mod metadata;
 mod model;
 mod mount;
+mod mount_peers;
+mod papers;
 mod parallel_files;
 mod pgbench;
 mod random_blocks;
 mod runs;
+mod scheduler;
 mod scheduling;
 mod services;
 #[cfg(test)]
 mod tests;
 mod view;
+mod worker_loss;
 
 use std::time::Duration;
 
+pub use chart::against_base;
 pub use data::Data;
-pub use view::{Check, Comparison, Table, Verdict, View, ranged, rounded};
+pub use view::{Check, Comparison, Table, Verdict, View, number, ranged, rounded};
 
-use crate::experiments::{Axis, AxisKind, Experiment, Point};
+use crate::plan::Point;
 use crate::scale::Scale;
 
 /// The section of the report that shows a figure.
@@ -42,14 +61,20 @@ pub enum Part {
     /// Measured only for a row of the speed table.
     Speed,
     Model,
+    /// A load that the default report leaves out.
+    Further,
+    /// The same load with and without a feature. The default report leaves it out too.
+    Cost,
 }
 
 pub struct Figure {
     /// Of its files, and for ONLY=.
     pub name: &'static str,
+    /// Further names for ONLY=, under which releases measured the same thing.
+    pub aliases: &'static [&'static str],
     pub part: Part,
     pub title: &'static str,
-    /// The paper's result and setup. Both are empty outside [`Part::Paper`].
+    /// The paper's result and setup. Each is empty if no paper has one.
     pub claim: &'static str,
     pub papers: &'static str,
     /// How this setup differs from the paper's, or what limits the measurement.
@@ -58,6 +83,8 @@ pub struct Figure {
     pub unit: &'static str,
     /// The series and x of a run to repeat under `perf`.
     pub profiled: Option<(&'static str, f64)>,
+    /// A report may be published without it: it needs rights or programs that `make repro` lacks.
+    pub optional: bool,
     pub plan: fn(Scale) -> Plan,
     pub view: fn(&Data<'_>) -> View,
 }
@@ -71,8 +98,27 @@ pub struct Plan {
     pub setup_s: u64,
 }
 
+impl Plan {
+    fn new(ours: impl Into<String>, points: Vec<Point>, setup_s: u64) -> Self {
+        let ours = ours.into();
+        Self {
+            ours,
+            points,
+            setup_s,
+        }
+    }
+}
+
+/// Default fields for the figures outside the default report.
+const FURTHER: Figure = Figure {
+    part: Part::Further,
+    differ: "Clients and servers share the cores.",
+    unit: "tasks/s",
+    ..cores::FIGURE
+};
+
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 22] = [
+pub const ALL: [&Figure; 48] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -95,38 +141,42 @@ pub const ALL: [&Figure; 22] = [
     &parallel_files::OF_DISK,
     &model::FIGURE,
     &analytics::GROWTH,
+    &engine::FIGURE,
+    &scheduler::OFFERED_LOAD,
+    &scheduler::SCHEDULERS,
+    &scheduler::PARTITIONS,
+    &scheduler::TWO_PARTITIONS,
+    &scheduler::WORKERS,
+    &scheduler::SCAN,
+    &worker_loss::FIGURE,
+    &loads::POINT_READS,
+    &loads::MESSAGE_PATTERNS,
+    &loads::BLOCK_SIZES,
+    &loads::FILE_CLIENTS,
+    &loads::COMMANDS,
+    &mount_peers::PEERS,
+    &mount_peers::DIRECTORY,
+    &archive::FIGURE,
+    &dashboard::PAGE_TIMES,
+    &code_size::FIGURE,
+    &memory::FIGURE,
+    &costs::PROVENANCE,
+    &costs::SECURITY,
+    &costs::BACKUP,
+    &costs::REPARTITION,
+    &costs::OLD_VERSIONS,
+    &costs::AGE,
+    &dashboard::OPEN_PAGE,
 ];
 
-/// The figure of an experiment. A sweep has none.
-pub fn find(name: &str) -> Option<&'static Figure> {
-    ALL.into_iter().find(|figure| figure.name == name)
-}
-
-/// Whether a report may be published without this experiment's systems. Mounting needs a device
-/// and rights that no script can fetch.
-pub fn is_optional(name: &str) -> bool {
-    name == mount::FIGURE.name
-}
-
 impl Figure {
-    pub fn experiment(&self, scale: Scale) -> Experiment {
-        let plan = (self.plan)(scale);
-        Experiment {
-            name: self.name,
-            title: self.title,
-            claim: self.claim,
-            papers: self.papers,
-            ours: plan.ours,
-            differ: self.differ,
-            unit: self.unit,
-            x: Axis {
-                label: "",
-                kind: AxisKind::Category,
-            },
-            charts: Vec::new(),
-            points: plan.points,
-            conclude: |_| Vec::new(),
-        }
+    pub fn has_name(&self, name: &str) -> bool {
+        self.name == name || self.aliases.contains(&name)
+    }
+
+    /// Whether a whole report of this scale has the figure.
+    pub fn runs_at(&self, scale: Scale) -> bool {
+        scale != Scale::Default || !matches!(self.part, Part::Further | Part::Cost)
     }
 
     /// The time that the figure should take on two cores.

@@ -14,10 +14,10 @@ use dbos_client::Transport;
 
 use super::data::{Data, lines};
 use super::view::cell;
-use super::{Figure, Part, Plan, Table, View, parallel_files, rounded, runs};
+use super::{Figure, Part, Plan, Table, View, papers, parallel_files, rounded, runs};
 use crate::action::{LONGEST, Load, Outcome};
-use crate::experiments::{Point, papers};
-use crate::plot::panel::{Mark, Panel, Series};
+use crate::plan::Point;
+use crate::plot::{Mark, Panel, Series};
 use crate::probe;
 use crate::record::Spread;
 use crate::scale::Scale;
@@ -44,6 +44,7 @@ const DISK: &str = "disk, MiB/s";
 
 pub const FIGURE: Figure = Figure {
     name: "model",
+    aliases: &[],
     part: Part::Model,
     title: "Model: larger clusters",
     claim: "",
@@ -54,6 +55,7 @@ pub const FIGURE: Figure = Figure {
              long runs, so its rates are upper bounds.",
     unit: "CPU µs at x=0; event loop µs at 1; network bytes at 2; disk bytes at 3",
     profiled: None,
+    optional: false,
     plan,
     view,
 };

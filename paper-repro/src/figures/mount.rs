@@ -5,7 +5,7 @@ use bench::files::{Layout, Shape};
 use super::data::{Data, bars};
 use super::view::times;
 use super::{Figure, Part, Plan, View, runs};
-use crate::plot::panel::Panel;
+use crate::plot::Panel;
 use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::System;
@@ -24,14 +24,16 @@ const SHAPES: [(&str, Shape); 4] = [
 
 pub const FIGURE: Figure = Figure {
     name: "mount",
+    aliases: &[],
     part: Part::Beyond,
     title: "The mount",
     claim: "",
     papers: "",
     differ: "bindfs cannot sync a directory, so it has no durable create. Reads may come from the \
-             page cache. `make bench-mount` compares with MooseFS and SeaweedFS.",
+             page cache. The figure `mount-peers` compares with MooseFS and SeaweedFS.",
     unit: "operations/s",
     profiled: None,
+    optional: true,
     plan,
     view,
 };
@@ -79,6 +81,9 @@ fn view(data: &Data<'_>) -> View {
     let series = data.all(Metric::Value, |_| 1.0);
     View {
         summary: summary(),
+        headline: ratio(0.0, EXT4).map(|ratio| {
+            format!("The mounted file system creates and syncs files at {ratio} ext4's rate.")
+        }),
         panels: vec![Panel {
             log_y: true,
             ..bars(&SHAPES.map(|(label, _)| label), "operations/s", series)

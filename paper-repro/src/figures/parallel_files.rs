@@ -8,8 +8,8 @@ use super::data::{Data, bars, lines};
 use super::view::Bound::AtLeast;
 use super::view::{NEARLY, Topic, times};
 use super::{Check, Comparison, Figure, Part, Plan, View, rounded, runs};
-use crate::experiments::Point;
-use crate::plot::panel::{Mark, Panel, Series};
+use crate::plan::Point;
+use crate::plot::{Mark, Panel, Series};
 use crate::probe;
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
@@ -32,6 +32,7 @@ const PAPER_NETWORK_MB_S: f64 = 25e3 / 8.0;
 
 pub const BY_CLIENTS: Figure = Figure {
     name: "figure-11",
+    aliases: &["fs-parallel"],
     part: Part::Paper("Figure 11"),
     title: "Parallel files",
     claim: "Reads fill the network with 4 clients, and writes fill it too.",
@@ -42,12 +43,14 @@ pub const BY_CLIENTS: Figure = Figure {
              Only FULL=1 uses files of 128 MB.",
     unit: "MiB/s",
     profiled: None,
+    optional: false,
     plan: plan_clients,
     view: view_clients,
 };
 
 pub const BY_NODES: Figure = Figure {
     name: "figure-12",
+    aliases: &[],
     part: Part::Paper("Figure 12"),
     title: "More nodes",
     claim: "Throughput drops from one node to two, then grows almost linearly to eight.",
@@ -62,6 +65,7 @@ pub const BY_NODES: Figure = Figure {
 
 pub const OF_DISK: Figure = Figure {
     name: "disk-share",
+    aliases: &["fs-parallel"],
     part: Part::Speed,
     title: "Parallel writes against the disk",
     claim: "",
@@ -69,6 +73,7 @@ pub const OF_DISK: Figure = Figure {
     differ: "The node writes each block twice: to its log and to its table.",
     unit: "MiB/s",
     profiled: Some((WRITE, FEW as f64)),
+    optional: false,
     plan: plan_disk,
     view: view_disk,
 };

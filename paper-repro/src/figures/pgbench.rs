@@ -1,7 +1,6 @@
 //! FIFO scheduling through pgbench, which has one call in flight on each connection.
 
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -15,7 +14,8 @@ use super::data::{Data, lines};
 use super::view::{Topic, times};
 use super::{Comparison, Figure, Part, Plan, View, runs};
 use crate::action::{Outcome, block_on};
-use crate::experiments::Point;
+use crate::plan::Point;
+use crate::programs;
 use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -32,6 +32,7 @@ const COUNT: &str = "SELECT count(*) FROM task WHERE p_key = $1 AND task_id >= $
 
 pub const FIGURE: Figure = Figure {
     name: "pgbench",
+    aliases: &[],
     part: Part::Speed,
     title: "Scheduling through pgbench",
     claim: "",
@@ -39,20 +40,10 @@ pub const FIGURE: Figure = Figure {
     differ: "pgbench neither pipelines calls nor knows which event loop owns a key.",
     unit: "tasks/s",
     profiled: None,
+    optional: false,
     plan,
     view,
 };
-
-/// Beside PostgreSQL's server, or else in `PATH`.
-fn program() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = local_postgres::find_bin()
-        .into_iter()
-        .chain(std::env::split_paths(&path));
-    folders
-        .map(|folder| folder.join("pgbench"))
-        .find(|file| file.is_file())
-}
 
 /// The number that follows `label` in pgbench's output.
 fn reported(output: &str, label: &str) -> anyhow::Result<f64> {
@@ -95,7 +86,8 @@ fn run(
     clients: u32,
     seconds: u64,
 ) -> anyhow::Result<Outcome> {
-    let program = program().ok_or_else(|| NotInstalled("no program pgbench".into()))?;
+    let program = programs::find("pgbench", local_postgres::find_bin().ok());
+    let program = program.ok_or_else(|| NotInstalled("no program pgbench".into()))?;
     let (spec, version) = prepare(systems, system)?;
     let url = systems
         .target(system)?
@@ -123,13 +115,7 @@ fn run(
         &socket_url
     };
     command.args(["-D", &format!("n={FIRST_TASK}"), url_used]);
-    let output = command
-        .stdin(Stdio::null())
-        .output()
-        .context("cannot start pgbench")?;
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "pgbench: {}", stderr.trim());
-    let text = String::from_utf8_lossy(&output.stdout);
+    let text = runs::output(&mut command)?;
     let processed = reported(&text, "actually processed: ")? as i64;
     let stored = block_on(stored(&url, spec))??;
     ensure!(

@@ -6,7 +6,7 @@ use super::data::{Data, bars};
 use super::view::Bound::AtLeast;
 use super::view::{NEARLY, times};
 use super::{Check, Figure, Part, Plan, View, runs};
-use crate::plot::panel::Panel;
+use crate::plot::Panel;
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
 use crate::systems::Durability::Memory;
@@ -24,6 +24,7 @@ const SHAPES: [(&str, Shape); 4] = [
 
 pub const FIGURE: Figure = Figure {
     name: "figure-10",
+    aliases: &["fs-mixes"],
     part: Part::Paper("Figure 10"),
     title: "Random I/O",
     claim: "Writes match or exceed ext4. Reads are well behind, less so across 20 files.",
@@ -34,6 +35,7 @@ pub const FIGURE: Figure = Figure {
              the clients.",
     unit: "operations of 20 blocks/s",
     profiled: None,
+    optional: false,
     plan,
     view,
 };

@@ -1,19 +1,27 @@
 //! Builds the points of the figures, each with its planned time.
 
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-use bench::Kind;
+use anyhow::{Context, ensure};
 use bench::files::{Layout, Shape};
 use bench::sched::Spec;
+use bench::{Kind, Latency, Processors};
 use dbos_client::Transport;
+use serde::Deserialize;
 
 use crate::action::{Load, Outcome};
-use crate::experiments::Point;
+use crate::plan::Point;
 use crate::record::Row;
 use crate::scale::Scale;
 use crate::systems::System;
 
+/// Names of series.
+pub const ONE: &str = "DBOS, fsync";
+pub const MEMORY: &str = "DBOS, memory";
+pub const THREE: &str = "DBOS, three replicas, fsync";
+pub const POSTGRES: &str = "PostgreSQL, fsync";
 pub const CONNECTIONS: u32 = 4;
 /// What every run takes beside its load: the wait for a quiet machine and two probes of the disk.
 const OVERHEAD: Duration = Duration::from_millis(300);
@@ -21,10 +29,15 @@ const OVERHEAD: Duration = Duration::from_millis(300);
 /// The measured time of a run that takes `default_ms` at the default scale.
 pub fn duration(scale: Scale, default_ms: u64) -> Duration {
     match scale {
-        Scale::Smoke => scale.duration(),
+        Scale::Smoke => Duration::from_millis(200),
         Scale::Default => Duration::from_millis(default_ms),
         Scale::Full => Duration::from_millis(default_ms * 5),
     }
+}
+
+/// The measured time of one `dbos bench` command.
+pub fn command_duration(scale: Scale) -> Duration {
+    Duration::from_secs(scale.pick(&[1], &[5], &[10])[0])
 }
 
 /// A closed loop.
@@ -50,7 +63,11 @@ pub fn files(shape: Shape, layout: Layout) -> Kind {
 /// `extra_ms` is the planned time for the run's own setup, check and cleanup.
 pub fn point(series: &str, x: f64, load: Load, extra_ms: u64) -> Point {
     let time = load.duration.mul_f64(1.2);
-    planned(Point::load(series, x, load), time, extra_ms)
+    let point = Point {
+        load: Some(load.clone()),
+        ..Point::new(series, x, load.action(x))
+    };
+    planned(point, time, extra_ms)
 }
 
 pub fn planned(point: Point, measured: Duration, extra_ms: u64) -> Point {
@@ -110,4 +127,41 @@ pub fn outcome(count: u64, values: impl IntoIterator<Item = (f64, f64)>, version
         latency: None,
         errors: Vec::new(),
     }
+}
+
+/// Runs a program that must succeed, and returns its standard output.
+pub fn output(command: &mut Command) -> anyhow::Result<String> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let output = command.stdin(Stdio::null()).output();
+    let output = output.with_context(|| format!("cannot start {program}"))?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        output.status.success(),
+        "{program}: {}: {}",
+        output.status,
+        stderr.trim()
+    );
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Runs a command that prints the JSON of `dbos bench`. The command fails if an operation does.
+pub fn bench(command: &mut Command, x: f64) -> anyhow::Result<Outcome> {
+    #[derive(Deserialize)]
+    struct Report {
+        target_version: String,
+        duration_s: f64,
+        throughput_per_s: f64,
+        latency_us: Latency,
+        processors: Option<Processors>,
+    }
+    let report: Report = serde_json::from_str(&output(command)?)?;
+    let count = (report.throughput_per_s * report.duration_s).round() as u64;
+    let mut outcome = outcome(
+        count,
+        [(x, report.throughput_per_s)],
+        &report.target_version,
+    );
+    outcome.rows[0].latency = Some(report.latency_us);
+    outcome.rows[0].processors = report.processors;
+    Ok(outcome)
 }

@@ -4,11 +4,11 @@ use bench::Kind;
 use bench::sched::{Policy, Spec};
 
 use super::data::{Data, bars};
+use super::papers;
 use super::view::Bound::{AtLeast, AtMost};
 use super::view::{NEARLY, times};
 use super::{Check, Figure, Part, Plan, View, rounded, runs};
-use crate::experiments::papers;
-use crate::plot::panel::{Mark, Panel, Series, XAxis};
+use crate::plot::{Mark, Panel, Series, XAxis};
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
 use crate::systems::Durability::Memory;
@@ -24,16 +24,18 @@ const TAIL_US: f64 = 1000.0;
 
 pub const FIGURE: Figure = Figure {
     name: "figure-5",
+    aliases: &[],
     part: Part::Paper("Figure 5"),
     title: "Scheduling",
     claim: "750,000 tasks/s with p99 under 1 ms on 80 cores, or 9,375 per core.",
     papers: "FIFO and least-loaded; 40 schedulers; two database hosts of 40 cores; VoltDB in \
              memory. Tasks are placed, not run.",
     differ: "Throughput is judged per core, and here the load generator uses the same cores. The \
-             loop is closed, so a stall delays only the calls in flight; the sweep sched-load has \
-             an open loop. Each call also inserts the task's row.",
+             loop is closed, so a stall delays only the calls in flight; the figure `sched-load` \
+             has an open loop. Each call also inserts the task's row.",
     unit: "tasks/s",
     profiled: Some((FIFO, 40.0)),
+    optional: false,
     plan,
     view,
 };

@@ -6,7 +6,7 @@ use super::data::{Data, bars};
 use super::view::times;
 use super::{Figure, Part, Plan, View, runs};
 use crate::action::Load;
-use crate::plot::panel::{Panel, XAxis};
+use crate::plot::{Panel, XAxis};
 use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -32,6 +32,7 @@ const WORKFLOW_SHAPES: [(&str, workflow::Shape); 3] = [
 
 pub const TRANSFERS: Figure = Figure {
     name: "cross-partition",
+    aliases: &["transfers", "transfers-few"],
     part: Part::Beyond,
     title: "Transactions across partitions",
     claim: "",
@@ -39,12 +40,14 @@ pub const TRANSFERS: Figure = Figure {
     differ: "PostgreSQL has no partitions, so the share does not matter to it.",
     unit: "transfers/s",
     profiled: None,
+    optional: false,
     plan: plan_transfers,
     view: view_transfers,
 };
 
 pub const QUEUES: Figure = Figure {
     name: "queues",
+    aliases: &[],
     title: "Queues",
     differ: "JetStream runs with its default, a sync every two minutes, so it promises less than \
              the two databases. A sync per write needs nats-server 2.10, which Debian 12 lacks.",
@@ -56,6 +59,7 @@ pub const QUEUES: Figure = Figure {
 
 pub const WORKFLOWS: Figure = Figure {
     name: "workflows",
+    aliases: &[],
     title: "Durable workflows",
     differ: "The load replays the library's statements. The library itself would limit the rate.",
     unit: "operations/s",

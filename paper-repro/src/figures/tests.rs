@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::plot::panel;
+use crate::plot;
 use crate::record::tests::{record, results};
 use crate::record::{Record, Results};
 
@@ -12,12 +12,13 @@ const CORES: usize = 2;
 /// Five runs of every point. `measured` gives the value and the latency in µs at a series and x.
 fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<Record> {
     let mut all = Vec::new();
-    for point in figure.experiment(Scale::Default).points {
+    for point in (figure.plan)(Scale::Default).points {
         for repeat in 1..=point.runs(5) {
             let mut run = record(&point.series, point.x, repeat, 0.0, 100);
             // One run of these figures gives a row for each query or cost.
             let rows = match figure.name {
                 "analytics" | "analytics-growth" | "model" | "failover" => 6,
+                "history-queries" => 55,
                 _ => 1,
             };
             let row = |index: u32| {
@@ -68,10 +69,58 @@ fn the_papers_nine_come_first_under_their_numbers() {
 }
 
 #[test]
+fn names_are_unique_and_the_manual_lists_them() {
+    let manual = include_str!("../../../docs/performance/benchmarks.md");
+    let names: BTreeSet<&str> = ALL.iter().map(|figure| figure.name).collect();
+    assert_eq!(names.len(), ALL.len());
+    for figure in ALL {
+        assert!(figure.aliases.iter().all(|alias| !names.contains(alias)));
+        let start = format!("| `{}` |", figure.name);
+        let row = manual.lines().find(|line| line.starts_with(&start));
+        let row = row.unwrap_or_else(|| panic!("benchmarks.md lacks {}", figure.name));
+        assert!(
+            figure.aliases.iter().all(|alias| row.contains(alias)),
+            "{row}"
+        );
+    }
+}
+
+#[test]
+fn runs_share_no_keys() {
+    use bench::sched::{Policy, Spec};
+    let kind = bench::Kind::Sched(Spec::new(Policy::Fifo));
+    let load = runs::load(crate::systems::System::Postgres, kind, 1, Duration::ZERO);
+    let [bench::Kind::Sched(first), bench::Kind::Sched(next)] =
+        [(); 2].map(|()| runs::on_new_keys(&load).kind)
+    else {
+        panic!("the load no longer schedules");
+    };
+    assert!(next.first_key >= first.first_key + first.keys && next.rows_stay);
+}
+
+#[test]
+fn a_cost_is_the_rate_with_the_feature_divided_by_the_rate_without() {
+    let view = view(&costs::BACKUP, |series, _| {
+        (
+            if series.contains("without") {
+                200.0
+            } else {
+                150.0
+            },
+            1,
+        )
+    });
+    assert_eq!(
+        view.table.unwrap().rows[0][3..],
+        ["0.75 × [0.75–0.75]", "150 vs 200"]
+    );
+}
+
+#[test]
 fn points_can_be_told_apart_in_a_csv_file() {
     for scale in [Scale::Smoke, Scale::Default, Scale::Full] {
         for figure in ALL {
-            let points = figure.experiment(scale).points;
+            let points = (figure.plan)(scale).points;
             let labels: BTreeSet<_> = points.iter().map(|p| (&p.series, &p.label)).collect();
             let xs: BTreeSet<_> = points.iter().map(|p| (&p.series, p.x.to_bits())).collect();
             assert_eq!(
@@ -100,7 +149,7 @@ fn every_view_is_complete_with_its_planned_runs_and_empty_without() {
         );
         let judged = view.verdict() != Verdict::NotMeasured;
         assert_eq!(judged, matches!(figure.part, Part::Paper(_)), "{name}");
-        assert!(!panel::svg(&view.panels).contains("NaN"), "{name}");
+        assert!(!plot::svg(&view.panels).contains("NaN"), "{name}");
 
         let empty = view_of(figure, &Results::default());
         assert_eq!(
@@ -112,7 +161,7 @@ fn every_view_is_complete_with_its_planned_runs_and_empty_without() {
             empty.comparisons.iter().all(|row| row.paired.is_none()),
             "{name}"
         );
-        assert!(!panel::svg(&empty.panels).contains("NaN"), "{name}");
+        assert!(!plot::svg(&empty.panels).contains("NaN"), "{name}");
     }
 }
 
@@ -202,4 +251,21 @@ fn numbers_have_three_digits() {
             "0", "0.012", "0.46", "2.30", "12.3", "99", "9,380", "123,000"
         ]
     );
+}
+
+#[test]
+fn numbers_are_readable() {
+    let pairs = [
+        (0.5, "0.50"),
+        (0.0001, "0.0001"),
+        (0.0123, "0.012"),
+        (10f64.powf(64f64.log10()), "64"),
+        (0.0, "0"),
+        (12.0, "12"),
+        (1234567.8, "1,234,568"),
+        (-1000.0, "-1,000"),
+    ];
+    for (value, text) in pairs {
+        assert_eq!(number(value), text);
+    }
 }

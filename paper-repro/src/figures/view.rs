@@ -1,16 +1,18 @@
 //! What a figure shows, and the rule that turns its checks into a verdict.
 
-use crate::experiments::{NOT_MEASURED, number};
-use crate::plot::panel::Panel;
+use crate::plot::Panel;
 use crate::record::Spread;
 
 /// Where the paper says "slightly", "match", "fill" or "almost", this share of the value counts.
 pub const NEARLY: f64 = 0.8;
+const NOT_MEASURED: &str = "not measured";
 
 #[derive(Default)]
 pub struct View {
     /// The result in one sentence. `None` if a run that it needs is missing.
     pub summary: Option<String>,
+    /// One result in plain words, for the README.
+    pub headline: Option<String>,
     /// The overview shows the last one.
     pub panels: Vec<Panel>,
     pub checks: Vec<Check>,
@@ -160,10 +162,40 @@ impl Comparison {
     }
 }
 
+/// Three digits, thousands apart.
+pub fn number(value: f64) -> String {
+    // What was a power of ten in between is not whole to the last bit.
+    let whole = (value - value.round()).abs() <= 1e-9 * value.abs();
+    if value.abs() < 100.0 && !whole {
+        let small = -value.abs().log10().floor();
+        let digits = (small + 1.0).clamp(2.0, 9.0) as usize;
+        let text = format!("{value:.digits$}");
+        return if value.abs() < 0.1 {
+            text.trim_end_matches('0').to_string()
+        } else {
+            text
+        };
+    }
+    let whole = format!("{:.0}", value.abs());
+    let mut text = String::new();
+    for (at, digit) in whole.chars().enumerate() {
+        if at > 0 && (whole.len() - at) % 3 == 0 {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    if value < 0.0 {
+        format!("-{text}")
+    } else {
+        text
+    }
+}
+
 /// Three significant digits, or two below 1.
 pub fn rounded(value: f64) -> String {
     if value == 0.0 || !value.is_finite() {
-        return value.to_string();
+        // The sum turns a negative zero into a positive one.
+        return (value + 0.0).to_string();
     }
     let magnitude = value.abs().log10().floor() as i32;
     if magnitude >= 2 {

@@ -1,518 +1,445 @@
-//! A chart as SVG: medians with their spread, the papers' values as dashed grey lines and crosses.
+//! The plots of the figures: panels side by side under one legend, as SVG.
+//!
+//! A bar or a dot is a median, and its whisker the range. The paper's values are dashed lines.
 
 mod axis;
-mod legend;
-pub mod panel;
 
-use plotters::prelude::*;
+use std::fmt::Write as _;
 
-use axis::{Axis, Marked};
-use legend::{Legend, Sign};
+use self::axis::Axis;
+use crate::record::Spread;
+use crate::report::escaped;
 
-use crate::experiments::{AxisKind, Chart, Experiment, PublishedShape};
-use crate::record::{Metric, Results, Status};
-
-type Area<'a> = DrawingArea<SVGBackend<'a>, plotters::coord::Shift>;
-type Context<'a, 'b> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<Marked, Marked>>;
-
-/// Pixels, without the legend.
-const SIZE: (u32, u32) = (820, 440);
-const COLORS: [RGBColor; 15] = [
-    RGBColor(31, 119, 180),
-    RGBColor(214, 39, 40),
-    RGBColor(44, 160, 44),
-    RGBColor(148, 103, 189),
-    RGBColor(255, 127, 14),
-    RGBColor(23, 190, 207),
-    RGBColor(140, 86, 75),
-    RGBColor(227, 119, 194),
-    RGBColor(188, 189, 34),
-    RGBColor(80, 80, 80),
-    RGBColor(0, 90, 60),
-    RGBColor(130, 0, 60),
-    RGBColor(150, 190, 230),
-    RGBColor(250, 190, 140),
-    RGBColor(120, 220, 120),
-];
-const THEIRS: RGBColor = RGBColor(110, 110, 110);
-/// Width of a bar, of one category's.
-const BARS: f64 = 0.7;
-
-/// A line on the chart: its name and x, median, least, most.
-struct Line {
-    name: String,
-    points: Vec<[f64; 4]>,
-}
-
-/// The name of a chart's file.
-pub fn file_name(experiment: &Experiment, chart: &Chart) -> String {
-    format!("{}-{}.svg", experiment.name, chart.metric.name())
-}
-
-/// What the y axis shows.
-pub fn y_label(experiment: &Experiment, chart: &Chart) -> String {
-    match chart.metric {
-        Metric::Value => experiment.unit.to_string(),
-        Metric::P50 => "median latency, µs".to_string(),
-        Metric::P99 => "p99 latency, µs".to_string(),
-        Metric::P99OfDisk => "p99 latency, × fdatasync p99".to_string(),
-        Metric::HitP50 => "median latency of hits, µs".to_string(),
-        Metric::MissP50 => "median latency of misses, µs".to_string(),
-    }
-}
-
-/// The chart's SVG text.
-pub fn svg(experiment: &Experiment, chart: &Chart, results: &Results) -> anyhow::Result<String> {
-    let mut text = String::new();
-    let area =
-        SVGBackend::with_string(&mut text, (SIZE.0 + legend::WIDTH, SIZE.1)).into_drawing_area();
-    draw(&area, experiment, chart, results)
-        .map_err(|error| anyhow::anyhow!("{}: {error}", file_name(experiment, chart)))?;
-    area.present()?;
-    drop(area);
-    Ok(text)
-}
-
-fn draw<'a>(
-    area: &Area<'a>,
-    experiment: &Experiment,
-    chart: &Chart,
-    results: &Results,
-) -> anyhow::Result<()> {
-    area.fill(&WHITE)?;
-    let (area, beside) = area.split_horizontally(SIZE.0);
-    let mut legend = Legend::default();
-    let (x_axis, y_axis) = (
-        Axis {
-            log: experiment.x.kind == AxisKind::Log,
-        },
-        Axis { log: chart.log },
-    );
-    let lines = lines(experiment, chart, results);
-    let (x_range, y_range) = ranges(experiment, chart, results, &lines, (&x_axis, &y_axis));
-    let labels = categories(experiment);
-    let x_marks = x_marks(experiment, &labels, &x_axis, x_range);
-    let y_marks = y_axis.marks(y_range.0, y_range.1);
-    let mut context = ChartBuilder::on(&area)
-        .margin(8)
-        .caption(experiment.title, ("sans-serif", 17))
-        .x_label_area_size(46)
-        .y_label_area_size(94)
-        .build_cartesian_2d(Marked::new(x_range, x_marks), Marked::new(y_range, y_marks))?;
-    let x_label = |at: &f64| match experiment.x.kind {
-        AxisKind::Category => {
-            let near = labels.iter().find(|(x, _)| (x - at).abs() < 0.01);
-            near.map_or(String::new(), |(_, label)| label.clone())
-        }
-        _ => {
-            // A point may have a name in place of its number.
-            let mut points = experiment.points.iter();
-            let named = points.find(|p| p.label != p.x.to_string() && x_axis.to(p.x) == *at);
-            named.map_or_else(|| x_axis.label(*at), |point| point.label.clone())
-        }
-    };
-    context
-        .configure_mesh()
-        .light_line_style(RGBColor(245, 245, 245))
-        .x_desc(experiment.x.label)
-        .y_desc(y_label(experiment, chart))
-        .axis_desc_style(("sans-serif", 13))
-        .x_label_formatter(&x_label)
-        .y_label_formatter(&|at| y_axis.label(*at))
-        .draw()?;
-    series(
-        &mut context,
-        &mut legend,
-        &lines,
-        experiment,
-        chart,
-        (&x_axis, &y_axis),
-        y_range.0,
-    )?;
-    theirs(
-        &mut context,
-        &mut legend,
-        chart,
-        results,
-        (&x_axis, &y_axis),
-        x_range,
-    )?;
-    events(&mut context, chart, y_range)?;
-    legend.draw(&beside)
-}
-
-fn x_marks(
-    experiment: &Experiment,
-    labels: &[(f64, String)],
-    axis: &Axis,
-    (low, high): (f64, f64),
-) -> Vec<f64> {
-    match experiment.x.kind {
-        AxisKind::Category => labels.iter().map(|(x, _)| *x).collect(),
-        AxisKind::Log => axis.marks_at(experiment.points.iter().map(|point| point.x), low, high),
-        AxisKind::Linear => axis.marks(low, high),
-    }
-}
-
-fn series(
-    context: &mut Context<'_, '_>,
-    legend: &mut Legend,
-    lines: &[Line],
-    experiment: &Experiment,
-    chart: &Chart,
-    axes: (&Axis, &Axis),
-    bottom: f64,
-) -> anyhow::Result<()> {
-    for (number, line) in lines.iter().enumerate() {
-        let color = COLORS[number % COLORS.len()];
-        match experiment.x.kind {
-            // A bar on an axis of powers of ten would have no foot to begin at.
-            AxisKind::Category if chart.log => {
-                dots(context, line, color, axes.1)?;
-                legend.add(Sign::Dot(color), &line.name);
-            }
-            AxisKind::Category => {
-                bars(context, line, color, axes.1, bottom)?;
-                legend.add(Sign::Bar(color), &line.name);
-            }
-            _ => {
-                let width = if chart.each_repeat { 1 } else { 2 };
-                let style = ShapeStyle::from(color).stroke_width(width);
-                curve(context, line, style, axes, chart.each_repeat)?;
-                legend.add(Sign::Line(style), &line.name);
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Labels of a category axis, once each.
-fn categories(experiment: &Experiment) -> Vec<(f64, String)> {
-    let mut found: Vec<(f64, String)> = Vec::new();
-    for point in &experiment.points {
-        if !found.iter().any(|(x, _)| *x == point.x) {
-            found.push((point.x, point.label.clone()));
-        }
-    }
-    found
-}
-
-fn lines(experiment: &Experiment, chart: &Chart, results: &Results) -> Vec<Line> {
-    let mut found = Vec::new();
-    for series in results.series() {
-        if chart.each_repeat {
-            let of = |r: &&crate::record::Record| r.series == series && r.status == Status::Ok;
-            for record in results.records.iter().filter(of) {
-                let rows = record.rows.iter();
-                let points = rows.filter_map(|row| chart.metric.of(row).map(|y| [row.x, y, y, y]));
-                let slow = if record.slow_disk() {
-                    ", slow disk"
-                } else {
-                    ""
-                };
-                found.push(Line {
-                    name: format!("run {}{slow}: {series}", record.repeat),
-                    points: points.collect(),
-                });
-            }
-            continue;
-        }
-        let spreads = results.spreads(series, chart.metric);
-        let points = spreads.iter().map(|(x, s)| [*x, s.median, s.min, s.max]);
-        found.push(Line {
-            name: series.to_string(),
-            points: points.collect(),
-        });
-    }
-    if experiment.x.kind == AxisKind::Category {
-        beside(&mut found);
-    }
-    found.retain(|line| !line.points.is_empty());
-    found
-}
-
-/// Bars of one category stand beside each other.
-fn beside(lines: &mut [Line]) {
-    let all: Vec<Vec<f64>> = lines
-        .iter()
-        .map(|l| l.points.iter().map(|p| p[0]).collect())
-        .collect();
-    for (number, line) in lines.iter_mut().enumerate() {
-        for point in &mut line.points {
-            let here = |xs: &&Vec<f64>| xs.contains(&point[0]);
-            let count = all.iter().filter(here).count() as f64;
-            let before = all[..number].iter().filter(here).count() as f64;
-            point[0] += BARS * ((before + 0.5) / count - 0.5);
-        }
-    }
-}
-
-fn ranges(
-    experiment: &Experiment,
-    chart: &Chart,
-    results: &Results,
-    lines: &[Line],
-    (x_axis, y_axis): (&Axis, &Axis),
-) -> ((f64, f64), (f64, f64)) {
-    let points = || lines.iter().flat_map(|line| &line.points);
-    let mut xs: Vec<f64> = points().map(|p| x_axis.to(p[0])).collect();
-    let mut ys: Vec<f64> = points().flat_map(|p| [p[2], p[3]]).collect();
-    for published in &chart.published {
-        match &published.shape {
-            PublishedShape::Level(y) => ys.push(*y),
-            PublishedShape::At(x, y) => {
-                ys.push(*y);
-                xs.push(x_axis.to(*x));
-            }
-            PublishedShape::TimesOf(..) => {}
-            PublishedShape::TimesAt {
-                series, of, times, ..
-            } => {
-                let median = results.at(series, *of, chart.metric);
-                ys.extend(median.map(|s| s.median * times));
-            }
-        }
-    }
-    let mut ys: Vec<f64> = ys.into_iter().map(|y| y_axis.to(y)).collect();
-    let ends = |values: &[f64]| {
-        let low = values.iter().copied().fold(f64::INFINITY, f64::min);
-        let high = values.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-        if low.is_finite() {
-            (low, high)
-        } else {
-            (0.0, 1.0)
-        }
-    };
-    if !y_axis.log {
-        ys.push(0.0);
-    }
-    let (x, y) = (ends(&xs), ends(&ys));
-    let x_margin = match experiment.x.kind {
-        AxisKind::Category => 0.6,
-        _ => ((x.1 - x.0) * 0.04).max(0.05),
-    };
-    let y_margin = ((y.1 - y.0) * 0.08).max(0.05);
-    let bottom = if y_axis.log { y.0 - y_margin } else { 0.0 };
-    // Room for what happened.
-    let above = if chart.events.is_empty() { 1.0 } else { 3.0 };
+/// Pixels of one panel, and of its margins.
+const WIDTH: f64 = 460.0;
+const HEIGHT: f64 = 290.0;
+const LEFT: f64 = 64.0;
+const RIGHT: f64 = 14.0;
+const TOP: f64 = 26.0;
+const BOTTOM: f64 = 46.0;
+const LEGEND_ROW: f64 = 19.0;
+/// The share of a category that its bars fill.
+const BARS: f64 = 0.8;
+const BAR_MAX: f64 = 44.0;
+/// A line with more points is a time line, and gets no dots.
+const DOTS_MAX: usize = 20;
+const PAPER: &str = "stroke=\"#b3123c\" stroke-width=\"1.6\" stroke-dasharray=\"5 3\"";
+/// The series of one system share a hue. The last entry is for all other systems.
+const HUES: [(&str, &[&str]); 4] = [
     (
-        (x.0 - x_margin, x.1 + x_margin),
-        (bottom, y.1 + above * y_margin),
-    )
+        "DBOS",
+        &[
+            "#1f5fbf", "#7db4f0", "#0b2e66", "#1fa8b8", "#8f86e0", "#a3dbe0",
+        ],
+    ),
+    ("gRPC", &["#e07b14", "#f6c07e", "#8f4300", "#c9a08a"]),
+    ("PostgreSQL", &["#2f8f5b", "#93d1ab"]),
+    ("", &["#6f7782", "#b9bfc7", "#8a5fb0", "#33383f"]),
+];
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum XAxis {
+    /// Bars. A point's x is the index of its category.
+    Categories(Vec<String>),
+    Linear,
+    /// Logarithmic, with a tick and its label at each of these values.
+    Ticks(Vec<(f64, String)>),
 }
 
-fn curve(
-    context: &mut Context<'_, '_>,
-    line: &Line,
-    style: ShapeStyle,
-    (x_axis, y_axis): (&Axis, &Axis),
-    thin: bool,
-) -> anyhow::Result<()> {
-    let place = |x: f64, y: f64| (x_axis.to(x), y_axis.to(y));
-    let points = line.points.iter().map(|p| place(p[0], p[1]));
-    context.draw_series(LineSeries::new(points, style))?;
-    if thin {
-        return Ok(());
+pub struct Series {
+    pub name: String,
+    pub points: Vec<(f64, Spread)>,
+}
+
+pub enum Mark {
+    /// A value of the paper, across the panel.
+    Level(f64, &'static str),
+    /// A value of the paper at one x. The legend has its label.
+    At(f64, f64, &'static str),
+    /// A moment on a time line.
+    Event(f64, String),
+}
+
+pub struct Panel {
+    pub title: &'static str,
+    pub x_label: &'static str,
+    pub x: XAxis,
+    pub y_label: &'static str,
+    pub log_y: bool,
+    pub series: Vec<Series>,
+    pub marks: Vec<Mark>,
+}
+
+/// Maps the values of one axis to pixels.
+struct Scale {
+    axis: Axis,
+    /// On a logarithmic axis, exponents.
+    ends: (f64, f64),
+    pixels: (f64, f64),
+}
+
+impl Scale {
+    fn pixel(&self, value: f64) -> f64 {
+        self.pixel_of_place(self.axis.to(value))
     }
-    let dots = line
-        .points
-        .iter()
-        .map(|p| Circle::new(place(p[0], p[1]), 3, style.filled()));
-    context.draw_series(dots)?;
-    let spreads = line.points.iter();
-    let spreads = spreads.map(|p| {
-        PathElement::new(
-            vec![place(p[0], p[2]), place(p[0], p[3])],
-            style.stroke_width(1),
-        )
-    });
-    context.draw_series(spreads)?;
-    Ok(())
+
+    fn pixel_of_place(&self, place: f64) -> f64 {
+        let share = (place - self.ends.0) / (self.ends.1 - self.ends.0);
+        self.pixels.0 + share.clamp(0.0, 1.0) * (self.pixels.1 - self.pixels.0)
+    }
+
+    /// Pixels and labels of round values.
+    fn ticks(&self) -> Vec<(f64, String)> {
+        let places = self.axis.marks(self.ends.0, self.ends.1).into_iter();
+        let value = |place: f64| {
+            if self.axis.log {
+                10f64.powf(place)
+            } else {
+                place
+            }
+        };
+        let tick = |place| (self.pixel_of_place(place), abbreviated(value(place)));
+        places.map(tick).collect()
+    }
 }
 
-fn bars(
-    context: &mut Context<'_, '_>,
-    line: &Line,
-    color: RGBColor,
-    y_axis: &Axis,
-    bottom: f64,
-) -> anyhow::Result<()> {
-    let half = 0.06;
-    let bar = |p: &[f64; 4]| {
-        Rectangle::new(
-            [(p[0] - half, bottom), (p[0] + half, y_axis.to(p[1]))],
-            color.mix(0.8).filled(),
-        )
-    };
-    context.draw_series(line.points.iter().map(bar))?;
-    let spread = |p: &[f64; 4]| {
-        PathElement::new(
-            vec![(p[0], y_axis.to(p[2])), (p[0], y_axis.to(p[3]))],
-            BLACK,
-        )
-    };
-    context.draw_series(line.points.iter().map(spread))?;
-    Ok(())
+/// 20,000 as "20K".
+fn abbreviated(value: f64) -> String {
+    let units = [(1e9, "G"), (1e6, "M"), (1e3, "K")];
+    let found = units.into_iter().find(|(unit, _)| value >= unit * 0.999);
+    let (unit, suffix) = found.unwrap_or((1.0, ""));
+    format!("{}{suffix}", (value / unit * 1e4).round() / 1e4)
 }
 
-fn dots(
-    context: &mut Context<'_, '_>,
-    line: &Line,
-    color: RGBColor,
-    y_axis: &Axis,
-) -> anyhow::Result<()> {
-    let style = ShapeStyle::from(color).stroke_width(2);
-    let dot = |p: &[f64; 4]| Circle::new((p[0], y_axis.to(p[1])), 5, style.filled());
-    context.draw_series(line.points.iter().map(dot))?;
-    let spread = |p: &[f64; 4]| {
-        PathElement::new(
-            vec![(p[0], y_axis.to(p[2])), (p[0], y_axis.to(p[3]))],
-            style,
-        )
-    };
-    context.draw_series(line.points.iter().map(spread))?;
-    Ok(())
+fn extremes(places: impl Iterator<Item = f64>) -> (f64, f64) {
+    let finite = places.filter(|place| place.is_finite()).map(|p| (p, p));
+    let ends = finite.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+    ends.unwrap_or((0.0, 1.0))
 }
 
-fn theirs(
-    context: &mut Context<'_, '_>,
-    legend: &mut Legend,
-    chart: &Chart,
-    results: &Results,
-    (x_axis, y_axis): (&Axis, &Axis),
-    (left, right): (f64, f64),
-) -> anyhow::Result<()> {
-    let dashes = ShapeStyle::from(THEIRS).stroke_width(1);
-    for published in &chart.published {
-        let label = published.label;
-        let line = |points: Vec<(f64, f64)>| DashedLineSeries::new(points, 7, 5, dashes);
-        let cross =
-            |x: f64, y: f64| Cross::new((x_axis.to(x), y_axis.to(y)), 6, dashes.stroke_width(2));
-        match &published.shape {
-            PublishedShape::Level(y) => {
-                let y = y_axis.to(*y);
-                context.draw_series(line(vec![(left, y), (right, y)]))?;
-                legend.add(Sign::Dashes, label);
-            }
-            PublishedShape::At(x, y) => {
-                context.draw_series(std::iter::once(cross(*x, *y)))?;
-                legend.add(Sign::Cross, label);
-            }
-            PublishedShape::TimesAt {
-                series,
-                of,
-                at,
-                times,
-            } => {
-                let median = results.at(series, *of, chart.metric);
-                context.draw_series(median.map(|s| cross(*at, s.median * times)))?;
-                legend.add(Sign::Cross, label);
-            }
-            PublishedShape::TimesOf(series, from, to) => {
-                let medians = results.spreads(series, chart.metric);
-                let scaled = |times: f64| -> Vec<(f64, f64)> {
-                    let scaled = medians
-                        .iter()
-                        .map(|(x, s)| (x_axis.to(*x), y_axis.to(s.median * times)));
-                    scaled.collect()
-                };
-                context.draw_series(line(scaled(*from)))?;
-                legend.add(Sign::Dashes, label);
-                if from != to {
-                    context.draw_series(line(scaled(*to)))?;
+impl Panel {
+    /// Divides a panel of bars into panels of at most `size` categories.
+    pub fn split(self, size: usize) -> Vec<Self> {
+        let XAxis::Categories(names) = &self.x else {
+            return vec![self];
+        };
+        let part = |(number, names): (usize, &[String])| {
+            let first = (number * size) as f64;
+            let series = self.series.iter().map(|series| {
+                let points = series.points.iter().map(|(x, y)| (x - first, *y));
+                Series {
+                    name: series.name.clone(),
+                    points: points
+                        .filter(|(x, _)| (0.0..names.len() as f64).contains(x))
+                        .collect(),
                 }
+            });
+            Self {
+                x: XAxis::Categories(names.to_vec()),
+                series: series.collect(),
+                marks: Vec::new(),
+                ..self
+            }
+        };
+        names.chunks(size).enumerate().map(part).collect()
+    }
+
+    fn points(&self) -> impl Iterator<Item = &(f64, Spread)> {
+        self.series.iter().flat_map(|series| &series.points)
+    }
+
+    fn x_scale(&self) -> Scale {
+        let log = matches!(self.x, XAxis::Ticks(_));
+        let axis = Axis { log };
+        let (low, high) = extremes(self.points().map(|(x, _)| axis.to(*x)));
+        let margin = ((high - low) * 0.06).max(0.03);
+        let ends = match &self.x {
+            XAxis::Categories(names) => (-0.5, names.len().max(1) as f64 - 0.5),
+            XAxis::Linear => (0.0, high + margin),
+            XAxis::Ticks(_) => (low - margin, high + margin),
+        };
+        let pixels = (LEFT, WIDTH - RIGHT);
+        Scale { axis, ends, pixels }
+    }
+
+    fn y_scale(&self) -> Scale {
+        let axis = Axis { log: self.log_y };
+        let marked = self.marks.iter().filter_map(|mark| match mark {
+            Mark::Level(y, _) | Mark::At(_, y, _) => Some(*y),
+            Mark::Event(..) => None,
+        });
+        let values = self
+            .points()
+            .flat_map(|(_, y)| [y.min, y.max])
+            .chain(marked);
+        let values = values.filter(|y| *y > 0.0);
+        let (low, high) = extremes(values.map(|y| axis.to(y)));
+        let ends = match (self.log_y, &self.x) {
+            (false, _) => (0.0, high * 1.14),
+            // Bars start at a power of ten.
+            (true, XAxis::Categories(_)) => ((low - 0.15).floor(), high + 0.2),
+            (true, _) => (low - 0.2, high + 0.25),
+        };
+        let pixels = (HEIGHT - BOTTOM, TOP);
+        Scale { axis, ends, pixels }
+    }
+
+    fn draw(&self, svg: &mut String, legend: &Legend<'_>) {
+        let (x, y) = (self.x_scale(), self.y_scale());
+        self.axes(svg, &x, &y);
+        for (number, series) in self.series.iter().enumerate() {
+            let colour = legend.colour(&series.name);
+            match self.x {
+                XAxis::Categories(_) => self.bars(svg, number, colour, (&x, &y)),
+                _ => curve(svg, series, colour, (&x, &y)),
+            }
+        }
+        for mark in &self.marks {
+            self.mark(svg, mark, (&x, &y));
+        }
+    }
+
+    fn axes(&self, svg: &mut String, x: &Scale, y: &Scale) {
+        let ((left, right), (bottom, top)) = (x.pixels, y.pixels);
+        text(svg, (left, 15.0), "font-weight=\"600\"", self.title);
+        for (at, label) in y.ticks() {
+            line(svg, (left, at), (right, at), "stroke=\"#e6e8eb\"");
+            text(svg, (left - 6.0, at + 4.0), "text-anchor=\"end\"", &label);
+        }
+        let ticks = match &self.x {
+            XAxis::Categories(names) => {
+                let tick = |(at, name): (usize, &String)| (x.pixel(at as f64), name.clone());
+                names.iter().enumerate().map(tick).collect()
+            }
+            XAxis::Ticks(ticks) => {
+                let tick = |(at, name): &(f64, String)| (x.pixel(*at), name.clone());
+                let shown =
+                    |(at, _): &&(f64, String)| (x.ends.0..=x.ends.1).contains(&x.axis.to(*at));
+                ticks.iter().filter(shown).map(tick).collect()
+            }
+            XAxis::Linear => x.ticks(),
+        };
+        let (dark, middle) = ("stroke=\"#555\"", "text-anchor=\"middle\"");
+        line(svg, (left, bottom), (right, bottom), dark);
+        for (at, label) in ticks {
+            line(svg, (at, bottom), (at, bottom + 4.0), dark);
+            for (row, part) in label.lines().enumerate() {
+                text(svg, (at, bottom + 18.0 + 15.0 * row as f64), middle, part);
+            }
+        }
+        text(
+            svg,
+            ((left + right) / 2.0, HEIGHT - 8.0),
+            middle,
+            self.x_label,
+        );
+        let suffix = if self.log_y { " (log)" } else { "" };
+        let label = format!("{}{suffix}", self.y_label);
+        let turned = format!("{middle} transform=\"rotate(-90)\"");
+        text(svg, (-(top + bottom) / 2.0, 14.0), &turned, &label);
+    }
+
+    /// The bars of one series. Each category centres the bars that it has.
+    fn bars(&self, svg: &mut String, number: usize, colour: &str, (x, y): (&Scale, &Scale)) {
+        let among = |series: &[Series], at: f64| {
+            let has = |series: &&Series| series.points.iter().any(|(x, _)| *x == at);
+            series.iter().filter(has).count() as f64
+        };
+        let counts = self.points().map(|(at, _)| among(&self.series, *at));
+        let width = (category(x) * BARS / counts.fold(1.0, f64::max)).min(BAR_MAX);
+        let series = &self.series[number];
+        for (at, value) in &series.points {
+            let offset = among(&self.series[..number], *at) - among(&self.series, *at) / 2.0;
+            let (left, top) = (x.pixel(*at) + offset * width, y.pixel(value.median));
+            let _ = writeln!(
+                svg,
+                "<rect x=\"{left:.1}\" y=\"{top:.1}\" width=\"{:.1}\" height=\"{:.1}\" \
+                 fill=\"{colour}\">{}</rect>",
+                width - 1.0,
+                y.pixels.0 - top,
+                tooltip(series, value),
+            );
+            let middle = left + (width - 1.0) / 2.0;
+            let ends = [value.min, value.max].map(|end| (middle, y.pixel(end)));
+            line(svg, ends[0], ends[1], "stroke=\"#111\"");
+        }
+    }
+
+    fn mark(&self, svg: &mut String, mark: &Mark, (x, y): (&Scale, &Scale)) {
+        match mark {
+            Mark::Level(value, label) => {
+                let at = y.pixel(*value);
+                line(svg, (x.pixels.0, at), (x.pixels.1, at), PAPER);
+                text(svg, (x.pixels.0 + 4.0, at - 5.0), "fill=\"#b3123c\"", label);
+            }
+            Mark::At(at, value, _) => {
+                let half = match self.x {
+                    XAxis::Categories(_) => category(x) * BARS / 2.0,
+                    _ => 12.0,
+                };
+                let (middle, at) = (x.pixel(*at), y.pixel(*value));
+                line(svg, (middle - half, at), (middle + half, at), PAPER);
+            }
+            Mark::Event(at, label) => {
+                let (at, style) = (x.pixel(*at), "stroke=\"#555\" stroke-dasharray=\"2 3\"");
+                line(svg, (at, y.pixels.0), (at, y.pixels.1), style);
+                text(svg, (at + 4.0, y.pixels.1 + 11.0), "", label);
             }
         }
     }
-    if !chart.published.is_empty() {
-        legend.add(Sign::Nothing, "(papers: other hardware)");
-    }
-    Ok(())
 }
 
-fn events(
-    context: &mut Context<'_, '_>,
-    chart: &Chart,
-    (low, high): (f64, f64),
-) -> anyhow::Result<()> {
-    for (number, (at, what)) in chart.events.iter().enumerate() {
-        let line = vec![(*at, low), (*at, high)];
-        context.draw_series(DashedLineSeries::new(line, 3, 3, ShapeStyle::from(BLACK)))?;
-        let height = high - (high - low) * (0.03 + 0.05 * (number % 3) as f64);
-        let text = Text::new(what.clone(), (*at, height), ("sans-serif", 12));
-        context.draw_series(std::iter::once(text))?;
+/// Pixels of one category.
+fn category(x: &Scale) -> f64 {
+    (x.pixels.1 - x.pixels.0) / (x.ends.1 - x.ends.0)
+}
+
+fn curve(svg: &mut String, series: &Series, colour: &str, (x, y): (&Scale, &Scale)) {
+    let place = |(at, value): &(f64, Spread)| (x.pixel(*at), y.pixel(value.median));
+    let places = series.points.iter().map(place);
+    let path: Vec<String> = places.map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
+    let dense = series.points.len() > DOTS_MAX;
+    let _ = writeln!(
+        svg,
+        "<polyline points=\"{}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"{}\"/>",
+        path.join(" "),
+        if dense { 1.3 } else { 2.0 },
+    );
+    for point in series.points.iter().filter(|_| !dense) {
+        let ((cx, cy), value) = (place(point), &point.1);
+        let ends = [value.min, value.max].map(|end| (cx, y.pixel(end)));
+        line(svg, ends[0], ends[1], &format!("stroke=\"{colour}\""));
+        let _ = writeln!(
+            svg,
+            "<circle cx=\"{cx:.1}\" cy=\"{cy:.1}\" r=\"3.5\" fill=\"{colour}\">{}</circle>",
+            tooltip(series, value)
+        );
     }
-    Ok(())
+}
+
+fn tooltip(series: &Series, value: &Spread) -> String {
+    let (name, value) = (escaped(&series.name), crate::figures::ranged(*value, ""));
+    format!("<title>{name}: {value}</title>")
+}
+
+fn line(svg: &mut String, (x1, y1): (f64, f64), (x2, y2): (f64, f64), style: &str) {
+    let _ = writeln!(
+        svg,
+        "<path d=\"M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}\" {style}/>"
+    );
+}
+
+fn text(svg: &mut String, (x, y): (f64, f64), style: &str, content: &str) {
+    if !content.is_empty() {
+        let content = escaped(content);
+        let _ = writeln!(
+            svg,
+            "<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{content}</text>"
+        );
+    }
+}
+
+/// Names with their colours. A value of the paper has no colour of its own.
+struct Legend<'a>(Vec<(&'a str, Option<&'static str>)>);
+
+impl<'a> Legend<'a> {
+    fn of(panels: &'a [Panel]) -> Self {
+        let (mut entries, mut used) = (Vec::new(), [0; HUES.len()]);
+        for series in panels.iter().flat_map(|panel| &panel.series) {
+            let name = series.name.as_str();
+            if entries.iter().all(|(known, _)| *known != name) {
+                let hue = HUES.iter().position(|(system, _)| name.starts_with(system));
+                let hue = hue.unwrap_or(HUES.len() - 1);
+                let shades = HUES[hue].1;
+                entries.push((name, Some(shades[used[hue] % shades.len()])));
+                used[hue] += 1;
+            }
+        }
+        for mark in panels.iter().flat_map(|panel| &panel.marks) {
+            if let Mark::At(_, _, label) = mark
+                && !entries.contains(&(*label, None))
+            {
+                entries.push((label, None));
+            }
+        }
+        Self(entries)
+    }
+
+    fn colour(&self, name: &str) -> &'static str {
+        let entry = self.0.iter().find(|(known, _)| *known == name);
+        entry.and_then(|(_, colour)| *colour).unwrap_or("#000")
+    }
+
+    /// Draws the entries below the panels, in rows of `width`. Returns the height of the plot.
+    fn draw(&self, svg: &mut String, width: f64) -> f64 {
+        let (mut x, mut y) = (8.0, HEIGHT + 14.0);
+        for (name, colour) in &self.0 {
+            let letter = |c: char| if c.is_uppercase() { 9.6 } else { 6.1 };
+            let length = 33.0 + name.chars().map(letter).sum::<f64>();
+            if x + length > width && x > 8.0 {
+                (x, y) = (8.0, y + LEGEND_ROW);
+            }
+            let style = match colour {
+                Some(colour) => format!("stroke=\"{colour}\" stroke-width=\"10\""),
+                None => PAPER.into(),
+            };
+            line(svg, (x, y - 4.0), (x + 14.0, y - 4.0), &style);
+            text(svg, (x + 19.0, y), "", name);
+            x += length;
+        }
+        y + 8.0
+    }
+}
+
+/// One SVG document with `panels` in a row.
+pub fn svg(panels: &[Panel]) -> String {
+    let (legend, mut body) = (Legend::of(panels), String::new());
+    for (number, panel) in panels.iter().enumerate() {
+        let left = number as f64 * WIDTH;
+        let _ = writeln!(body, "<g transform=\"translate({left})\">");
+        panel.draw(&mut body, &legend);
+        body += "</g>\n";
+    }
+    let width = panels.len().max(1) as f64 * WIDTH;
+    let height = legend.draw(&mut body, width);
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" role=\"img\" width=\"{width}\" \
+         height=\"{height}\" viewBox=\"0 0 {width} {height}\" \
+         font-family=\"Helvetica,Arial,sans-serif\" font-size=\"13\" fill=\"#222\">\n\
+         <rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n{body}</svg>\n"
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::experiments::{all, papers};
-    use crate::record::tests::{record, results};
-    use crate::scale::Scale;
 
     #[test]
-    fn every_chart_can_be_drawn_with_and_without_records() {
-        for experiment in all(Scale::Default) {
-            let mut records = Vec::new();
-            for repeat in 1..=2 {
-                for point in &experiment.points {
-                    let mut record =
-                        record(&point.series, point.x, repeat, 100.0 * f64::from(repeat), 1);
-                    record.rows[0].latency = Some(bench::Latency {
-                        p50: 10,
-                        p95: 20,
-                        p99: 30,
-                        p999: 40,
-                        max: 50,
-                    });
-                    records.push(record);
-                }
-            }
-            for records in [records, Vec::new()] {
-                let empty = records.is_empty();
-                let results = results(records);
-                for chart in &experiment.charts {
-                    let text = svg(&experiment, chart, &results).unwrap();
-                    assert!(text.starts_with("<svg") && text.trim_end().ends_with("</svg>"));
-                    let named = results.series().into_iter().all(|s| text.contains(s));
-                    assert!(named, "{}: a series has no name", experiment.name);
-                    let theirs = chart.published.iter().all(|p| text.contains(p.label));
-                    assert!(
-                        theirs,
-                        "{}: a published value is not shown",
-                        experiment.name
-                    );
-                    assert!(!empty || !text.contains("<circle"));
-                }
-            }
-        }
+    fn ticks_are_abbreviated() {
+        let labels = [0.0, 0.1 + 0.2, 10f64.powf(2000f64.log10()), 1.5e6].map(abbreviated);
+        assert_eq!(labels, ["0", "0.3", "2K", "1.5M"]);
     }
 
     #[test]
-    fn a_ratio_of_the_papers_at_one_x_is_one_cross() {
-        let mut all = all(Scale::Smoke);
-        let experiment = &mut all[0];
-        let theirs = papers::times_at("theirs", "a".into(), [1.0, 10.0], 0.5);
-        experiment.charts = vec![Chart::log(Metric::Value).with(theirs)];
-        let crosses = |xs: &[f64]| {
-            let records = xs.iter().map(|x| record("a", *x, 1, 5.0, 1)).collect();
-            let text = svg(experiment, &experiment.charts[0], &results(records)).unwrap();
-            // Two strokes each.
-            text.matches("#6E6E6E\" stroke-width=\"2\"").count() / 2
+    fn bar_heights_are_proportional_and_the_axis_reaches_the_papers_value() {
+        let series = |name: &str, y| Series {
+            name: name.into(),
+            points: vec![(0.0, Spread::exactly(y))],
         };
-        assert_eq!(crosses(&[1.0, 10.0, 100.0]), 2, "it, and its sign");
-        assert_eq!(crosses(&[10.0, 100.0]), 1, "what it refers to is missing");
-    }
-
-    #[test]
-    fn a_value_of_the_papers_widens_the_axis() {
-        let mut all = all(Scale::Smoke);
-        let experiment = &mut all[0];
-        experiment.charts = vec![Chart::log(Metric::Value).with(papers::level("theirs", 1e6))];
-        let records = vec![record("a", 10.0, 1, 5.0, 1)];
-        let text = svg(experiment, &experiment.charts[0], &results(records)).unwrap();
-        assert!(text.contains("1,000,000"), "the axis reaches their value");
+        let panel = Panel {
+            title: "",
+            x_label: "",
+            x: XAxis::Categories(vec!["a".into()]),
+            y_label: "",
+            log_y: false,
+            series: vec![series("DBOS", 10.0), series("a <peer>", 40.0)],
+            marks: vec![Mark::Level(100.0, "paper")],
+        };
+        let text = svg(&[panel]);
+        let height = |bar: &str| -> f64 { bar.split('"').nth(7).unwrap().parse().unwrap() };
+        let bars = text.lines().filter(|line| line.starts_with("<rect x"));
+        let heights: Vec<f64> = bars.map(height).collect();
+        assert!((heights[1] / heights[0] - 4.0).abs() < 0.05, "{heights:?}");
+        assert!(text.contains(">100</text>") && text.contains("a &lt;peer&gt;"));
     }
 }

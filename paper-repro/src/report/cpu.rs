@@ -3,7 +3,8 @@
 use std::fmt::Write as _;
 
 use super::escaped;
-use crate::experiments::{Experiment, number};
+use crate::figures::number;
+use crate::plan::Experiment;
 use crate::profile::{Function, Profile};
 use crate::run_info::CpuUse;
 
@@ -32,7 +33,10 @@ pub fn threads(page: &mut String, points: &[CpuUse]) {
 }
 
 pub fn functions(page: &mut String, experiment: &Experiment, profiles: &[Profile]) {
-    for profile in profiles.iter().filter(|p| p.experiment == experiment.name) {
+    for profile in profiles
+        .iter()
+        .filter(|p| p.experiment == experiment.name())
+    {
         let mut points = experiment.points.iter();
         let point = points.find(|p| p.series == profile.series && p.x == profile.x);
         let label = point.map_or_else(|| profile.x.to_string(), |point| point.label.clone());

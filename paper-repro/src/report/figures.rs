@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::{Parts, Shown, cpu, escaped, rerun, small, table};
 use crate::figures::{Check, Part, Table, Verdict, ranged};
-use crate::plot::panel;
+use crate::plot;
 
 /// The rule for all verdicts. Markdown and HTML both show it.
 pub const RULE: &str = "Each statement of the paper is a check on a measured median. A figure is \
@@ -64,7 +64,7 @@ pub fn verdicts(page: &mut String, shown: &[Shown<'_>]) {
             badge(view.verdict(), view.verdict().name()),
             prose(view.summary()),
             prose(figure.claim),
-            panel::svg(last),
+            plot::svg(last),
         );
     }
     *page += "</div>";
@@ -84,6 +84,8 @@ pub fn sections(page: &mut String, parts: &Parts<'_>, shown: &[Shown<'_>]) {
         (Part::Beyond, "beyond", "What the paper lacks"),
         (Part::Model, "projection", "Projection"),
         (Part::Speed, "other", "Other runs of the speed table"),
+        (Part::Further, "further", "Further loads"),
+        (Part::Cost, "costs", "What features cost"),
     ] {
         let mut own = shown
             .iter()
@@ -131,7 +133,7 @@ fn section(page: &mut String, parts: &Parts<'_>, shown: &Shown<'_>) {
     } = shown;
     let (class, verdict) = match figure.part {
         Part::Paper(_) => ("paper", badge(view.verdict(), view.verdict().name())),
-        _ if view.panels.len() > 1 || view.table.is_some() => ("double", String::new()),
+        _ if view.panels.len() > 1 || shown.tables().next().is_some() => ("double", String::new()),
         _ => ("", String::new()),
     };
     let _ = write!(
@@ -145,9 +147,9 @@ fn section(page: &mut String, parts: &Parts<'_>, shown: &Shown<'_>) {
         let _ = write!(page, "<p class=\"error\">{}</p>", escaped(&why));
     }
     if !view.panels.is_empty() {
-        let _ = write!(page, "<figure>{}</figure>", panel::svg(&view.panels));
+        let _ = write!(page, "<figure>{}</figure>", plot::svg(&view.panels));
     }
-    view.table.iter().for_each(|table| cells(page, table));
+    shown.tables().for_each(|table| cells(page, table));
     checks(page, &view.checks);
     *page += "<dl>";
     let differ = if figure.papers.is_empty() {
@@ -155,7 +157,10 @@ fn section(page: &mut String, parts: &Parts<'_>, shown: &Shown<'_>) {
     } else {
         "Differences"
     };
+    // The paper's own figures show their claim among the verdicts.
+    let claim = if verdict.is_empty() { figure.claim } else { "" };
     for (term, text) in [
+        ("Paper", claim),
         ("Paper's setup", figure.papers),
         ("Setup", &shown.experiment.ours),
         (differ, figure.differ),

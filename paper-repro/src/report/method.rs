@@ -14,17 +14,15 @@ pub const RULES: [(&str, &str); 8] = [
     ),
     (
         "Ratios",
-        "In a figure, each repeat gives one pair of runs and one ratio. The report shows the \
-         median and the range of these ratios. Bars and dots are medians, and whiskers are ranges. \
-         In a sweep, a ratio “A vs B” divides A's median by B's.",
+        "Each repeat gives one pair of runs and one ratio. The report shows the \
+         median and the range of these ratios. Bars and dots are medians, and whiskers are ranges.",
     ),
     (
         "Order",
         "Each repeat runs all systems at the first x, then at the next, so peers alternate with \
          DBOS. One thread generates the load, with the same driver, SQL and pipelining for every \
          database, on the same cores as the servers. An experiment's other systems stay up without \
-         load. A run starts when the machine is at least 90 % idle, or after two seconds (ten in a \
-         sweep). A node \
+         load. A run starts when the machine is at least 90 % idle, or after two seconds. A node \
          may still compact files later; <code>dbos rocksdb</code> then appears in a peer's CPU \
          time.",
     ),
@@ -37,9 +35,7 @@ pub const RULES: [(&str, &str); 8] = [
     (
         "Disk",
         "An fdatasync of 4 KiB is timed before and after each run, and the CSV files have the \
-         times. In a figure every run counts. In a sweep, a run in which the median exceeds 0.5 ms \
-         is repeated, up to three times per point, and left out of the medians; if a point has no \
-         others, it is marked “slow disk”.",
+         times. Every run counts, however slow the disk was.",
     ),
     (
         "CPU time",
@@ -51,13 +47,13 @@ pub const RULES: [(&str, &str); 8] = [
     ),
     (
         "Papers",
-        "The figures follow PVLDB 15(1); the sweeps also cite CIDR 2022. The papers' values come \
-         from much larger machines, without replication or durability. Plots show them as dashed \
-         lines or crosses.",
+        "The figures follow PVLDB 15(1); some further loads follow CIDR 2022. The papers' values \
+         come from much larger machines, without replication or durability. Plots show them as \
+         dashed lines.",
     ),
     (
         "Rerun",
-        "<code>make repro</code> measures all figures, <code>FULL=1</code> adds the sweeps, and \
+        "<code>make repro</code> measures the default report, <code>FULL=1</code> every figure, and \
          <code>make repro ONLY=name AGAIN=1</code> repeats one experiment. \
          Raw histograms (HdrHistogram V2) are in <code>histograms/</code> in the \
          results folder.",
@@ -73,7 +69,7 @@ pub fn write(page: &mut String, parts: &Parts<'_>) {
          <dt>Commit</dt><dd><code>{}</code></dd><dt>Versions</dt><dd>{}</dd>\
          <dt>Scale</dt><dd>{}: {} of each point, each after a warm-up of a fifth of its length. \
          All runs took {:.0} minutes, with their setup and checks. Runs are short, so the tables \
-         stay small; the sweep <code>memory</code> shows long runs.</dd>",
+         stay small; the figure <code>memory</code> shows long runs.</dd>",
         machine.cores,
         escaped(&machine.processor),
         machine.memory_gib,
@@ -93,10 +89,7 @@ pub fn write(page: &mut String, parts: &Parts<'_>) {
 
 fn versions<'a>(parts: &Parts<'a>) -> Vec<&'a str> {
     let mut versions: Vec<&str> = Vec::new();
-    let all = parts.experiments.iter().zip(parts.results);
-    // Time lines use the field for a note on the run.
-    let versioned = all.filter(|(experiment, _)| !experiment.is_time_line());
-    for record in versioned.flat_map(|(_, results)| &results.records) {
+    for record in parts.results.iter().flat_map(|results| &results.records) {
         if !record.version.is_empty() && !versions.contains(&record.version.as_str()) {
             versions.push(&record.version);
         }

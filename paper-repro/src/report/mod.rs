@@ -12,9 +12,8 @@ mod tests;
 use std::fmt::Write as _;
 
 pub use self::figures::RULE;
-use crate::experiments::{Experiment, Finding, show};
-use crate::figures::{Comparison, Data, Figure, View};
-use crate::plot;
+use crate::figures::{Comparison, Data, Figure, Table, View, against_base, ranged};
+use crate::plan::Experiment;
 use crate::record::{Metric, Results, Status};
 use crate::run_info::RunInfo;
 use crate::scale::Scale;
@@ -23,12 +22,13 @@ const STYLE: &str = include_str!("style.css");
 const TITLE: &str = "The DBOS paper, measured again";
 
 /// The ids of the page's headings, and their links at the top.
-const SECTIONS: [(&str, &str); 6] = [
+const SECTIONS: [(&str, &str); 7] = [
     ("speed", "Speed"),
     ("paper", "The paper's figures"),
     ("beyond", "What the paper lacks"),
     ("projection", "Projection"),
-    ("sweeps", "Sweeps"),
+    ("further", "Further loads"),
+    ("costs", "What features cost"),
     ("method", "Method"),
 ];
 
@@ -54,9 +54,15 @@ pub struct Shown<'a> {
     pub experiment: &'a Experiment,
     pub results: &'a Results,
     pub view: View,
+    /// The ratios to the base binary, if one was measured.
+    pub against_base: Option<Table>,
 }
 
 impl Shown<'_> {
+    pub fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.view.table.iter().chain(&self.against_base)
+    }
+
     /// One line for each series that could not run, with the reason.
     pub fn gaps(&self) -> Vec<String> {
         let gap = |series| Some(format!("{series}: {}", self.results.missing(series)?));
@@ -76,33 +82,22 @@ pub fn comparisons<'a>(shown: &'a [Shown<'_>]) -> Vec<(&'static str, &'a Compari
 
 impl Parts<'_> {
     pub fn figures(&self) -> Vec<Shown<'_>> {
-        let (all, cores) = (
-            self.experiments.iter().zip(self.results),
-            self.run.machine.cores,
-        );
-        let shown = all.filter_map(|(experiment, results)| {
-            let figure = crate::figures::find(experiment.name)?;
-            let view = (figure.view)(&Data { results, cores });
-            Some(Shown {
-                figure,
-                experiment,
-                results,
-                view,
-            })
-        });
+        let cores = self.run.machine.cores;
+        let shown = self
+            .experiments
+            .iter()
+            .zip(self.results)
+            .map(|(experiment, results)| {
+                let data = Data { results, cores };
+                Shown {
+                    figure: experiment.figure,
+                    experiment,
+                    results,
+                    view: (experiment.figure.view)(&data),
+                    against_base: against_base(&data),
+                }
+            });
         shown.collect()
-    }
-
-    /// The results of the sweeps.
-    pub fn findings(&self) -> Vec<(&'static str, Finding)> {
-        let all = self.experiments.iter().zip(self.results);
-        all.flat_map(|(experiment, results)| {
-            let findings = (experiment.conclude)(results);
-            findings
-                .into_iter()
-                .map(move |finding| (experiment.name, finding))
-        })
-        .collect()
     }
 
     /// How many runs a median is of.
@@ -120,8 +115,8 @@ impl Parts<'_> {
     }
 }
 
-/// The whole page; `plots` are each sweep's charts as SVG.
-pub fn html(parts: &Parts<'_>, plots: &[Vec<String>]) -> String {
+/// The whole page.
+pub fn html(parts: &Parts<'_>) -> String {
     let mut page = format!(
         "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\"><title>{TITLE}</title>\
@@ -131,7 +126,6 @@ pub fn html(parts: &Parts<'_>, plots: &[Vec<String>]) -> String {
     let (shown, mut body) = (parts.figures(), String::new());
     figures::verdicts(&mut body, &shown);
     figures::sections(&mut body, parts, &shown);
-    sweeps(&mut body, parts, plots);
     method::write(&mut body, parts);
     page += "<nav>";
     for (id, name) in SECTIONS {
@@ -140,19 +134,6 @@ pub fn html(parts: &Parts<'_>, plots: &[Vec<String>]) -> String {
         }
     }
     page + "</nav>" + &body + "</body></html>\n"
-}
-
-fn sweeps(page: &mut String, parts: &Parts<'_>, plots: &[Vec<String>]) {
-    if parts.experiments.iter().all(Experiment::is_figure) {
-        return;
-    }
-    *page += "<h2 id=\"sweeps\">Sweeps</h2>";
-    findings(page, parts);
-    for ((experiment, results), plots) in parts.experiments.iter().zip(parts.results).zip(plots) {
-        if !experiment.is_figure() {
-            section(page, parts.run, experiment, results, plots);
-        }
-    }
 }
 
 fn overview(page: &mut String, parts: &Parts<'_>) {
@@ -177,20 +158,6 @@ fn overview(page: &mut String, parts: &Parts<'_>) {
     faults(page, "Failed runs", parts.faults);
     faults(page, FAILED_BEFORE, &parts.run.failed_attempts);
     absent(page, parts);
-}
-
-fn findings(page: &mut String, parts: &Parts<'_>) {
-    *page += "<table><tr><th>Result</th><th>Measured</th><th>Papers</th><th>Experiment</th></tr>";
-    for (name, finding) in parts.findings() {
-        let _ = writeln!(
-            page,
-            "<tr><td>{}</td><td>{}</td><td>{}</td><td><a href=\"#{name}\">{name}</a></td></tr>",
-            escaped(&finding.what),
-            small(&escaped(&finding.measured)),
-            escaped(&finding.stated),
-        );
-    }
-    *page += "</table>";
 }
 
 fn faults(page: &mut String, what: &str, all: &[String]) {
@@ -245,62 +212,15 @@ fn rerun(scale: Scale, name: &str) -> String {
     format!("<code>make repro{flag} ONLY={name} AGAIN=1</code> · data: <code>{name}.csv</code>")
 }
 
-fn section(
-    page: &mut String,
-    run: &RunInfo,
-    experiment: &Experiment,
-    results: &Results,
-    plots: &[String],
-) {
-    let _ = write!(
-        page,
-        "<h2 id=\"{}\">{}</h2><p>Rerun: {}</p><table>",
-        experiment.name,
-        escaped(experiment.title),
-        rerun(run.scale, experiment.name)
-    );
-    for (term, text) in [
-        ("The papers say", experiment.claim),
-        ("Their setup", experiment.papers),
-        ("Our setup", &experiment.ours),
-        ("Differences", experiment.differ),
-    ] {
-        let _ = write!(page, "<tr><th>{term}</th><td>{}</td></tr>", escaped(text));
-    }
-    *page += "</table>";
-    for (chart, plot) in experiment.charts.iter().zip(plots) {
-        let _ = write!(
-            page,
-            "<figure id=\"{}\">{plot}</figure>",
-            plot::file_name(experiment, chart)
-        );
-    }
-    for finding in (experiment.conclude)(results) {
-        if let Some(detail) = &finding.detail {
-            let _ = writeln!(
-                page,
-                "<p>{}. {}</p>",
-                escaped(&finding.what),
-                escaped(detail)
-            );
-        }
-    }
-    table(page, experiment, results);
-    if let Some(usage) = run.usage(experiment.name) {
-        cpu::threads(page, &usage.cpu);
-    }
-    cpu::functions(page, experiment, &run.profiles);
-}
-
 fn table(page: &mut String, experiment: &Experiment, results: &Results) {
     // Such a record is a time line, or has a row for each query or cost.
-    if experiment.is_time_line() || results.records.iter().any(|r| r.rows.len() > 1) {
+    if results.records.iter().any(|r| r.rows.len() > 1) {
         return;
     }
     let _ = write!(
         page,
         "<details><summary>Numbers</summary><table><tr><th>Series</th><th>x</th><th>{}</th><th>p50 µs</th><th>p99 µs</th><th>Runs</th></tr>",
-        escaped(experiment.unit)
+        escaped(experiment.figure.unit)
     );
     for series in results.series() {
         if let Some(why) = results.missing(series) {
@@ -317,14 +237,14 @@ fn table(page: &mut String, experiment: &Experiment, results: &Results) {
             let at = |metric| {
                 results
                     .at(series, x, metric)
-                    .map_or("–".to_string(), |of| small(&show(of)))
+                    .map_or("–".to_string(), |of| small(&ranged(of, "")))
             };
             let _ = writeln!(
                 page,
                 "<tr><td>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td></tr>",
                 escaped(series),
                 escaped(&label),
-                small(&show(value)),
+                small(&ranged(value, "")),
                 at(Metric::P50),
                 at(Metric::P99),
                 value.runs

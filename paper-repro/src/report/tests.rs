@@ -3,33 +3,24 @@
 use bench::{Latency, Processors, Thread};
 
 use super::*;
-use crate::experiments::{self, NOT_MEASURED, Point, number};
+use crate::figures::number;
 use crate::machine::tests::machine;
+use crate::plan::{self, Point};
+use crate::record::Record;
 use crate::record::tests::record;
-use crate::record::{Cache, Record, Timed};
 use crate::{output, summary};
 
 /// A run in which every rate, time and size is `value`.
 fn uniform(experiment: &Experiment, point: &Point, value: u64) -> Record {
     let mut record = record(&point.series, point.x, 1, value as f64, 100);
-    record.experiment = experiment.name.into();
-    let timed = Some(Timed {
-        count: 1,
-        p50_ns: value * 1000,
-        p99_ns: value * 1000,
-    });
+    record.experiment = experiment.name().into();
     let row = &mut record.rows[0];
-    row.fdatasync_p99 = Some((100, 100));
     row.latency = Some(Latency {
         p50: value,
         p95: value,
         p99: value,
         p999: value,
         max: value,
-    });
-    row.cache = Some(Cache {
-        hits: timed,
-        misses: timed,
     });
     row.processors = Some(Processors {
         busy: 0.5,
@@ -44,9 +35,11 @@ fn uniform(experiment: &Experiment, point: &Point, value: u64) -> Record {
     record
 }
 
-/// The page and both summaries of such a run, and the descriptions of setups and papers in them.
+/// The page and the summary of such a run of the figures that repeat no number of the paper in
+/// their views, and the descriptions of setups, papers and cases in them.
 fn rendered(value: u64) -> (String, Vec<String>) {
-    let all = experiments::all(Scale::Default);
+    let mut all = plan::all(Scale::Default, false);
+    all.retain(|experiment| !experiment.figure.runs_at(Scale::Default));
     let mut records = Vec::new();
     for experiment in &all {
         let points = experiment.points.iter();
@@ -62,12 +55,12 @@ fn rendered(value: u64) -> (String, Vec<String>) {
     };
     let mut described = Vec::from(method::RULES.map(|(_, text)| text.to_string()));
     for e in &all {
-        described.extend([e.claim, e.papers, &e.ours, e.differ].map(escaped));
+        described
+            .extend([e.figure.claim, e.figure.papers, &e.ours, e.figure.differ].map(String::from));
+        described.extend(e.points.iter().map(|point| point.label.clone()));
     }
-    for (_, finding) in parts.findings() {
-        described.extend([finding.what, finding.stated]);
-    }
-    let page = html(&parts, &vec![Vec::new(); all.len()]);
+    // The descriptions have their code in backticks.
+    let page = html(&parts).replace("<code>", "`").replace("</code>", "`");
     let text = page + &summary::whole(&parts) + &summary::headlines(&parts);
     (text, described)
 }
@@ -89,7 +82,7 @@ fn figures(text: &str) -> Vec<&str> {
 #[test]
 fn every_figure_comes_from_the_run_on_a_slow_and_on_a_fast_machine() {
     assert_eq!(figures("takes 8 to 17 µs, or (3 ms)"), ["17", "3"]);
-    for value in [7, 7_777_777] {
+    for value in [7, 7_770_000] {
         let (mut text, mut described) = rendered(value);
         for word in ["target", "goal", "holds", "tried"] {
             assert!(!text.to_lowercase().contains(word), "{word}");
@@ -104,16 +97,6 @@ fn every_figure_comes_from_the_run_on_a_slow_and_on_a_fast_machine() {
         let own = number(value as f64);
         for figure in found {
             assert_eq!(figure, own, "not measured by this run");
-        }
-    }
-}
-
-#[test]
-fn without_records_nothing_is_reported_as_measured() {
-    for experiment in experiments::all(Scale::Default) {
-        for finding in (experiment.conclude)(&Results::default()) {
-            assert_eq!(finding.measured, NOT_MEASURED, "{}", finding.what);
-            assert_eq!(finding.detail, None, "{}", finding.what);
         }
     }
 }

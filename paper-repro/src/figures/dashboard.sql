@@ -1,7 +1,5 @@
--- Adds the rows of 50,000 ended one-task jobs and of 50,000 files. :batch counts from 0.
+-- Adds ended one-task jobs and files with these numbers: from :first to :last, in whole thousands.
 -- All jobs are in one pool and all files belong to one user, so each table is in one partition.
-\set first (1 + :batch * 50000)
-\set last ((:batch + 1) * 50000)
 
 INSERT INTO sched.job (pool, job_id, name, user_name, kind, state, priority, tasks, succeeded,
                        submitted_at, started_at, finished_at)
