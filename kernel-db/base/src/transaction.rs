@@ -291,8 +291,8 @@ fn read_only() -> Error {
     Error::new("25006", "cannot write in a read-only transaction")
 }
 
-/// SQLSTATE of "this takes too long for the event loop" (class Retry): the gateway runs it at the
-/// gateway instead.
+/// SQLSTATE of "this takes too long for the event loop" (class Retry): the gateway then runs it
+/// itself.
 pub const TOO_LONG: &str = "DB003";
 
 /// SQLSTATE of "this transaction waits for a change of what it has read" (class Retry): the partition parks it.
@@ -309,7 +309,7 @@ pub struct Budget {
     limit: u64,
     /// Steps given out so far: those in `left` are not used yet.
     given: u64,
-    /// At the gateway: as many steps as it takes, until this is set.
+    /// Off the event loop: as many steps as it takes, until this is set.
     cancel: Option<Arc<AtomicBool>>,
     /// Bytes of one statement's result, or of what a function returns.
     result_bytes_max: u64,

@@ -1,6 +1,6 @@
 //! Statements under the setting `dbos.as_of`.
 //!
-//! Each runs like a SELECT with AS OF SYSTEM TIME (`reads.rs`): on an explicit transactioning
+//! Each runs like a SELECT with AS OF SYSTEM TIME (`reads.rs`): on a blocking
 //! thread, over a snapshot, without locks. Unlike the clause, the setting also moves the
 //! statement's clock, and accepts any statement. The executor refuses a write when it meets one.
 

@@ -2,7 +2,7 @@
 //!
 //! Each partition's leader is asked for its newest timestamp; the highest of them, T, is fresh in all. Then each leader
 //! promises that everything up to T is applied there and that later commits are above it (its ceiling is in the log, I13),
-//! and the row executor runs on an explicit transactioning thread over what was current at T.
+//! and the row executor runs on a blocking thread over what was current at T.
 //! Nothing of it occupies an event loop but finding T.
 //!
 //! AS OF SYSTEM TIME names T itself: not in the future, within `history_window_s`, and for today's tables. Stores refuse
@@ -84,7 +84,7 @@ impl Gateway {
             let sources = gateway.snapshots.promised(&groups, ts, deadline).await?;
             let (config, run_limit) = (&gateway.config, gateway.config.run_limit_steps);
             let unsent = Arc::clone(&gateway.peers.unsent);
-            // At the gateway the bound is the statement timeout, not the run limit.
+            // Off the event loop the bound is the statement timeout, not the run limit.
             env.budget = Budget::until(Arc::clone(&cancel)).with_results(config.result_bytes_max);
             let mut store = gateway.cluster.store_for_reads(ts, sources, cancel);
             if past.is_some() {

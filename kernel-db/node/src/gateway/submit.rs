@@ -322,7 +322,7 @@ impl Gateway {
             Either::Right(elsewhere) => elsewhere.await,
         };
         match reply {
-            // Undone there and begun anew at the gateway; the same partition keeps its number
+            // Undone there and restarted at the gateway; the same partition keeps its number
             // (I11).
             Err(error) if is_too_long(&error) => match is_plain_read(&txn.plans) {
                 true => self.read(vec![group], &txn).await,
@@ -361,7 +361,7 @@ impl Gateway {
         }
     }
 
-    /// On the event loop; what takes too long there begins anew beside it, where it may take as
+    /// On the event loop; what takes too long there restarts on a thread, where it may take as
     /// long as the statement.
     fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
         let mut env = self.cluster.txn_env(Some(txn.context()));

@@ -47,7 +47,7 @@ pub struct Plan {
     pub moves: bool,
     /// Injected in every replica.
     pub bug: Option<InjectedBug>,
-    /// Injected or not: more happens of what this fault shows in.
+    /// Injected or not: more happens of what this bug shows in.
     pub sought: Option<InjectedBug>,
     /// Look at the invariants at every step, not only at the history at the end.
     pub watch: bool,
