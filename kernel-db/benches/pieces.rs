@@ -7,7 +7,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use kernel_db::partition::apply::payload::{LogPayload, Op as LogOp, Put, op::Kind};
 use kernel_db::partition::apply::{self, ApplyJob};
-use kernel_db::partition::{Budget, Overlay, OverlayLimits, Store, Transaction, TxnEnv};
+use kernel_db::partition::{Budget, Overlay, OverlayLimits, RowStore, Transaction, TxnEnv};
 use kernel_db::sql::catalog::Catalog;
 use kernel_db::sql::codec::{key, row};
 use kernel_db::sql::prepare::prepare;

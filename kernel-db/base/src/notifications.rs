@@ -153,12 +153,12 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::transaction::Scan;
+    use crate::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore};
 
     #[derive(Default)]
     struct Rows(BTreeMap<Bytes, Bytes>);
 
-    impl Store for Rows {
+    impl RowStore for Rows {
         fn get(&mut self, key: &[u8], _: Option<Slot>) -> Result<Option<Bytes>> {
             Ok(self.0.get(key).cloned())
         }
@@ -172,6 +172,12 @@ mod tests {
             Ok(())
         }
     }
+
+    impl LockStore for Rows {}
+
+    impl SequenceStore for Rows {}
+
+    impl JournalStore for Rows {}
 
     #[test]
     fn the_ring_is_bounded_and_a_reader_notices_what_it_has_missed() {

@@ -29,8 +29,9 @@ use crate::clock::wall_us;
 use crate::cluster::ClusterStore;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
+use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_pg_server::Outcome;
-use kernel_replication::partition::{Budget, Scan, Slot, Store, TOO_LONG};
+use kernel_replication::partition::{Budget, Scan, Slot, TOO_LONG};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::prepare::Prepared;
@@ -42,7 +43,7 @@ pub(super) struct EmptyStore {
     pub scratch: Option<Scratch>,
 }
 
-impl Store for EmptyStore {
+impl RowStore for EmptyStore {
     fn get(&mut self, _key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
         Ok(None)
     }
@@ -57,6 +58,12 @@ impl Store for EmptyStore {
         create().map(Some)
     }
 }
+
+impl LockStore for EmptyStore {}
+
+impl SequenceStore for EmptyStore {}
+
+impl JournalStore for EmptyStore {}
 
 impl Gateway {
     pub(super) fn read(

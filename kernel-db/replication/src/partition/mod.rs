@@ -34,7 +34,7 @@ mod watches;
 pub use fence::Fence;
 pub use journal::AppliedRows;
 pub use kernel_base::transaction::{
-    Budget, LEASE_US_MAX, Lease, LeaseAsk, RowLock, SLOTS, Scan, Slot, Store, TOO_LONG,
+    Budget, LEASE_US_MAX, Lease, LeaseAsk, RowLock, RowStore, SLOTS, Scan, Slot, Store, TOO_LONG,
     Transaction, TxnEnv, WAITS, Wait,
 };
 pub use kernel_base::unsent::{Taken, Unsent};

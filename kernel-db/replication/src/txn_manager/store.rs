@@ -14,7 +14,10 @@ use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{NewKey, RowLock, Scan, Slot, Store, TOO_LONG};
+use kernel_base::transaction::{
+    JournalStore, LockStore, NewKey, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind,
+    TOO_LONG,
+};
 
 pub type Row = (Bytes, Bytes);
 
@@ -52,11 +55,11 @@ pub(super) trait Rows {
     ) -> Result<()> {
         Ok(())
     }
-    /// As `Store::sees_one_moment`.
+    /// As `LockStore::sees_one_moment`.
     fn are_of_one_moment(&self) -> bool {
         false
     }
-    /// As `Store::has_read`.
+    /// As `LockStore::has_read`.
     fn has_read(&self, _group: u32, _key: &[u8]) -> bool {
         false
     }
@@ -261,7 +264,11 @@ impl Pushdown for TxnStore<'_> {
     }
 }
 
-impl Store for TxnStore<'_> {
+impl RowStore for TxnStore<'_> {
+    fn kind(&self) -> StoreKind {
+        StoreKind::Transaction
+    }
+
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
         (self.intent == Intent::Look && self.rows.has_pushdown()).then_some(self)
     }
@@ -298,15 +305,6 @@ impl Store for TxnStore<'_> {
         self.write(Bytes::copy_from_slice(key), slot, None, false)
     }
 
-    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
-        let outer = std::mem::replace(&mut self.intent, Intent::Reference);
-        let fetched = self.prefetch(rows, &[]);
-        self.intent = outer;
-        fetched?;
-        let get = |(key, slot): &(Bytes, Option<Slot>)| self.get_as(key, *slot, Intent::Reference);
-        rows.iter().map(get).collect()
-    }
-
     fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.get_as(key, slot, Intent::Write)
     }
@@ -328,6 +326,64 @@ impl Store for TxnStore<'_> {
             .collect();
         let mut pieces = ranges.chunks(RANGES_AT_ONCE);
         pieces.try_for_each(|some| self.rows.expect_ranges(some))
+    }
+
+    fn prefetches(&self) -> bool {
+        // SKIP LOCKED and NOWAIT lock each row when they come to it.
+        !matches!(self.intent, Intent::Lock(lock) if lock.wait != WaitPolicy::Wait)
+    }
+
+    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+        let placed =
+            |(key, slot): &(Bytes, Option<Slot>)| Some((self.group_of((*slot)?), key.clone()));
+        let keys: Vec<_> = keys.iter().filter_map(placed).collect();
+        let mut parts = Vec::new();
+        for scan in ranges {
+            parts.extend(
+                self.groups(scan.slot)
+                    .into_iter()
+                    .map(|group| (group, *scan)),
+            );
+        }
+        for some in keys.chunks(RANGES_AT_ONCE) {
+            self.rows.prefetch(some, &[], self.intent)?;
+        }
+        let mut pieces = parts.chunks(RANGES_AT_ONCE);
+        pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
+    }
+
+    fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
+        self.scan_as(scan, Intent::Write, out)
+    }
+
+    fn delete_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {
+        Err(Error::unsupported(
+            "dropping rows of a table inside a transaction",
+        ))
+    }
+
+    fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
+        self.check_may_block()?;
+        self.buffer.scratch_file().map(Some)
+    }
+
+    fn savepoint(&mut self) -> usize {
+        self.buffer.mark()
+    }
+
+    fn rollback_to(&mut self, savepoint: usize) {
+        self.buffer.rollback_to(savepoint);
+    }
+}
+
+impl LockStore for TxnStore<'_> {
+    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        let outer = std::mem::replace(&mut self.intent, Intent::Reference);
+        let fetched = self.prefetch(rows, &[]);
+        self.intent = outer;
+        fetched?;
+        let get = |(key, slot): &(Bytes, Option<Slot>)| self.get_as(key, *slot, Intent::Reference);
+        rows.iter().map(get).collect()
     }
 
     fn may_check_late(&mut self, new: &NewKey) -> Result<bool> {
@@ -368,34 +424,6 @@ impl Store for TxnStore<'_> {
         Ok(None)
     }
 
-    fn prefetches(&self) -> bool {
-        // SKIP LOCKED and NOWAIT lock each row when they come to it.
-        !matches!(self.intent, Intent::Lock(lock) if lock.wait != WaitPolicy::Wait)
-    }
-
-    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
-        let placed =
-            |(key, slot): &(Bytes, Option<Slot>)| Some((self.group_of((*slot)?), key.clone()));
-        let keys: Vec<_> = keys.iter().filter_map(placed).collect();
-        let mut parts = Vec::new();
-        for scan in ranges {
-            parts.extend(
-                self.groups(scan.slot)
-                    .into_iter()
-                    .map(|group| (group, *scan)),
-            );
-        }
-        for some in keys.chunks(RANGES_AT_ONCE) {
-            self.rows.prefetch(some, &[], self.intent)?;
-        }
-        let mut pieces = parts.chunks(RANGES_AT_ONCE);
-        pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
-    }
-
-    fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
-        self.scan_as(scan, Intent::Write, out)
-    }
-
     fn sees_one_moment(&self) -> bool {
         self.rows.are_of_one_moment()
     }
@@ -403,10 +431,6 @@ impl Store for TxnStore<'_> {
     fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
         let mut groups = self.groups(slot).into_iter();
         groups.any(|group| self.rows.has_read(group, key))
-    }
-
-    fn takes_locks(&self) -> bool {
-        true
     }
 
     fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
@@ -472,11 +496,9 @@ impl Store for TxnStore<'_> {
     fn reads_apart(&self) -> bool {
         matches!(self.intent, Intent::Lock(lock) if lock.wait == WaitPolicy::SkipLocked)
     }
+}
 
-    fn counts_apart(&self) -> bool {
-        true
-    }
-
+impl SequenceStore for TxnStore<'_> {
     fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
         self.check_writes()?;
         self.rows.draw(self.group_of(slot), key)
@@ -495,23 +517,6 @@ impl Store for TxnStore<'_> {
     fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
         self.rows.counter_row(self.group_of(slot), key)
     }
-
-    fn delete_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {
-        Err(Error::unsupported(
-            "dropping rows of a table inside a transaction",
-        ))
-    }
-
-    fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
-        self.check_may_block()?;
-        self.buffer.scratch_file().map(Some)
-    }
-
-    fn savepoint(&mut self) -> usize {
-        self.buffer.mark()
-    }
-
-    fn rollback_to(&mut self, savepoint: usize) {
-        self.buffer.rollback_to(savepoint);
-    }
 }
+
+impl JournalStore for TxnStore<'_> {}

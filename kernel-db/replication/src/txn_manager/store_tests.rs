@@ -9,7 +9,7 @@ use super::buffer::{Buffer, BufferLimits};
 use super::store::{Intent, Row, Rows, TxnStore};
 use kernel_base::error::Result;
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{RowLock, Scan, Slot, Store};
+use kernel_base::transaction::{RowLock, RowStore, Scan, Slot};
 
 /// Rows of three partitions: key `n` belongs to slot `n`.
 struct Base(BTreeMap<Bytes, Bytes>);

@@ -199,7 +199,7 @@ pub fn save(store: &mut dyn Store, row: Row, numbers: &[u64]) -> Result<()> {
 
 /// As UPDATE does: a transaction at a gateway locks the rows that it has found.
 fn lock(store: &mut dyn Store, row: Row) -> Result<()> {
-    if store.takes_locks() {
+    if store.kind().takes_locks() {
         store.lock_rows(&[(key(row), slot_of(row.1))], UPDATE)?;
     }
     Ok(())

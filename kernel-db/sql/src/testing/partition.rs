@@ -12,7 +12,10 @@ use crate::exec::Outcome;
 use crate::prepare::Prepared;
 use crate::transaction::{Outcomes, SqlTransaction};
 use kernel_base::context::Context;
-use kernel_base::transaction::{Budget, Scan, Slot, Store, Transaction, TxnEnv};
+use kernel_base::transaction::{
+    Budget, JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, StoreKind, Transaction,
+    TxnEnv,
+};
 use kernel_base::{Error, Result};
 
 pub struct Database {
@@ -106,9 +109,13 @@ pub struct Memory {
     pub interprets: bool,
 }
 
-impl Store for Memory {
-    fn is_overlay(&self) -> bool {
-        !self.interprets
+impl RowStore for Memory {
+    fn kind(&self) -> StoreKind {
+        if self.interprets {
+            StoreKind::Plain
+        } else {
+            StoreKind::Overlay
+        }
     }
 
     fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
@@ -166,3 +173,9 @@ impl Store for Memory {
         }
     }
 }
+
+impl LockStore for Memory {}
+
+impl SequenceStore for Memory {}
+
+impl JournalStore for Memory {}

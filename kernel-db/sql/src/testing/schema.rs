@@ -16,7 +16,7 @@ use crate::schema::{
 };
 use crate::transaction::{Backfill, schema_version_key};
 use kernel_base::Result;
-use kernel_base::transaction::{Store, Transaction};
+use kernel_base::transaction::{RowStore, Transaction};
 
 impl Database {
     pub fn in_system_group(&mut self, work: &SchemaWork) -> Result<Bytes> {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use kernel_base::Result;
-use kernel_base::transaction::{Scan, Slot, Store};
+use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
 
 use crate::database::{Database, Memory};
 
@@ -250,7 +250,7 @@ struct Remote<'a> {
     requests: usize,
 }
 
-impl Store for Remote<'_> {
+impl RowStore for Remote<'_> {
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.requests += usize::from(!self.announced.iter().any(|known| known == key));
         self.rows.get(key, slot)
@@ -276,6 +276,12 @@ impl Store for Remote<'_> {
         Ok(())
     }
 }
+
+impl LockStore for Remote<'_> {}
+
+impl SequenceStore for Remote<'_> {}
+
+impl JournalStore for Remote<'_> {}
 
 #[test]
 fn lookups_in_other_partitions_are_batched() {

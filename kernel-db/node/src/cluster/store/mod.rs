@@ -6,27 +6,27 @@
 //! ahead in bytes too, and a cancel is seen at every read. It cannot write. Scans by primary key
 //! usually bypass all this, and run inside the partitions (`pushdown.rs`).
 
+mod fetch;
 mod present;
 mod pushdown;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
 use super::Cluster;
-use crate::peers::OnLoss;
 use crate::peers::placement::Placement;
-use crate::protocol::{Page, SnapshotScan, answer, call};
+use crate::protocol::{Page, SnapshotScan, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::Pushdown;
 use kernel_base::scratch::{Scratch, ScratchFile};
-use kernel_replication::partition::{Scan, Slot, Store};
+use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
+use kernel_replication::partition::{Scan, Slot};
 use kernel_replication::txn_manager::gone;
 use kernel_replication::txn_manager::{Far, Source, rest};
 use kernel_sql::exec::rows_within;
@@ -441,7 +441,7 @@ impl ClusterStore {
     }
 }
 
-impl Store for ClusterStore {
+impl RowStore for ClusterStore {
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
         (self.ts != u64::MAX).then_some(self)
     }
@@ -521,13 +521,19 @@ impl Store for ClusterStore {
     }
 }
 
+impl LockStore for ClusterStore {}
+
+impl SequenceStore for ClusterStore {}
+
+impl JournalStore for ClusterStore {}
+
 /// One partition of a `ClusterStore`.
 pub struct OnePartition<'a> {
     store: &'a mut ClusterStore,
     group: u32,
 }
 
-impl Store for OnePartition<'_> {
+impl RowStore for OnePartition<'_> {
     fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.store.point(self.group, key)
     }
@@ -536,6 +542,12 @@ impl Store for OnePartition<'_> {
         self.store.range(self.group, scan, out)
     }
 }
+
+impl LockStore for OnePartition<'_> {}
+
+impl SequenceStore for OnePartition<'_> {}
+
+impl JournalStore for OnePartition<'_> {}
 
 impl Cluster {
     /// The snapshot at `ts`, with the limits of a user's query.
@@ -549,49 +561,5 @@ impl Cluster {
         let rows_max = self.config.read_rows_max;
         let store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
         store.with_scratch(crate::disk::scratch::for_reads(&self.config))
-    }
-
-    /// Fetches pages for blocking threads, which wait for them.
-    pub(super) async fn serve_fetches(self: Rc<Self>, mut jobs: UnboundedReceiver<Fetch>) {
-        while let Some(Fetch {
-            node,
-            body,
-            cancel,
-            reply,
-        }) = jobs.recv().await
-        {
-            let (call, mut answer) = self.peers.call_leader(None, node, body, OnLoss::Retry);
-            let cluster = Rc::clone(&self);
-            tokio::task::spawn_local(async move {
-                let abandoned = async {
-                    let Some(cancel) = cancel else {
-                        return std::future::pending().await;
-                    };
-                    while !cancel.load(Ordering::Relaxed) && !reply.is_closed() {
-                        tokio::time::sleep(CANCEL_INTERVAL).await;
-                    }
-                };
-                let answer = tokio::select! {
-                    answer = &mut answer => answer,
-                    () = abandoned => {
-                        cluster.peers.cancel(node, call);
-                        answer.await
-                    }
-                };
-                let page = match answer.unwrap_or_else(|_| Err(gone())) {
-                    Ok(answer::Body::Page(page)) => {
-                        let heard = &cluster.version_heard;
-                        heard.set(heard.get().max(page.schema_version));
-                        Ok(page)
-                    }
-                    Ok(_) => Err(Error::internal(format!(
-                        "node {node} sent an unexpected response"
-                    ))),
-                    Err(error) => Err(error),
-                };
-                // The reader may have been given up.
-                let _ = reply.send(page);
-            });
-        }
     }
 }

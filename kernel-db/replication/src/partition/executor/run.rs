@@ -185,7 +185,7 @@ impl<S: StateStore> Executor<S> {
     #[cfg(feature = "injected-bugs")]
     pub fn parked(&mut self) -> Vec<Parked> {
         let parked = self.waits.for_change();
-        let mut view = self.overlay.begin();
+        let view: &mut dyn Store = &mut self.overlay.begin();
         let mut row = |span: Span| {
             let value = view.get(&span.from, None).unwrap_or_default();
             (span.from, value)

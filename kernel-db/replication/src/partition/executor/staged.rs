@@ -19,7 +19,7 @@ use crate::partition::records::{
     staged_write,
 };
 use crate::partition::replica::{Now, ReplicaConfig};
-use crate::partition::{Scan, Store};
+use crate::partition::{RowStore, Scan};
 use crate::txn::messages::{
     Answer, Append, COUNT_PREFIX, Chunk, ChunkWrite, Count, LockMode, Nothing, Settle, Span, Stage,
     Staged, TxnId, Write,

@@ -13,7 +13,7 @@ use crate::partition::queues::{Parked, Wait};
 use crate::partition::reads::Answer as ReadAnswer;
 use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
-use crate::partition::{Scan, Store};
+use crate::partition::{RowStore, Scan};
 use crate::txn::messages::{
     Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, Span, TxnId,
     WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,

@@ -123,7 +123,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::partition::{OverlayLimits, Store};
+    use crate::partition::OverlayLimits;
+    use kernel_base::transaction::{LockStore, RowStore};
     use kernel_storage::AppliedEntry;
     use kernel_storage::memory::MemState;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use crate::partition::{Overlay, OverlayLimits, Scan, Store};
+use crate::partition::{Overlay, OverlayLimits, RowStore, Scan, Store};
 use kernel_storage::format::Identity;
 use kernel_storage::memory::MemState;
 use kernel_storage::rocks::{RocksShared, RocksState};

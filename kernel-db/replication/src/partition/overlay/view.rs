@@ -15,8 +15,10 @@ use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{self, Entry};
 use kernel_base::shared;
-use kernel_base::transaction::TOO_LONG;
-use kernel_base::transaction::{Scan, Slot as PartitionSlot, Store};
+use kernel_base::transaction::{
+    JournalStore, LockStore, RowStore, SequenceStore, StoreKind, TOO_LONG,
+};
+use kernel_base::transaction::{Scan, Slot as PartitionSlot};
 use kernel_storage::{StateStore, Versioned};
 
 /// Rows asked of the state store at a time while merging.
@@ -304,13 +306,9 @@ impl<S: StateStore> Drop for TxnView<'_, S> {
     }
 }
 
-impl<S: StateStore> Store for TxnView<'_, S> {
-    fn is_overlay(&self) -> bool {
-        true
-    }
-
-    fn may_be_locked(&self) -> bool {
-        self.locks.is_some()
+impl<S: StateStore> RowStore for TxnView<'_, S> {
+    fn kind(&self) -> StoreKind {
+        StoreKind::Overlay
     }
 
     fn get(&mut self, key: &[u8], _slot: Option<PartitionSlot>) -> Result<Option<Bytes>> {
@@ -410,16 +408,6 @@ impl<S: StateStore> Store for TxnView<'_, S> {
         self.write(key, None, Presence::Unknown).map(drop)
     }
 
-    fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
-        let id = one_table(from, to)?;
-        let span = Span::range(Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
-        self.check_span(span, true)?;
-        if let Some(table) = self.overlay.tables.get_mut(&id) {
-            table.evicted_upto = LEFT;
-        }
-        Ok(())
-    }
-
     fn delete_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
         if from >= to {
             return Ok(());
@@ -432,6 +420,32 @@ impl<S: StateStore> Store for TxnView<'_, S> {
         self.check_span(span, true)?;
         self.recent = None;
         self.overlay.drop_range(id, from, to)
+    }
+
+    fn savepoint(&mut self) -> usize {
+        self.overlay.mark += 1;
+        self.overlay.undo.len()
+    }
+
+    fn rollback_to(&mut self, savepoint: usize) {
+        self.recent = None;
+        self.overlay.undo_to(savepoint);
+    }
+}
+
+impl<S: StateStore> LockStore for TxnView<'_, S> {
+    fn may_be_locked(&self) -> bool {
+        self.locks.is_some()
+    }
+
+    fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
+        let id = one_table(from, to)?;
+        let span = Span::range(Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
+        self.check_span(span, true)?;
+        if let Some(table) = self.overlay.tables.get_mut(&id) {
+            table.evicted_upto = LEFT;
+        }
+        Ok(())
     }
 
     fn lock(
@@ -463,7 +477,11 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             WaitPolicy::NoWait => Err(lock_not_available()),
         }
     }
+}
 
+impl<S: StateStore> SequenceStore for TxnView<'_, S> {}
+
+impl<S: StateStore> JournalStore for TxnView<'_, S> {
     fn journal_writes(
         &mut self,
         entry: Entry<'_>,
@@ -485,16 +503,6 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             self.overlay.journal_reads(entry);
         }
         true
-    }
-
-    fn savepoint(&mut self) -> usize {
-        self.overlay.mark += 1;
-        self.overlay.undo.len()
-    }
-
-    fn rollback_to(&mut self, savepoint: usize) {
-        self.recent = None;
-        self.overlay.undo_to(savepoint);
     }
 }
 

@@ -14,7 +14,7 @@ pub fn next_counter(id: u32, ctx: &mut ExecCtx<'_>) -> Result<u64> {
         keys::counter_key(id),
         Slot::try_from(ctx.env.partition).ok(),
     );
-    if let Some(slot) = slot.filter(|_| ctx.store.counts_apart()) {
+    if let Some(slot) = slot.filter(|_| ctx.store.kind().shares_counters()) {
         return ctx.store.draw(&key, slot);
     }
     let next = count_of(ctx.store.get_to_write(&key, slot)?.as_ref())? + 1;
@@ -27,7 +27,7 @@ pub fn next_counter(id: u32, ctx: &mut ExecCtx<'_>) -> Result<u64> {
 pub fn rollback_to(savepoint: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
     ctx.store.rollback_to(savepoint);
     super::capture::discard_writes(ctx);
-    match ctx.store.counts_apart() {
+    match ctx.store.kind().shares_counters() {
         true => Ok(()),
         false => sequences::restore(ctx),
     }

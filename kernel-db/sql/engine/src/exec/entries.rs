@@ -138,7 +138,7 @@ impl Entry {
 
     /// Makes other transactions that want the entry's values wait until this one ends.
     pub fn hold(&self, store: &mut dyn Store) -> Result<()> {
-        if store.takes_locks() {
+        if store.kind().takes_locks() {
             self.rival(store)?;
         }
         Ok(())
@@ -184,7 +184,7 @@ pub(super) fn check_rival_unread(
     rival: &Bytes,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    if !ctx.store.takes_locks() {
+    if !ctx.store.kind().takes_locks() {
         return Ok(());
     }
     let (table, row) = (&rules.table, rules.decode(rival)?);
@@ -209,7 +209,7 @@ pub(super) fn expect_rivals<'a>(
     rows: &[Vec<Value>],
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    if !ctx.store.takes_locks() {
+    if !ctx.store.kind().takes_locks() {
         return Ok(());
     }
     let mut entries = Vec::new();

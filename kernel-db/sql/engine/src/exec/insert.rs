@@ -28,8 +28,10 @@ use kernel_base::transaction::SLOTS;
 pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
     let frame = Frame::new(params);
     let is_one = matches!(&insert.source, InsertSource::Values(rows) if rows.len() == 1);
-    let checks_late =
-        insert.rules.in_order && !is_one && insert.conflict.is_none() && ctx.store.takes_locks();
+    let checks_late = insert.rules.in_order
+        && !is_one
+        && insert.conflict.is_none()
+        && ctx.store.kind().takes_locks();
     let mut writer = Writer {
         insert,
         frame: &frame,
@@ -57,7 +59,7 @@ fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let (insert, frame) = (writer.insert, writer.frame);
     // Beside other transactions each key is locked, at another node perhaps: all of them at once.
     let in_order = insert.rules.in_order;
-    let together = insert.subqueries || ctx.store.takes_locks() && !in_order;
+    let together = insert.subqueries || ctx.store.kind().takes_locks() && !in_order;
     match &insert.source {
         InsertSource::Values(rows) if insert.subqueries || rows.len() > 1 && together => {
             let made: Result<Vec<_>> = rows.iter().map(|e| eval_all(e, frame, ctx)).collect();
@@ -152,7 +154,7 @@ impl Writer<'_> {
         rows.iter_mut()
             .try_for_each(|row| generate(rules, row, ctx))?;
         // A hidden row id is not known yet, and nobody else's.
-        if ctx.store.takes_locks() && !table.hidden_row_id {
+        if ctx.store.kind().takes_locks() && !table.hidden_row_id {
             let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();
             ctx.store.expect(&keys)?;
         }
@@ -269,7 +271,7 @@ impl Writer<'_> {
         let rules = &self.insert.rules;
         let mut old = Vec::with_capacity(2 * rules.types.len());
         codec::row::decode_into(&*rules.table.arranged(bytes)?, &rules.types, &mut old)?;
-        if ctx.store.takes_locks() || rules.changes_key && ctx.store.may_be_locked() {
+        if ctx.store.kind().takes_locks() || rules.changes_key && ctx.store.may_be_locked() {
             ctx.store
                 .lock_rows(&[lock_of(&rules.table, &old)], update_lock(rules))?;
         }

@@ -69,7 +69,7 @@ pub use foreign_keys::Deferred;
 pub use foreign_keys::{set_constraints, validate_foreign_key};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Store, TxnEnv};
+use kernel_base::transaction::{Store, StoreKind, TxnEnv};
 pub use kernel_sql_types::reply::{Outcome, row_bytes};
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
@@ -93,7 +93,7 @@ pub struct ExecCtx<'a> {
     pub schema_access: Option<&'a mut SchemaAccess>,
     pub system: Option<&'a dyn SystemTables>,
     pub notices: Vec<Notice>,
-    /// `Store::is_overlay`.
+    /// True if the store is a `StoreKind::Overlay`.
     pub(super) is_overlay: bool,
     /// The statement runs under the setting `dbos.as_of`.
     pub(super) reads_past: bool,
@@ -142,7 +142,7 @@ impl<'a> ExecCtx<'a> {
         }
         Self {
             _style: crate::time::style::enter_shared(env.context.as_ref()),
-            is_overlay: store.is_overlay(),
+            is_overlay: store.kind() == StoreKind::Overlay,
             reads_past: false,
             store,
             env,
@@ -216,7 +216,7 @@ impl<'a> ExecCtx<'a> {
             context: &mut self.env.context,
             definer: self.definer.as_deref().map(|def| def as _),
             is_nested: self.depth > 0,
-            takes_locks: self.store.takes_locks(),
+            takes_locks: self.store.kind().takes_locks(),
         }
     }
 
@@ -241,7 +241,7 @@ impl<'a> ExecCtx<'a> {
     /// Called before an access that the statement's route does not cover. A partition's leader
     /// returns the statement to the gateway, which can reach all partitions.
     fn leave_partition(&mut self) -> Result<()> {
-        if self.env.partitions > 1 && self.system.is_none() && !self.store.takes_locks() {
+        if self.env.partitions > 1 && self.system.is_none() && !self.store.kind().takes_locks() {
             self.env.budget.leave_event_loop()?;
         }
         Ok(())

@@ -44,7 +44,7 @@ pub fn sequence_key(id: u32) -> Bytes {
 /// A partition's leader sees only its own rows, so it returns other statements to the gateway.
 fn require_reach(all_partitions: bool, ctx: &ExecCtx<'_>) -> Result<()> {
     let elsewhere = ctx.env.partition > 0 || (all_partitions && ctx.env.partitions > 1);
-    match ctx.env.wait.is_some() && !ctx.store.takes_locks() && elsewhere {
+    match ctx.env.wait.is_some() && !ctx.store.kind().takes_locks() && elsewhere {
         true => Err(Error::retry(
             TOO_LONG,
             "the sequence is in another partition",

@@ -133,7 +133,7 @@ impl<'c> ExecCtx<'c> {
         Ok(&mut own.tables)
     }
 
-    /// `Store::put_row` for rows and index entries.
+    /// `RowStore::put_row` for rows and index entries.
     #[inline]
     pub(super) fn put(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<()> {
         self.before_write(key, slot, false)?;
@@ -147,7 +147,7 @@ impl<'c> ExecCtx<'c> {
         self.store.put_row(key, value, slot, true)
     }
 
-    /// `Store::insert` for rows.
+    /// `RowStore::insert` for rows.
     #[inline]
     pub(super) fn insert(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<bool> {
         let is_free = self.store.insert(key, value, slot)?;
@@ -157,7 +157,7 @@ impl<'c> ExecCtx<'c> {
         Ok(is_free)
     }
 
-    /// `Store::delete_at` for rows and index entries.
+    /// `RowStore::delete_at` for rows and index entries.
     #[inline]
     pub(super) fn delete(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
         self.before_write(key, slot, false)?;
@@ -217,7 +217,7 @@ impl<'c> ExecCtx<'c> {
         written.is_some_and(|written| !written.is_own)
     }
 
-    /// `Store::get` in the statement's snapshot.
+    /// `RowStore::get` in the statement's snapshot.
     #[inline]
     pub(super) fn read(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         match self.snapshot().and_then(|own| own.written.get(key)) {
@@ -226,7 +226,7 @@ impl<'c> ExecCtx<'c> {
         }
     }
 
-    /// `Store::scan` into an empty `out`, in the statement's snapshot.
+    /// `RowStore::scan` into an empty `out`, in the statement's snapshot.
     #[inline]
     pub(super) fn read_range(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
         if self.has_earlier_writes() {

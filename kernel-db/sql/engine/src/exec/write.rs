@@ -400,7 +400,8 @@ fn locked(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<Vec<Value>>> {
     let rows = batch?;
-    if ctx.store.takes_locks() || lock.mode == LockMode::Update && ctx.store.may_be_locked() {
+    if ctx.store.kind().takes_locks() || lock.mode == LockMode::Update && ctx.store.may_be_locked()
+    {
         let one = |row: &Vec<Value>| lock_of(&rules.table, row);
         let locks: Vec<_> = rows.iter().map(one).collect();
         ctx.store.lock_rows(&locks, lock)?;

@@ -63,7 +63,7 @@ fn named(class: &Value, ctx: &ExecCtx<'_>) -> Result<Arc<Sequence>> {
 /// One position for each sequence. A statement that only reads has no store for their partition.
 pub(super) fn positions(all: &[Arc<Sequence>], ctx: &mut ExecCtx<'_>) -> Result<Vec<Position>> {
     let read = |ctx: &mut ExecCtx<'_>| all.iter().map(|s| sequences::position(s, ctx)).collect();
-    if ctx.store.counts_apart() || all.is_empty() {
+    if ctx.store.kind().shares_counters() || all.is_empty() {
         return read(ctx);
     }
     let Some(mut snapshot) = cluster(ctx)?.snapshot()? else {

@@ -15,7 +15,7 @@ use crate::provenance::snapshot;
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::journal::damaged;
 use kernel_base::schema_version::version_of;
-use kernel_base::transaction::{Slot, Store, TxnEnv, Wait};
+use kernel_base::transaction::{RowStore, Slot, TxnEnv, Wait};
 use kernel_sql_engine::catalog::{Catalog, FunctionDef, Object, Table};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::entries::Entry;

@@ -9,7 +9,9 @@ use kernel_base::error::{Error, Result};
 use kernel_base::journal::Entry;
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{RowLock, Scan, Slot, Store};
+use kernel_base::transaction::{
+    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind,
+};
 use kernel_sql_engine::exec::replay::call::{self, Call, take_shared};
 use kernel_sql_engine::exec::replay::recorder::{check_of, first_key};
 use kernel_sql_types::codec::value::{take_count, take_len};
@@ -68,15 +70,19 @@ impl<'a> Player<'a> {
     }
 }
 
-impl Store for Player<'_> {
-    fn get(&mut self, key: &[u8], _: Option<Slot>) -> Result<Option<Bytes>> {
-        self.answer(key, take_row)
+impl RowStore for Player<'_> {
+    fn kind(&self) -> StoreKind {
+        if self.call.has(call::IS_OVERLAY) {
+            StoreKind::Overlay
+        } else if self.call.has(call::TAKES_LOCKS) {
+            StoreKind::Transaction
+        } else {
+            StoreKind::Plain
+        }
     }
 
-    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
-        self.answer(first_key(rows), |tape, rest| {
-            rows.iter().map(|_| take_row(tape, rest)).collect()
-        })
+    fn get(&mut self, key: &[u8], _: Option<Slot>) -> Result<Option<Bytes>> {
+        self.answer(key, take_row)
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
@@ -92,6 +98,26 @@ impl Store for Player<'_> {
         self.answer(key, |_, rest| take_flag(rest))
     }
 
+    fn prefetches(&self) -> bool {
+        self.flag()
+    }
+
+    fn put(&mut self, _: Bytes, _: Bytes) -> Result<()> {
+        Ok(())
+    }
+
+    fn delete(&mut self, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+}
+
+impl LockStore for Player<'_> {
+    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        self.answer(first_key(rows), |tape, rest| {
+            rows.iter().map(|_| take_row(tape, rest)).collect()
+        })
+    }
+
     fn lock(&mut self, key: &[u8], _: Option<Slot>, _: LockMode, _: WaitPolicy) -> Result<bool> {
         self.answer(key, |_, rest| take_flag(rest))
     }
@@ -100,20 +126,6 @@ impl Store for Player<'_> {
         self.answer(first_key(rows), |_, rest| {
             rows.iter().map(|_| take_flag(rest)).collect()
         })
-    }
-
-    fn draw(&mut self, key: &[u8], _: Slot) -> Result<u64> {
-        self.answer(key, |_, rest| take_len(rest))
-    }
-
-    fn next_value(&mut self, key: &[u8], _: Slot, _: Series) -> Result<Option<i64>> {
-        self.answer(key, |_, rest| {
-            Some(take_flag(rest)?.then_some(take_len(rest)?.cast_signed()))
-        })
-    }
-
-    fn prefetches(&self) -> bool {
-        self.flag()
     }
 
     fn sees_one_moment(&self) -> bool {
@@ -127,31 +139,25 @@ impl Store for Player<'_> {
     fn reads_apart(&self) -> bool {
         self.flag()
     }
+}
 
-    fn is_overlay(&self) -> bool {
-        self.call.has(call::IS_OVERLAY)
+impl SequenceStore for Player<'_> {
+    fn draw(&mut self, key: &[u8], _: Slot) -> Result<u64> {
+        self.answer(key, |_, rest| take_len(rest))
     }
 
-    fn takes_locks(&self) -> bool {
-        self.call.has(call::TAKES_LOCKS)
-    }
-
-    fn counts_apart(&self) -> bool {
-        self.call.has(call::COUNTS_APART)
-    }
-
-    fn put(&mut self, _: Bytes, _: Bytes) -> Result<()> {
-        Ok(())
-    }
-
-    fn delete(&mut self, _: &[u8]) -> Result<()> {
-        Ok(())
+    fn next_value(&mut self, key: &[u8], _: Slot, _: Series) -> Result<Option<i64>> {
+        self.answer(key, |_, rest| {
+            Some(take_flag(rest)?.then_some(take_len(rest)?.cast_signed()))
+        })
     }
 
     fn set_position(&mut self, _: &[u8], _: Slot, _: Position) -> Result<()> {
         Ok(())
     }
+}
 
+impl JournalStore for Player<'_> {
     fn journal_writes(&mut self, _: Entry<'_>, _: (u64, u64), _: Slot, _: bool) -> Result<()> {
         Ok(())
     }

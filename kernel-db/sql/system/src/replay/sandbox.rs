@@ -9,7 +9,9 @@ use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Entry, damaged};
 use kernel_base::sequence::{Position, SequenceRow, Series, count_of};
-use kernel_base::transaction::{Scan, Slot, Store};
+use kernel_base::transaction::{
+    JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, Store, StoreKind,
+};
 use kernel_sql_engine::exec::replay::call::take_shared;
 use kernel_sql_types::codec::value::take_len;
 
@@ -104,7 +106,12 @@ impl<'a> Sandbox<'a> {
     }
 }
 
-impl Store for Sandbox<'_> {
+impl RowStore for Sandbox<'_> {
+    /// The executor then treats it as the store of a gateway, which reaches all partitions.
+    fn kind(&self) -> StoreKind {
+        StoreKind::Transaction
+    }
+
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         match self.written.get(key) {
             Some(row) => Ok(row.clone()),
@@ -158,15 +165,23 @@ impl Store for Sandbox<'_> {
         self.write(Bytes::copy_from_slice(key), None)
     }
 
-    /// The executor then treats it as the store of a gateway, which reaches all partitions.
-    fn takes_locks(&self) -> bool {
-        true
+    fn savepoint(&mut self) -> usize {
+        self.undo.len()
     }
 
-    fn counts_apart(&self) -> bool {
-        true
+    fn rollback_to(&mut self, savepoint: usize) {
+        for (key, before) in self.undo.drain(savepoint..).rev() {
+            match before {
+                Some(row) => self.written.insert(key, row),
+                None => self.written.remove(&key),
+            };
+        }
     }
+}
 
+impl LockStore for Sandbox<'_> {}
+
+impl SequenceStore for Sandbox<'_> {
     fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
         if let Some(row) = self.counters.get(&(key.to_vec(), slot)) {
             return Ok(Some(row.clone()));
@@ -202,21 +217,10 @@ impl Store for Sandbox<'_> {
         self.counters.insert((key.to_vec(), slot), row);
         Ok(())
     }
+}
 
+impl JournalStore for Sandbox<'_> {
     fn journal_writes(&mut self, _: Entry<'_>, _: (u64, u64), _: Slot, _: bool) -> Result<()> {
         Ok(())
-    }
-
-    fn savepoint(&mut self) -> usize {
-        self.undo.len()
-    }
-
-    fn rollback_to(&mut self, savepoint: usize) {
-        for (key, before) in self.undo.drain(savepoint..).rev() {
-            match before {
-                Some(row) => self.written.insert(key, row),
-                None => self.written.remove(&key),
-            };
-        }
     }
 }

@@ -189,7 +189,7 @@ fn has_key(side: &Side, stored: &Bytes, key: &[Value]) -> Result<bool> {
 
 /// Finds and locks a parent row that was committed after the snapshot or an earlier lookup.
 fn has_newer_parent(parent: &Side, key: &[Value], ctx: &mut ExecCtx<'_>) -> Result<bool> {
-    if !ctx.store.takes_locks() || key.iter().any(Value::is_null) {
+    if !ctx.store.kind().takes_locks() || key.iter().any(Value::is_null) {
         return Ok(false);
     }
     let Some(row) = first_row(parent, key, true, ctx)? else {
@@ -236,7 +236,7 @@ pub(super) fn children(
     let child = &link.child;
     let range = |(i, key): (usize, &&[Value])| Some((i, Range::of(child, key)?));
     let ranges: Vec<(usize, Range)> = keys.iter().enumerate().filter_map(range).collect();
-    if ctx.store.takes_locks() {
+    if ctx.store.kind().takes_locks() {
         if ranges.len() > RANGES_MAX {
             return children_in_one_range(child, ranges, wanted, ctx);
         }

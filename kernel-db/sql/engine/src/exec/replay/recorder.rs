@@ -21,7 +21,9 @@ use kernel_base::journal::Entry;
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{RowLock, Scan, Slot, Store};
+use kernel_base::transaction::{
+    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, Store, StoreKind,
+};
 
 /// The length of `keys::counter_key`.
 const COUNTER_KEY_BYTES: usize = 10;
@@ -112,8 +114,8 @@ fn header(def: &FunctionDef, ctx: &ExecCtx<'_>) -> Header {
         flags: flags_of(&[
             (call::OMITTED_COLUMNS, fingerprint.omits_columns),
             (call::IS_OVERLAY, ctx.is_overlay),
-            (call::TAKES_LOCKS, ctx.store.takes_locks()),
-            (call::COUNTS_APART, ctx.store.counts_apart()),
+            (call::TAKES_LOCKS, ctx.store.kind().takes_locks()),
+            (call::COUNTS_APART, ctx.store.kind().shares_counters()),
         ]),
         function: def.meta.oid.into(),
         fingerprint: fingerprint.hash,
@@ -266,7 +268,11 @@ impl Recorder<'_> {
     }
 }
 
-impl Store for Recorder<'_> {
+impl RowStore for Recorder<'_> {
+    fn kind(&self) -> StoreKind {
+        self.inner.kind()
+    }
+
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         let result = self.inner.get(key, slot);
         self.answer(key, result, put_row)
@@ -276,26 +282,9 @@ impl Store for Recorder<'_> {
         self.inner.get_unrecorded(key, slot)
     }
 
-    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
-        self.inner.has_read(key, slot)
-    }
-
     fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         let result = self.inner.get_to_write(key, slot);
         self.answer(key, result, put_row)
-    }
-
-    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
-        let result = self.inner.counter_row(key, slot);
-        self.answer(key, result, put_row)
-    }
-
-    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
-        rows.iter().for_each(|(key, _)| self.reach(key));
-        let result = self.inner.get_referenced(rows);
-        self.answer(first_key(rows), result, |tape, found| {
-            found.iter().for_each(|row| put_row(tape, row));
-        })
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
@@ -317,62 +306,8 @@ impl Store for Recorder<'_> {
         }
     }
 
-    fn lock(
-        &mut self,
-        key: &[u8],
-        slot: Option<Slot>,
-        mode: LockMode,
-        wait: WaitPolicy,
-    ) -> Result<bool> {
-        let result = self.inner.lock(key, slot, mode, wait);
-        self.answer(key, result, put_flag)
-    }
-
-    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
-        let result = self.inner.lock_advisory(key, slot, lock);
-        self.answer(key, result, put_flag)
-    }
-
-    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
-        let result = self.inner.lock_rows(rows, lock);
-        self.answer(first_key(rows), result, |tape, taken| {
-            taken.iter().for_each(|flag| put_flag(tape, flag));
-        })
-    }
-
-    fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
-        let result = self.inner.draw(key, slot);
-        let count = self.answer(key, result, |tape, count| put_len(tape, *count))?;
-        self.drew(key, count);
-        Ok(count)
-    }
-
-    fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
-        let result = self.inner.next_value(key, slot, series);
-        let next = self.answer(key, result, |tape, next| {
-            tape.push(next.is_some().into());
-            put_len(tape, next.unwrap_or(0).cast_unsigned());
-        })?;
-        if let Some(value) = next {
-            self.drew(key, value.cast_unsigned());
-        }
-        Ok(next)
-    }
-
     fn prefetches(&self) -> bool {
         self.flag(self.inner.prefetches())
-    }
-
-    fn sees_one_moment(&self) -> bool {
-        self.flag(self.inner.sees_one_moment())
-    }
-
-    fn may_be_locked(&self) -> bool {
-        self.flag(self.inner.may_be_locked())
-    }
-
-    fn reads_apart(&self) -> bool {
-        self.flag(self.inner.reads_apart())
     }
 
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
@@ -416,11 +351,6 @@ impl Store for Recorder<'_> {
         self.wrote(slot, result)
     }
 
-    fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
-        let result = self.inner.set_position(key, slot, position);
-        self.checked(result)
-    }
-
     fn expect(&mut self, keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
         let result = self.inner.expect(keys);
         self.checked(result)
@@ -434,41 +364,6 @@ impl Store for Recorder<'_> {
     fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
         let result = self.inner.prefetch(keys, ranges);
         self.checked(result)
-    }
-
-    fn journal_writes(
-        &mut self,
-        entry: Entry<'_>,
-        id: (u64, u64),
-        slot: Slot,
-        is_essential: bool,
-    ) -> Result<()> {
-        let result = self.inner.journal_writes(entry, id, slot, is_essential);
-        self.checked(result)
-    }
-
-    fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
-        self.inner.journal_reads(entry)
-    }
-
-    fn is_overlay(&self) -> bool {
-        self.inner.is_overlay()
-    }
-
-    fn takes_locks(&self) -> bool {
-        self.inner.takes_locks()
-    }
-
-    fn counts_apart(&self) -> bool {
-        self.inner.counts_apart()
-    }
-
-    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
-        self.inner.will_lock(lock)
-    }
-
-    fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
-        self.inner.leave_range(from, to)
     }
 
     fn delete_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
@@ -485,5 +380,110 @@ impl Store for Recorder<'_> {
 
     fn rollback_to(&mut self, savepoint: usize) {
         self.inner.rollback_to(savepoint);
+    }
+}
+
+impl LockStore for Recorder<'_> {
+    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
+        self.inner.has_read(key, slot)
+    }
+
+    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        rows.iter().for_each(|(key, _)| self.reach(key));
+        let result = self.inner.get_referenced(rows);
+        self.answer(first_key(rows), result, |tape, found| {
+            found.iter().for_each(|row| put_row(tape, row));
+        })
+    }
+
+    fn lock(
+        &mut self,
+        key: &[u8],
+        slot: Option<Slot>,
+        mode: LockMode,
+        wait: WaitPolicy,
+    ) -> Result<bool> {
+        let result = self.inner.lock(key, slot, mode, wait);
+        self.answer(key, result, put_flag)
+    }
+
+    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
+        let result = self.inner.lock_advisory(key, slot, lock);
+        self.answer(key, result, put_flag)
+    }
+
+    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
+        let result = self.inner.lock_rows(rows, lock);
+        self.answer(first_key(rows), result, |tape, taken| {
+            taken.iter().for_each(|flag| put_flag(tape, flag));
+        })
+    }
+
+    fn sees_one_moment(&self) -> bool {
+        self.flag(self.inner.sees_one_moment())
+    }
+
+    fn may_be_locked(&self) -> bool {
+        self.flag(self.inner.may_be_locked())
+    }
+
+    fn reads_apart(&self) -> bool {
+        self.flag(self.inner.reads_apart())
+    }
+
+    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
+        self.inner.will_lock(lock)
+    }
+
+    fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
+        self.inner.leave_range(from, to)
+    }
+}
+
+impl SequenceStore for Recorder<'_> {
+    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
+        let result = self.inner.counter_row(key, slot);
+        self.answer(key, result, put_row)
+    }
+
+    fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
+        let result = self.inner.draw(key, slot);
+        let count = self.answer(key, result, |tape, count| put_len(tape, *count))?;
+        self.drew(key, count);
+        Ok(count)
+    }
+
+    fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
+        let result = self.inner.next_value(key, slot, series);
+        let next = self.answer(key, result, |tape, next| {
+            tape.push(next.is_some().into());
+            put_len(tape, next.unwrap_or(0).cast_unsigned());
+        })?;
+        if let Some(value) = next {
+            self.drew(key, value.cast_unsigned());
+        }
+        Ok(next)
+    }
+
+    fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
+        let result = self.inner.set_position(key, slot, position);
+        self.checked(result)
+    }
+}
+
+impl JournalStore for Recorder<'_> {
+    fn journal_writes(
+        &mut self,
+        entry: Entry<'_>,
+        id: (u64, u64),
+        slot: Slot,
+        is_essential: bool,
+    ) -> Result<()> {
+        let result = self.inner.journal_writes(entry, id, slot, is_essential);
+        self.checked(result)
+    }
+
+    fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
+        self.inner.journal_reads(entry)
     }
 }
