@@ -7,7 +7,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-pub use kernel_base::FORMAT_VERSION;
+use kernel_base::FORMAT_VERSION;
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 
 use super::files::{replace_text, sync_dir, temporary_path};

@@ -1,7 +1,8 @@
 //! What `dbos backup` needs of the SQL engine.
 
 use kernel_db::Result;
-use kernel_db::sql::backup::{Record, Selection};
+use kernel_db::api::records::Record;
+use kernel_db::sql::backup::Selection;
 use kernel_db::sql::catalog::Catalog;
 
 pub struct Engine;

@@ -13,6 +13,5 @@ mod selection;
 pub use crate::restore::{begin_restore, finish_restore};
 pub use catalogue::{CATALOGUE_BYTES_MAX, OBJECTS_MAX, check_intact, exported, sequence_records};
 pub use joins::drop_join_object;
-pub use kernel_sql_types::admin::{Record, Records, SNAPSHOT_LOST, Step, is_join_role};
 pub use load::Load;
 pub use selection::Selection;

@@ -23,7 +23,7 @@ use crate::catalog::{Catalog, Index, IndexMethod, IndexState, NameScope, Table};
 use crate::plan::{Link, RowRules};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot, Store, TxnEnv};
-pub use kernel_sql_types::admin::{Problem, ProblemKind, Report, TableName};
+use kernel_sql_types::admin::{Report, TableName};
 
 /// A step ends after the batch that exceeds one of these.
 const STEP_KEYS: u64 = 32 << 10;
