@@ -5,9 +5,10 @@
 //! unless some of it must be seen before its end (`implicit`).
 //!
 //! What holds: transactions of one connection are submitted in the order of their Syncs; transactions of different lanes
-//! never overlap on one connection, so a client that pipelines sees its own effects in order. Inside a transaction block
-//! (BEGIN) statements are handed over one by one. Left to the protocol side: SET, SHOW, RESET, DISCARD, DEALLOCATE, the
-//! names of savepoints and COPY never reach the backend.
+//! never overlap on one connection, so a client that pipelines sees its own effects in order.
+//! Inside an explicit transaction (BEGIN) statements are handed over one by one. Left to the
+//! protocol side: SET, SHOW, RESET, DISCARD, DEALLOCATE, the names of savepoints and COPY never
+//! reach the backend.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -141,7 +142,7 @@ pub struct Running {
     pub query: Arc<str>,
 }
 
-/// One client connection, as the backend may see it. Lives on the core's thread.
+/// One client connection, as the backend may see it. Lives on the event loop.
 pub struct ConnInfo {
     /// Unique among the open connections of the cluster; see [`Backend::pids`].
     pub pid: i32,
@@ -247,19 +248,20 @@ pub struct Admission {
     pub warnings: Vec<Notice>,
 }
 
-/// How a transaction block runs.
+/// How an explicit transaction runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BlockMode {
+pub struct TxnMode {
     pub isolation: Isolation,
     pub read_only: bool,
     /// It is only shown: no transaction waits for a safe snapshot.
     pub deferrable: bool,
 }
 
-/// An open transaction block. One call at a time; dropping it rolls it back.
-pub trait Block {
-    /// Runs a statement: its outcome, which nobody else sees yet. After an error the statement has no effect. The block
-    /// must then end or return to a savepoint; before that, COPY may run statements to locate the bad row.
+/// An open explicit transaction. One call at a time; dropping it rolls it back.
+pub trait ExplicitTxn {
+    /// Runs a statement: its outcome, which nobody else sees yet. After an error the statement has
+    /// no effect. The transaction must then end or return to a savepoint; before that, COPY may run
+    /// statements to locate the bad row.
     fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>>;
 
     /// A mark to return to.
@@ -278,7 +280,7 @@ pub trait Block {
     fn give_up(&self);
 
     /// The isolation changes only before the first statement.
-    fn set_mode(&self, mode: BlockMode);
+    fn set_mode(&self, mode: TxnMode);
 
     /// The commit stores this session and request id, and does nothing if they are stored (I11).
     fn set_request(&self, request: (u128, u64));
@@ -287,7 +289,8 @@ pub trait Block {
     fn commit(&self) -> LocalBoxFuture<'static, Result<()>>;
 }
 
-/// The node behind the protocol. Everything happens on the core's thread, so futures need not be `Send`.
+/// The node behind the protocol. Everything happens on the event loop, so futures need not be
+/// `Send`.
 pub trait Backend {
     /// The pids for this server's connections. There must be more than `Limits::connections`.
     fn pids(&self) -> RangeInclusive<i32> {
@@ -397,8 +400,8 @@ pub trait Backend {
         None
     }
 
-    /// Opens a transaction block. Everything the connection submitted before is finished.
-    fn begin(&self, conn: &Rc<ConnInfo>, mode: BlockMode) -> Result<Rc<dyn Block>>;
+    /// Opens an explicit transaction. Everything the connection submitted before is finished.
+    fn begin(&self, conn: &Rc<ConnInfo>, mode: TxnMode) -> Result<Rc<dyn ExplicitTxn>>;
 
     /// The highest timestamp seen here, which everything asked for from now on comes after: hybrid logical microseconds.
     fn seen(&self) -> u64;

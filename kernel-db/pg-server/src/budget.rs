@@ -5,7 +5,8 @@
 //! room can still be looked at and administered. Whoever finds no room is told *busy*, and what he sends is read and thrown away.
 //!
 //! Prepared statements take theirs for as long as they are kept. So do portals that outlive their message (their parameters, and the
-//! rest of a result that a client fetches in parts), and transaction blocks for what they have written and must remember.
+//! rest of a result that a client fetches in parts), and explicit transactions for what they have
+//! written and must remember.
 
 use std::cell::Cell;
 use std::rc::Rc;

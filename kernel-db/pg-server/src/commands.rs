@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::backend::{Access, Column, Isolation, Outcome};
-use super::block::{aborted, done};
 use super::keepalive;
 use super::queue::Reply;
 use super::reader::Reader;
 use super::settings::{Changed, Settings, severity_rank};
+use crate::explicit::{aborted, done};
 use crate::settings::{NEW_REQUEST, REQUEST, SEEN, SESSION};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
@@ -34,9 +34,9 @@ impl Reader {
     pub(super) async fn command(&mut self, command: &Command) -> Result<Outcome> {
         self.catch_up().await?;
         if let Command::Transaction(command) = command {
-            return self.block_command(command).await;
+            return self.transaction_command(command).await;
         }
-        if self.block_failed() {
+        if self.explicit_failed() {
             return Err(aborted());
         }
         let mut rows = Vec::new();
@@ -62,7 +62,7 @@ impl Reader {
             Command::Set { name, value, .. } if TRANSACTION_MODES.contains(&name.as_str()) => {
                 let modes = transaction_modes(name, value.as_deref())?;
                 return self
-                    .block_command(&TransactionCommand::SetTransaction(modes))
+                    .transaction_command(&TransactionCommand::SetTransaction(modes))
                     .await;
             }
             Command::Set { name, value, local } => {
@@ -99,7 +99,7 @@ impl Reader {
     }
 
     async fn discard_all(&mut self) -> Result<()> {
-        if self.block.is_some() {
+        if self.explicit.is_some() {
             let message = "DISCARD ALL cannot run inside a transaction block";
             return Err(Error::new("25001", message));
         }
@@ -193,11 +193,14 @@ impl Reader {
                 .map_or_else(|| "unknown".to_owned(), |next| next.to_string()),
             SEEN => self.backend.seen().to_string(),
             "transaction_isolation" => self.isolation().to_owned(),
-            "transaction_read_only" if self.block.is_some() => {
+            "transaction_read_only" if self.explicit.is_some() => {
                 if self.read_only() { "on" } else { "off" }.to_owned()
             }
-            "transaction_deferrable" if self.block.is_some() => {
-                let is_on = self.block.as_ref().is_some_and(|open| open.mode.deferrable);
+            "transaction_deferrable" if self.explicit.is_some() => {
+                let is_on = self
+                    .explicit
+                    .as_ref()
+                    .is_some_and(|open| open.mode.deferrable);
                 if is_on { "on" } else { "off" }.to_owned()
             }
             name => shown(Some(&self.info.context()), name).ok_or_else(|| unrecognized(name))?,
@@ -206,10 +209,12 @@ impl Reader {
     }
 
     pub(super) fn read_only(&self) -> bool {
-        self.block.as_ref().is_some_and(|open| open.mode.read_only)
+        self.explicit
+            .as_ref()
+            .is_some_and(|open| open.mode.read_only)
     }
 
-    /// Defaults of later blocks.
+    /// Defaults of later explicit transactions.
     fn characteristics(&mut self, modes: Modes) -> Result<()> {
         if let Some(read_only) = modes.read_only {
             let value = if read_only { "on" } else { "off" };

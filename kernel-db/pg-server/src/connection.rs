@@ -213,11 +213,11 @@ async fn throw_away(
 
 /// Resolves after `limit`. Outside a transaction, the time starts once all responses are written.
 async fn idle_too_long(reader: &Reader, limit: Duration) -> Error {
-    if reader.block.is_none() {
+    if reader.explicit.is_none() {
         wait(|| reader.queue.is_idle() && !reader.queue.is_writing.get()).await;
     }
     tokio::time::sleep(limit).await;
-    let (sqlstate, timeout) = match reader.block {
+    let (sqlstate, timeout) = match reader.explicit {
         Some(_) => ("25P03", "idle-in-transaction"),
         None => ("57P05", "idle-session"),
     };

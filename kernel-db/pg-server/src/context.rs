@@ -1,9 +1,9 @@
 //! Keeps the transaction context in step with the connection's statements.
 //!
-//! Statements outside a block are collected and run together at the next Sync, under one context.
-//! So they run earlier if the context is about to change, or if one of them may change it itself
-//! (`set_config`, the first temporary table). Such a statement reports its changes among its
-//! notices, and the connection applies them before it plans anything else.
+//! Statements outside an explicit transaction are collected and run together at the next Sync,
+//! under one context. So they run earlier if the context is about to change, or if one of them may
+//! change it itself (`set_config`, the first temporary table). Such a statement reports its changes
+//! among its notices, and the connection applies them before it plans anything else.
 
 use std::rc::Rc;
 
@@ -73,7 +73,7 @@ impl Reader {
         }
         let statement = &bound.statement;
         let writes = !matches!(statement.effect, Effect::Reads | Effect::Past);
-        if writes && self.block.is_none() && self.info.access.get() == Access::ReadOnly {
+        if writes && self.explicit.is_none() && self.info.access.get() == Access::ReadOnly {
             Box::pin(self.run_schema_change()).await?;
         }
         if statement.uses_session || self.has_commit_actions() {
@@ -81,7 +81,7 @@ impl Reader {
             self.save_settings();
         }
         if statement.uses_session {
-            if self.block.is_none() && self.txn.is_empty() {
+            if self.explicit.is_none() && self.txn.is_empty() {
                 // `currval` needs the outcomes of the transactions before this one.
                 let queue = self.queue.clone();
                 wait(|| queue.is_idle()).await;
@@ -97,7 +97,7 @@ impl Reader {
         if context.transaction_id == 0 {
             context.transaction_id = self.backend.transaction_id();
         }
-        if let Some(open) = &self.block {
+        if let Some(open) = &self.explicit {
             let read_only = if open.mode.read_only { "on" } else { "off" };
             context.put("transaction_read_only", Some(read_only.to_owned()));
             let deferrable = if open.mode.deferrable { "on" } else { "off" };
@@ -128,7 +128,7 @@ impl Reader {
     /// DISCARD SEQUENCES: `currval` and `lastval` have no value any more.
     pub(super) async fn discard_sequences(&mut self) -> Result<()> {
         self.run_under_this_context().await?;
-        if self.block.is_none() {
+        if self.explicit.is_none() {
             // A transaction that is still running reports its values when it ends.
             let queue = self.queue.clone();
             wait(|| queue.is_idle()).await;
@@ -143,13 +143,13 @@ impl Reader {
         if !self.settings.values().contains_key(TEMPORARY) {
             return Ok(());
         }
-        if self.block.is_none() && self.saved.is_none() {
+        if self.explicit.is_none() && self.saved.is_none() {
             return self.run_internal(DISCARD_TEMP).await;
         }
         self.enter_transaction().await?;
         let bound = self.plan_internal(DISCARD_TEMP).await?;
         self.save_settings();
-        self.in_block_run(bound, DISCARD_TEMP.into())
+        self.run_in_explicit(bound, DISCARD_TEMP.into())
             .await
             .map(drop)
     }

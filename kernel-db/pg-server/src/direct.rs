@@ -1,5 +1,5 @@
 //! The short path of a prepared call: Bind, an optional Describe, Execute and Sync that have
-//! arrived together, outside a transaction block.
+//! arrived together, outside an explicit transaction.
 //!
 //! The reader recognises the messages in its input buffer and offers the call to the backend. It
 //! builds no portal, cursor or list of replies. The writer turns the partition's encoded reply
@@ -161,7 +161,7 @@ impl Reader {
         self.part.bytes == 0
             && self.part.replies.is_empty()
             && self.txn.is_empty()
-            && self.block.is_none()
+            && self.explicit.is_none()
             && self.load.is_none()
             && self.saved.is_none()
             && self.portals.is_empty()

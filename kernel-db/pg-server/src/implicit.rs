@@ -4,10 +4,12 @@
 //! holds: transactions are submitted in the order of their Syncs; lanes (see `backend`) never overlap; request numbers are
 //! given out in that order (I11).
 //!
-//! Two things cannot wait for the end. **Flush** asks for results before it: what was collected moves into a block that the
-//! client did not ask for (`OpenBlock::implicit`), which reads a snapshot of what is committed and commits at the end; so
-//! what is shown early is the transaction's own and derives from nobody else's uncommitted work (I4). **A change of the
-//! schema** must have run before a later statement is planned, so it moves into such a block too.
+//! Two things cannot wait for the end. **Flush** asks for results before it: what was collected
+//! moves into an explicit transaction that the client did not ask for (`OpenExplicit::is_hidden`),
+//! which reads a snapshot of what is committed and commits at the end; so what is shown early is
+//! the transaction's own and derives from nobody else's uncommitted work (I4). **A change of the
+//! schema** must have run before a later statement is planned, so it moves into such an explicit
+//! transaction too.
 //!
 //! A failed transaction answers like PostgreSQL's: the results before the statement that failed are shown, and undone.
 
@@ -18,10 +20,10 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 
 use super::backend::{Bound, Effect, Failed, Lane, Outcome, Running};
-use super::block::OpenBlock;
 use super::outcome;
 use super::queue::{Cursor, Part, Reply};
 use super::reader::{Reader, wait};
+use crate::explicit::OpenExplicit;
 use kernel_base::error::{Error, Result};
 
 /// Statements of one transaction.
@@ -32,7 +34,7 @@ impl Reader {
     pub(super) async fn collect(&mut self, bound: Bound, text: Arc<str>) -> Result<Rc<Cursor>> {
         if self.changes_schema() && bound.statement.effect != Effect::Schema {
             self.run_schema_change().await?;
-            return self.in_block_run(bound, text).await.map(Cursor::done);
+            return self.run_in_explicit(bound, text).await.map(Cursor::done);
         }
         if self.txn.len() >= TRANSACTION_STATEMENTS_MAX {
             let message =
@@ -54,10 +56,11 @@ impl Reader {
         last.is_some_and(|bound| matches!(bound.statement.effect, Effect::Schema | Effect::Dynamic))
     }
 
-    /// Runs what was collected in an implicit block, whose catalogue later statements then see.
+    /// Runs what was collected in a hidden explicit transaction, whose catalogue later statements
+    /// then see.
     pub(super) async fn run_schema_change(&mut self) -> Result<()> {
-        self.open_implicit().await?;
-        if let Some(open) = &mut self.block {
+        self.open_hidden().await?;
+        if let Some(open) = &mut self.explicit {
             open.is_request = true;
         }
         self.run_collected().await?;
@@ -106,12 +109,12 @@ impl Reader {
         Err(error)
     }
 
-    /// Runs what was collected in the open block.
+    /// Runs what was collected in the open explicit transaction.
     pub(super) async fn run_collected(&mut self) -> Result<()> {
         let mut before = Vec::new();
         for bound in std::mem::take(&mut self.txn) {
             let text = self.text.clone().unwrap_or_else(|| "".into());
-            match self.in_block_run(bound, text).await {
+            match self.run_in_explicit(bound, text).await {
                 Ok(outcome) => before.push(outcome),
                 Err(error) => return self.ran(Err(Failed { before, error })),
             }
@@ -133,7 +136,7 @@ impl Reader {
                         "send Sync instead: it commits the statements and returns their results",
                     ));
                 }
-                self.open_implicit().await?;
+                self.open_hidden().await?;
                 self.run_collected().await?;
             }
         }
@@ -157,22 +160,22 @@ impl Reader {
         Ok(())
     }
 
-    /// Makes later statements run at once: opens an implicit block if there is no block.
+    /// Makes later statements run at once: opens a hidden explicit transaction if none is open.
     pub(super) async fn enter_transaction(&mut self) -> Result<()> {
-        if self.block.is_some() {
+        if self.explicit.is_some() {
             return Ok(());
         }
-        self.open_implicit().await?;
+        self.open_hidden().await?;
         self.run_collected().await
     }
 
-    async fn open_implicit(&mut self) -> Result<()> {
+    async fn open_hidden(&mut self) -> Result<()> {
         let queue = self.queue.clone();
         wait(|| queue.is_idle()).await;
         let mode = self.default_mode()?;
         self.open(mode)?;
-        if let Some(open) = &mut self.block {
-            open.implicit = true;
+        if let Some(open) = &mut self.explicit {
+            open.is_hidden = true;
         }
         Ok(())
     }
@@ -181,7 +184,7 @@ impl Reader {
     /// run them by then; none of it is committed.
     pub(super) async fn fail(&mut self, error: Error) {
         let error = self.show_collected().await.err().unwrap_or(error);
-        match &mut self.block {
+        match &mut self.explicit {
             Some(open) => open.fail(),
             None => self.settle_settings(false),
         }
@@ -193,16 +196,16 @@ impl Reader {
         if self.txn.is_empty() {
             return Ok(());
         }
-        self.open_implicit().await?;
+        self.open_hidden().await?;
         let shown = self.run_collected().await;
-        self.block = None;
+        self.explicit = None;
         shown
     }
 
     /// The end: Sync, or the end of a simple query. Submits what was collected, or commits what was flushed.
     pub(super) async fn finish(&mut self) {
         self.end_implicit().await;
-        if self.block.is_none() && self.saved.is_some() {
+        if self.explicit.is_none() && self.saved.is_some() {
             // Whether the settings stay depends on the transaction's fate.
             if let Err(error) = self.cut().await {
                 self.fail(error).await;
@@ -210,7 +213,7 @@ impl Reader {
             self.settle_settings(true);
         }
         let queue = self.queue.clone();
-        if self.block.is_none() {
+        if self.explicit.is_none() {
             self.portals.clear();
         }
         self.part.replies.push(Reply::Ready(self.status()));
@@ -235,15 +238,15 @@ impl Reader {
     }
 
     pub(super) async fn end_implicit(&mut self) {
-        let Some(open) = self.block.take_if(|open| open.implicit) else {
+        let Some(open) = self.explicit.take_if(|open| open.is_hidden) else {
             return;
         };
         if open.is_request {
-            self.number_block(&open);
+            self.number_explicit(&open);
         }
         let committed = match open.failed {
             true => Ok(()),
-            false => self.commit_block(&open).await,
+            false => self.commit_explicit(&open).await,
         };
         self.settle_settings(!open.failed && committed.is_ok());
         if let Err(error) = committed {
@@ -251,12 +254,12 @@ impl Reader {
         }
     }
 
-    /// I11: the block takes the request id that its statements would have taken without it.
-    fn number_block(&mut self, open: &OpenBlock) {
+    /// I11: the transaction takes the request id that its statements would have taken without it.
+    fn number_explicit(&mut self, open: &OpenExplicit) {
         match (self.info.session, self.next_request) {
             (Some(session), Some(next)) if open.numbered => {
                 self.next_request = Some(next + 1);
-                open.block.set_request((session, next));
+                open.txn.set_request((session, next));
             }
             // The statements that did not run may have needed an id.
             _ if open.failed => self.next_request = None,

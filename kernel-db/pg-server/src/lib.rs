@@ -1,9 +1,10 @@
 //! PostgreSQL's wire protocol, towards clients.
 //!
 //! Messages and their codec are `pgwire`'s; the connection loop is this one, because the crate's own answers a message
-//! before it reads the next. A connection is one task on the core's thread: `reader` collects what comes up to one Sync
-//! into one transaction (`implicit`), hands it to the [`Backend`] and reads on; `queue` sends replies in order as transactions commit.
-//! A plain prepared call takes a shorter path (`direct`).
+//! before it reads the next. A connection is one task on the event loop: `reader` collects what
+//! comes up to one Sync into one transaction (`implicit`), hands it to the [`Backend`] and reads
+//! on; `queue` sends replies in order as transactions commit. A plain prepared call takes a shorter
+//! path (`direct`).
 //!
 //! On a secure node, `login` first requires TLS and a proof of the user's name. On any other
 //! node, `local_users` can require that the client runs as the node's Unix user.
@@ -12,8 +13,6 @@
 
 mod activity;
 pub mod backend;
-mod block;
-mod block_commands;
 mod budget;
 mod commands;
 mod connection;
@@ -23,6 +22,8 @@ mod descriptors;
 mod direct;
 mod dispatch;
 mod errors;
+mod explicit;
+mod explicit_commands;
 mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
@@ -50,8 +51,8 @@ mod utility;
 
 pub use activity::Activity;
 pub use backend::{
-    Access, Admission, Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed,
-    Isolation, Lane, Login, Method, Notice, Outcome, Running, Statement,
+    Access, Admission, Backend, Bound, Column, ConnInfo, Effect, ExplicitTxn, Failed, Isolation,
+    Lane, Login, Method, Notice, Outcome, Running, Statement, TxnMode,
 };
 pub use budget::Budget;
 pub use direct::{DirectCalls, DirectReply};

@@ -21,7 +21,7 @@ pub(super) struct Portal {
     pub cursor: Option<Rc<Cursor>>,
     /// Of one that may outlive its message: for itself and its parameters.
     pub held: Option<Held>,
-    /// Savepoints that were there before it. It ends when the block returns to one of them.
+    /// Savepoints that were there before it. It ends when the transaction returns to one of them.
     pub savepoints: usize,
 }
 

@@ -1,8 +1,9 @@
 //! A client's messages, one after the other: statements that are prepared, bound, described and executed.
 //!
-//! What is executed becomes part of the implicit transaction (`implicit`), of the open block (`block_commands`), or changes
-//! the connection itself (`commands`). What holds: after an error everything up to the next Sync is skipped; outside a block
-//! a portal ends at Sync.
+//! What is executed becomes part of the implicit transaction (`implicit`), of the open explicit
+//! transaction (`explicit_commands`), or changes the connection itself (`commands`). What holds:
+//! after an error everything up to the next Sync is skipped; outside an explicit transaction a
+//! portal ends at Sync.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -16,7 +17,6 @@ use pg_wire::frame::{Bind, Frontend, Head};
 use pgwire::messages::extendedquery::Parse;
 
 use super::backend::{Backend, Bound, ConnInfo, Effect, Statement};
-use super::block::{OpenBlock, aborted};
 use super::budget::{Held, Share};
 use super::commands::columns_of;
 use super::copy::Load;
@@ -27,6 +27,7 @@ use super::portals::{Portal, Portals};
 use super::queue::{Cursor, Part, Queue, Reply, Shape, kept_bytes, shifted};
 use super::settings::Settings;
 use super::utility::{Cursors, Planned};
+use crate::explicit::{OpenExplicit, aborted};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::admin::Admin;
 use kernel_sql_syntax::session::Command;
@@ -84,7 +85,8 @@ pub struct Reader {
     pub(super) queue: Rc<Queue>,
     /// Memory of statements and portals.
     kept: Rc<Share>,
-    /// Memory of what transaction blocks must remember, and of results that are fetched in parts.
+    /// Memory of what explicit transactions must remember, and of results that are fetched in
+    /// parts.
     pub(super) remembered: Rc<Share>,
     pub(super) settings: Settings,
     /// As they were before the present transaction changed some.
@@ -104,8 +106,8 @@ pub struct Reader {
     pub(super) load: Option<Box<Load>>,
     pub(super) part: Part,
     pub(super) txn: Vec<Bound>,
-    /// The open transaction block.
-    pub(super) block: Option<OpenBlock>,
+    /// The open explicit transaction.
+    pub(super) explicit: Option<OpenExplicit>,
     /// Text of the transaction's first statement.
     pub(super) text: Option<Arc<str>>,
     /// Characters before the present statement in its query.
@@ -147,7 +149,7 @@ impl Reader {
             load: None,
             part: Part::default(),
             txn: Vec::new(),
-            block: None,
+            explicit: None,
             text: None,
             offset: 0,
             several: false,
@@ -245,7 +247,7 @@ impl Reader {
     /// I11: a client counts what it sends. What was to be executed and never came to be submitted has no number here, and numbers
     /// that are one off would give a retry the reply of another request.
     pub(super) fn lose_count(&mut self) {
-        if self.block.is_none() {
+        if self.explicit.is_none() {
             self.next_request = None;
         }
     }
@@ -322,7 +324,7 @@ impl Reader {
             Ok(_) => false,
             Err(error) => error.sqlstate() == "42601",
         };
-        if self.block_failed() && !passes_failure {
+        if self.explicit_failed() && !passes_failure {
             return Err(aborted());
         }
         let query = |statement| Prepared::query(statement, sql);
@@ -415,7 +417,7 @@ impl Reader {
         }
         // Who ends a transaction needs no room.
         let is_command = matches!(prepared.plan, Plan::Session(_));
-        let held = match !name.is_empty() || self.block.is_some() && !is_command {
+        let held = match !name.is_empty() || self.explicit.is_some() && !is_command {
             true => {
                 let bytes = PREPARED_OVERHEAD + kept_bytes(&params);
                 Some(self.kept.hold(bytes)?)
@@ -432,7 +434,7 @@ impl Reader {
                 formats,
                 cursor: None,
                 held,
-                savepoints: self.block.as_ref().map_or(0, OpenBlock::savepoints),
+                savepoints: self.explicit.as_ref().map_or(0, OpenExplicit::savepoints),
             },
         );
         self.part.replies.push(Reply::BindComplete);
@@ -483,12 +485,12 @@ impl Reader {
         }
     }
 
-    /// Runs a statement in the open block, or adds it to the implicit transaction.
+    /// Runs a statement in the open explicit transaction, or adds it to the implicit transaction.
     pub(super) async fn run_query(&mut self, bound: Bound, text: Arc<str>) -> Result<Rc<Cursor>> {
         let bound = self.in_context(bound).await?;
-        match self.block {
+        match self.explicit {
             None => self.collect(bound, text).await,
-            Some(_) => self.in_block_run(bound, text).await.map(Cursor::done),
+            Some(_) => self.run_in_explicit(bound, text).await.map(Cursor::done),
         }
     }
 

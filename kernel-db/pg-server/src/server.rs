@@ -1,8 +1,8 @@
 //! Accepts clients and starts their connections.
 //!
-//! Runs inside a `LocalSet` on the core's thread. Past the bound of connections new ones get 53300 after their startup
-//! message (cancel requests still work); far past it they are closed unheard. The same holds when file
-//! descriptors run short (`descriptors`).
+//! Runs inside a `LocalSet` on the event loop. Past the bound of connections new ones get 53300
+//! after their startup message (cancel requests still work); far past it they are closed unheard.
+//! The same holds when file descriptors run short (`descriptors`).
 
 use std::net::SocketAddr;
 use std::rc::Rc;

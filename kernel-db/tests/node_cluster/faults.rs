@@ -228,7 +228,8 @@ async fn a_core_that_panics_ends_its_node_and_the_others_go_on() {
     cluster.kill(behind);
     let client = cluster.connect(other).await;
     cluster.ready(&client).await;
-    // More than a leader keeps in memory: who comes back is sent what is read from the log, by the core.
+    // More than a leader keeps in memory: who comes back is sent what is read from the log, by the
+    // event loop.
     for k in 0..24 {
         query(
             &client,

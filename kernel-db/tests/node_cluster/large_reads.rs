@@ -45,7 +45,8 @@ async fn what_is_read_may_be_larger_than_what_is_kept() {
     );
 }
 
-/// Longer than a core allows: it reads a snapshot beside it, and the next one begins there. Either sees what was acknowledged before.
+/// Longer than an event loop allows: it reads a snapshot beside it, and the next one begins there.
+/// Either sees what was acknowledged before.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_long_read_of_one_partition_is_fresh() {
     let cluster = Cluster::start(1, 1, 1, Durability::Memory);

@@ -10,7 +10,7 @@ use crate::admin::{repartition, steps};
 use crate::gateway;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{
-    self as pg, Backend, Block, BlockMode, Bound, ConnInfo, Failed, Lane, Outcome,
+    self as pg, Backend, Bound, ConnInfo, ExplicitTxn, Failed, Lane, Outcome, TxnMode,
 };
 use kernel_sql::catalog::Actor;
 use kernel_sql::syntax::admin::Admin;
@@ -130,7 +130,7 @@ impl Backend for Parts {
         Some(self.gateway.direct_calls(conn))
     }
 
-    fn begin(&self, conn: &Rc<ConnInfo>, mode: BlockMode) -> Result<Rc<dyn Block>> {
+    fn begin(&self, conn: &Rc<ConnInfo>, mode: TxnMode) -> Result<Rc<dyn ExplicitTxn>> {
         Ok(self.gateway.begin_explicit(conn, mode))
     }
 

@@ -15,8 +15,8 @@ use kernel_sql_types::settings::write_in_the_past;
 
 use super::load::Load;
 use crate::backend::{Access, Bound, Column, Statement};
-use crate::block::done;
 use crate::errors::{from_wire, protocol};
+use crate::explicit::done;
 use crate::queue::Reply;
 use crate::reader::Reader;
 use kernel_sql_syntax::quote;
@@ -141,7 +141,7 @@ impl Reader {
             statement: Rc::new(self.plan_generated(&sql).await?),
             params: Vec::new(),
         };
-        load.keep_notices(self.in_block_run(bound, sql.into()).await?.notices);
+        load.keep_notices(self.run_in_explicit(bound, sql.into()).await?.notices);
         Ok(())
     }
 
@@ -151,7 +151,7 @@ impl Reader {
             params: values.to_vec(),
         };
         let text = format!("COPY {} FROM STDIN", load.table.join("."));
-        let outcome = self.in_block_run(bound, text.into()).await?;
+        let outcome = self.run_in_explicit(bound, text.into()).await?;
         // A trigger may have skipped rows.
         let count = outcome.tag.rsplit(' ').next();
         load.rows_inserted += count.and_then(|n| n.parse().ok()).unwrap_or(rows as u64);

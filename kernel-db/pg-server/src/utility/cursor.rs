@@ -13,8 +13,8 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
 
 use crate::backend::{Bound, Column, Notice, Outcome};
-use crate::block::{OpenBlock, aborted, done};
 use crate::budget::Held;
+use crate::explicit::{OpenExplicit, aborted, done};
 use crate::format::Formats;
 use crate::queue::{Cursor, Reply, kept_bytes};
 use crate::reader::{Plan, Reader, wait};
@@ -122,7 +122,7 @@ impl Reader {
         let columns = columns.ok_or_else(|| Error::new("42P11", "a cursor needs a query"))?;
         self.enter_transaction().await?;
         let outcome = self
-            .in_block_run(query, declare.query.trim().into())
+            .run_in_explicit(query, declare.query.trim().into())
             .await?;
         let bytes: usize = outcome.rows.iter().map(|row| kept_bytes(row)).sum();
         let cursor = OpenCursor {
@@ -134,7 +134,7 @@ impl Reader {
             position: 0,
             forward_only: declare.forward_only,
             with_hold: declare.with_hold,
-            savepoints: Some(self.block.as_ref().map_or(0, OpenBlock::savepoints)),
+            savepoints: Some(self.explicit.as_ref().map_or(0, OpenExplicit::savepoints)),
         };
         self.cursors.0.insert(name.clone(), cursor);
         Ok(Outcome {
@@ -214,7 +214,7 @@ impl Reader {
 
     /// The message Execute on a cursor. With `max_rows` 0, it returns all remaining rows.
     pub(crate) async fn execute_cursor(&mut self, name: &str, max_rows: usize) -> Result<()> {
-        if self.block_failed() {
+        if self.explicit_failed() {
             return Err(aborted());
         }
         self.run_before_cursor(Some(name)).await?;

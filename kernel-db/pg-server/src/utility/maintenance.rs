@@ -4,7 +4,7 @@
 use kernel_base::error::{Error, Result};
 
 use crate::backend::Outcome;
-use crate::block::done;
+use crate::explicit::done;
 use crate::reader::Reader;
 use kernel_sql_syntax::utility::Maintenance;
 

@@ -8,7 +8,7 @@ use kernel_sql_types::cast::{self, CastContext};
 use kernel_sql_types::{DataType, Value};
 
 use crate::backend::{Bound, Outcome};
-use crate::block::done;
+use crate::explicit::done;
 use crate::queue::{Cursor, shifted};
 use crate::reader::{Plan, Prepared, Reader, no_statement, wait};
 use crate::{format, outcome};
@@ -106,9 +106,9 @@ impl Reader {
 
     /// Runs a query at once, after the earlier statements of the connection.
     async fn evaluate(&mut self, query: Bound, text: &str) -> Result<Vec<Vec<Value>>> {
-        if self.block.is_some() || !self.txn.is_empty() {
+        if self.explicit.is_some() || !self.txn.is_empty() {
             self.enter_transaction().await?;
-            return Ok(self.in_block_run(query, text.into()).await?.rows);
+            return Ok(self.run_in_explicit(query, text.into()).await?.rows);
         }
         let queue = Rc::clone(&self.queue);
         wait(|| queue.is_idle()).await;

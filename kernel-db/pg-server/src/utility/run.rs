@@ -7,7 +7,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
 
 use crate::backend::{Bound, Column, Outcome, Statement};
-use crate::block::aborted;
+use crate::explicit::aborted;
 use crate::format::Formats;
 use crate::queue::{Columns, Cursor, Reply, Shape, shifted};
 use crate::reader::Reader;
@@ -117,7 +117,7 @@ impl Reader {
         params: Vec<Value>,
         text: Arc<str>,
     ) -> Result<Option<Rc<Cursor>>> {
-        if self.block_failed() {
+        if self.explicit_failed() {
             return Err(aborted());
         }
         self.settle_names().await;

@@ -9,8 +9,8 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use kernel_base::{Error, Result};
 use kernel_pg_server::{
-    Backend, Block, BlockMode, Bound, Column, ConnInfo, Effect, Failed, Lane, Limits, Notice,
-    Outcome, Statement, serve,
+    Backend, Bound, Column, ConnInfo, Effect, ExplicitTxn, Failed, Lane, Limits, Notice, Outcome,
+    Statement, TxnMode, serve,
 };
 use kernel_sql_types::{DataType, Value};
 use tokio_util::sync::CancellationToken;
@@ -24,7 +24,7 @@ pub struct Log {
     pub numbers: Vec<Option<(u128, u64)>>,
     /// Statements planned, in order.
     pub prepared: Vec<String>,
-    /// What happened in transaction blocks, in order.
+    /// What happened in explicit transactions, in order.
     pub blocks: Vec<String>,
     pub cancelled: Vec<i32>,
     /// What was made: `use` knows nothing else.
@@ -151,18 +151,18 @@ impl Backend for Words {
         Ok(())
     }
 
-    fn begin(&self, _: &Rc<ConnInfo>, mode: BlockMode) -> Result<Rc<dyn Block>> {
-        let block = Rc::new(WordsBlock {
+    fn begin(&self, _: &Rc<ConnInfo>, mode: TxnMode) -> Result<Rc<dyn ExplicitTxn>> {
+        let explicit = Rc::new(WordsTxn {
             handle: self.handle.clone(),
             done: RefCell::default(),
             ended: Cell::new(false),
         });
-        block.note(format!(
+        explicit.note(format!(
             "begin {}{}",
             mode.isolation.name(),
             if mode.read_only { " read only" } else { "" }
         ));
-        Ok(block)
+        Ok(explicit)
     }
 
     fn cancel(&self, pid: i32) {
@@ -180,20 +180,20 @@ impl Backend for Words {
     }
 }
 
-/// A block that notes what happens to it; `fail` fails in it as elsewhere.
-struct WordsBlock {
+/// An explicit transaction that notes what happens to it; `fail` fails in it as elsewhere.
+struct WordsTxn {
     handle: Handle,
     done: RefCell<Vec<String>>,
     ended: Cell<bool>,
 }
 
-impl WordsBlock {
+impl WordsTxn {
     fn note(&self, what: String) {
         self.handle.log().blocks.push(what);
     }
 }
 
-impl Block for WordsBlock {
+impl ExplicitTxn for WordsTxn {
     fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>> {
         self.note(text(&statement).to_owned());
         self.done.borrow_mut().push(text(&statement).to_owned());
@@ -225,7 +225,7 @@ impl Block for WordsBlock {
         self.note("give up".to_owned());
     }
 
-    fn set_mode(&self, mode: BlockMode) {
+    fn set_mode(&self, mode: TxnMode) {
         self.note(format!("mode {}", mode.isolation.name()));
     }
 
@@ -248,7 +248,7 @@ impl Block for WordsBlock {
     }
 }
 
-impl Drop for WordsBlock {
+impl Drop for WordsTxn {
     fn drop(&mut self) {
         if !self.ended.get() {
             self.note("rollback".to_owned());

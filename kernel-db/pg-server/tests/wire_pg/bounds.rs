@@ -226,7 +226,7 @@ fn results_that_wait_for_the_end_of_a_message_have_a_budget() {
 }
 
 #[test]
-fn what_blocks_must_remember_has_a_budget() {
+fn what_explicit_transactions_must_remember_has_a_budget() {
     let kept = Budget::new(200 << 10);
     let server = Server::with(Limits {
         kept: kept.clone(),

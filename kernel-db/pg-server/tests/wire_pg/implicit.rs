@@ -189,7 +189,7 @@ fn commit_and_rollback_divide_a_simple_query() {
 }
 
 #[test]
-fn a_statement_after_ddl_moves_the_transaction_into_a_block() {
+fn a_statement_after_ddl_moves_the_transaction_into_an_explicit_transaction() {
     let server = Server::start();
     let mut client = Client::connect(server.port);
     // Nothing is planned after the DDL, so the transaction is submitted whole.

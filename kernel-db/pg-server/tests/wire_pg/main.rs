@@ -1,8 +1,8 @@
 //! The PostgreSQL protocol against a backend that only the protocol is tested with.
 
 mod backend;
-mod blocks;
 mod bounds;
+mod explicit;
 mod implicit;
 mod pipeline;
 mod queries;

@@ -145,7 +145,7 @@ pub struct Prepared {
     pub(super) hides_rows: bool,
     /// It reads, and calls nothing that may wait, lease or write: any snapshot will do.
     pub is_plain_read: bool,
-    /// The newest run of it took more steps than a core allows: the next one probably does.
+    /// The newest run of it took more steps than an event loop allows: the next one probably does.
     pub is_long: AtomicBool,
 }
 

@@ -18,7 +18,7 @@ use crate::gateway::submit::{Txn, plan_of};
 use crate::gateway::{Connection, Gateway, lock_wait, statement_timeout};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::{Access, Block, BlockMode, Bound, ConnInfo, Isolation, Outcome};
+use kernel_pg_server::{Access, Bound, ConnInfo, ExplicitTxn, Isolation, Outcome, TxnMode};
 use kernel_replication::partition::{TxnEnv, encode_outcome_for};
 use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{self, Bounds, Recorded, cancelled, may_pass};
@@ -31,7 +31,7 @@ use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED};
 pub(super) struct GatewayTxn {
     gateway: Rc<Gateway>,
     connection: Rc<Connection>,
-    mode: Cell<BlockMode>,
+    mode: Cell<TxnMode>,
     /// Taken while a statement runs: if that is given up, the transaction is over.
     state: Rc<RefCell<Option<OpenTxn>>>,
     /// The session and the request id to store with the commit (I11).
@@ -42,7 +42,7 @@ pub(super) struct GatewayTxn {
 }
 
 impl Gateway {
-    pub fn begin_explicit(&self, info: &Rc<ConnInfo>, mode: BlockMode) -> Rc<dyn Block> {
+    pub fn begin_explicit(&self, info: &Rc<ConnInfo>, mode: TxnMode) -> Rc<dyn ExplicitTxn> {
         let home = self.cluster.any_group(info.session.map(|s| (s, 0)));
         let state = Rc::new(RefCell::new(Some(
             self.open_txn(Some(info.context()), home),
@@ -72,7 +72,7 @@ impl Gateway {
     async fn explicit_statement(
         &self,
         (open, info): (&mut OpenTxn, &Rc<ConnInfo>),
-        mode: BlockMode,
+        mode: TxnMode,
         (plan, described): (Arc<CachedPlan>, Described),
         params: Vec<Value>,
         bounds: Bounds,
@@ -208,7 +208,7 @@ impl Gateway {
     }
 }
 
-impl Block for GatewayTxn {
+impl ExplicitTxn for GatewayTxn {
     fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>> {
         let gateway = Rc::clone(&self.gateway);
         let connection = Rc::clone(&self.connection);
@@ -278,7 +278,7 @@ impl Block for GatewayTxn {
         self.state.borrow_mut().take();
     }
 
-    fn set_mode(&self, mode: BlockMode) {
+    fn set_mode(&self, mode: TxnMode) {
         self.mode.set(mode);
     }
 

@@ -10,7 +10,7 @@ use crate::transaction::Backfill;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Store, TxnEnv};
 
-/// Of large rows one step reads about so much: they are read on the core.
+/// Of large rows one step reads about so much: they are read on the event loop.
 const STEP_BYTES: usize = 4 << 20;
 /// One read makes the step's rows so many times more at most: the next ones may be larger.
 const GROWTH: usize = 16;

@@ -1,9 +1,11 @@
 //! Steps of the budget that work on large values takes, beside the one step of its row or statement.
 //!
-//! The run limit keeps a leader's core free for its heartbeats, and a cancel is looked for every so many steps. Both need steps that take
-//! about as long as each other, a microsecond or so. Values of the usual size cost nothing here.
+//! The run limit keeps a leader's event loop free for its heartbeats, and a cancel is looked for
+//! every so many steps. Both need steps that take about as long as each other, a microsecond or so.
+//! Values of the usual size cost nothing here.
 //!
-//! Left out on purpose: a function that has begun is not interrupted. Its arguments are paid for before, so a long one runs off the core.
+//! Left out on purpose: a function that has begun is not interrupted. Its arguments are paid for
+//! before, so a long one runs off the event loop.
 
 use crate::Value;
 use crate::functions::Function;

@@ -111,7 +111,7 @@ impl Routing {
                 Site::Computed | Site::Unknown => return Ok(everywhere),
             };
             match added {
-                // This is the core: a key that takes long to work out counts as unknown.
+                // This runs on the event loop: a key that takes long to work out counts as unknown.
                 Err(error) if error.is_retry(TOO_LONG) => return Ok(everywhere),
                 // The run reports bad data, if it reaches the access at all.
                 Err(error) if error.sqlstate().starts_with("22") => return Ok(everywhere),

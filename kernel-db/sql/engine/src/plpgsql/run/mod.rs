@@ -1,7 +1,7 @@
 //! Runs a program: a walk over its tree with one frame of values.
 //!
 //! Each statement and each round of a loop is a step of the transaction's budget, so that no body runs forever on the
-//! partition's core.
+//! partition's event loop.
 
 mod arrays;
 mod errors;

@@ -1,27 +1,28 @@
-//! Transaction blocks: what a connection knows of its open one.
+//! Explicit transactions: what a connection knows of its open one.
 //!
-//! What holds: a statement inside a block runs when it is executed, not at Sync, and the reader waits for it, so the block's
-//! status is always known when ReadyForQuery is written. An error fails the block: until ROLLBACK, COMMIT or ROLLBACK TO
-//! everything else answers 25P02. A block whose connection ends is rolled back by dropping it. Left out: PREPARE
-//! TRANSACTION, SET TRANSACTION SNAPSHOT.
+//! What holds: a statement inside an explicit transaction runs when it is executed, not at Sync,
+//! and the reader waits for it, so the transaction's status is always known when ReadyForQuery is
+//! written. An error fails the transaction: until ROLLBACK, COMMIT or ROLLBACK TO everything else
+//! answers 25P02. An explicit transaction whose connection ends is rolled back by dropping it. Left
+//! out: PREPARE TRANSACTION, SET TRANSACTION SNAPSHOT.
 
 use std::rc::Rc;
 
-use super::backend::{Block, BlockMode, Notice, Outcome};
-use super::budget::Held;
-use super::settings::Settings;
+use crate::backend::{ExplicitTxn, Notice, Outcome, TxnMode};
+use crate::budget::Held;
+use crate::settings::Settings;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::transaction::Modes;
 
-/// Savepoints of one block.
+/// Savepoints of one transaction.
 const SAVEPOINTS_MAX: usize = 10_000;
 
-/// The open block of a connection.
-pub struct OpenBlock {
-    pub block: Rc<dyn Block>,
-    pub mode: BlockMode,
+/// The open explicit transaction of a connection.
+pub struct OpenExplicit {
+    pub txn: Rc<dyn ExplicitTxn>,
+    pub mode: TxnMode,
     /// The client did not begin it: it is an implicit transaction that was flushed, and ends with it.
-    pub implicit: bool,
+    pub is_hidden: bool,
     /// After an error nothing runs but its end.
     pub failed: bool,
     /// A statement has run: the isolation level stays.
@@ -30,18 +31,18 @@ pub struct OpenBlock {
     pub is_request: bool,
     /// A statement has run that needs a request id.
     pub numbered: bool,
-    /// Newest last; with the block's mark and the settings to return to.
+    /// Newest last; with the transaction's mark and the settings to return to.
     savepoints: Vec<(String, usize, Settings)>,
-    /// Memory of what the block keeps between its statements.
+    /// Memory of what the transaction keeps between its statements.
     held: Held,
 }
 
-impl OpenBlock {
-    pub fn new(block: Rc<dyn Block>, mode: BlockMode, held: Held) -> Self {
+impl OpenExplicit {
+    pub fn new(txn: Rc<dyn ExplicitTxn>, mode: TxnMode, held: Held) -> Self {
         Self {
-            block,
+            txn,
             mode,
-            implicit: false,
+            is_hidden: false,
             failed: false,
             started: false,
             is_request: false,
@@ -51,9 +52,9 @@ impl OpenBlock {
         }
     }
 
-    /// Takes memory for what the block keeps by now. 53200 if there is no room.
+    /// Takes memory for what the transaction keeps by now. 53200 if there is no room.
     pub fn keep(&mut self) -> Result<()> {
-        self.held.resize(self.block.memory())
+        self.held.resize(self.txn.memory())
     }
 
     /// After something was let go.
@@ -62,10 +63,11 @@ impl OpenBlock {
         let _ = self.keep();
     }
 
-    /// A statement failed. What the block holds is only of use if it can return to a savepoint.
+    /// A statement failed. What the transaction holds is only of use if it can return to a
+    /// savepoint.
     pub fn fail(&mut self) {
         if !self.failed && self.savepoints.is_empty() {
-            self.block.give_up();
+            self.txn.give_up();
         }
         self.failed = true;
         self.keep_less();
@@ -81,7 +83,7 @@ impl OpenBlock {
             let message = format!("more than {SAVEPOINTS_MAX} savepoints in one transaction");
             return Err(Error::new("54000", message).hint("RELEASE those that are not needed"));
         }
-        let mark = self.block.savepoint();
+        let mark = self.txn.savepoint();
         self.savepoints.push((name, mark, settings));
         Ok(())
     }
@@ -92,7 +94,7 @@ impl OpenBlock {
         let mark = self.savepoints[at].1;
         self.savepoints.truncate(at);
         let older = self.savepoints.last().map_or(0, |(_, mark, _)| *mark);
-        self.block.release(mark, older);
+        self.txn.release(mark, older);
         self.keep_less();
         Ok(())
     }
@@ -102,7 +104,7 @@ impl OpenBlock {
         let at = self.find(name)?;
         self.savepoints.truncate(at + 1);
         let (_, mark, settings) = &self.savepoints[at];
-        self.block.rollback_to(*mark);
+        self.txn.rollback_to(*mark);
         let settings = settings.clone();
         self.failed = false;
         self.keep_less();
@@ -139,12 +141,12 @@ impl OpenBlock {
         }
         mode.deferrable = modes.deferrable.unwrap_or(mode.deferrable);
         self.mode = mode;
-        self.block.set_mode(mode);
+        self.txn.set_mode(mode);
         Ok(())
     }
 }
 
-/// Nothing but its end is possible in a failed block.
+/// Nothing but its end is possible in a failed transaction.
 pub fn aborted() -> Error {
     Error::new(
         "25P02",

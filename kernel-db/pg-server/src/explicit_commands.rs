@@ -1,40 +1,41 @@
-//! Carries out BEGIN and what belongs to it, and runs statements inside a block.
+//! Carries out BEGIN and what belongs to it, and runs statements inside an explicit transaction.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use pgwire::messages::response::TransactionStatus;
 
-use super::backend::{BlockMode, Bound, Isolation, Outcome};
-use super::block::{OpenBlock, aborted, done};
-use super::reader::{Reader, wait};
+use crate::backend::{Bound, Isolation, Outcome, TxnMode};
+use crate::explicit::{OpenExplicit, aborted, done};
+use crate::reader::{Reader, wait};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
 
-/// Replies kept while a client executes inside a block without Sync; past it they are sent.
+/// Replies kept while a client executes inside an explicit transaction without Sync; past it they
+/// are sent.
 const REPLIES_KEPT: usize = 256;
 
-/// There is no block to end.
-const NO_BLOCK: (&str, &str) = ("25P01", "there is no transaction in progress");
+/// There is no explicit transaction to end.
+const NO_TRANSACTION: (&str, &str) = ("25P01", "there is no transaction in progress");
 
 impl Reader {
     /// As ReadyForQuery says it.
     pub(super) fn status(&self) -> TransactionStatus {
-        match &self.block {
+        match &self.explicit {
             None => TransactionStatus::Idle,
             Some(open) if open.failed => TransactionStatus::Error,
             Some(_) => TransactionStatus::Transaction,
         }
     }
 
-    /// True if only the block's end is accepted.
-    pub(super) fn block_failed(&self) -> bool {
-        self.block.as_ref().is_some_and(|open| open.failed)
+    /// True if only the transaction's end is accepted.
+    pub(super) fn explicit_failed(&self) -> bool {
+        self.explicit.as_ref().is_some_and(|open| open.failed)
     }
 
     /// How long the client may stay silent.
     pub(super) fn idle_limit(&self) -> Option<Duration> {
-        if self.block.is_none() {
+        if self.explicit.is_none() {
             let awaits_sync = || self.part.bytes > 0 || self.skipping || self.load.is_some();
             return self.idle_session_timeout.filter(|_| !awaits_sync());
         }
@@ -47,7 +48,7 @@ impl Reader {
 
     /// What SHOW transaction_isolation says.
     pub(super) fn isolation(&self) -> &str {
-        match &self.block {
+        match &self.explicit {
             Some(open) => open.mode.isolation.name(),
             None => self
                 .settings
@@ -56,8 +57,11 @@ impl Reader {
         }
     }
 
-    pub(super) async fn block_command(&mut self, command: &TransactionCommand) -> Result<Outcome> {
-        if self.block_failed() && !command.ends_failure() {
+    pub(super) async fn transaction_command(
+        &mut self,
+        command: &TransactionCommand,
+    ) -> Result<Outcome> {
+        if self.explicit_failed() && !command.ends_failure() {
             return Err(aborted());
         }
         let tag = command.tag();
@@ -69,8 +73,8 @@ impl Reader {
                 }
                 self.begin(*modes).await?;
             }
-            TransactionCommand::SetTransaction(modes) => match &mut self.block {
-                Some(open) if !open.implicit => open.set(*modes)?,
+            TransactionCommand::SetTransaction(modes) => match &mut self.explicit {
+                Some(open) if !open.is_hidden => open.set(*modes)?,
                 _ => {
                     let message = "SET TRANSACTION can only be used in transaction blocks";
                     return Ok(done(tag, Some(("25P01", message))));
@@ -80,10 +84,11 @@ impl Reader {
             TransactionCommand::Rollback { chain } => return self.rollback(*chain).await,
             TransactionCommand::Savepoint(name) => {
                 let settings = self.settings.clone();
-                self.in_block(tag)?.savepoint(name.clone(), settings)?;
+                self.require_explicit(tag)?
+                    .savepoint(name.clone(), settings)?;
             }
             TransactionCommand::Release(name) => {
-                let open = self.in_block("RELEASE SAVEPOINT")?;
+                let open = self.require_explicit("RELEASE SAVEPOINT")?;
                 open.release(name)?;
                 let left = open.savepoints();
                 self.cursors.release(left);
@@ -92,7 +97,7 @@ impl Reader {
                 }
             }
             TransactionCommand::RollbackTo(name) => {
-                let open = self.in_block("ROLLBACK TO SAVEPOINT")?;
+                let open = self.require_explicit("ROLLBACK TO SAVEPOINT")?;
                 let then = open.rollback_to(name)?;
                 let left = open.savepoints();
                 // What is younger may show rows that are gone.
@@ -104,18 +109,18 @@ impl Reader {
         Ok(done(tag, None))
     }
 
-    /// True in a block that the client has begun.
+    /// True in an explicit transaction that the client has begun.
     fn in_progress(&self) -> bool {
-        self.block.as_ref().is_some_and(|open| !open.implicit)
+        self.explicit.as_ref().is_some_and(|open| !open.is_hidden)
     }
 
     /// True if there is an end that something could last until.
     pub(super) fn in_transaction(&self) -> bool {
-        self.several || self.block.is_some() || !self.txn.is_empty()
+        self.several || self.explicit.is_some() || !self.txn.is_empty()
     }
 
-    fn in_block(&mut self, what: &str) -> Result<&mut OpenBlock> {
-        let open = self.block.as_mut().filter(|open| !open.implicit);
+    fn require_explicit(&mut self, what: &str) -> Result<&mut OpenExplicit> {
+        let open = self.explicit.as_mut().filter(|open| !open.is_hidden);
         open.ok_or_else(|| {
             Error::new(
                 "25P01",
@@ -124,11 +129,12 @@ impl Reader {
         })
     }
 
-    /// Opens a block; statements that were executed before it in the same implicit transaction become part of it.
+    /// Opens an explicit transaction; statements that were executed before it in the same implicit
+    /// transaction become part of it.
     async fn begin(&mut self, modes: Modes) -> Result<()> {
-        if let Some(open) = &mut self.block {
+        if let Some(open) = &mut self.explicit {
             open.set(modes)?;
-            open.implicit = false;
+            open.is_hidden = false;
             return Ok(());
         }
         let mut mode = self.default_mode()?;
@@ -142,19 +148,19 @@ impl Reader {
         self.keep_rests()
     }
 
-    /// Of a block that says nothing about it.
-    pub(super) fn default_mode(&self) -> Result<BlockMode> {
+    /// Of an explicit transaction that says nothing about it.
+    pub(super) fn default_mode(&self) -> Result<TxnMode> {
         let isolation = self.settings.get("default_transaction_isolation")?;
-        Ok(BlockMode {
+        Ok(TxnMode {
             isolation: Isolation::from_name(isolation).unwrap_or(Isolation::Serializable),
             read_only: self.is_read_only_by_default(),
             deferrable: self.setting_is("default_transaction_deferrable", "on"),
         })
     }
 
-    pub(super) fn open(&mut self, mode: BlockMode) -> Result<()> {
-        let block = self.backend.begin(&self.info, mode)?;
-        self.block = Some(OpenBlock::new(block, mode, self.remembered.hold(0)?));
+    pub(super) fn open(&mut self, mode: TxnMode) -> Result<()> {
+        let txn = self.backend.begin(&self.info, mode)?;
+        self.explicit = Some(OpenExplicit::new(txn, mode, self.remembered.hold(0)?));
         Ok(())
     }
 
@@ -164,27 +170,27 @@ impl Reader {
             no_chain(chain)?;
             self.cut().await?;
         }
-        let Some(open) = self.block.take() else {
+        let Some(open) = self.explicit.take() else {
             self.settle_settings(true);
-            return Ok(done("COMMIT", Some(NO_BLOCK)));
+            return Ok(done("COMMIT", Some(NO_TRANSACTION)));
         };
         self.portals.clear();
         let committed = match open.failed {
             true => Ok(()),
-            false => self.commit_block(&open).await,
+            false => self.commit_explicit(&open).await,
         };
         self.settle_settings(!open.failed && committed.is_ok());
         committed?;
-        let (mode, implicit) = (open.mode, open.implicit);
+        let (mode, is_hidden) = (open.mode, open.is_hidden);
         let tag = if open.failed { "ROLLBACK" } else { "COMMIT" };
         drop(open);
         self.chain(chain, mode)?;
-        Ok(done(tag, implicit.then_some(NO_BLOCK)))
+        Ok(done(tag, is_hidden.then_some(NO_TRANSACTION)))
     }
 
-    pub(super) async fn commit_block(&mut self, open: &OpenBlock) -> Result<()> {
+    pub(super) async fn commit_explicit(&mut self, open: &OpenExplicit) -> Result<()> {
         self.busy("COMMIT".into());
-        let committed = open.block.commit().await;
+        let committed = open.txn.commit().await;
         self.info.running.borrow_mut().pop_back();
         committed
     }
@@ -195,42 +201,46 @@ impl Reader {
             self.show_collected().await?;
         }
         self.settle_settings(false);
-        let Some(open) = self.block.take() else {
-            return Ok(done("ROLLBACK", Some(NO_BLOCK)));
+        let Some(open) = self.explicit.take() else {
+            return Ok(done("ROLLBACK", Some(NO_TRANSACTION)));
         };
         self.portals.clear();
-        let (mode, implicit) = (open.mode, open.implicit);
+        let (mode, is_hidden) = (open.mode, open.is_hidden);
         drop(open);
         self.chain(chain, mode)?;
-        Ok(done("ROLLBACK", implicit.then_some(NO_BLOCK)))
+        Ok(done("ROLLBACK", is_hidden.then_some(NO_TRANSACTION)))
     }
 
-    fn chain(&mut self, chain: bool, mode: BlockMode) -> Result<()> {
+    fn chain(&mut self, chain: bool, mode: TxnMode) -> Result<()> {
         if chain { self.open(mode) } else { Ok(()) }
     }
 
-    /// Runs a statement of the open block, now.
-    pub(super) async fn in_block_run(&mut self, bound: Bound, text: Arc<str>) -> Result<Outcome> {
-        if self.block_failed() {
+    /// Runs a statement of the open explicit transaction, now.
+    pub(super) async fn run_in_explicit(
+        &mut self,
+        bound: Bound,
+        text: Arc<str>,
+    ) -> Result<Outcome> {
+        if self.explicit_failed() {
             return Err(aborted());
         }
         self.send_kept().await;
-        let open = self.block.as_mut();
+        let open = self.explicit.as_mut();
         let open = open.ok_or_else(|| Error::internal("a statement outside of a block"))?;
         // Without room for what it has already, it may not have more.
         open.keep()?;
         open.started = true;
         open.numbered |= bound.statement.numbered;
-        let running = open.block.run(bound);
+        let running = open.txn.run(bound);
         self.busy(text);
         let outcome = running.await;
         self.info.running.borrow_mut().pop_back();
         let mut outcome = outcome?;
         self.apply_setting_changes(&mut outcome)?;
-        if let Some(open) = &mut self.block {
+        if let Some(open) = &mut self.explicit {
             open.keep()?;
         }
-        // On an error the block can only be taken back.
+        // On an error the transaction can only be taken back.
         Outcome::hold(std::slice::from_mut(&mut outcome), &self.queue.unsent)?;
         Ok(outcome)
     }

@@ -1,11 +1,13 @@
-//! Transaction blocks: status, warnings, failed blocks, savepoints, and what the backend is asked.
+//! Explicit transactions: status, warnings, failures, savepoints, and what the
+//! backend is asked.
 
 use std::time::{Duration, Instant};
 
 use crate::backend::Server;
 use crate::raw::{Client, Reply, kinds};
 
-/// What a simple query was answered with: tags, errors and warnings by SQLSTATE, and the block's status.
+/// What a simple query was answered with: tags, errors and warnings by SQLSTATE, and the
+/// transaction's status.
 fn ask(client: &mut Client, sql: &str) -> String {
     say(&client.query(sql).ask())
 }
@@ -26,7 +28,7 @@ fn happened(server: &Server) -> Vec<String> {
 }
 
 #[test]
-fn a_block_runs_its_statements_one_by_one_and_commits() {
+fn an_explicit_transaction_runs_its_statements_one_by_one_and_commits() {
     let server = Server::start();
     let mut client = Client::connect(server.port);
     assert_eq!(ask(&mut client, "BEGIN"), "BEGIN T");
@@ -48,7 +50,7 @@ fn a_block_runs_its_statements_one_by_one_and_commits() {
 }
 
 #[test]
-fn a_failed_block_answers_nothing_but_its_end() {
+fn a_failed_transaction_answers_nothing_but_its_end() {
     let server = Server::start();
     let mut client = Client::connect(server.port);
     assert_eq!(
@@ -150,7 +152,7 @@ fn modes_are_set_before_the_first_statement() {
 }
 
 #[test]
-fn statements_before_begin_in_one_query_belong_to_the_block() {
+fn statements_before_begin_in_one_query_belong_to_the_transaction() {
     let server = Server::start();
     let mut client = Client::connect(server.port);
     assert_eq!(ask(&mut client, "put 1; BEGIN; put 2"), "PUT BEGIN PUT T");
@@ -159,7 +161,7 @@ fn statements_before_begin_in_one_query_belong_to_the_block() {
 }
 
 #[test]
-fn the_extended_protocol_knows_blocks_and_keeps_portals_in_them() {
+fn the_extended_protocol_knows_explicit_transactions_and_keeps_portals_in_them() {
     let server = Server::start();
     let mut client = Client::connect(server.port);
     let begun = client.run("BEGIN").sync().ask();
@@ -179,7 +181,7 @@ fn the_extended_protocol_knows_blocks_and_keeps_portals_in_them() {
         (kinds(&rest), say(&rest)),
         ("DCZ".into(), "SELECT 1 T".into())
     );
-    // A writing statement may be flushed before Sync: it is in a block.
+    // A writing statement may be flushed before Sync: it is in an explicit transaction.
     client.run("put 1").flush().send();
     assert_eq!(kinds(&client.replies(3)), "12C");
     assert_eq!(
@@ -216,7 +218,7 @@ fn a_portal_ends_with_the_savepoint_that_it_is_younger_than() {
 }
 
 #[test]
-fn a_block_ends_with_its_connection_and_with_its_patience() {
+fn an_explicit_transaction_ends_with_its_connection_and_with_its_patience() {
     let server = Server::start();
     let mut client = Client::connect(server.port);
     assert_eq!(ask(&mut client, "BEGIN; put 1"), "BEGIN PUT T");
@@ -230,8 +232,8 @@ fn a_block_ends_with_its_connection_and_with_its_patience() {
     assert_eq!(happened(&server).last().unwrap(), "rollback");
 }
 
-/// A client in a block, which was idle for less than it may be. None if that took longer, as the machine stood still, and the block
-/// was ended.
+/// A client in an explicit transaction, which was idle for less than it may be. None if that took
+/// longer, as the machine stood still, and the transaction was ended.
 fn idle_for_a_while(server: &Server) -> Option<Client> {
     let mut client = Client::connect(server.port);
     let begun = Instant::now();
@@ -339,7 +341,7 @@ fn a_local_setting_ends_with_its_transaction() {
         "BEGIN; SET statement_timeout = 5000; SET LOCAL statement_timeout = 6000; COMMIT",
     );
     assert_eq!(shown(&mut client, name), "5s");
-    // Without a block only the rest of a query has something of it.
+    // Without an explicit transaction only the rest of a query has something of it.
     assert_eq!(
         ask(&mut client, "SET LOCAL statement_timeout = 7000"),
         "25P01 SET I"
