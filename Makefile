@@ -141,7 +141,7 @@ boot-down:
 
 # The skipped tests start nodes, or take tens of seconds without optimisation. `make test` runs them.
 quick: setup
-	$(CI_TEST) --lib --bins --test sql --test wire_pg --test golden -- --quiet \
+	$(CI_TEST) --lib --bins --test sql --test wire_pg --test golden --test reference -- --quiet \
 	  --skip event_loop::tests:: --skip state_store_and_fake_agree --skip what_a_query_keeps_is_bounded_in_bytes
 	$(CI_TEST) $(SIMULATOR) -- --quiet quick_
 

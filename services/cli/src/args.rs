@@ -22,11 +22,11 @@ use cli_shell::{SqlArgs, TopArgs};
 #[command(name = "dbos", version, after_help = exit::CODES)]
 pub struct Cli {
     #[command(subcommand)]
-    pub command: Command,
+    pub(crate) command: Command,
 }
 
 #[derive(Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Start a local cluster with the scheduler, the file system, messaging, workers and a dashboard
     ///
     /// Creates the cluster or resumes it on its data, installs the services that are missing, and

@@ -67,29 +67,3 @@ pub fn man_pages(directory: &Path) -> Result<()> {
             Failure::new(format!("cannot write man pages to {directory}: {error}"))
         })
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn find_undocumented(command: &clap::Command, path: &str, found: &mut Vec<String>) {
-        let path = format!("{path} {}", command.get_name());
-        if command.get_about().is_none() {
-            found.push(path.clone());
-        }
-        let args = command.get_arguments();
-        let undocumented = args.filter(|arg| arg.get_help().is_none());
-        found.extend(undocumented.map(|arg| format!("{path}: {}", arg.get_id())));
-        for subcommand in command.get_subcommands() {
-            find_undocumented(subcommand, &path, found);
-        }
-    }
-
-    #[test]
-    fn every_command_and_argument_has_a_help_text() {
-        Cli::command().debug_assert();
-        let mut found = Vec::new();
-        find_undocumented(&Cli::command(), "", &mut found);
-        assert_eq!(found, [""; 0]);
-    }
-}

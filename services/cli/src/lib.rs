@@ -20,7 +20,8 @@ use dbos_backup::Catalogues;
 use dbos_operation::{Result, inherited, program};
 use kernel_api::NodeConfig;
 
-use args::{Cli, Command};
+pub use args::Cli;
+use args::Command;
 
 /// What the commands need of the node and the SQL engine.
 pub struct Kernel {

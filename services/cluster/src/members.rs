@@ -263,7 +263,7 @@ pub(super) async fn watch(
     what: &str,
     done: impl Fn(&admin::Progress) -> bool,
 ) -> Result<()> {
-    let bar = Progress::start(what.to_string());
+    let bar = Progress::start(what);
     let (mut last, mut moved) = (None, Instant::now());
     loop {
         let progress = progress_of(spec, asked).await;

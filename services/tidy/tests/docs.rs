@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
-use tidy::root;
+use tidy::{root, rust_sources};
 
 /// The folders that hold the services' SQL files.
 const SERVICE_SQL: [&str; 4] = [
@@ -151,6 +151,29 @@ fn the_service_reference_names_every_table_and_procedure() {
         "describe these in one of {pages:?}:\n{}",
         missing.join("\n")
     );
+}
+
+#[test]
+fn the_reference_of_settings_names_every_variable() {
+    let list = "services/cli/tests/reference/variables.md";
+    let page = read(&root().join(list));
+    let is_product = |path: &str| {
+        let folders = ["services/", "scheduler/", "dbfs/", "ipc/"];
+        path.contains("/src/") && folders.iter().any(|folder| path.starts_with(folder))
+    };
+    let mut names = BTreeSet::new();
+    for source in rust_sources().iter().filter(|own| is_product(&own.path)) {
+        for rest in source.text.split("\"DBOS_").skip(1) {
+            let name = rest.split('"').next().unwrap_or_default();
+            // A literal that ends in an underscore is a prefix.
+            if name.chars().all(|c| c.is_ascii_uppercase() || c == '_') && !name.ends_with('_') {
+                names.insert(format!("`DBOS_{name}`"));
+            }
+        }
+    }
+    assert!(names.contains("`DBOS_JOB_ID`"), "{names:?}");
+    names.retain(|name| !page.contains(name));
+    assert!(names.is_empty(), "describe these in {list}: {names:?}");
 }
 
 #[test]

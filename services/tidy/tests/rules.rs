@@ -322,6 +322,41 @@ fn services_depend_on_the_client_and_never_on_the_kernel() {
     }
 }
 
+/// An edit of the SQL engine, of replication or of storage rebuilds none of these crates.
+#[test]
+fn the_command_line_and_its_libraries_need_no_node() {
+    let graph = dependency_graph(&metadata());
+    let reach = reachable(&graph, "dbos-cli");
+    assert!(reach.contains("kernel-api"));
+    for name in [
+        "kernel-db",
+        "kernel-node",
+        "kernel-sql-engine",
+        "kernel-sql-functions",
+        "kernel-replication",
+        "rocksdb",
+    ] {
+        assert!(!reach.contains(name), "dbos-cli depends on {name}");
+    }
+}
+
+#[test]
+fn libraries_neither_parse_arguments_nor_print() {
+    let (graph, sources) = (dependency_graph(&metadata()), rust_sources());
+    for library in ["operation", "cluster", "backup", "worker", "boot"] {
+        let reach = reachable(&graph, &format!("dbos-{library}"));
+        assert!(reach.contains("dbos-client"), "{library} is no library");
+        assert!(!reach.contains("clap"), "{library} depends on clap");
+        let folder = format!("services/{library}/src/");
+        for source in sources.iter().filter(|own| own.path.starts_with(&folder)) {
+            let prints = ["print!(", "println!("]
+                .iter()
+                .any(|call| source.text.contains(call));
+            assert!(!prints, "{} prints", source.path);
+        }
+    }
+}
+
 #[test]
 fn datafusion_and_the_kernel_are_built_apart() {
     assert!(!dependency_graph(&metadata()).contains_key("datafusion"));
