@@ -1,4 +1,5 @@
-//! Locks of transactions that run elsewhere: blocks, and transactions over several partitions. In memory at the leader.
+//! Locks of transactions that run elsewhere: explicit ones, and those over several partitions. In
+//! memory at the leader.
 //!
 //! Transactions that the partition runs itself take no locks: they run one after another. They look at this table, only when
 //! it holds anything, for what others must not see changed or may change yet.

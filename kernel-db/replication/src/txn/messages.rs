@@ -1,4 +1,5 @@
-//! What a gateway asks of partitions in a transaction over several of them, or in a block: plain data, the same on the wire.
+//! What a gateway asks of partitions in a transaction over several of them, or in an explicit one:
+//! plain data, the same on the wire.
 //!
 //! The order of a transaction's work:
 //!

@@ -1,5 +1,6 @@
-//! Transactions over several partitions and transaction blocks: their time, what is asked of partitions for them, and how they
-//! commit. The partition's side of it is in `partition/`, the gateway's in `txn_manager/`.
+//! Transactions over several partitions and explicit transactions: their time, what is asked of
+//! partitions for them, and how they commit. The partition's side of it is in `partition/`, the
+//! gateway's in `txn_manager/`.
 
 mod clock;
 pub mod lock_epochs;

@@ -130,7 +130,7 @@ pub(super) struct Known {
     ask: Option<Fetcher>,
     /// Present while a thread runs a statement that only reads a snapshot.
     pub scans: Option<Box<dyn SnapshotScans>>,
-    /// What a SERIALIZABLE block has looked at, by group.
+    /// What a SERIALIZABLE transaction has looked at, by group.
     spans: BTreeMap<u32, BTreeSet<Span>>,
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
@@ -209,7 +209,8 @@ impl Known {
             || user_table_of(key).is_some_and(|table| self.owns(table))
     }
 
-    /// True if a SERIALIZABLE block may have met newer rows than its snapshot's: it has looked at keys that it was about to write.
+    /// True if a SERIALIZABLE transaction may have met newer rows than its snapshot's: it has
+    /// looked at keys that it was about to write.
     pub fn may_have_met_newer(&self) -> bool {
         let serializable = matches!(&self.view, View::Snapshot(at) if at.validated);
         let keys = || self.held.values().any(|held| !held.checked);
