@@ -1,7 +1,8 @@
 //! Finds where tokens and statements begin and end, without allocating for a token.
 //!
-//! It knows PostgreSQL's strings, quoted identifiers, dollar quotes and comments. Queries and DDL are
-//! tokenised again by sqlparser, whose parser needs its own tokens.
+//! It knows PostgreSQL's strings, quoted identifiers, dollar quotes and comments. Session statements,
+//! utility statements and PL/pgSQL are read with it. Queries and DDL are tokenised by sqlparser, whose
+//! parser needs its own tokens.
 
 /// The statements of `text` with their byte offsets; pieces without any token are left out.
 pub fn statements(text: &str) -> Vec<(usize, &str)> {
@@ -67,11 +68,14 @@ pub fn blank(text: &str, at: usize) -> Option<usize> {
 pub fn token(text: &str, at: usize) -> usize {
     let rest = &text.as_bytes()[at..];
     match rest[0] {
-        b'\'' => at + quoted(rest, b'\'', false),
-        b'"' => at + quoted(rest, b'"', false),
+        b'\'' | b'"' => at + quoted(rest, false).unwrap_or(rest.len()),
         b'/' if rest.starts_with(b"/*") => text.len(),
-        b'$' => at + dollar(rest).unwrap_or(1),
-        b'e' | b'E' if rest.get(1) == Some(&b'\'') => at + 1 + quoted(&rest[1..], b'\'', true),
+        b'$' => {
+            at + dollar_tag(rest).map_or(1, |tag| dollar_quoted(rest, tag).unwrap_or(rest.len()))
+        }
+        b'e' | b'E' if rest.get(1) == Some(&b'\'') => {
+            at + quoted(&rest[1..], true).map_or(rest.len(), |length| 1 + length)
+        }
         first if word(first) => {
             at + rest
                 .iter()
@@ -86,34 +90,32 @@ fn word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte >= 0x80
 }
 
-/// Length of a quoted piece; a doubled quote stands for itself.
-fn quoted(rest: &[u8], quote: u8, escapes: bool) -> usize {
-    let mut n = 1;
+/// The length of the string or quoted identifier that `rest` begins with; none if it is not closed.
+/// A doubled quote stands for itself.
+pub(crate) fn quoted(rest: &[u8], escapes: bool) -> Option<usize> {
+    let (quote, mut n) = (rest[0], 1);
     while n < rest.len() {
         match rest[n] {
             b'\\' if escapes => n += 2,
-            byte if byte == quote => {
-                if rest.get(n + 1) != Some(&quote) {
-                    return n + 1;
-                }
-                n += 2;
-            }
-            _ => n += 1,
+            byte if byte != quote => n += 1,
+            _ if rest.get(n + 1) == Some(&quote) => n += 2,
+            _ => return Some(n + 1),
         }
     }
-    rest.len()
+    None
 }
 
-/// Length of a dollar-quoted string, if `rest` begins with one.
-fn dollar(rest: &[u8]) -> Option<usize> {
-    let tag = 2 + rest[1..].iter().position(|&b| b == b'$')?;
-    let name = &rest[1..tag - 1];
-    if !name.iter().all(|&b| word(b)) || name.first().is_some_and(u8::is_ascii_digit) {
-        return None;
-    }
+/// The length of `$tag$`, if `rest` begins with that.
+pub(crate) fn dollar_tag(rest: &[u8]) -> Option<usize> {
+    let end = 1 + rest[1..].iter().position(|&b| !word(b))?;
+    (rest[end] == b'$' && !rest[1].is_ascii_digit()).then_some(end + 1)
+}
+
+/// The length of a dollar-quoted string whose tag has `tag` bytes; none if it is not closed.
+pub(crate) fn dollar_quoted(rest: &[u8], tag: usize) -> Option<usize> {
     let (open, body) = rest.split_at(tag);
-    let end = body.windows(tag).position(|window| window == open);
-    Some(end.map_or(rest.len(), |n| tag + n + tag))
+    let length = body.windows(tag).position(|window| window == open)?;
+    Some(tag + length + tag)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! themselves go to the SQL parser as text. Tokens carry byte offsets into the body.
 
 use super::escapes::{checked, unescape};
+use crate::lexer;
 use kernel_base::error::{Error, Result};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,8 +55,8 @@ struct Lexer<'a> {
     pos: usize,
 }
 
-impl Lexer<'_> {
-    fn rest(&self) -> &str {
+impl<'a> Lexer<'a> {
+    fn rest(&self) -> &'a str {
         &self.body[self.pos..]
     }
 
@@ -69,37 +70,13 @@ impl Lexer<'_> {
 
     fn skip_blank(&mut self) -> Result<()> {
         loop {
-            let rest = self.rest();
-            let trimmed = rest.trim_start();
-            self.pos += rest.len() - trimmed.len();
-            if self.rest().starts_with("--") {
-                self.pos += self.rest().find(['\n', '\r']).unwrap_or(self.rest().len());
-            } else if self.rest().starts_with("/*") {
-                self.skip_comment()?;
-            } else {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Block comments nest.
-    fn skip_comment(&mut self) -> Result<()> {
-        let start = self.pos;
-        let mut depth = 0;
-        loop {
-            if self.rest().starts_with("/*") {
-                depth += 1;
-                self.pos += 2;
-            } else if self.rest().starts_with("*/") {
-                depth -= 1;
-                self.pos += 2;
-                if depth == 0 {
-                    return Ok(());
+            self.take_while(char::is_whitespace);
+            match lexer::blank(self.body, self.pos) {
+                Some(end) => self.pos = end,
+                None if self.rest().starts_with("/*") => {
+                    return Err(self.error(self.pos, "unterminated /* comment"));
                 }
-            } else if let Some(c) = self.peek() {
-                self.pos += c.len_utf8();
-            } else {
-                return Err(self.error(start, "unterminated /* comment"));
+                None => return Ok(()),
             }
         }
     }
@@ -156,63 +133,58 @@ impl Lexer<'_> {
         }
     }
 
+    /// Consumes a token of this length, and returns it without `margin` bytes at each end.
+    fn enclosed(
+        &mut self,
+        start: usize,
+        length: Option<usize>,
+        margin: usize,
+        what: &str,
+    ) -> Result<&'a str> {
+        let length = length.ok_or_else(|| self.error(start, &format!("unterminated {what}")))?;
+        let inner = &self.rest()[margin..length - margin];
+        self.pos += length;
+        Ok(inner)
+    }
+
     fn string(&mut self, start: usize, escapes: bool) -> Result<Kind> {
-        self.pos += 1;
+        let length = lexer::quoted(self.rest().as_bytes(), escapes);
+        let mut rest = self.enclosed(start, length, 1, "quoted string")?;
         let mut value = Vec::new();
-        loop {
-            let Some(c) = self.peek() else {
-                return Err(self.error(start, "unterminated quoted string"));
+        while let Some(at) = rest.find(|c| c == '\'' || escapes && c == '\\') {
+            value.extend_from_slice(&rest.as_bytes()[..at]);
+            let after = &rest[at + 1..];
+            rest = if rest[at..].starts_with('\'') {
+                value.push(b'\'');
+                &after[1..]
+            } else {
+                &after[unescape(after, &mut value)?..]
             };
-            self.pos += c.len_utf8();
-            match c {
-                '\'' if self.peek() == Some('\'') => {
-                    self.pos += 1;
-                    value.push(b'\'');
-                }
-                '\'' => return checked(value).map(Kind::Str),
-                '\\' if escapes => self.pos += unescape(self.rest(), &mut value)?,
-                c => value.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-            }
         }
+        value.extend_from_slice(rest.as_bytes());
+        checked(value).map(Kind::Str)
     }
 
     fn quoted(&mut self, start: usize) -> Result<Kind> {
-        self.pos += 1;
-        let mut name = String::new();
-        loop {
-            let rest = self.rest();
-            let Some(len) = rest.find('"') else {
-                return Err(self.error(start, "unterminated quoted identifier"));
-            };
-            name.push_str(&rest[..len]);
-            self.pos += len + 1;
-            if self.peek() != Some('"') {
-                return Ok(Kind::Quoted(name));
-            }
-            self.pos += 1;
-            name.push('"');
-        }
+        let length = lexer::quoted(self.rest().as_bytes(), false);
+        let name = self.enclosed(start, length, 1, "quoted identifier")?;
+        Ok(Kind::Quoted(name.replace("\"\"", "\"")))
     }
 
     /// `$1`, or a string between `$tag$`s.
     fn dollar(&mut self, start: usize) -> Result<Kind> {
-        self.pos += 1;
-        if self.peek().is_some_and(|c| c.is_ascii_digit()) {
-            self.take_while(|c| c.is_ascii_digit());
-            return Ok(Kind::Word(self.body[start..self.pos].to_string()));
-        }
-        self.take_while(|c| c.is_alphanumeric() || c == '_');
-        if self.peek() != Some('$') {
-            return Err(self.error(start, "syntax error at or near \"$\""));
+        let rest = self.rest().as_bytes();
+        if let Some(tag) = lexer::dollar_tag(rest) {
+            let length = lexer::dollar_quoted(rest, tag);
+            let value = self.enclosed(start, length, tag, "dollar-quoted string")?;
+            return Ok(Kind::Str(value.to_string()));
         }
         self.pos += 1;
-        let tag = &self.body[start..self.pos];
-        let Some(len) = self.rest().find(tag) else {
-            return Err(self.error(start, "unterminated dollar-quoted string"));
-        };
-        let value = self.rest()[..len].to_string();
-        self.pos += len + tag.len();
-        Ok(Kind::Str(value))
+        self.take_while(|c| c.is_ascii_digit());
+        match &self.body[start..self.pos] {
+            "$" => Err(self.error(start, "syntax error at or near \"$\"")),
+            parameter => Ok(Kind::Word(parameter.to_string())),
+        }
     }
 }
 
@@ -266,6 +238,22 @@ mod tests {
             tokens("Foo \"Bar\"\"s\"").unwrap()[1].kind,
             Kind::Quoted("Bar\"s".into())
         );
+    }
+
+    #[test]
+    fn escapes_are_read_only_in_escape_strings() {
+        let value = |body| tokens(body).unwrap().remove(0).kind;
+        assert_eq!(value(r"E'a\'b''é\\\x41\n'"), Kind::Str("a'b'é\\A\n".into()));
+        assert_eq!(value(r"'a\'"), Kind::Str("a\\".into()));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_body_is_read_without_panic(body in "[ '\"$aEux1/*\n\\\\é-]{0,20}") {
+            if let Err(error) = tokens(&body) {
+                proptest::prop_assert_ne!(error.sqlstate(), "XX000");
+            }
+        }
     }
 
     #[test]
